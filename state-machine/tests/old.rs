@@ -4,15 +4,29 @@
 //! same entry must lead to the same rows, texts of refusals included.
 //!
 //! `old/4bdd5f8.zst` was written by that program at feature level 5: a random log, the logs of its test scripts, and
-//! policies and imports that are mostly refused. Each log consists of blocks (4 bytes of length, big-endian, and as many
-//! bytes): its name; for each entry 8 bytes of revision with the entry, and the answer; an empty block; the snapshot of
-//! the state that it led to, and the hash of that state.
+//! policies and imports that are mostly refused. `old/d730167.zst` has the same kinds of logs at level 6, in which every
+//! command succeeds at least once, and logs that are raised from level 5 to 6 on their way.
+//!
+//! Each log consists of blocks (4 bytes of length, big-endian, and as many bytes): its name; for each entry 8 bytes of
+//! revision with the entry, and the answer; an empty block; the snapshot of the state that it led to, and the hash of
+//! that state.
 
 use state_machine::*;
 
 #[test]
 fn released_logs_lead_to_the_same_bytes() {
-    let file = zstd::decode_all(&include_bytes!("old/4bdd5f8.zst")[..]).unwrap();
+    let (logs, refused) = replay(include_bytes!("old/4bdd5f8.zst"));
+    assert_eq!((logs, refused > 700), (60, true), "{refused} refused");
+}
+
+#[test]
+fn logs_of_level_6_lead_to_the_same_bytes() {
+    assert_eq!(replay(include_bytes!("old/d730167.zst")), (80, 1200));
+}
+
+/// Applies every log of a file and compares; returns the numbers of logs and of refusals.
+fn replay(compressed: &[u8]) -> (u32, u32) {
+    let file = zstd::decode_all(compressed).unwrap();
     let (mut rest, mut logs, mut refused) = (file.as_slice(), 0, 0);
     while !rest.is_empty() {
         let name = String::from_utf8(block(&mut rest).to_vec()).unwrap();
@@ -36,7 +50,7 @@ fn released_logs_lead_to_the_same_bytes() {
         assert_eq!(state.hash(), block(&mut rest), "{name}: members of both programs compare hashes");
         logs += 1;
     }
-    assert_eq!((logs, refused > 700), (60, true), "{refused} refused");
+    (logs, refused)
 }
 
 fn block<'a>(rest: &mut &'a [u8]) -> &'a [u8] {
