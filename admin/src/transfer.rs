@@ -25,9 +25,6 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/cluster/export" => export, Write, "Export", "Export the tailnet as rows of another server's database", &[], &[], REPLY;
 };
 
-/// The feature level that knows imported rows.
-const IMPORT_LEVEL: u32 = 2;
-
 async fn place(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ImportTarget>, ApiError> {
     let state = api.read(&query).await?;
     Ok(Reply(ImportTarget {
@@ -45,11 +42,8 @@ async fn import(
     Extension(caller): Extension<Caller>,
     Json(batch): Json<ImportedRows>,
 ) -> Result<Reply<Imported>, ApiError> {
-    if api.current().await?.feature_level() < IMPORT_LEVEL {
-        return Err(ApiError::invalid(
-            "a member runs a version that cannot import; upgrade all members to one version first",
-        ));
-    }
+    // Without a quorum the batch is refused here, before it can enter the log.
+    api.current().await?;
     match api.propose(&caller, Command::Import { batch }).await? {
         Outcome::Changed(changed) => Ok(Reply(Imported { changed })),
         _ => Ok(Reply(Imported::default())),

@@ -103,7 +103,7 @@ impl State {
         let others = self.indexes.users_with_ranges.keys().filter_map(|user| self.user(*user));
         let mut kept: Vec<IpNet> = others.flat_map(|user| user.ranges.iter().copied()).collect();
         kept.extend(policy.into_iter().flat_map(|policy| policy.pools()));
-        if self.feature_level() >= crate::CONFORMANCE {
+        if self.has(crate::Feature::ReservedAddresses) {
             kept.extend(TAILSCALE_RESERVED_V4.map(|first| IpNet::V4(Ipv4Net::new_assert(first.into(), 24))));
         }
         // Disjoint and sorted.

@@ -28,7 +28,7 @@ pub(crate) mod text_records;
 mod users;
 mod webhooks;
 
-pub use feature_levels::{AUTOMATIC_LEVEL_MAX, BASE_LEVEL, CONFORMANCE, FEATURE_LEVEL, LEVEL_3, LEVEL_4};
+pub use feature_levels::{BASE_LEVEL, FEATURE_LEVEL, Feature};
 
 use crate::{
     command::{Command, LogEntry},

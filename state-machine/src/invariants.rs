@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    apply::CONFORMANCE,
+    apply::Feature,
     indexes::Indexes,
     model::*,
     names, primaries,
@@ -142,7 +142,7 @@ fn check_primaries(state: &State) {
         let node = tables.nodes.get(id).expect("a primary is a node");
         assert!(!primaries::is_exit_route(route), "exit routes have no primary");
         assert!(primaries::subnet_routes(node).contains(route), "primary {id} of {route} offers it");
-        let may_serve = state.feature_level() < CONFORMANCE || !state.is_expired(*id);
+        let may_serve = !state.has(Feature::ExpiredRoutersOffline) || !state.is_expired(*id);
         assert!(may_serve, "primary {id} of {route} has a key");
     }
     for (id, node) in &tables.nodes {

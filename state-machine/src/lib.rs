@@ -38,7 +38,7 @@ mod snapshot;
 mod state;
 mod tables;
 
-pub use apply::{AUTOMATIC_LEVEL_MAX, ApplyContext, BASE_LEVEL, CONFORMANCE, FEATURE_LEVEL, LEVEL_3, LEVEL_4};
+pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature};
 pub use codec::DecodeError;
 pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange};
 pub use model::*;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{apply::CONFORMANCE, model::*, state::State};
+use crate::{apply::Feature, model::*, state::State};
 
 /// RFC 1035, 2.3.4.
 pub(crate) const LABEL_BYTES_MAX: usize = 63;
@@ -53,7 +53,7 @@ fn truncate_label(dashed: &str) -> String {
 impl State {
     /// The label of a node with this host name, if no other node has it.
     pub(crate) fn label_of(&self, hostname: &str) -> String {
-        if self.feature_level() < CONFORMANCE { label_below_level_6(hostname) } else { label(hostname) }
+        if self.has(Feature::TailscaleLabels) { label(hostname) } else { label_below_level_6(hostname) }
     }
 
     /// The label itself if it is free (or this node's own), otherwise with a number: `laptop-1`, `laptop-2`, ….

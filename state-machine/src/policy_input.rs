@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    apply::CONFORMANCE,
+    apply::Feature,
     model::{self, UserId},
     state::State,
 };
@@ -72,9 +72,9 @@ impl State {
     /// Converts a node. Policies ask only of routers whether they are online, so all other nodes are shown as online.
     pub fn inventory_node(&self, row: &model::Node) -> policy::PolicyNode {
         let router = row.enabled_routes().next().is_some();
-        let is_there = match self.feature_level() < CONFORMANCE {
-            true => self.is_connected(row.id),
-            false => self.is_online(row.id),
+        let is_there = match self.has(Feature::ExpiredRoutersOffline) {
+            true => self.is_online(row.id),
+            false => self.is_connected(row.id),
         };
         node(row, !router || is_there)
     }

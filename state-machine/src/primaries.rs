@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use ipnet::IpNet;
 
-use crate::{apply::CONFORMANCE, model::*, state::State};
+use crate::{apply::Feature, model::*, state::State};
 
 /// Whether the route is `0.0.0.0/0` or `::/0`.
 pub(crate) fn is_exit_route(route: &IpNet) -> bool {
@@ -37,7 +37,7 @@ impl State {
     fn choose(&self, route: IpNet, now: Option<NodeId>) -> Option<NodeId> {
         let offers = |node: &NodeId| self.indexes.routes.contains_key(&(route, *node));
         let serves = |node: &NodeId| self.is_online(*node);
-        let may_serve = |node: &NodeId| self.feature_level() < CONFORMANCE || !self.is_expired(*node);
+        let may_serve = |node: &NodeId| !self.has(Feature::ExpiredRoutersOffline) || !self.is_expired(*node);
         let now = now.filter(offers).filter(may_serve);
         if now.as_ref().is_some_and(serves) {
             return now;

@@ -12,7 +12,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
 use crate::{
-    apply::CONFORMANCE,
+    apply::Feature,
     codec::{self, DecodeError, ROW_BYTES_MAX},
     model::*,
     state::{State, Tables},
@@ -104,11 +104,11 @@ impl State {
         Ok(State::of(tables))
     }
 
-    /// A hash of the rows, which members compare. From level [`CONFORMANCE`] on it leaves out stored answers: they
-    /// contain the texts of refusals, and a later program may word them differently.
+    /// A hash of the rows, which members compare. With [`Feature::HashOmitsAnswers`] it leaves out stored answers:
+    /// they contain the texts of refusals, and a later program may word them differently.
     pub fn hash(&self) -> [u8; 32] {
         let mut hash = Sha256::new();
-        let answers_count = self.feature_level() < CONFORMANCE;
+        let answers_count = !self.has(Feature::HashOmitsAnswers);
         for (key, value) in self.rows().filter(|(key, _)| answers_count || key[0] != REQUESTS) {
             for part in [key, value] {
                 hash.update((part.len() as u64).to_be_bytes());

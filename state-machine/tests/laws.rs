@@ -162,7 +162,7 @@ fn damaged_commands_do_no_harm() {
 /// on a later program may word a refusal differently.
 #[test]
 fn members_agree_whatever_the_words_of_a_refusal() {
-    for (level, counts) in [(5, true), (CONFORMANCE, false)] {
+    for (level, counts) in [(5, true), (Feature::HashOmitsAnswers.level(), false)] {
         let mut state = State::default();
         let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: level, ..Member::default() };
         let found = Command::Found { cluster_id: "c".into(), member, settings: Settings::default(), secrets: vec![] };

@@ -133,9 +133,6 @@ pub fn page(upgrade: &UpgradeStatus) -> String {
     format!("{}feature level {}\n{next}\n", table.render(), upgrade.feature_level)
 }
 
-/// Clusters created below this level have no data key until the first `key rotate`.
-const DATA_KEYS_FROM: u32 = 3;
-
 async fn finalize(now: bool, ctx: &CommandContext) -> Result<i32, Problem> {
     let before = ask(ctx).await?;
     if before.common_level.is_some() && !before.can_finalize {
@@ -161,11 +158,5 @@ async fn finalize(now: bool, ctx: &CommandContext) -> Result<i32, Problem> {
     let after: UpgradeStatus = ctx.client.post("/api/v1/cluster/upgrade/finalize", json!({ "now": now })).await?;
     let reply: Value = json!({ "featureLevel": after.feature_level });
     ctx.output.show_native(&reply, || format!("The cluster uses feature level {}\n", after.feature_level))?;
-    if before.feature_level < DATA_KEYS_FROM {
-        ctx.output.notice(
-            "Its secrets are not encrypted with a data key yet; run once, on any member: hsraft key \
-                            rotate",
-        );
-    }
     Ok(exit::OK)
 }

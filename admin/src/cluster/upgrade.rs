@@ -3,7 +3,7 @@
 use api::cluster::{MemberVersion, UpgradeStatus};
 use axum::{Extension, Json as Reply, extract::State as Shared};
 use serde::Deserialize;
-use state_machine::{Command, FEATURE_LEVEL, LEVEL_3, MemberState, State};
+use state_machine::{Command, FEATURE_LEVEL, MemberState, State};
 
 use super::view::RaftView;
 use crate::{Api, auth::Caller, request::Json, status::ApiError};
@@ -29,7 +29,7 @@ pub fn view(state: &State, raft_view: &RaftView) -> UpgradeStatus {
         answered_by_level: FEATURE_LEVEL,
         common_level: common,
         common_for_secs: able.map_or(0, |(_, since)| since.as_secs()),
-        can_finalize: common.is_some_and(|common| common > level && common >= LEVEL_3),
+        can_finalize: common.is_some_and(|common| common > level),
         members: programs.collect(),
     }
 }
@@ -58,7 +58,6 @@ pub(crate) async fn finalize(
     let raft_view = api.backend.raft_view();
     let level = raft_view.able.map_or(FEATURE_LEVEL, |(common, _)| common).max(state.feature_level());
     if level > state.feature_level() || raft_view.able.is_none() {
-        let level = level.max(LEVEL_3);
         tracing::info!(by = caller.by, level, now = request.now, "raising the feature level");
         api.propose(&caller, Command::RaiseFeatureLevel { level, at_once: request.now }).await?;
     }

@@ -9,7 +9,7 @@ use axum::{
 use policy::hujson;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use state_machine::{Command, LEVEL_4, ObjectKind, Refusal, State};
+use state_machine::{Command, ObjectKind, Refusal, State};
 
 use crate::{
     Api,
@@ -83,8 +83,8 @@ pub async fn set(
     let (text, author) = (requested.into(), caller.by.clone());
     let command = match seen {
         // The policy may change before the command is applied; apply checks the ETag again.
-        Some(_) if state.feature_level() >= LEVEL_4 => Command::ReplacePolicy { over, text, author },
-        _ => Command::SetPolicy { text, author },
+        Some(_) => Command::ReplacePolicy { over, text, author },
+        None => Command::SetPolicy { text, author },
     };
     api.propose(&caller, command).await?;
     let as_hujson = says(&headers, header::ACCEPT)

@@ -14,7 +14,7 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use state_machine::{Command, LEVEL_4, Refusal, Settings};
+use state_machine::{Command, Refusal, Settings};
 
 use crate::{
     Api,
@@ -43,10 +43,7 @@ pub(super) async fn change(
         // Local names win over the servers' only while there are servers.
         settings.override_local_dns &= !settings.nameservers.is_empty();
         forget_gone(&mut settings);
-        let command = match state.feature_level() >= LEVEL_4 {
-            true => Command::ReplaceSettings { seen: Box::new(seen), settings: Box::new(settings) },
-            false => Command::ApplySettings { settings },
-        };
+        let command = Command::ReplaceSettings { seen: Box::new(seen), settings: Box::new(settings) };
         match api.ask(caller, command).await? {
             Err(Refusal::Changed { .. }) if attempt < ATTEMPTS => {}
             answer => {

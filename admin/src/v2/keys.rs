@@ -9,7 +9,7 @@ use axum::{
     response::Response,
 };
 use serde::{Deserialize, Serialize};
-use state_machine::{ApiKey, ApiKeyRole, CONFORMANCE, Command, Outcome, PreAuthKey, State, Timestamp};
+use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Outcome, PreAuthKey, State, Timestamp};
 
 use super::{
     done,
@@ -299,7 +299,7 @@ async fn create_auth(
         secret_sha256: fresh.secret_sha256,
         reusable: create.reusable,
         ephemeral: create.ephemeral,
-        not_preauthorized: !create.preauthorized && api.backend.latest().feature_level() >= CONFORMANCE,
+        not_preauthorized: !create.preauthorized && api.backend.latest().has(Feature::KeysWithoutPreauthorization),
         tags,
         expiration: Some(api.now().after(Duration::from_secs(secs))),
         description: request.description,

@@ -1,9 +1,8 @@
 //! Benchmarks without thresholds: commands, proposals per second, memory, first maps, registrations, fail-over.
 //!
-//! `make bench` runs `load` and `relay`. `bench state`, `bench proposals` and `bench audit` need nothing else; the others
+//! `make bench` runs `load` and `relay`. `bench state` and `bench proposals` need nothing else; the others
 //! start real members and want the `hsraft` program (beside this one, or named by HSRAFT_BIN).
 
-mod audit;
 mod handover;
 mod lists;
 mod load;
@@ -43,8 +42,6 @@ enum Benchmark {
     Product(product::Arguments),
     /// The first byte of a list of ten thousand nodes, and the last: REST and command line.
     Lists(lists::Arguments),
-    /// Cost of the audit log: the same changes with it and without.
-    Audit(audit::Arguments),
     /// The gap in which nothing can be written when the leader is killed.
     Kills(product::KillArguments),
     /// What writers and clients notice when members are stopped, drained, or hand their lead over.
@@ -67,7 +64,6 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
         Benchmark::Member(arguments) => runtime.block_on(proposals::member(arguments)),
         Benchmark::Product(arguments) => runtime.block_on(product::run(arguments)),
         Benchmark::Lists(arguments) => runtime.block_on(lists::run(arguments)),
-        Benchmark::Audit(arguments) => runtime.block_on(audit::run(arguments)),
         Benchmark::Kills(arguments) => runtime.block_on(product::kills(arguments)),
         Benchmark::Handover(arguments) => runtime.block_on(handover::run(arguments)),
     }
@@ -75,7 +71,7 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
 
 fn all(runtime: &tokio::runtime::Runtime) -> Result<()> {
     // The last two leave this process on one core.
-    for what in ["state", "proposals", "product", "lists", "audit", "kills", "handover", "load", "relay"] {
+    for what in ["state", "proposals", "product", "lists", "kills", "handover", "load", "relay"] {
         println!("\n== {what}");
         run(Arguments::parse_from(["bench", what]).what, runtime)?;
     }

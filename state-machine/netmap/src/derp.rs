@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use state_machine::{CONFORMANCE, DerpNode, DerpRegion, Member, MemberId, MemberState, Node, RelayInfo, State};
+use state_machine::{DerpNode, DerpRegion, Feature, Member, MemberId, MemberState, Node, RelayInfo, State};
 
 /// Whether a node's regions have a backup. The Rust client (0.6) never dials a region again after losing its connection,
 /// but makes it its home while the backup answers, and panics when the entry changes. It needs the region to disappear.
@@ -55,7 +55,7 @@ fn relays(state: &State) -> impl Iterator<Item = (&Member, &RelayInfo)> {
 
 /// The next member with a relay, in a ring. Programs below feature level 6 forward no packets.
 fn backup_of<'a>(state: &'a State, owner: &Member) -> Option<(&'a Member, &'a RelayInfo)> {
-    let others = relays(state).filter(|(other, _)| other.id != owner.id && state.feature_level() >= CONFORMANCE);
+    let others = relays(state).filter(|(other, _)| other.id != owner.id && state.has(Feature::RelayBackups));
     others.min_by_key(|(other, _)| (other.id < owner.id, other.id))
 }
 

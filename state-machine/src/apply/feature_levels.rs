@@ -1,13 +1,13 @@
 //! Feature levels: how behaviour changes during a rolling upgrade.
 //!
 //! Old and new programs must apply every entry in the same way, to the last byte of every row: members compare hashes
-//! of their states. So a change in behaviour gets a level, and until the cluster has reached it
+//! of their states. So a change in behaviour gets a [`Feature`] with a level, and until the cluster has reached it
 //!
 //! * a new command is refused, by the leader before it enters the log (an older program could not read the entry) and
 //!   by apply: it gets a line in [`Command::feature_level`];
 //! * a new field of a row or of a command keeps its default, and a default is not written
-//!   (`#[serde(default, skip_serializing_if = …)]`): the command that would set it calls [`State::need_level`];
-//! * commands behave, and refuse, as before: they check [`State::feature_level`] first.
+//!   (`#[serde(default, skip_serializing_if = …)]`): a command that sets it gets such a line too;
+//! * commands behave, and refuse, as before: they ask [`State::has`] first.
 //!
 //! A cluster is founded at the level of its founder's program. An operator raises it with
 //! [`Command::RaiseFeatureLevel`] (`hsraft upgrade finalize`): until then every member can return to the older program.
@@ -21,57 +21,191 @@ use crate::{
 };
 
 /// The highest level that this program supports.
-///
-/// | level | what it added |
-/// |---|---|
-/// | 5 | everything before the first release (`BASE_LEVEL`) |
-/// | 6 | behaviour of Tailscale's control plane (`CONFORMANCE`): second edition of the policy language; messages about updates, name servers beside an exit node, all fields of DERP regions; health warnings of clients are stored; a key decides about the owner of a node, a login renews the machine's tagged node, logins are valid for 7 days, nodes with expired keys serve no route; notes on nodes; OAuth clients can be changed |
-pub const FEATURE_LEVEL: u32 = CONFORMANCE;
+pub const FEATURE_LEVEL: u32 = 6;
 
 /// The lowest level: no released program has founded a cluster below it.
 pub const BASE_LEVEL: u32 = 5;
 
-/// From this level on, apply follows the behaviour of Tailscale's own control plane.
-pub const CONFORMANCE: u32 = 6;
+/// A behaviour that a cluster at [`BASE_LEVEL`] does not have. Only its level is stored, never its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// Policies are read in the second edition of the language.
+    SecondPolicyEdition,
+    /// The settings tell clients about automatic updates and new versions.
+    UpdateNotices,
+    /// The settings name the DNS servers that are also used with an exit node.
+    ExitNodeResolvers,
+    /// External DERP regions have a location, a score, and flags that keep clients away.
+    DerpRegionPreferences,
+    /// A member's DERP region has the next member's relay as a backup.
+    RelayBackups,
+    /// Health warnings and debug flags of clients are stored.
+    ClientDiagnostics,
+    /// A pre-auth key decides about the user and the tags of a node, also of a registered one.
+    KeyDecidesOwner,
+    /// A pre-auth key can leave its nodes waiting for approval.
+    KeysWithoutPreauthorization,
+    /// A login, or a user's key, renews the machine's only node if that is tagged.
+    LoginRenewsTaggedNode,
+    /// Of several nodes on a machine, a tagged key renews the one whose node key the client replaces.
+    OldKeySelectsNode,
+    /// A login is valid for 7 days, and does not keep a large `Hostinfo` for that time.
+    WeekLongLogins,
+    /// An ephemeral node that registers again is not idle.
+    RegistrationMarksSeen,
+    /// A node with an expired key serves no route, even while it is connected.
+    ExpiredRoutersOffline,
+    /// The IPv4 ranges that Tailscale reserves are not allocated.
+    ReservedAddresses,
+    /// Host names become DNS labels by Tailscale's rules.
+    TailscaleLabels,
+    /// Nodes have notes.
+    NodeNotes,
+    /// OAuth clients can be changed.
+    ApiKeyUpdates,
+    /// The hash of the state leaves out stored answers.
+    HashOmitsAnswers,
+}
 
-/// Levels before the first release; every cluster is above them.
-pub const LEVEL_3: u32 = 3;
-pub const LEVEL_4: u32 = 4;
-pub const AUTOMATIC_LEVEL_MAX: u32 = 2;
-
-impl Command {
-    /// The level that the cluster must have reached before this command may enter the log.
-    pub fn feature_level(&self) -> u32 {
+impl Feature {
+    /// The level from which a cluster has it. A new feature gets a level that no released program supports.
+    pub const fn level(self) -> u32 {
         match self {
-            Command::SetNodeNote { .. } | Command::UpdateApiKey { .. } => CONFORMANCE,
-            // A field of a later level: an older program would ignore it, or could not read the entry.
-            Command::CreatePreAuthKey { key } if key.not_preauthorized => CONFORMANCE,
-            Command::Import { batch } if batch.pre_auth_keys.iter().any(|key| key.not_preauthorized) => CONFORMANCE,
-            Command::ApplySettings { settings } if settings.as_of(BASE_LEVEL) != *settings => CONFORMANCE,
-            Command::ReplaceSettings { settings, .. } if settings.as_of(BASE_LEVEL) != **settings => CONFORMANCE,
-            Command::SetDerpRegions { regions } if regions.iter().any(|one| one.as_of(BASE_LEVEL) != *one) => {
-                CONFORMANCE
-            }
-            Command::Report { reports }
-                if reports.iter().any(|one| one.debug_flags.is_some() || one.health.is_some()) =>
-            {
-                CONFORMANCE
-            }
-            // Also RaiseFeatureLevel: the leader asks the programs of all members instead.
-            _ => 0,
+            Feature::SecondPolicyEdition
+            | Feature::UpdateNotices
+            | Feature::ExitNodeResolvers
+            | Feature::DerpRegionPreferences
+            | Feature::RelayBackups
+            | Feature::ClientDiagnostics
+            | Feature::KeyDecidesOwner
+            | Feature::KeysWithoutPreauthorization
+            | Feature::LoginRenewsTaggedNode
+            | Feature::OldKeySelectsNode
+            | Feature::WeekLongLogins
+            | Feature::RegistrationMarksSeen
+            | Feature::ExpiredRoutersOffline
+            | Feature::ReservedAddresses
+            | Feature::TailscaleLabels
+            | Feature::NodeNotes
+            | Feature::ApiKeyUpdates
+            | Feature::HashOmitsAnswers => 6,
         }
     }
 }
 
+impl Command {
+    /// The level that the cluster must have reached before this command may enter the log; 0: any.
+    ///
+    /// The match has no wildcard, so that a new command does not compile until its level is decided.
+    #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+    pub fn feature_level(&self) -> u32 {
+        let level_if = |is_used: bool, feature: Feature| if is_used { feature.level() } else { 0 };
+        match self {
+            Command::SetNodeNote { .. } => Feature::NodeNotes.level(),
+            Command::UpdateApiKey { .. } => Feature::ApiKeyUpdates.level(),
+
+            // A field of a later level: an older program would ignore it, or could not read the entry.
+            Command::CreatePreAuthKey { key } => level_if(key.not_preauthorized, Feature::KeysWithoutPreauthorization),
+            Command::Import { batch } => level_if(
+                batch.pre_auth_keys.iter().any(|key| key.not_preauthorized),
+                Feature::KeysWithoutPreauthorization,
+            ),
+            Command::Report { reports } => level_if(
+                reports.iter().any(|report| report.debug_flags.is_some() || report.health.is_some()),
+                Feature::ClientDiagnostics,
+            ),
+            Command::ApplySettings { settings } => level_of(settings, Settings::as_of),
+            Command::ReplaceSettings { settings, .. } => level_of(&**settings, Settings::as_of),
+            Command::SetDerpRegions { regions } => {
+                regions.iter().map(|region| level_of(region, DerpRegion::as_of)).max().unwrap_or(0)
+            }
+
+            // The leader asks the programs of all members instead.
+            Command::RaiseFeatureLevel { .. } => 0,
+
+            // The commands of the first release. A new command never belongs here.
+            Command::Found { .. }
+            | Command::Refound { .. }
+            | Command::CreateJoinToken { .. }
+            | Command::RevokeJoinToken { .. }
+            | Command::AdmitMember { .. }
+            | Command::AnnounceMember { .. }
+            | Command::RemoveMember { .. }
+            | Command::SetMemberRole { .. }
+            | Command::SetMemberDraining { .. }
+            | Command::SetMemberAddresses { .. }
+            | Command::PutSecret { .. }
+            | Command::ResealSecrets { .. }
+            | Command::ConfirmRecoveryKey { .. }
+            | Command::RotateAuthority { .. }
+            | Command::MoveCertificate { .. }
+            | Command::WantCertificate { .. }
+            | Command::OrderCertificate { .. }
+            | Command::IssueCertificate { .. }
+            | Command::FailCertificate { .. }
+            | Command::CreateUser { .. }
+            | Command::RenameUser { .. }
+            | Command::DeleteUser { .. }
+            | Command::SetUserRanges { .. }
+            | Command::ExpirePreAuthKey { .. }
+            | Command::DeletePreAuthKey { .. }
+            | Command::CreateApiKey { .. }
+            | Command::ExpireApiKey { .. }
+            | Command::DeleteApiKey { .. }
+            | Command::TouchApiKey { .. }
+            | Command::LearnApiKey { .. }
+            | Command::LearnPreAuthKey { .. }
+            | Command::RegisterWithKey { .. }
+            | Command::BeginLogin { .. }
+            | Command::FinishLogin { .. }
+            | Command::RejectLogin { .. }
+            | Command::Logout { .. }
+            | Command::ExpireSooner { .. }
+            | Command::Presence { .. }
+            | Command::ForgetSessions { .. }
+            | Command::MemberSilence { .. }
+            | Command::RenameNode { .. }
+            | Command::SetNodeExpiry { .. }
+            | Command::DeleteNode { .. }
+            | Command::SetNodeTags { .. }
+            | Command::ApproveRoutes { .. }
+            | Command::MoveNode { .. }
+            | Command::SetNodeAddresses { .. }
+            | Command::SetNodeApproval { .. }
+            | Command::BackfillAddresses { .. }
+            | Command::SetPolicy { .. }
+            | Command::ReplacePolicy { .. }
+            | Command::CreateWebhook { .. }
+            | Command::DeleteWebhook { .. }
+            | Command::WebhookTold { .. }
+            | Command::BeginSignIn { .. }
+            | Command::ProveSignIn { .. }
+            | Command::FinishSignIn { .. }
+            | Command::BeginSshCheck { .. }
+            | Command::ApproveSshCheck { .. }
+            | Command::RejectSshCheck { .. }
+            | Command::SetTextRecord { .. }
+            | Command::AcknowledgeTextRecord { .. }
+            | Command::ForgetTextRecord { .. }
+            | Command::Elapse => 0,
+        }
+    }
+}
+
+/// The lowest level at which a value keeps all its fields; 0 if it does at every level.
+fn level_of<T: PartialEq>(value: &T, as_of: fn(&T, u32) -> T) -> u32 {
+    (BASE_LEVEL..FEATURE_LEVEL).rfind(|level| as_of(value, *level) != *value).map_or(0, |too_low| too_low + 1)
+}
+
 impl State {
-    /// Whether a command may enter the log and be applied.
-    pub fn admits(&self, command: &Command) -> Result<(), Refusal> {
-        self.need_level(command.feature_level())
+    /// Whether the cluster has reached the level of a feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.feature_level() >= feature.level()
     }
 
-    /// Refuses what needs a higher level.
-    pub fn need_level(&self, needs: u32) -> Result<(), Refusal> {
-        let at = self.feature_level();
+    /// Whether a command may enter the log and be applied.
+    pub fn admits(&self, command: &Command) -> Result<(), Refusal> {
+        let (needs, at) = (command.feature_level(), self.feature_level());
         if at < needs { Err(Refusal::LevelTooLow { needs, at }) } else { Ok(()) }
     }
 
@@ -91,7 +225,7 @@ impl State {
             return Err(Refusal::ProgramTooOld { has, needs: level });
         }
         self.cluster_mut().feature_level = level;
-        // From CONFORMANCE on a node with an expired key serves no route.
+        // With `Feature::ExpiredRoutersOffline` a node with an expired key serves no route.
         let served: Vec<_> = self.primaries().keys().copied().collect();
         self.elect(served);
         Ok(Outcome::Done)

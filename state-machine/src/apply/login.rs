@@ -12,7 +12,7 @@ use crate::{
 
 use super::{
     check_text,
-    feature_levels::CONFORMANCE,
+    feature_levels::Feature,
     invalid, not_found,
     register::{NodeAssignment, check_client},
 };
@@ -62,7 +62,7 @@ impl State {
         }
         let now = self.now();
         let (mut hostinfo, mut lasts) = (client.hostinfo, FINISHED_LOGIN_RETENTION);
-        if self.feature_level() >= CONFORMANCE {
+        if self.has(Feature::WeekLongLogins) {
             lasts = LOGIN_LIFETIME;
             if hostinfo.raw.len() > LOGIN_HOSTINFO_BYTES_MAX {
                 hostinfo.raw = "".into();
@@ -174,7 +174,7 @@ impl State {
         }
         let nodes = self.nodes_of_machine(&client.machine_key);
         Ok(self.node_of_user_on(&nodes, Some(user)).or_else(|| match nodes.as_slice() {
-            [only] if only.is_tagged() && self.feature_level() >= CONFORMANCE => Some(only.clone()),
+            [only] if only.is_tagged() && self.has(Feature::LoginRenewsTaggedNode) => Some(only.clone()),
             _ => None,
         }))
     }

@@ -11,7 +11,7 @@ use crate::{
     state::State,
 };
 
-use super::{check_text, feature_levels};
+use super::{check_text, feature_levels::Feature};
 
 /// Far above the limits of Headscale and the hosted control plane.
 const POLICY_BYTES_MAX: usize = 1024 * 1024;
@@ -70,7 +70,7 @@ impl State {
 
     /// The edition of the policy language at this feature level.
     pub fn policy_edition(&self) -> PolicyEdition {
-        if self.feature_level() >= feature_levels::CONFORMANCE { PolicyEdition::Second } else { PolicyEdition::First }
+        if self.has(Feature::SecondPolicyEdition) { PolicyEdition::Second } else { PolicyEdition::First }
     }
 
     /// Adds the routes that the policy approves automatically. Routes stay approved.

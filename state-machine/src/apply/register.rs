@@ -15,7 +15,7 @@ use crate::{
     state::State,
 };
 
-use super::{check_text, feature_levels::CONFORMANCE, invalid};
+use super::{check_text, feature_levels::Feature, invalid};
 
 /// The maximum size of `Hostinfo` as JSON; clients send about 1 KiB.
 const HOSTINFO_BYTES_MAX: usize = 64 * 1024;
@@ -42,9 +42,9 @@ impl State {
         let key = self.valid_pre_auth_key(prefix, &secret_sha256)?;
         let node = self.node_this_key_renews(&client, known, &key)?;
         let requested = &client.hostinfo.request_tags;
-        let (user, tags) = match self.feature_level() < CONFORMANCE {
-            true => owner_below_level_6(&key, requested, node.as_deref())?,
-            false => self.whose(&key, requested, node.as_deref())?,
+        let (user, tags) = match self.has(Feature::KeyDecidesOwner) {
+            true => self.whose(&key, requested, node.as_deref())?,
+            false => owner_below_level_6(&key, requested, node.as_deref())?,
         };
         let owner = NodeAssignment {
             user,
@@ -90,7 +90,7 @@ impl State {
         node: &Node,
         (prefix, secret): (&str, &[u8; 32]),
     ) -> bool {
-        if self.feature_level() < CONFORMANCE {
+        if !self.has(Feature::KeyDecidesOwner) {
             return false;
         }
         let Ok(key) = self.valid_pre_auth_key(prefix, secret) else { return false };
@@ -138,7 +138,7 @@ impl State {
         }
         let nodes = self.nodes_of_machine(&client.machine_key);
         if key.tags.is_empty() {
-            return match key.user.filter(|_| self.feature_level() >= CONFORMANCE) {
+            return match key.user.filter(|_| self.has(Feature::LoginRenewsTaggedNode)) {
                 Some(user) => self.node_this_login_renews(client, user),
                 None => Ok(self.node_of_user_on(&nodes, key.user)),
             };
@@ -151,7 +151,7 @@ impl State {
             [only] => Ok(Some(only.clone())),
             several => {
                 let replaced = several.iter().find(|node| node.node_key == client.old_node_key);
-                if let Some(replaced) = replaced.filter(|_| self.feature_level() >= CONFORMANCE) {
+                if let Some(replaced) = replaced.filter(|_| self.has(Feature::OldKeySelectsNode)) {
                     return Ok(Some(replaced.clone()));
                 }
                 let why = format!("{} users own nodes on this machine; delete all but one of them", several.len());
@@ -229,7 +229,7 @@ impl State {
 
     /// An ephemeral node that registers again is not idle, even before it opens its stream.
     fn mark_seen_if_ephemeral(&mut self, id: NodeId) {
-        if self.feature_level() < CONFORMANCE || !self.node(id).is_some_and(|node| node.ephemeral) {
+        if !self.has(Feature::RegistrationMarksSeen) || !self.node(id).is_some_and(|node| node.ephemeral) {
             return;
         }
         let known = self.presence(id).map(|presence| (**presence).clone()).unwrap_or_default();

@@ -30,7 +30,7 @@ pub struct DerpRegion {
 impl DerpRegion {
     /// The region without fields that a cluster of this feature level does not support.
     pub fn as_of(&self, level: u32) -> DerpRegion {
-        match level < crate::CONFORMANCE {
+        match level < crate::Feature::DerpRegionPreferences.level() {
             true => DerpRegion {
                 id: self.id,
                 code: self.code.clone(),

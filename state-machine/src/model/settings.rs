@@ -78,9 +78,12 @@ impl Settings {
     /// The settings without fields that a cluster of this feature level does not support.
     pub fn as_of(&self, level: u32) -> Settings {
         let mut settings = self.clone();
-        if level < crate::CONFORMANCE {
-            let Settings { auto_update, latest_client, secure_client, with_exit_node, .. } = Settings::default();
-            settings = Settings { auto_update, latest_client, secure_client, with_exit_node, ..settings };
+        if level < crate::Feature::UpdateNotices.level() {
+            let Settings { auto_update, latest_client, secure_client, .. } = Settings::default();
+            settings = Settings { auto_update, latest_client, secure_client, ..settings };
+        }
+        if level < crate::Feature::ExitNodeResolvers.level() {
+            settings.with_exit_node.clear();
         }
         settings
     }

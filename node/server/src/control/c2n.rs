@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use http::{Request, StatusCode};
 use hyper::body::Incoming;
 use serde::Deserialize;
-use state_machine::{CONFORMANCE, Node, NodeId, NodeReport, codes};
+use state_machine::{Feature, Node, NodeId, NodeReport, codes};
 use tailcfg::PingRequest;
 
 use super::{
@@ -40,7 +40,7 @@ impl HealthPolls {
         self.keep_alives = self.keep_alives.wrapping_add(1);
         let state = control.cluster.latest();
         let asked = state.node(node).filter(|node| is_due && is_asked(node))?;
-        (state.feature_level() >= CONFORMANCE).then(|| PingRequest {
+        state.has(Feature::ClientDiagnostics).then(|| PingRequest {
             // A URL that was seen before is not answered.
             url: format!("https://unused/machine/c2n/{}/health/{:016x}", asked.id, control.entropy.u64()),
             types: "c2n".to_owned(),
@@ -75,7 +75,7 @@ pub async fn answered(
     peer.slot.proved();
     // An older client answers that it does not know the question.
     let Some(health) = health_from_wire(&body) else { return empty(StatusCode::NO_CONTENT) };
-    if health != node.health && state.feature_level() >= CONFORMANCE {
+    if health != node.health && state.has(Feature::ClientDiagnostics) {
         let report =
             NodeReport { node: node.id, node_key: node.node_key, health: Some(health), ..NodeReport::default() };
         if let Err(error) = control.reports.submit(report).await {

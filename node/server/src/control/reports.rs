@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use raft::Cluster;
-use state_machine::{CONFORMANCE, Command, Node, NodeReport};
+use state_machine::{Command, Feature, Node, NodeReport};
 use tailcfg::MapRequest;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
@@ -100,7 +100,7 @@ fn holds(cluster: &Cluster, mut report: NodeReport) -> Option<NodeReport> {
     if report.debug_flags.is_none() && report.health.is_none() {
         return Some(report);
     }
-    if cluster.latest().feature_level() < CONFORMANCE {
+    if !cluster.latest().has(Feature::ClientDiagnostics) {
         (report.debug_flags, report.health) = (None, None);
     }
     let nothing = NodeReport { node: report.node, node_key: report.node_key, ..NodeReport::default() };

@@ -18,8 +18,6 @@ use super::{
 };
 use crate::{atlas, keys};
 
-/// The first feature level whose members know of checks.
-const LEVEL: u32 = 2;
 /// As many letters as a login's id has.
 const ID_LETTERS: usize = 24;
 /// For a rule that asks for every connection, an approval holds for the connection it was given for: as long as the
@@ -106,11 +104,6 @@ fn judge(atlas: &Atlas, now: Timestamp, asked: &SshCheckRequest) -> SshCheckDeci
     let Some((period, rule)) = rule(atlas, asked) else {
         return SshCheckDecision::Action(reject("# the policy does not let this connection in any more\r\n"));
     };
-    if state.feature_level() < LEVEL {
-        return SshCheckDecision::Action(reject(
-            "# SSH checks wait until all members of the cluster run a newer program\r\n",
-        ));
-    }
     let check = asked.check.as_ref().and_then(|id| state.ssh_check(id)).filter(|check| is_of(check, asked));
     match check.map(|check| &check.result) {
         Some(SshCheckResult::Rejected { .. }) => {

@@ -213,7 +213,7 @@ async fn register(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<St
             let heading = language.choose("This login was refused", "此登录已被拒绝");
             pages::page(StatusCode::OK, language, heading, "")
         }
-        found => match sign_in_provider(&handler, &state) {
+        found => match &handler.provider {
             Some(provider) if found.is_some() => {
                 begin(&handler, provider, SignInSubject::Login(login), from, language).await
             }
@@ -235,7 +235,7 @@ async fn check(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<Strin
         Some(SshCheckResult::Rejected { .. }) => {
             done(language.choose("The connection was turned away", "连接已被拒绝"))
         }
-        found => match sign_in_provider(&handler, &state) {
+        found => match &handler.provider {
             Some(provider) if found.is_some() => {
                 begin(&handler, provider, SignInSubject::SshCheck(id), from, language).await
             }
@@ -251,11 +251,6 @@ async fn check(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<Strin
             }
         },
     }
-}
-
-/// The provider, if there is one and all members support sign-ins.
-fn sign_in_provider<'a>(handler: &'a SignInHandler, state: &State) -> Option<&'a Arc<Provider>> {
-    handler.provider.as_ref().filter(|_| state.feature_level() >= state_machine::LEVEL_3)
 }
 
 /// Redirects to the provider.

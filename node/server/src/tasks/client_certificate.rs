@@ -20,8 +20,6 @@ use crate::{
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// After a proposal that failed.
 const RETRY: Duration = Duration::from_secs(5);
-/// The level from which members understand wishes (state-machine, apply/features.rs).
-const LEVEL: u32 = 3;
 
 /// Where own certificates lie; none: not in files.
 #[derive(Clone, Debug, Default)]
@@ -175,10 +173,6 @@ impl CertificateFollower {
         let known = wanted.len() <= 1 && wanted.first().copied() == self.request.as_ref();
         if known || state.member(me).is_none() {
             return true;
-        }
-        if state.feature_level() < LEVEL {
-            tracing::debug!("the certificate is ordered once every member runs a version that supports it");
-            return false;
         }
         let command = Command::WantCertificate { member: me, request: self.request.clone() };
         match self.cluster.propose(&self.name, command).await {

@@ -161,7 +161,7 @@ fn tailnet(state: &State) -> policy::Tailnet {
             ipv6: row.ipv6,
             routes: routes.into_iter().collect(),
             online: state.presence(*id).is_some_and(|presence| presence.online)
-                && (state.feature_level() < CONFORMANCE || !row.is_expired(state.now())),
+                && (!state.has(Feature::ExpiredRoutersOffline) || !row.is_expired(state.now())),
         };
         tailnet.nodes.insert(id.0, node.into());
     }
