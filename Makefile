@@ -13,16 +13,22 @@ LAB_MEMBERS ?= 3
 BUILD = cargo build --workspace --bin hsraft --test language
 
 PREPARE = prepared="$$(deploy/build/prepare.sh)"; eval "$$prepared"
+# The same, and the pinned tailscaled with what its tests need.
+PREPARE_CLIENTS = prepared="$$(deploy/build/prepare.sh go=golang-go update-ca-certificates=ca-certificates ip=iproute2 \
+	ssh=openssh-client $(1))"; eval "$$prepared"; \
+	clients="$$(chaos-tests/tailscale/build.sh)"; \
+	export TAILSCALED="$${TAILSCALED:-$$clients/tailscaled}" TAILSCALE="$${TAILSCALE:-$$clients/tailscale}"
 TARGET = $${CARGO_TARGET_DIR:-target}
 
-.PHONY: help run stop test lint package bench sim night torture
+.PHONY: help run stop test lint lint-scripts package network bench sim night torture
 
 help:
 	@echo "make run    set up and start a three-member cluster on this machine; a second run continues with its data"
 	@echo "make stop   stop that cluster; its data stays in $(LAB_DIR)/"
-	@echo "make test   set up and run all tests"
+	@echo "make test   set up and run the tests; ends with the list of those that this machine had to skip"
 	@echo "make lint   formatting and lints"
 	@echo "make package  a .deb, an .rpm and a .tar.gz for machines like this one, in dist/"
+	@echo "make network  the package on machines with delay, NAT and slow links, with real clients (root; long)"
 	@echo "make bench  measure 10,000 clients and the relay on one core (minutes)"
 	@echo "make torture  kill, isolate and corrupt real members; measurements against goals in torture.txt (an hour)"
 	@echo "make sim    200 seeds of the simulation (minutes)"
@@ -37,18 +43,49 @@ stop:
 	@"$(TARGET)/debug/hsraft" lab down --dir "$(LAB_DIR)"
 
 test:
-	@$(PREPARE); \
+	@$(call PREPARE_CLIENTS); \
 	cargo test --workspace --no-run; \
-	HSRAFT_BIN="$$(cd "$(TARGET)" && pwd)/debug/hsraft" cargo test --workspace --no-fail-fast
+	HSRAFT_BIN="$$(cd "$(TARGET)" && pwd)/debug/hsraft" chaos-tests/list-skips.sh cargo test --workspace --no-fail-fast
 
-lint:
+lint: lint-scripts
 	@$(PREPARE); \
 	cargo fmt --all --check; \
 	cargo clippy --workspace --all-targets -- --deny warnings
 
+lint-scripts:
+	@deploy/build/prepare.sh shellcheck=shellcheck pip3=python3-pip >/dev/null; \
+	deploy/build/lint-scripts.sh
+
 package:
 	@prepared="$$(deploy/build/prepare.sh dpkg-deb=dpkg rpmbuild=rpm)"; eval "$$prepared"; \
 	deploy/package/build.sh
+
+# The scenarios of chaos-tests/network/README.md: NETWORK="--runs 2 failover relay" chooses some. The scenario `upgrade`
+# begins with the package of OLD_RELEASE, which is built once from the history; OLD_DEB=FILE names another.
+NETWORK ?= --report network.md all
+OLD_RELEASE ?= d730167
+OLD_DEB ?= $(if $(filter all upgrade,$(NETWORK)),dist/old/$(OLD_RELEASE).deb)
+NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \
+	nft=nftables ping=iputils-ping openssl=openssl pgrep=procps
+
+network: $(OLD_DEB)
+	@$(call PREPARE_CLIENTS,$(NETWORK_TOOLS)); \
+	cargo build --release -p node --bin hsraft; \
+	rm -rf dist/network; \
+	deploy/package/pack.sh "$(TARGET)/release/hsraft" dist/network deb; \
+	chaos-tests/network/run.py --deb dist/network/*.deb $(addprefix --old-deb ,$(OLD_DEB)) --tailscale "$$clients" $(NETWORK)
+
+# In the same target folder, so that dependencies are compiled only once. Cargo would take the old build of our own crates
+# for a current one, so that is removed.
+dist/old/%.deb:
+	@work="$$(mktemp -d)"; trap 'rm -rf "$$work"; cargo clean --release --workspace' EXIT; \
+	git clone --quiet --shared --no-checkout . "$$work"; \
+	git -C "$$work" switch --quiet --detach "$$(git rev-parse --verify '$*^{commit}')"; \
+	prepared="$$("$$work/deploy/build/prepare.sh" dpkg-deb=dpkg)"; eval "$$prepared"; \
+	export CARGO_TARGET_DIR="$$(realpath -m "$(TARGET)")"; \
+	(cd "$$work" && cargo build --locked --release -p node --bin hsraft); \
+	"$$work/deploy/package/pack.sh" "$$CARGO_TARGET_DIR/release/hsraft" "$$work/dist" deb; \
+	install -D -m 644 "$$work"/dist/*.deb "$@"
 
 # The released program is measured, or the one that HSRAFT_BIN names. BENCH=all runs every benchmark.
 BENCH ?= load relay

@@ -18,5 +18,6 @@ pub mod monotonic_clock;
 pub mod nemesis;
 pub mod programs;
 pub mod sim;
+pub mod skip;
 pub mod torture;
 pub mod workload;

@@ -1,6 +1,9 @@
-//! Where the programs are that tests start: hsraft itself, and the examples of this crate.
+//! Where the programs are that tests start: hsraft itself, Tailscale's client, and the examples of this crate.
 
-use std::{path::PathBuf, process::Command};
+use std::{
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
 
 use anyhow::{Context, Result, ensure};
 
@@ -15,6 +18,26 @@ pub fn hsraft() -> Result<PathBuf> {
 /// The simulator, `cargo sim`.
 pub fn simulator() -> Result<PathBuf> {
     find_or_build("examples/sim", &["-p", "chaos-tests", "--example", "sim"])
+}
+
+/// `tailscaled` and its command line, `tailscale`.
+pub struct TailscalePrograms {
+    pub daemon: PathBuf,
+    pub cli: PathBuf,
+}
+
+/// The programs that TAILSCALED and TAILSCALE name, or the version that `chaos-tests/tailscale` pins, built now if the
+/// cache does not have it.
+pub fn tailscale() -> Result<TailscalePrograms> {
+    if let (Some(daemon), Some(cli)) = (std::env::var_os("TAILSCALED"), std::env::var_os("TAILSCALE")) {
+        return Ok(TailscalePrograms { daemon: daemon.into(), cli: cli.into() });
+    }
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tailscale/build.sh");
+    let built = Command::new(&script).stderr(Stdio::inherit()).output();
+    let built = built.with_context(|| format!("cannot run {}", script.display()))?;
+    ensure!(built.status.success(), "cannot build tailscaled; `make test` installs what the build needs");
+    let folder = PathBuf::from(String::from_utf8(built.stdout)?.trim_end());
+    Ok(TailscalePrograms { daemon: folder.join("tailscaled"), cli: folder.join("tailscale") })
 }
 
 /// `file` is the program's path in Cargo's folder for this profile.

@@ -7,19 +7,19 @@ use std::{
     process::{Command, Output},
 };
 
-use chaos_tests::programs;
+use chaos_tests::{programs, skip::skip};
 
 #[test]
 fn the_console_is_sound_and_walked() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../admin/console");
     if !npm(&folder, &["--version"]).is_some_and(|output| output.status.success()) {
-        return println!("console: skipped, there is no npm");
+        return skip("the_console_is_sound_and_walked", "npm is not installed");
     }
     // What the lock file names, once.
     if !folder.join("node_modules/.package-lock.json").exists() {
         let fetched = npm(&folder, &["ci", "--no-audit", "--no-fund", "--loglevel=error"]);
         if !fetched.is_some_and(|output| output.status.success()) {
-            return println!("console: skipped, npm cannot fetch its tools");
+            return skip("the_console_is_sound_and_walked", "`npm ci` fails in admin/console");
         }
     }
     for words in [["test", "--silent"], ["run", "check"], ["run", "lint"]] {
@@ -28,7 +28,7 @@ fn the_console_is_sound_and_walked() {
     dist_is_current(&folder);
     let chromium = std::env::var_os("CHROMIUM").map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);
     if !chromium.exists() {
-        return println!("console: no walk through its screens, there is no {}", chromium.display());
+        return skip("the_console_is_sound_and_walked", "Chromium is not installed; no screen was opened");
     }
     succeeds(&folder, &["run", "walk"]);
 }

@@ -1,14 +1,14 @@
 //! Three bare machines with systemd and nothing but our package: the first hour, typed as the README has it.
 //!
-//! Runs where root, debootstrap, systemd-nspawn, ip and dpkg-deb are, and says elsewhere that it skips. With TAILSCALED and
-//! TAILSCALE (or both on the PATH) a real client logs in at the end.
+//! Runs where root, debootstrap, systemd-nspawn, ip and dpkg-deb are, and is skipped elsewhere. The pinned `tailscaled`
+//! logs in on one of the machines, whose network leads nowhere.
 
 use std::{
     path::{Path, PathBuf},
     process::{Command, Output},
 };
 
-use chaos_tests::programs;
+use chaos_tests::{programs, skip::skip};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -51,12 +51,11 @@ fn three_machines_serve_a_tailnet() {
             &format!("curl -fsS --resolve hs.example.com:443:{NET}.{} https://hs.example.com/health", &name[2..]),
         );
     }
-    if machines.start_client("hs3") {
-        machines.run("hs3", &format!("{up} --timeout=60s"));
-        println!("machines: a client is online after {:.1} s", began.elapsed().as_secs_f32());
-        let nodes = machines.json("hs1", "hsraft nodes list -o json");
-        assert_eq!(nodes[0]["online"], true, "{nodes}");
-    }
+    machines.start_client("hs3");
+    machines.run("hs3", &format!("{up} --timeout=60s"));
+    println!("machines: a client is online after {:.1} s", began.elapsed().as_secs_f32());
+    let nodes = machines.json("hs1", "hsraft nodes list -o json");
+    assert_eq!(nodes[0]["online"], true, "{nodes}");
 
     // A second init changes nothing, and says what is there.
     let refused = machines.output("hs1", "hsraft init https://other.example.com");
@@ -104,13 +103,13 @@ struct Machines {
 }
 
 impl Machines {
-    /// None, with a printed reason, where machines cannot be started.
+    /// None, and the test is skipped, where machines cannot be started.
     fn new() -> Option<Machines> {
         let is_root = Command::new("id").arg("-u").output().is_ok_and(|output| output.stdout == b"0\n");
         let missing =
             ["debootstrap", "systemd-nspawn", "ip", "dpkg-deb"].into_iter().find(|tool| on_path(tool).is_none());
         if let Some(missing) = (!is_root).then_some("root").or(missing) {
-            println!("skipped: machines with systemd need {missing}");
+            skip("three_machines_serve_a_tailnet", &format!("machines with systemd need {missing}"));
             return None;
         }
         Some(Machines { folder: tempfile::Builder::new().prefix("machines-").tempdir_in("/var/tmp").unwrap() })
@@ -173,14 +172,9 @@ impl Machines {
         command
     }
 
-    /// A real client as a service of the machine, where this machine has one.
-    fn start_client(&self, name: &str) -> bool {
-        let program =
-            |variable: &str, name: &str| std::env::var_os(variable).map(PathBuf::from).or_else(|| on_path(name));
-        let (Some(daemon), Some(cli)) = (program("TAILSCALED", "tailscaled"), program("TAILSCALE", "tailscale")) else {
-            println!("no client logs in: no tailscaled and tailscale here (set TAILSCALED and TAILSCALE)");
-            return false;
-        };
+    /// A real client as a service of the machine.
+    fn start_client(&self, name: &str) {
+        let programs::TailscalePrograms { daemon, cli } = programs::tailscale().unwrap();
         self.put(name, &daemon, "/usr/bin/tailscaled");
         self.put(name, &cli, "/usr/bin/tailscale");
         self.run(
@@ -190,7 +184,6 @@ impl Machines {
              --socket=/run/tailscale/tailscaled.sock",
         );
         self.run(name, "until tailscale status --json >/dev/null 2>&1; do sleep 0.1; done");
-        true
     }
 }
 

@@ -5,10 +5,11 @@
 
 use chaos_tests::{
     programs,
+    skip::skip,
     torture::{
         failpoints::{self, FailpointAction},
         kills::{self, KillRequest},
-        report::Report,
+        report::{Report, Verdict},
     },
 };
 
@@ -22,6 +23,7 @@ async fn nothing_acknowledged_is_lost() {
     let mut report = Report::begin(&world::real::world(), seed, "hsraft".into(), "debug");
     let options = KillRequest { rounds, seed, program: None, only: &[], enough: 1 };
     kills::run(&options, &mut report).await.unwrap();
+    report_skips("nothing_acknowledged_is_lost", &report);
     assert!(report.holds(), "{}", report.to_text());
 }
 
@@ -34,5 +36,13 @@ async fn members_come_back_from_failpoints() {
     let actions = &[FailpointAction::Abort, FailpointAction::Return];
     let options = failpoints::FailpointRequest { seed, program: &program, actions, filter: "", visits: 12 };
     failpoints::run(&options, &mut report).await.unwrap();
+    report_skips("members_come_back_from_failpoints", &report);
     assert!(report.holds(), "{}", report.to_text());
+}
+
+/// A report also holds when measurements were not possible.
+fn report_skips(test: &str, report: &Report) {
+    for figure in report.figures.iter().filter(|figure| figure.verdict == Verdict::Skip) {
+        skip(test, &figure.because.join("; "));
+    }
 }

@@ -34,7 +34,7 @@ command -v flock >/dev/null || missing+=(util-linux)
 # bindgen reads RocksDB's header with libclang; clang's own headers come along.
 have_libclang || missing+=(libclang-dev)
 for tool in "$@"; do
-    command -v "${tool%%=*}" >/dev/null || missing+=("${tool#*=}")
+    PATH=$PATH:/usr/sbin command -v "${tool%%=*}" >/dev/null || missing+=("${tool#*=}")
 done
 if [ ${#missing[@]} -gt 0 ]; then
     command -v apt-get >/dev/null || die "please install: ${missing[*]} (this system has no apt-get)"

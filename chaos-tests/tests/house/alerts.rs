@@ -142,7 +142,7 @@ fn promtool_agrees() {
     let run = |words: &[&str]| Command::new("promtool").args(words).current_dir(&folder).output();
     match run(&["--version"]) {
         Ok(output) if output.status.success() => {}
-        _ => return println!("skipped: promtool is not installed (Debian: prometheus)"),
+        _ => return chaos_tests::skip::skip("promtool_agrees", "promtool is not installed"),
     }
     for words in [
         &["check", "rules", "backup-and-integrity.yml", "cluster.yml", "clients.yml"][..],

@@ -1,4 +1,4 @@
-//! Third-party programs, where this machine has them, with three members in this process.
+//! Third-party programs against real members: proxies, where this machine has them, and the pinned `tailscaled`.
 
 mod proxies;
 mod tailscaled;

@@ -11,7 +11,10 @@ use std::{
     time::Duration,
 };
 
-use chaos_tests::client::{Connection, Identity, MapStream, RegisterOutcome};
+use chaos_tests::{
+    client::{Connection, Identity, MapStream, RegisterOutcome},
+    skip::skip,
+};
 use node::options::TlsFiles;
 use rustls::{ClientConfig, RootCertStore, pki_types::CertificateDer};
 use serde_json::Value;
@@ -217,7 +220,7 @@ async fn behaves(what: &str, mut trio: Trio, port: u16, secrets: &Secrets) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn haproxy_ends_tls() {
-    let Some(haproxy) = find("haproxy") else { return println!("skipped: no haproxy here (Debian: haproxy)") };
+    let Some(haproxy) = find("haproxy") else { return skip("haproxy_ends_tls", "haproxy is not installed") };
     let trio = Trio::up(None).await;
     let (secrets, port) = (Secrets::new(&trio.world), free_port(&trio.world).await);
     let config = write(&trio.world, &secrets, "haproxy.cfg", sample("haproxy.cfg", &trio, port, &secrets));
@@ -227,7 +230,7 @@ async fn haproxy_ends_tls() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn haproxy_passes_tls_on() {
-    let Some(haproxy) = find("haproxy") else { return println!("skipped: no haproxy here (Debian: haproxy)") };
+    let Some(haproxy) = find("haproxy") else { return skip("haproxy_passes_tls_on", "haproxy is not installed") };
     let world = world::real::world();
     let (secrets, port) = (Secrets::new(&world), free_port(&world).await);
     let trio = Trio::up(Some(TlsFiles { cert: secrets.path("cert.pem"), key: secrets.path("key.pem") })).await;
@@ -239,7 +242,7 @@ async fn haproxy_passes_tls_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nginx_ends_tls() {
-    let Some(nginx) = find("nginx") else { return println!("skipped: no nginx here (Debian: nginx)") };
+    let Some(nginx) = find("nginx") else { return skip("nginx_ends_tls", "nginx is not installed") };
     let trio = Trio::up(None).await;
     let (secrets, port) = (Secrets::new(&trio.world), free_port(&trio.world).await);
     let config = write(&trio.world, &secrets, "nginx.conf", sample("nginx.conf", &trio, port, &secrets));
@@ -252,7 +255,7 @@ async fn nginx_ends_tls() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn caddy_ends_tls() {
-    let Some(caddy) = find("caddy") else { return println!("skipped: no caddy here (Debian: caddy)") };
+    let Some(caddy) = find("caddy") else { return skip("caddy_ends_tls", "caddy is not installed") };
     let trio = Trio::up(None).await;
     let (secrets, port) = (Secrets::new(&trio.world), free_port(&trio.world).await);
     let config = write(&trio.world, &secrets, "Caddyfile", sample("Caddyfile", &trio, port, &secrets));

@@ -1,6 +1,6 @@
-//! The real `tailscaled`, where this machine has one: two daemons log in through two members and ping each other.
+//! The real `tailscaled`, in the version that `chaos-tests/tailscale` pins: daemons log in and reach each other.
 //!
-//! Uses the programs named by TAILSCALED and TAILSCALE, or those on PATH; skipped when there are none.
+//! Each test runs in a network namespace of its own, with its members, so that no daemon can reach the Internet.
 
 use std::{
     path::{Path, PathBuf},
@@ -8,9 +8,13 @@ use std::{
     time::Duration,
 };
 
-use chaos_tests::torture::{
-    cluster_network::ClusterNetwork,
-    process_cluster::{ClusterPlan, ProcessCluster},
+use chaos_tests::{
+    programs::{self, TailscalePrograms},
+    skip::skip,
+    torture::{
+        cluster_network::ClusterNetwork,
+        process_cluster::{ClusterPlan, ProcessCluster},
+    },
 };
 use tokio::{
     process::{Child, Command},
@@ -21,10 +25,7 @@ use crate::trio;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_daemons_ping_each_other() {
-    let (Some(daemon), Some(cli)) = (find("TAILSCALED", "tailscaled"), find("TAILSCALE", "tailscale")) else {
-        println!("skipped: no tailscaled and tailscale here (set TAILSCALED and TAILSCALE, or put them on PATH)");
-        return;
-    };
+    let Some(TailscalePrograms { daemon, cli }) = isolate("two_daemons_ping_each_other") else { return };
     let cluster = start(3).await;
     let one = Daemon::log_in(&cluster, &daemon, &cli, "daemon-one", 0).await;
     let two = Daemon::log_in(&cluster, &daemon, &cli, "daemon-two", 1).await;
@@ -35,10 +36,7 @@ async fn two_daemons_ping_each_other() {
 /// A port that is not allowed is closed, an allowed one open, and when the policy changes it is the other way round.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_daemons_obey_the_policy() {
-    let (Some(daemon), Some(cli)) = (find("TAILSCALED", "tailscaled"), find("TAILSCALE", "tailscale")) else {
-        println!("skipped: no tailscaled and tailscale here (set TAILSCALED and TAILSCALE, or put them on PATH)");
-        return;
-    };
+    let Some(TailscalePrograms { daemon, cli }) = isolate("two_daemons_obey_the_policy") else { return };
     let cluster = start(1).await;
     let (first, second) = (greeter(&cluster).await, greeter(&cluster).await);
     allow(&cluster, first).await;
@@ -64,11 +62,8 @@ async fn two_daemons_obey_the_policy() {
 /// SSH check mode: the connection is held until somebody approves it at another member; the next one is not held.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shell_waits_for_a_person() {
-    let (Some(daemon), Some(cli)) = (find("TAILSCALED", "tailscaled"), find("TAILSCALE", "tailscale")) else {
-        println!("skipped: no tailscaled and tailscale here (set TAILSCALED and TAILSCALE, or put them on PATH)");
-        return;
-    };
-    let Some(ssh) = find("SSH_CLIENT_PROGRAM", "ssh") else { return println!("skipped: no ssh here") };
+    let Some(TailscalePrograms { daemon, cli }) = isolate("a_shell_waits_for_a_person") else { return };
+    let Some(ssh) = find_ssh() else { return skip("a_shell_waits_for_a_person", "ssh is not installed") };
     let cluster = start(3).await;
     let policy = r#"{
         "acls": [{"action": "accept", "src": ["*"], "dst": ["*:*"]}],
@@ -121,10 +116,7 @@ async fn a_shell_waits_for_a_person() {
 /// only the dead address is left.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_dial_plan_survives_a_dead_address() {
-    let (Some(daemon), Some(cli)) = (find("TAILSCALED", "tailscaled"), find("TAILSCALE", "tailscale")) else {
-        println!("skipped: no tailscaled and tailscale here (set TAILSCALED and TAILSCALE, or put them on PATH)");
-        return;
-    };
+    let Some(TailscalePrograms { daemon, cli }) = isolate("the_dial_plan_survives_a_dead_address") else { return };
     let mut trio = trio::Trio::up(None).await;
     let settings = (**trio.anybody().cluster().latest().settings()).clone();
     let with_plan = |dial_plan| state_machine::Command::ApplySettings {
@@ -218,7 +210,7 @@ impl Daemon {
             .args(["--tun=userspace-networking", "--port=0", "--no-logs-no-support"])
             .arg(format!("--statedir={}", folder.path().display()))
             .arg(format!("--socket={socket}"))
-            // Only the loopback interface may be up on a build machine; the client would wait for another.
+            // The namespace has only a loopback interface; the client would wait for another.
             .env("TS_ASSUME_NETWORK_UP_FOR_TEST", "1")
             .env("TS_NO_LOGS_NO_SUPPORT", "true")
             .env("TS_PANIC_IF_HIT_MAIN_CONTROL", "1")
@@ -282,9 +274,42 @@ impl Daemon {
     }
 }
 
-fn find(variable: &str, name: &str) -> Option<PathBuf> {
-    if let Some(named) = std::env::var_os(variable) {
+/// Set for the run of a test that is inside its namespace.
+const ISOLATED: &str = "HSRAFT_TEST_ISOLATED";
+
+/// Runs this program again, with only `test`, in a network namespace that has nothing but a loopback interface.
+///
+/// Inside the namespace it returns the client's programs. Outside it returns `None`, once the test has passed inside.
+fn isolate(test: &str) -> Option<TailscalePrograms> {
+    let programs = programs::tailscale().unwrap();
+    if std::env::var_os(ISOLATED).is_some() {
+        return Some(programs);
+    }
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tailscale/isolate.sh");
+    let probe = std::process::Command::new(&script).arg("true").output().unwrap();
+    if !probe.status.success() {
+        skip(test, &format!("cannot create a network namespace: {}", String::from_utf8_lossy(&probe.stderr)));
+        return None;
+    }
+    let output = std::process::Command::new(&script)
+        .arg(std::env::current_exe().unwrap())
+        .args(["--exact", &format!("tailscaled::{test}"), "--nocapture"])
+        .env(ISOLATED, "1")
+        .env("TAILSCALED", programs.daemon)
+        .env("TAILSCALE", programs.cli)
+        .env("HSRAFT_BIN", programs::hsraft().unwrap())
+        .output()
+        .unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    print!("{printed}{}", String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "the test failed in its namespace: {}", output.status);
+    assert!(printed.contains("running 1 test\n"), "no test is named {test}");
+    None
+}
+
+fn find_ssh() -> Option<PathBuf> {
+    if let Some(named) = std::env::var_os("SSH_CLIENT_PROGRAM") {
         return Some(PathBuf::from(named));
     }
-    std::env::split_paths(&std::env::var_os("PATH")?).map(|folder| folder.join(name)).find(|file| file.is_file())
+    std::env::split_paths(&std::env::var_os("PATH")?).map(|folder| folder.join("ssh")).find(|file| file.is_file())
 }
