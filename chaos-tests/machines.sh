@@ -5,24 +5,32 @@
 #   machines.sh up hs1 hs2 hs3       start machines; the number in a name is the last part of its address (10.77.0.1, …)
 #   machines.sh sh hs1 'COMMAND'     run a command there, as root
 #   machines.sh put hs1 FILE PATH    copy a file there
+#   machines.sh root hs1             print where this system sees its files, also those in /run, while it is up
 #   machines.sh reboot hs1           stop in order and start again
 #   machines.sh kill hs1             as if the power failed; `up` starts it again
 #   machines.sh down                 end all of them and forget their disks
 #
 # MACHINES names the folder they live in; MACHINES_NET the first three parts of their addresses, when several such
 # networks exist at a time. The first start downloads Debian (two minutes) into HSRAFT_CACHE.
+#
+# Network namespaces that exist already (hsraft-10-77-0 for the bridge, hsraft-10-77-0-hs1, …) are used as they are, so a
+# caller can wire the machines differently; `down` removes them as well.
 set -euo pipefail
 folder=${MACHINES:-${TMPDIR:-/var/tmp}/hsraft-machines}
 net=${MACHINES_NET:-10.77.0}
 bridge_space=hsraft-${net//./-}
 base=${HSRAFT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/hsraft}/debian-machine
 
-make_base() {
+make_base() (
+    [ ! -e "$base/.complete" ] || return 0
+    # Several networks may start at the same time.
+    mkdir -p "$(dirname "$base")"
+    exec 9>"$base.lock"
+    flock 9
     [ ! -e "$base/.complete" ] || return 0
     local mirror
     # The one this machine installs from.
     mirror=$(grep -rhoE 'https?://[^ ]+/debian/?( |$)' /etc/apt/sources.list /etc/apt/sources.list.d 2>/dev/null | head -n 1 | tr -d ' ' || true)
-    mkdir -p "$(dirname "$base")"
     rm -rf "$base"
     debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,iproute2,curl,ca-certificates,openssl,procps,libstdc++6 \
         bookworm "$base" "$mirror" >"$base.log" || { tail -n 5 "$base.log" >&2; return 1; }
@@ -33,7 +41,7 @@ make_base() {
     done
     : >"$base/etc/machine-id"
     touch "$base/.complete"
-}
+)
 
 make_network() {
     [ ! -e "/run/netns/$bridge_space" ] || return 0
@@ -58,6 +66,27 @@ plug_in() {
     ip -n "$space" route add default via "$net.254"
 }
 
+# Machines in one control group would share the group of each unit too, and stopping hsraft.service on one would stop it on
+# all. So each gets its own, below the caller's, in the hierarchies that systemd manages.
+new_control_groups() {
+    local mount
+    if mount=$(findmnt -rnf -t cgroup2 -o TARGET); then
+        echo "$mount$(sed -n 's/^0:://p' /proc/self/cgroup)/$(space "$1")"
+    fi
+    if mount=$(findmnt -rnf -t cgroup -O name=systemd -o TARGET); then
+        echo "$mount$(sed -n 's/^[0-9]*:name=systemd://p' /proc/self/cgroup)/$(space "$1")"
+    fi
+}
+
+remove_control_groups() {
+    local group
+    [ -e "$folder/$1.groups" ] || return 0
+    while read -r group; do
+        # The kernel refuses while the last processes are still exiting; the next start then uses the group again.
+        find "$group" -depth -type d -delete 2>/dev/null || true
+    done <"$folder/$1.groups"
+}
+
 # The machine's systemd, as this system numbers it.
 init_of() { pgrep -P "$(cat "$folder/$1.pid")" | head -n 1 | grep .; }
 
@@ -69,7 +98,7 @@ run_in() {
 }
 
 start() {
-    local disk=$folder/$1 state _
+    local disk=$folder/$1 state group _
     if [ -e "$disk.pid" ] && kill -0 "$(cat "$disk.pid")" 2>/dev/null; then return; fi
     if [ ! -e "$disk" ]; then
         cp -a --reflink=auto "$base" "$disk"
@@ -82,9 +111,16 @@ start() {
         } >"$disk/etc/hosts"
     fi
     plug_in "$1"
-    setsid systemd-nspawn --quiet --boot --keep-unit --register=no --machine="$1" --directory="$disk" \
-        --network-namespace-path="/run/netns/$(space "$1")" --resolv-conf=off --timezone=off --console=read-only \
-        --link-journal=no </dev/null >>"$disk.console" 2>&1 &
+    new_control_groups "$1" >"$disk.groups"
+    (
+        while read -r group; do
+            mkdir -p "$group"
+            echo "$BASHPID" >"$group/cgroup.procs"
+        done <"$disk.groups"
+        exec setsid systemd-nspawn --quiet --boot --keep-unit --register=no --machine="$1" --directory="$disk" \
+            --network-namespace-path="/run/netns/$(space "$1")" --resolv-conf=off --timezone=off --console=read-only \
+            --link-journal=no
+    ) </dev/null >>"$disk.console" 2>&1 &
     echo $! >"$disk.pid"
     for _ in $(seq 150); do
         state=$(run_in "$1" 'systemctl is-system-running' 2>/dev/null || true)
@@ -102,6 +138,7 @@ stop() { # $2: the signal; systemd takes SIGRTMIN+4 for "power off"
     if init=$(init_of "$1" 2>/dev/null); then kill -s "$2" "$init"; fi
     while kill -0 "$outer" 2>/dev/null; do sleep 0.1; done
     rm -f "$folder/$1.pid"
+    remove_control_groups "$1"
 }
 
 what=$1
@@ -115,6 +152,10 @@ up)
     ;;
 sh) run_in "$@" ;;
 put) install -D -m "$(stat -c %a "$2")" "$2" "$folder/$1/${3#/}" ;;
+root)
+    init=$(init_of "$1")
+    echo "/proc/$init/root"
+    ;;
 reboot)
     stop "$1" RTMIN+4
     start "$1"
@@ -127,7 +168,7 @@ down)
         stop "$machine" KILL
     done
     # Those of killed machines as well.
-    for space in /run/netns/"$bridge_space"*; do
+    for space in /run/netns/"$bridge_space" /run/netns/"$bridge_space"-*; do
         [ ! -e "$space" ] || ip netns del "$(basename "$space")"
     done
     rm -rf "$folder"

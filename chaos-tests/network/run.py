@@ -1,0 +1,192 @@
+#!/usr/bin/env python3
+"""Runs the package on machines that are far apart, behind NAT and on slow links, and compares the results with goals.
+
+Exits with 1 when a goal is missed or a scenario does not reach its end. README.md describes the scenarios.
+"""
+
+import argparse
+import multiprocessing
+import os
+import queue
+import shutil
+import signal
+import sys
+import tempfile
+import time
+import traceback
+from collections.abc import Callable
+from contextlib import ExitStack
+from multiprocessing.queues import Queue
+from pathlib import Path
+from types import FrameType
+
+from admin_api import ApiError
+from lab import Lab, Options
+from report import Results, render
+from scenarios import bad_address, create, failover, round_trip, slow_links, upgrade
+from scenarios.context import Context
+from system import ScenarioError
+
+# The longest come first, so that parallel jobs end at about the same time.
+SCENARIOS: dict[str, Callable[[Context], None]] = {
+    "round-trip": round_trip.run,
+    "failover": failover.lose_leader,
+    "create": create.run,
+    "partial-partition": failover.cut_leader_from_two,
+    "far-member": failover.lose_near_member,
+    "bad-address": bad_address.run,
+    "backup": slow_links.upload_backup,
+    "relay": slow_links.fill_uplink_with_relay_traffic,
+    "catch-up": slow_links.catch_up,
+    "policy": slow_links.commit_policies,
+    "upgrade": upgrade.run,
+}
+
+# The programs that are needed, and the Debian packages that have them.
+TOOLS = {
+    "debootstrap": "debootstrap",
+    "dnsmasq": "dnsmasq-base",
+    "ip": "iproute2",
+    "journalctl": "systemd",
+    "nft": "nftables",
+    "openssl": "openssl",
+    "ping": "iputils-ping",
+    "sysctl": "procps",
+    "systemd-nspawn": "systemd-container",
+    "tc": "iproute2",
+}
+
+
+def main() -> int:
+    arguments = parse_arguments()
+    options = Options(arguments.deb, arguments.old_deb, arguments.tailscale, arguments.runs)
+    names = [name for name in SCENARIOS if {name, "all"} & set(arguments.scenarios)] * arguments.repeat
+    folder = Path(tempfile.mkdtemp(prefix="hsraft-network-", dir=arguments.work))
+    print(f"journals, commands and the clients' logs go to {folder}/logs", flush=True)
+
+    began = time.monotonic()
+    subnets = range(arguments.subnet, arguments.subnet + min(arguments.jobs, len(names)))
+    all_results = run_jobs(options, names, subnets, folder)
+    report = render(all_results)
+    print(f"\n{report}\n{(time.monotonic() - began) / 60:.1f} minutes; logs are in {folder}/logs")
+    if arguments.report is not None:
+        arguments.report.write_text(report)
+    return 0 if all(results.passed for results in all_results) else 1
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    choices = [*SCENARIOS, "all"]
+    add("scenarios", nargs="+", choices=choices, metavar="SCENARIO", help=", ".join(choices))
+    add("--deb", type=existing_path, required=True, metavar="FILE", help="the package to test")
+    add("--old-deb", type=existing_path, metavar="FILE", help="the package that `upgrade` starts from")
+    add("--tailscale", type=existing_path, required=True, metavar="DIR", help="has tailscaled and tailscale")
+    add("--runs", type=positive, default=10, metavar="N", help="runs of each time that has a goal (10)")
+    add("--repeat", type=positive, default=1, metavar="N", help="runs of each whole scenario, on a new cluster (1)")
+    add("--jobs", type=positive, default=1, metavar="N", help="scenarios at a time, each in the next subnet (1)")
+    add("--subnet", type=positive, default=100, metavar="N", help="addresses are 10.77.N.x (100)")
+    add("--work", type=existing_path, default="/var/tmp", metavar="DIR", help="for disks and logs (/var/tmp)")
+    add("--report", type=Path, metavar="FILE", help="also write the table there")
+    arguments = parser.parse_args()
+
+    if arguments.old_deb is None and {"upgrade", "all"} & set(arguments.scenarios):
+        parser.error("the scenario `upgrade` needs --old-deb")
+    if arguments.subnet + arguments.jobs > 256:
+        parser.error("--subnet and --jobs reach beyond 10.77.255")
+    for program in ("tailscaled", "tailscale"):
+        if not os.access(arguments.tailscale / program, os.X_OK):
+            parser.error(f"{arguments.tailscale} has no program {program}")
+    if os.geteuid() != 0:
+        parser.error("machines and network namespaces need root")
+    if missing := sorted({package for tool, package in TOOLS.items() if shutil.which(tool) is None}):
+        parser.error(f"programs are missing; run: apt install {' '.join(missing)}")
+    return arguments
+
+
+def existing_path(text: str) -> Path:
+    if not Path(text).exists():
+        raise argparse.ArgumentTypeError(f"{text} does not exist")
+    return Path(text).resolve()
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError("must be at least 1")
+    return int(text)
+
+
+def run_jobs(options: Options, names: list[str], subnets: range, folder: Path) -> list[Results]:
+    """Returns results for each of `names`, also for those that an interrupted or crashed job never finished."""
+    pending: Queue[tuple[int, str] | None] = multiprocessing.Queue()
+    finished: Queue[tuple[int, Results]] = multiprocessing.Queue()
+    for task in [*enumerate(names), *(None for _ in subnets)]:
+        pending.put(task)
+    jobs = [
+        multiprocessing.Process(target=run_job, args=(options, subnet, folder, pending, finished)) for subnet in subnets
+    ]
+    for job in jobs:
+        job.start()
+
+    def stop_jobs(_signal: int, _frame: FrameType | None) -> None:
+        for job in jobs:
+            job.terminate()
+
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, stop_jobs)
+
+    all_results = [Results(name, error="it was not run to its end") for name in names]
+    while any(job.is_alive() for job in jobs) or not finished.empty():
+        try:
+            index, results = finished.get(timeout=0.5)
+        except queue.Empty:
+            continue
+        all_results[index] = results
+    return all_results
+
+
+def run_job(
+    options: Options,
+    subnet: int,
+    folder: Path,
+    pending: "Queue[tuple[int, str] | None]",
+    finished: "Queue[tuple[int, Results]]",
+) -> None:
+    """Takes scenarios until none is left, and runs them in a lab of its own."""
+
+    def unwind(_signal: int, _frame: FrameType | None) -> None:
+        # A second signal must not interrupt the cleaning up.
+        signal.signal(signal.SIGTERM, lambda _signal, _frame: None)
+        sys.exit(1)
+
+    # Ctrl-C reaches only the main process, which passes it on.
+    os.setsid()
+    signal.signal(signal.SIGTERM, unwind)
+    with ExitStack() as cleanup:
+        lab = Lab(options, subnet, folder / str(subnet), cleanup)
+        for index, name in iter(pending.get, None):
+            finished.put((index, run_scenario(lab, name, folder / "logs" / f"{index + 1}-{name}")))
+            lab.reset()
+
+
+def run_scenario(lab: Lab, name: str, logs: Path) -> Results:
+    logs.mkdir(parents=True)
+    results, began = Results(name), time.monotonic()
+    results.say("begins")
+    with ExitStack() as cleanup:
+        cleanup.callback(lab.save_logs, logs)
+        try:
+            SCENARIOS[name](Context(lab, results, logs, cleanup))
+        except (ScenarioError, ApiError) as error:
+            results.error = str(error)
+        except Exception:
+            # The other scenarios are still worth running.
+            results.error = traceback.format_exc()
+    if results.error is not None:
+        results.say(results.error)
+    results.say(f"{'passed' if results.passed else 'FAILED'} after {time.monotonic() - began:.0f} s")
+    return results
+
+
+if __name__ == "__main__":
+    sys.exit(main())

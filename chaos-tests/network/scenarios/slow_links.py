@@ -1,0 +1,197 @@
+"""Bulk data on uplinks of one or two Mbit/s, between members that are 70 ms apart."""
+
+import math
+import time
+from collections.abc import Sequence
+
+import bucket
+import cluster
+import policies
+from admin_api import ApiError
+from machine import CONFIG, SERVICE_ENVIRONMENT, Machine
+from network import Links
+from scenarios.context import Context
+from system import ScenarioError, wait_until
+from traffic import Stream
+from writer import Writer
+
+SLOW_MBIT = 2
+SLOW = Links(round_trip_ms=70, uplink_mbit=SLOW_MBIT)
+SLOWEST = Links(round_trip_ms=70, uplink_mbit=1)
+GIVE_UP_SECS = 240
+
+ENTRIES_BEHIND = 10_000
+BACKUP_BYTES = 5_000_000
+BUCKET_HOST_NUMBER = 100
+WITH_CREDENTIALS = f"set -a; . {SERVICE_ENVIRONMENT};"
+RELAY_SECS = 60
+# The share of its rate from which an uplink counts as full.
+FULL = 0.95
+
+
+def commit_policies(context: Context) -> None:
+    members = cluster.form(context.lab, 3)
+    cluster.settle(context.lab, members, SLOW)
+    writer = Writer()
+    with writer.steadily(members):
+        for kind, make in (("realistic", policies.realistic), ("incompressible", policies.incompressible)):
+            for role in ("the leader", "a follower"):
+                leader = cluster.wait_until_healthy(members)
+                member = leader if role == "the leader" else next(other for other in members if other is not leader)
+                context.results.seconds(
+                    f"{kind} 1 MB policy, set at {role}", _commit_policy(context, members, member, make())
+                )
+        cluster.wait_until_healthy(members)
+    _report_writes(context, writer, members, failed_goal=None)
+
+
+def catch_up(context: Context) -> None:
+    members = cluster.form(context.lab, 3)
+    leader, other, behind = members
+    cluster.make_leader(members, leader)
+    behind.run("systemctl stop hsraft")
+    writer = Writer()
+    writer.append_entries(leader, ENTRIES_BEHIND)
+
+    cluster.shape(context.lab, members, SLOW)
+    time.sleep(cluster.ADAPTATION_SECS)
+    with writer.steadily([leader, other]):
+        target = leader.status()["committed"]
+        began = time.monotonic()
+        behind.run("systemctl start --no-block hsraft")
+        wait_until(f"{behind.name} has caught up", lambda: _missing_entries(behind, target), GIVE_UP_SECS)
+        context.results.seconds(f"a member {ENTRIES_BEHIND:,} entries behind catches up", time.monotonic() - began)
+        cluster.wait_until_healthy(members)
+    _report_writes(context, writer, members, failed_goal=None)
+
+
+def upload_backup(context: Context) -> None:
+    members = cluster.form(context.lab, 3)
+    _grow_state(members[0])
+    network = context.lab.network
+    host = network.add_host("bucket", BUCKET_HOST_NUMBER, site=BUCKET_HOST_NUMBER, cleanup=context.cleanup)
+    store = bucket.Bucket(host, context.cleanup)
+    # Out of reach until the uplinks are slow.
+    network.isolate(host)
+    for member in members:
+        _configure_backups(member, store.endpoint)
+    cluster.shape(context.lab, members, SLOWEST)
+    time.sleep(cluster.ADAPTATION_SECS)
+
+    def obstacle() -> str | None:
+        if store.largest_object_bytes() < BACKUP_BYTES:
+            return f"the bucket has no full backup; {store.broken_uploads} uploads were broken off"
+        status = members[0].attempt("hsraft snapshot agent status")
+        return None if status.returncode == 0 else status.stdout
+
+    writer = Writer()
+    with writer.steadily(members):
+        network.heal()
+        began = time.monotonic()
+        wait_until("the backup is finished", obstacle, GIVE_UP_SECS, every_secs=1)
+        context.results.seconds("a 5 MB backup at 1 Mbit/s", time.monotonic() - began)
+    context.results.count("uploads that were broken off", store.broken_uploads)
+    network.shape(Links())
+    members[0].run(
+        f"{WITH_CREDENTIALS} AWS_ENDPOINT_URL={store.endpoint} AWS_ALLOW_HTTP=true "
+        f"hsraft snapshot verify s3://{bucket.NAME}/hsraft"
+    )
+    _report_writes(context, writer, members, failed_goal=None)
+
+
+def fill_uplink_with_relay_traffic(context: Context) -> None:
+    members = cluster.form(context.lab, 3)
+    relay, network = members[0], context.lab.network
+    cluster.settle(context.lab, members, SLOW)
+    first, second = clients = [context.start_client(number, near=relay) for number in (1, 2)]
+    for client in clients:
+        client.log_in(relay)
+    if not first.reaches(second.tailnet_address(), within_secs=30):
+        raise ScenarioError("the clients do not reach each other")
+    if (homes := {client.home_relay() for client in clients}) != {relay.name}:
+        raise ScenarioError(f"the clients are near {relay.name}, but their home relays are {homes}")
+    cluster.make_leader(members, relay)
+
+    # Together they offer twice what the uplink carries.
+    there, back = Stream(first, second, SLOW_MBIT), Stream(second, first, SLOW_MBIT)
+    writer, term = Writer(), relay.status()["summary"]["term"]
+    with writer.steadily(members), there.flowing(), back.flowing():
+        began, sent_before = time.monotonic(), network.uplink_bytes(relay.host)
+        time.sleep(RELAY_SECS)
+        capacity_bytes = (time.monotonic() - began) * SLOW_MBIT * 1e6 / 8
+        used = (network.uplink_bytes(relay.host) - sent_before) / capacity_bytes
+        pause = max(writer.longest_pause([member], began) for member in members)
+    relayed = (there.received_bytes + back.received_bytes) / capacity_bytes
+    context.results.say(f"the uplink was {used:.0%} full, and {relayed:.0%} of its rate reached the clients")
+    context.results.seconds("longest pause at any member", pause)
+    context.results.count("elections", relay.status()["summary"]["term"] - term)
+    _report_writes(context, writer, members, failed_goal=0)
+    if used < FULL or relayed < 0.5:
+        raise ScenarioError(f"relay traffic did not fill the uplink: {used:.0%} used, {relayed:.0%} relayed")
+
+
+def _commit_policy(context: Context, members: Sequence[Machine], member: Machine, text: str) -> float:
+    """Returns how long the command took; infinite if it failed."""
+    began = time.monotonic()
+    try:
+        _set_policy(member, text)
+    except ScenarioError as error:
+        context.results.say(str(error))
+        return math.inf
+    took = time.monotonic() - began
+    _await_policy(members, text)
+    return took
+
+
+def _set_policy(member: Machine, text: str) -> None:
+    member.file("/root/policy.hujson").write_text(text)
+    member.run("hsraft policy set -f policy.hujson", GIVE_UP_SECS)
+
+
+def _await_policy(members: Sequence[Machine], text: str) -> None:
+    def obstacle() -> str | None:
+        try:
+            others = [member.name for member in members if member.get("/policy")["policy"] != text]
+        except ApiError as error:
+            return str(error)
+        return f"{others} have another one" if others else None
+
+    wait_until("every member has the policy", obstacle, GIVE_UP_SECS, every_secs=1)
+
+
+def _missing_entries(member: Machine, index: int) -> str | None:
+    try:
+        applied = member.status()["applied"]
+    except ApiError as error:
+        return str(error)
+    return None if applied >= index else f"{member.name} has applied {applied} of {index}"
+
+
+def _grow_state(member: Machine) -> None:
+    """Earlier policies stay in the state, as its history."""
+    for _ in range(10):
+        _set_policy(member, policies.incompressible())
+        member.run("rm -f size.hsfull; hsraft snapshot save size.hsfull")
+        if member.file("/root/size.hsfull").stat().st_size >= BACKUP_BYTES:
+            return
+    raise ScenarioError(f"ten policies do not make a backup of {BACKUP_BYTES} bytes")
+
+
+def _configure_backups(member: Machine, endpoint: str) -> None:
+    """As deploy/runbooks/backup-and-disaster.md says."""
+    settings = (
+        f"  backup_url: s3://{bucket.NAME}/hsraft\n  backup_s3:\n    endpoint: {endpoint}\n    allow_http: true\n"
+    )
+    before, _, after = member.file(CONFIG).read_text().partition("\ncluster:\n")
+    member.file(CONFIG).write_text(f"{before}\ncluster:\n{settings}{after}")
+    member.file(SERVICE_ENVIRONMENT).write_text("AWS_ACCESS_KEY_ID=test\nAWS_SECRET_ACCESS_KEY=test\n")
+    member.file(SERVICE_ENVIRONMENT).chmod(0o600)
+    member.run(f"{WITH_CREDENTIALS} hsraft configtest && hsraft restart")
+
+
+def _report_writes(context: Context, writer: Writer, members: Sequence[Machine], failed_goal: int | None) -> None:
+    failed = writer.failed()
+    if failed:
+        context.results.say(f"the first write that failed, at {failed[0].member.name}: {failed[0].error}")
+    context.results.count("failed writes", len(failed), failed_goal)
+    context.results.count("acknowledged writes that are lost", writer.count_lost(members), goal=0)

@@ -1,0 +1,58 @@
+"""A rolling upgrade and its rollback under a steady writer, as deploy/runbooks/upgrade.md has them."""
+
+import hashlib
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+import cluster
+from machine import Machine
+from scenarios.context import Context
+from system import ScenarioError, wait_until
+from writer import Writer
+
+
+def run(context: Context) -> None:
+    old, new = context.lab.options.old_package, context.lab.options.package
+    assert old is not None, "run.py requires --old-deb for this scenario"
+    members = cluster.form(context.lab, 3, old)
+    members[0].run("rm -f before-upgrade.hsrbak; hsraft snapshot save before-upgrade.hsrbak")
+    writer = Writer()
+    for walk, package in (("upgrade", new), ("rollback", old)):
+        began = time.monotonic()
+        with writer.steadily(members):
+            failed = sum(_replace_program(members, member, package, writer) for member in members)
+            context.results.seconds(f"longest pause, {walk}", writer.longest_pause(members, began))
+        context.results.count(f"failed writes at members that were not restarting, {walk}", failed)
+        context.results.count(f"acknowledged writes that are lost, {walk}", writer.count_lost(members), goal=0)
+        members[0].run("hsraft verify --cluster")
+
+
+def _replace_program(members: Sequence[Machine], member: Machine, package: Path, writer: Writer) -> int:
+    """Returns how many writes failed at the other members meanwhile."""
+    began, program_before = time.monotonic(), _running_program(member)
+    member.install(package)
+    member.run("hsraft restart")
+    if _running_program(member) == program_before:
+        raise ScenarioError(f"{member.name} runs the same program as before it got {package.name}")
+    # Each program must both lead and follow the other one.
+    _await_writes(members, writer)
+    cluster.make_leader(members, member)
+    _await_writes(members, writer)
+    return sum(write.member is not member for write in writer.failed(since=began))
+
+
+def _running_program(member: Machine) -> str:
+    with open(f"/proc/{member.member_process_id()}/exe", "rb") as program:
+        return hashlib.file_digest(program, "sha256").hexdigest()
+
+
+def _await_writes(members: Sequence[Machine], writer: Writer) -> None:
+    began = time.monotonic()
+
+    def obstacle() -> str | None:
+        served = [write.member for write in writer.acknowledged(since=began)]
+        lacking = [member.name for member in members if served.count(member) < 4]
+        return f"{lacking} do not" if lacking else None
+
+    wait_until("all members take writes", obstacle, cluster.RECOVERY_SECS)
