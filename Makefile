@@ -62,7 +62,7 @@ package:
 
 # The scenarios of chaos-tests/network/README.md: NETWORK="--runs 2 failover relay" chooses some. The scenario `upgrade`
 # begins with the package of OLD_RELEASE, which is built once from the history; OLD_DEB=FILE names another.
-NETWORK ?= --report network.md all
+NETWORK ?= --jobs 2 --report network.md all
 OLD_RELEASE ?= d730167
 OLD_DEB ?= $(if $(filter all upgrade,$(NETWORK)),dist/old/$(OLD_RELEASE).deb)
 NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \

@@ -47,6 +47,10 @@ pub trait Backend: Send + Sync + 'static {
         by: &'a str,
         command: Command,
     ) -> BoxFuture<'a, Result<CommandResult, BackendError>>;
+    /// How long [`Backend::confirm`] may take on the cluster's network.
+    fn confirm_time(&self) -> Duration {
+        Duration::ZERO
+    }
     /// Who leads, who votes, who lags.
     fn raft_view(&self) -> RaftView;
     /// Creates a join token and returns its text, which is shown only once.

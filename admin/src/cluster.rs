@@ -10,6 +10,8 @@ pub mod drills;
 mod events;
 mod members;
 mod raft_backend;
+mod relays;
+mod tolerance;
 
 pub mod policy;
 pub mod ssh_checks;
@@ -34,6 +36,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/cluster/members/{member}/draining" => members::set_draining, Write, "SetMemberDraining", "Drain a member: its clients reconnect elsewhere", &[], &[("draining", "boolean")], NONE;
     POST "/cluster/transfer-leader" => members::transfer_leader, Write, "TransferLeader", "Transfer leadership to a member, or to the one with the newest log", &[], &[("to", "string")], NONE;
     GET "/cluster/status" => members::status, Read, "ClusterStatus", "Show the health of the cluster; works without a quorum", &[], &[], REPLY;
+    GET "/cluster/relays" => relays::list, Read, "ListRelays", "List the relays of the DERP map with their addresses and keys", &[], &[], REPLY;
     GET "/cluster/audit" => audit::list, Read, "ListAudit", "List the audit log: who changed what, when and from where; hash-chained", &[("after", "integer"), ("limit", "integer"), ("before", "integer"), ("by", "string"), ("what", "string"), ("object", "string"), ("id", "string"), ("search", "string")], &[], REPLY;
     GET "/cluster/events" => events::follow, Read, "FollowEvents", "Stream changes as server-sent events with the log index as id; Last-Event-ID resumes", &[("after", "integer"), ("kinds", "string"), ("alive", "integer")], &[], ("", "text/event-stream");
     GET "/cluster/prometheus/nodes" => discovery::nodes, Read, "DiscoverNodes", "List nodes as targets for Prometheus (http_sd_configs)", &[("port", "count"), ("user", "string"), ("tag", "string"), ("online", "boolean")], &[], LIST;

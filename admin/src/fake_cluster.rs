@@ -179,6 +179,9 @@ impl Backend for FakeCluster {
         RaftView {
             me,
             leader,
+            quorum: if leader.is_some() { raft::Quorum::Available } else { raft::Quorum::NoLeader },
+            election_timeout: raft::Timing::lan().election_min(),
+            links: contacts.iter().filter_map(|(id, contact)| Some((*id, *contact.links.get(&me)?))).collect(),
             term: 3,
             voters,
             learners: BTreeSet::new(),

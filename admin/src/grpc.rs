@@ -31,7 +31,7 @@ use crate::{
     Api,
     access::{self, Permission},
     auth::{self, AuthError, Caller},
-    request::BODY_BYTES_MAX,
+    request::POLICY_BODY_BYTES_MAX,
 };
 
 /// Generated from `proto/headscale/v1/headscale.proto`.
@@ -46,7 +46,7 @@ const DESCRIPTION: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/headscale.b
 /// Every gRPC path. Reflection is offered only where no key is required: on the unix socket.
 pub(crate) fn routes(api: &Api) -> Router<Api> {
     let service = proto::headscale_service_server::HeadscaleServiceServer::new(service::Service(api.clone()))
-        .max_decoding_message_size(BODY_BYTES_MAX);
+        .max_decoding_message_size(POLICY_BODY_BYTES_MAX);
     let routes = Router::new()
         .route_service("/headscale.v1.HeadscaleService/{method}", service)
         .layer(middleware::from_fn_with_state(api.clone(), check))

@@ -43,6 +43,7 @@ pub mod v1;
 mod v2;
 
 pub use auth::verify_bcrypt;
+pub use cluster::view::{Verdict, verdict};
 pub use console::session;
 
 use std::{sync::Arc, time::Duration};
@@ -139,7 +140,7 @@ const _: () = assert!(api::CRASH_AFTER.as_millis() == raft::drills::CRASH_AFTER.
 
 /// How long a status waits for proof of a quorum.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a reader waits for this member to catch up with the cluster.
+/// How long a reader on a LAN waits for this member to catch up with the cluster.
 const CATCH_UP: Duration = Duration::from_millis(500);
 
 /// What every handler holds.
@@ -156,7 +157,8 @@ impl Api {
     /// `?consistency=local` does not ask around, `?consistency=linearizable` wants certainty or an error.
     async fn read(&self, query: &Query) -> Result<Arc<State>, ApiError> {
         match query.get("consistency") {
-            None => match tokio::time::timeout(CATCH_UP, self.backend.confirm()).await {
+            None => match tokio::time::timeout(CATCH_UP.max(self.backend.confirm_time()), self.backend.confirm()).await
+            {
                 Ok(Ok(state)) => Ok(state),
                 _ => {
                     stale::mark();

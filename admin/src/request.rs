@@ -14,16 +14,21 @@ use serde::de::DeserializeOwned;
 use crate::status::ApiError;
 
 /// The longest body that is read: 1 MiB.
-pub const BODY_BYTES_MAX: usize = 1 << 20;
+const BODY_BYTES_MAX: usize = 1 << 20;
+/// A policy has up to 1 MiB, and JSON writes each of its quotes and line ends with two bytes.
+pub const POLICY_BODY_BYTES_MAX: usize = 3 << 20;
 
 /// A JSON body.
-pub struct Json<T>(pub T);
+pub struct Json<T, const BYTES_MAX: usize = BODY_BYTES_MAX>(pub T);
 
-impl<T: DeserializeOwned, S: Sync> FromRequest<S> for Json<T> {
+/// A JSON body that holds the text of a policy.
+pub type PolicyJson<T> = Json<T, POLICY_BODY_BYTES_MAX>;
+
+impl<T: DeserializeOwned, S: Sync, const BYTES_MAX: usize> FromRequest<S> for Json<T, BYTES_MAX> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
-        let bytes = read(request.into_body()).await?;
+        let bytes = read(request.into_body(), BYTES_MAX).await?;
         let text = if bytes.trim_ascii().is_empty() { b"{}" } else { &bytes[..] };
         parsed(text).map(Json)
     }
@@ -40,7 +45,7 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for RequiredJson<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
-        let bytes = read(request.into_body()).await?;
+        let bytes = read(request.into_body(), BODY_BYTES_MAX).await?;
         if bytes.trim_ascii().is_empty() {
             return Err(ApiError::invalid("the body is empty, and nothing was changed: send the new value"));
         }
@@ -55,16 +60,16 @@ impl<S: Sync> FromRequest<S> for Text {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
-        let bytes = read(request.into_body()).await?;
+        let bytes = read(request.into_body(), BODY_BYTES_MAX).await?;
         policy::saved_text::decode(&bytes).map(Text).map_err(|error| ApiError::invalid(error.to_string()))
     }
 }
 
-async fn read(body: Body) -> Result<bytes::Bytes, ApiError> {
-    match Limited::new(body, BODY_BYTES_MAX).collect().await {
+async fn read(body: Body, bytes_max: usize) -> Result<bytes::Bytes, ApiError> {
+    match Limited::new(body, bytes_max).collect().await {
         Ok(body) => Ok(body.to_bytes()),
         Err(error) if error.is::<http_body_util::LengthLimitError>() => {
-            Err(ApiError::too_large(format!("the body is longer than {BODY_BYTES_MAX} bytes")))
+            Err(ApiError::too_large(format!("the body is longer than {bytes_max} bytes")))
         }
         Err(error) => Err(ApiError::invalid(format!("the body ended early: {error}"))),
     }

@@ -176,11 +176,14 @@ fn happen(cluster: &Arc<FakeCluster>, deed: &str) -> String {
             return String::new();
         }
         ["member", name, token, silence] => {
+            let silent_ms = duration::parse(silence).unwrap().as_millis() as u64;
+            let link = raft::LinkHealth { round_trip_us: Some(70_400), bits_per_second: Some(9_500_000), silent_ms };
             let contact = MemberContact {
                 lag: Some(2),
                 silent_for: Some(duration::parse(silence).unwrap()),
                 clock_ahead_ms: Some(-1),
                 certificate_ends: Some(cluster.now().after(Duration::from_secs(27 * 86_400 + 3600))),
+                links: [(state_machine::MemberId(1), link)].into(),
                 ..MemberContact::default()
             };
             let member = Member {

@@ -21,11 +21,6 @@ pub(crate) fn mark() {
     let _ = STALE.try_with(|stale| stale.set(true));
 }
 
-/// Whether [`mark`] was called in this request.
-pub(crate) fn is_marked() -> bool {
-    STALE.try_with(Cell::get).unwrap_or(false)
-}
-
 /// Puts the header on marked answers.
 pub(crate) async fn add_header(request: Request, next: Next) -> Response {
     let answer = async {

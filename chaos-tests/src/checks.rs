@@ -16,6 +16,7 @@ pub mod ids_never_reused;
 pub mod invariants_hold;
 pub mod linearizable;
 pub mod log_matching;
+pub mod majority_commits;
 pub mod members_agree;
 pub mod mirrors_equal_full_map;
 pub mod one_address_one_node;
@@ -24,6 +25,7 @@ pub mod planned_restarts;
 pub mod policy_is_obeyed;
 pub mod presence_settles;
 pub mod reads_are_current;
+pub mod relays_are_distinct;
 pub mod rollback_is_noticed;
 
 use std::{
@@ -51,6 +53,9 @@ pub struct Observation<'a> {
     pub members: &'a BTreeSet<u64>,
     /// No more faults will be injected; but devices are switched off and on.
     pub settled: bool,
+    pub liveness: majority_commits::Liveness,
+    /// The machines whose member reports "healthy".
+    pub healthy: &'a BTreeSet<u64>,
     /// How many writes each member answered after everything was healed.
     pub acknowledged_when_healed: &'a BTreeMap<u64, u64>,
     pub history: &'a History,
@@ -92,9 +97,11 @@ pub fn checkers() -> Vec<Box<dyn Checker>> {
         Box::new(invariants_hold::InvariantsHold::default()),
         Box::new(acked_writes_survive::AckedWritesSurvive),
         Box::new(linearizable::Linearizable),
+        Box::new(majority_commits::MajorityCommits::default()),
         Box::new(cluster_heals::ClusterHeals),
         Box::new(planned_restarts::PlannedRestarts),
         Box::new(ca_rotation_completes::CaRotationCompletes),
+        Box::new(relays_are_distinct::RelaysAreDistinct),
         Box::new(backups_restore::BackupsRestore),
         Box::new(presence_settles::PresenceSettles::default()),
         Box::new(mirrors_equal_full_map::MirrorsEqualFullMap),

@@ -43,6 +43,8 @@ pub struct History {
     restarts: Vec<PlannedRestart>,
     /// The longest a write at another member took during each planned restart.
     pub pauses: Vec<Duration>,
+    /// Writes asked after this moment must succeed.
+    only_slow_since: Option<u64>,
 }
 
 /// One member that is restarted as planned, until the next one is.
@@ -95,6 +97,7 @@ pub enum Violation {
     DeltaGap,
     Rollback,
     PlannedRestart,
+    FailedWhileSlow,
 }
 
 /// How much happened.
@@ -142,6 +145,10 @@ impl History {
     pub fn give_up(&mut self, member: u64, begun: u64) {
         trace::event("unanswered", member, b"");
         self.counts.unanswered += 1;
+        if self.only_slow_since.is_some_and(|since| begun > since) {
+            let what = format!("a write at hs{member} failed, although the cluster is intact and only slow");
+            self.note(Violation::FailedWhileSlow, what);
+        }
         if let Some(restart) = self.restart_elsewhere(member, begun) {
             let what = format!("a write at hs{member} went unanswered while hs{} was restarted", restart.machine);
             self.note(Violation::PlannedRestart, what);
@@ -153,6 +160,11 @@ impl History {
         if let Some(restart) = self.restart_elsewhere(member, begun) {
             restart.pause = restart.pause.max(wait);
         }
+    }
+
+    /// Whether writes must succeed from now on.
+    pub fn forbid_failed_writes(&mut self, forbidden: bool) {
+        self.only_slow_since = forbidden.then(|| self.moment());
     }
 
     /// From now on this member is restarted as planned, and nothing else goes wrong.

@@ -2,11 +2,13 @@
 //!
 //! The whole schedule is drawn from the seed before the run, so that single faults can be left out when a run is made
 //! shorter (`cargo sim --minimise`). Only the target of a fault may depend on the run: most interesting faults hit
-//! leaders. Faults overlap.
+//! leaders. Faults overlap, except across clouds, where each lasts long enough to show whether the cluster copes with it.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
+
+use crate::sim::wide_area::Conditions;
 
 /// Which member a fault hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +51,18 @@ pub enum Fault {
     HandOver,
     /// A device loses power and comes back; its connections are not closed. Counted from the first.
     DeviceOff { device: u64, down: Duration },
+    /// From now on all members are this far apart.
+    Distance { round_trip: Duration },
+    /// From now on this member is far from the others, which are on one LAN.
+    FarMember { round_trip: Duration },
+    /// Of five members one is down, and this one is cut from two others: it keeps one.
+    PartialPartition { lasting: Duration },
+    /// From now on uplinks are this slow, and a policy of this size is set at the member.
+    LargeWrite { bytes: usize, uplink_kbit: u64 },
+    /// Relay traffic fills the member's uplink.
+    FullUplink { lasting: Duration },
+    /// Syncs take so long at all other members.
+    OtherDisksSlow { sync: Duration, lasting: Duration },
 }
 
 impl Fault {
@@ -71,6 +85,12 @@ impl Fault {
             Fault::Drift { .. } => "clock drift",
             Fault::HandOver => "hand-over",
             Fault::DeviceOff { .. } => "device off",
+            Fault::Distance { .. } => "distance",
+            Fault::FarMember { .. } => "far member",
+            Fault::PartialPartition { .. } => "partial partition",
+            Fault::LargeWrite { .. } => "large write",
+            Fault::FullUplink { .. } => "full uplink",
+            Fault::OtherDisksSlow { .. } => "other disks slow",
         }
     }
 }
@@ -105,9 +125,71 @@ pub fn fault_schedule(
     strikes
 }
 
+/// The network on which a cluster across clouds is created.
+pub fn wide_area_conditions(seed: u64) -> Conditions {
+    let mut rng = FaultGenerator(SmallRng::seed_from_u64(seed));
+    Conditions {
+        round_trip: rng.round_trip(),
+        far: None,
+        jitter_percent: rng.0.random_range(0..30),
+        loss_permille: rng.one_of([0, 0, 2, 10]),
+        uplink_kbit: rng.one_of([2_000, 5_000, 10_000, 100_000]),
+        congested: None,
+    }
+}
+
+/// Like [`fault_schedule`], for a cluster across clouds.
+pub fn wide_area_schedule(
+    seed: u64,
+    members: u64,
+    lasting: Duration,
+    only: Option<&BTreeSet<usize>>,
+) -> Vec<ScheduledFault> {
+    let mut rng = FaultGenerator(SmallRng::seed_from_u64(seed));
+    let (mut faults, mut at) = (Vec::new(), Duration::from_secs(1));
+    while at < lasting {
+        let member = rng.0.random_range(1..=members);
+        let whom = if rng.0.random_bool(0.7) { FaultTarget::Leader(member) } else { FaultTarget::Member(member) };
+        let (fault, takes) = rng.wide_area_fault(members);
+        faults.push(ScheduledFault { number: faults.len(), at, whom, fault });
+        at += takes + rng.span(2000, 12_000);
+    }
+    faults.retain(|fault| only.is_none_or(|only| only.contains(&fault.number)));
+    faults
+}
+
 struct FaultGenerator(SmallRng);
 
 impl FaultGenerator {
+    /// A fault, and how long it takes.
+    fn wide_area_fault(&mut self, members: u64) -> (Fault, Duration) {
+        let lasting = if self.0.random_bool(0.1) { self.span(60_000, 130_000) } else { self.span(10_000, 20_000) };
+        match self.0.random_range(0..100) {
+            0..18 => (Fault::Distance { round_trip: self.round_trip() }, self.span(1000, 10_000)),
+            18..26 => (Fault::FarMember { round_trip: self.span(60, 251) }, self.span(1000, 10_000)),
+            26..36 => (Fault::Kill { down: lasting }, lasting),
+            36..44 => (Fault::PowerLoss { torn: false, down: lasting }, lasting),
+            44..54 => (Fault::Isolate { devices: false, lasting }, lasting),
+            54..68 if members == 5 => (Fault::PartialPartition { lasting }, lasting),
+            54..72 => (Fault::Divide { lasting }, lasting),
+            72..83 => {
+                let (bytes, uplink_kbit) = (self.0.random_range(250_000..1_000_000), self.one_of([1_000, 2_000]));
+                let copies = bytes as u64 * members;
+                (Fault::LargeWrite { bytes, uplink_kbit }, Duration::from_millis(copies * 8 / uplink_kbit))
+            }
+            83..92 => (Fault::FullUplink { lasting }, lasting),
+            _ => (Fault::OtherDisksSlow { sync: self.span(500, 1200), lasting }, lasting),
+        }
+    }
+
+    fn round_trip(&mut self) -> Duration {
+        Duration::from_millis(self.one_of([1, 30, 44, 70, 70, 120, 200, 250]))
+    }
+
+    fn one_of<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
+        choices[self.0.random_range(0..N)]
+    }
+
     fn fault(&mut self) -> Fault {
         match self.0.random_range(0..100) {
             0..20 => Fault::PowerLoss { torn: self.0.random_bool(0.5), down: self.down() },
@@ -166,5 +248,14 @@ mod tests {
             .map(|strike| strike.fault.kind())
             .collect();
         assert_eq!(kinds.len(), 16, "{kinds:?}");
+    }
+
+    #[test]
+    fn wide_area_schedules_have_every_kind_of_fault() {
+        let kinds: BTreeSet<&str> = (0..40)
+            .flat_map(|seed| wide_area_schedule(seed, 5, Duration::from_secs(120), None))
+            .map(|scheduled| scheduled.fault.kind())
+            .collect();
+        assert_eq!(kinds.len(), 10, "{kinds:?}");
     }
 }

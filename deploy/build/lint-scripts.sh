@@ -7,7 +7,6 @@ cd "$(dirname "$0")/../.."
 
 # Scripts that are older than this check. A new script is checked without being named anywhere.
 exempt=(
-    chaos-tests/machines.sh
     deploy/ansible/tests/machines.sh
     deploy/build/{prepare,rocksdb,rustc}.sh
     deploy/container/{build,orders,rootfs,test}.sh

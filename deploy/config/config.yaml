@@ -159,12 +159,13 @@ cluster:
   data_dir: /var/lib/hsraft
   # Port for other members (mutual TLS). Open it to members only.
   # peer_listen_addr: 0.0.0.0:7443
-  # host:port that other members dial.
+  # host:port that other members dial. Clients get the same address for the relay, STUN and the dial plan where
+  # DNS points at the members.
   # peer_advertise_addr: 10.0.0.1:7443
-  # Raft timing: lan, cautious (slow disks) or wan (up to 100 ms apart). hsraft check shows which one this machine
-  # can hold.
-  timing: lan
-  # refuse: a new member that is too slow for cluster.timing does not start (exit 16); warn: it logs a warning.
+  # Raft timing follows round trips and disks by itself. This sets a lower limit of the election timeout for the
+  # whole cluster: 150 ms (auto, lan), 300 ms (cautious) or 1 s (wan).
+  timing: auto
+  # refuse: a new member whose disk takes more than 1 s to sync does not start (exit 16); warn: it logs a warning.
   timing_check: refuse
   # Removes a voter that does not respond for this time, if a learner can replace it; at least 1m; 0: never.
   # auto_remove_after: 24h
@@ -196,7 +197,7 @@ cluster:
   # certificate_name: hs.example.com
   # URL of this member alone; the relay's host name is taken from it.
   # client_url: https://hs1.example.com
-  # Addresses at which clients reach this member, for cluster.dial_plan.
+  # Addresses at which clients reach this member, for cluster.dial_plan and its relay.
   # client_addresses: [203.0.113.1, "2001:db8::1"]
   # Sends the members' addresses to clients, which then need no DNS. Members that are drained or do not respond
   # are left out. Only without a proxy, and with the same port everywhere. (shared)

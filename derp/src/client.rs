@@ -77,18 +77,27 @@ impl DerpClient {
         entropy: &Entropy,
     ) -> Result<DerpClient, ClientError> {
         let connecting = async {
-            let mut client = DerpClient { stream, buffer: Vec::new(), relay: NodeKey::default() };
-            let request = "GET /derp HTTP/1.1\r\nHost: relay\r\nUpgrade: DERP\r\nConnection: Upgrade\r\n\r\n";
-            client.write(request.as_bytes()).await?;
-            client.read_switch().await?;
-            let first = client.next().await?;
-            let Frame::ServerKey(relay) = first.frame()? else { return Err(ClientError::Unexpected) };
-            client.relay = relay;
-            let channel = Channel::new(own, &relay)?;
+            let mut client = DerpClient::upgrade(stream, "relay").await?;
+            let channel = Channel::new(own, &client.relay)?;
             client.write(&introduction(own, &channel, info, entropy)).await?;
             client.finish(&channel).await
         };
         timeout(LOGIN_TIMEOUT, connecting).await.unwrap_or(Err(ClientError::Timeout))
+    }
+
+    /// The key of the relay at the other end, which tells it before it asks who calls.
+    pub async fn ask_key(stream: BoxStream, host: &str) -> Result<NodeKey, ClientError> {
+        Ok(timeout(LOGIN_TIMEOUT, DerpClient::upgrade(stream, host)).await.unwrap_or(Err(ClientError::Timeout))?.relay)
+    }
+
+    async fn upgrade(stream: BoxStream, host: &str) -> Result<DerpClient, ClientError> {
+        let mut client = DerpClient { stream, buffer: Vec::new(), relay: NodeKey::default() };
+        let request = format!("GET /derp HTTP/1.1\r\nHost: {host}\r\nUpgrade: DERP\r\nConnection: Upgrade\r\n\r\n");
+        client.write(request.as_bytes()).await?;
+        client.read_switch().await?;
+        let first = client.next().await?;
+        let Frame::ServerKey(relay) = first.frame()? else { return Err(ClientError::Unexpected) };
+        Ok(DerpClient { relay, ..client })
     }
 
     /// Connects over `stream` to a relay whose key is known: request and introduction leave together and no HTTP answer

@@ -6,6 +6,7 @@
 
 mod backup_target;
 mod findings;
+mod relays;
 
 use std::{collections::BTreeSet, net::IpAddr, path::PathBuf, time::Duration};
 
@@ -19,7 +20,7 @@ use cli::{
     output::Output,
     program::{CheckArgs, CheckKind},
 };
-use raft::{Timing, World, timing_profile};
+use raft::{World, timing_profile};
 use serde::Serialize;
 use state_machine::Timestamp;
 use url::Url;
@@ -41,13 +42,14 @@ const EACH: [CheckKind; 7] = [
 #[derive(Clone, Debug)]
 pub struct CheckTarget {
     pub data_dir: PathBuf,
-    pub timing: Timing,
     pub server_url: String,
     pub client_addresses: Vec<IpAddr>,
     /// Where this member writes backups; none: nowhere.
     pub backup: Option<BackupTarget>,
-    /// When the certificate of `tls_cert_path` ends, or why that is not known; none: plain HTTP.
+    /// When the certificate of `tls_cert_path` ends, or why that is not known; none: there is no such file.
     pub client_certificate: Option<Result<Timestamp, String>>,
+    /// The cluster keeps the certificate for clients.
+    pub has_cluster_certificate: bool,
 }
 
 /// Syncs that are measured; a slow disk gets fewer.
@@ -88,10 +90,21 @@ async fn look(args: &CheckArgs, global: &GlobalOptions, place: &CheckTarget, wor
     for what in EACH.iter().filter(|what| wanted(what)) {
         match what {
             CheckKind::Perf => lines.push(perf(place, world, status.as_ref().ok())),
-            CheckKind::Net => lines.extend(net(args, place, world, &status).await),
+            CheckKind::Net => {
+                lines.extend(status.as_ref().ok().map(findings::cluster));
+                lines.extend(net(args, world, &status).await);
+                if status.is_ok() {
+                    lines.extend(relays::check(global, world).await);
+                }
+            }
             CheckKind::Disk => lines.push(findings::disk(&place.data_dir, world.disk.free_bytes(&place.data_dir))),
             CheckKind::Dns => lines.extend(dns(place, world, status.as_ref().ok()).await),
-            CheckKind::Certs => lines.extend(findings::certs(place.client_certificate.as_ref(), &status, now(world))),
+            CheckKind::Certs => lines.extend(findings::certs(
+                place.client_certificate.as_ref(),
+                place.has_cluster_certificate,
+                &status,
+                now(world),
+            )),
             CheckKind::Clock => lines.extend(findings::clock(&status)),
             CheckKind::Backup => {
                 lines.extend(findings::backup(place.backup.is_some(), &status, now(world)));
@@ -121,15 +134,10 @@ fn perf(place: &CheckTarget, world: &World, status: Option<&ClusterStatus>) -> C
         mine.append_p99_us.map(Duration::from_micros)
     });
     let measured = timing_profile::time_appends(&*world.disk, &place.data_dir, SYNCS, SYNCS_WITHIN);
-    findings::perf(&place.data_dir, place.timing, measured, live)
+    findings::perf(&place.data_dir, measured, live)
 }
 
-async fn net(
-    args: &CheckArgs,
-    place: &CheckTarget,
-    world: &World,
-    status: &Result<ClusterStatus, Problem>,
-) -> Vec<CheckResult> {
+async fn net(args: &CheckArgs, world: &World, status: &Result<ClusterStatus, Problem>) -> Vec<CheckResult> {
     let named = args.members.iter().map(|address| (address.clone(), address.clone()));
     let known = status.iter().flat_map(|status| {
         let others = status.members.iter().filter(move |member| member.name != status.me);
@@ -143,7 +151,8 @@ async fn net(
         status.iter().flat_map(|status| &status.members).filter_map(findings::client_port).collect();
     for (name, address) in targets {
         let trips = timing_profile::time_round_trips(&*world.net, &address, TRIPS, TRIP_WITHIN).await;
-        lines.push(findings::net(&name, &address, place.timing, trips));
+        let member = status.iter().flat_map(|status| &status.members).find(|member| member.name == name);
+        lines.push(findings::net(&name, &address, trips, member.and_then(|member| member.bits_per_second)));
     }
     lines
 }

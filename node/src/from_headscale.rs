@@ -320,8 +320,8 @@ async fn carry_out(
     }
     output.notice("testing the migration while Headscale serves");
     done.push(UndoStep::Founded);
-    let mut options = node::options::Options::new(SERVICE, Path::new(DATA));
-    let config = crate::setup::with_fitting_timing(plan.config.clone(), &mut options, world).await?;
+    crate::setup::check_machine(&node::options::Options::new(SERVICE, Path::new(DATA)), world).await?;
+    let config = plan.config.clone();
     fill(plan, &scratch.0, output).await?;
     forget_founding(world).await.map_err(|error| failed(&format!("{DATA}: {error}")))?;
 

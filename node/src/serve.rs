@@ -8,7 +8,7 @@ use node::{
     Server,
     config::{LogOptions, ReadValues},
     observe::{self, LogFilter},
-    options::{BackupStore, JoinTokenSecret, MemberStart, Options},
+    options::{AddressSource, BackupStore, JoinTokenSecret, MemberStart, Options},
     reload::ReloadReport,
     service_manager::ServiceManager,
 };
@@ -29,8 +29,8 @@ use crate::{
 /// Not there yet; safe to run again.
 const EXIT_CATCHING_UP: i32 = 20;
 
-/// `serve`, or `join` without a service; returns the exit code.
-pub fn run_member(cli: Cli, join: Option<JoinArgs>) -> i32 {
+/// `serve`, or `join` without a service; returns the exit code. `address` replaces the file's address for other members.
+pub fn run_member(cli: Cli, join: Option<JoinArgs>, address: Option<(String, AddressSource)>) -> i32 {
     let config = match read(&cli) {
         Ok(config) => config,
         Err(error) => return config_problem(&error),
@@ -49,7 +49,10 @@ pub fn run_member(cli: Cli, join: Option<JoinArgs>) -> i32 {
         Ok(place) => place.map(BackupStore),
         Err(error) => return fail_with(&codes::BACKUP_PLACE, error),
     };
-    let given = config.options;
+    let given = match address {
+        Some((peer_advertise, address_source)) => Options { peer_advertise, address_source, ..config.options },
+        None => config.options,
+    };
     if join.is_none() {
         if let Some(why) = config.not_for_founding {
             return print_problem(Problem::of(why.code, why.to_string()).exiting(exit::USAGE));
@@ -88,7 +91,6 @@ fn as_joiner(options: Options, join: &JoinArgs) -> Options {
         },
         name: join.name.clone().unwrap_or(options.name),
         data_dir: join.data_dir.clone().unwrap_or(options.data_dir),
-        peer_advertise: join.advertise.clone().unwrap_or(options.peer_advertise),
         join_within: join.retry_for,
         arrival: Some(watch::Sender::new(None)),
         ..options
@@ -108,7 +110,7 @@ async fn run(options: Options, shared: String, join: Option<&JoinArgs>, mut relo
     {
         return print_problem(problem);
     }
-    let options = node::machine::with_relay_address(options, &world).await;
+    let options = node::machine::with_certificate_name(options, &world).await;
     let service = ServiceManager::new(std::env::var_os("NOTIFY_SOCKET"), &world.net);
     let options = Options { service_manager: service.clone(), ..options };
     // Before the service manager is notified: a signal at that moment must still cause a clean shutdown.

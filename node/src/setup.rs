@@ -20,12 +20,11 @@ use crate::local_member::LocalMember;
 use api::problem::{Problem, exit};
 use cli::GlobalOptions;
 use node::{
-    config::{self, Config, ConfigError, shared},
+    config::{self, Config, ConfigError},
     machine::LocalHost,
     options::Options,
     preflight, with_causes,
 };
-use raft::timing_profile::PROFILES;
 use state_machine::codes;
 use tokio::time::{Instant, sleep};
 use world::World;
@@ -85,15 +84,6 @@ impl SetupTarget {
         }
     }
 
-    /// Whether this machine can hold the timing profile. A file that is made here names a slower one where it cannot; a
-    /// file of somebody's stands.
-    async fn fit_timing(&self, text: String, options: &mut Options, world: &World) -> Result<String, Problem> {
-        if self.text.is_some() {
-            return preflight::check(options, world).await.map(|()| text).map_err(|error| problem(&error));
-        }
-        with_fitting_timing(text, options, world).await
-    }
-
     /// Only what was not there before.
     fn take_back(&self, world: &World) {
         if self.text.is_none() {
@@ -102,24 +92,9 @@ impl SetupTarget {
     }
 }
 
-/// A new configuration, with a slower timing profile where this machine cannot hold that of `options`.
-pub async fn with_fitting_timing(text: String, options: &mut Options, world: &World) -> Result<String, Problem> {
-    let Err(mut refusal) = preflight::check(options, world).await else { return Ok(text) };
-    let usual = options.timing;
-    for (name, timing) in PROFILES.into_iter().filter(|(_, timing)| timing.election_min_ms > usual.election_min_ms) {
-        options.timing = timing;
-        match preflight::check(options, world).await {
-            Ok(()) => {
-                print_notice(&format!(
-                    "The disk or the network of this machine is slow: it runs with cluster.timing: {name}; the other \
-                     members should, too"
-                ));
-                return Ok(shared::with(&text, &[("cluster.timing", name)]));
-            }
-            Err(error) => refusal = error,
-        }
-    }
-    Err(problem(&refusal))
+/// Whether this machine's disk and processor can run a member.
+pub async fn check_machine(options: &Options, world: &World) -> Result<(), Problem> {
+    preflight::check(options, world).await.map_err(|error| problem(&error))
 }
 
 /// Whether the service could use its configuration, asked as its user; the exit code. None: there is no such user to ask as.

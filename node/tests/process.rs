@@ -253,3 +253,18 @@ async fn the_sample_configuration_can_be_used() {
     assert!(output.status.success() && printed.is_empty(), "{printed}");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "the configuration is valid\n");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn largest_policy_is_accepted_although_its_json_is_longer() {
+    let config = format!("{BASE}dns: {{magic_dns: false}}\npolicy: {{mode: database}}\n");
+    let mut process = Process::start(tempfile::tempdir().unwrap(), &config, serve).await;
+    process.wait_for_log(&["serving", "client_addr"]).await;
+    let file = process.file("policy.hujson");
+    let set = ["policy", "set", "--file", file.to_str().unwrap()];
+    let largest = format!("{{}}\n//{}\n", "\"".repeat((1 << 20) - 6));
+    fs::write(&file, &largest).unwrap();
+    process.word(&set).await.unwrap();
+    assert!(process.word(&["policy", "get"]).await.unwrap().trim_end() == largest.trim_end());
+    fs::write(&file, format!(" {largest}")).unwrap();
+    process.word(&set).await.unwrap_err();
+}

@@ -236,6 +236,13 @@ impl RaftStateMachine<Types> for StateMachine {
         }
     }
 
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<StateSnapshotBuilder> {
+        match force || !self.snapshots.transfers.any() {
+            true => Some(self.get_snapshot_builder().await),
+            false => None,
+        }
+    }
+
     async fn get_snapshot_builder(&mut self) -> StateSnapshotBuilder {
         StateSnapshotBuilder {
             store: self.store.clone(),

@@ -63,7 +63,7 @@ impl Cluster {
         if member == core.me {
             return core.renew_here().await.map_err(failed);
         }
-        let answer = peers::call(core.dialer_client(member), PeerMethod::Renew, Bytes::new(), RENEW_WITHIN).await;
+        let answer = peers::call(core.dialer.control(member), PeerMethod::Renew, Bytes::new(), RENEW_WITHIN).await;
         let renewed: Result<RenewedCertificate, String> = answer.map_err(|status| {
             failed(format!("no response from {name} ({}); check it with: hsraft members", status.message()))
         })?;

@@ -28,12 +28,17 @@ use crate::{
     health::ClusterHealth,
     log::LogEntryInfo,
     metrics::Metrics,
-    peers::proto::Frame,
+    options::Timing,
+    peers::{
+        link::{Lane, Link, LinkHealth},
+        proto::Frame,
+    },
     pki,
     propose::{AppliedCommand, PROPOSE_TIMEOUT},
+    quorum::Quorum,
     scrub::{ScrubReport, ScrubStatus},
     seal::RECOVERY_SECRET,
-    status::{RaftStatus, Role},
+    status::{RaftStatus, RelayAddresses, Role},
     task_group,
     tasks::integrity::StateComparison,
     token::JoinCredential,
@@ -65,7 +70,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Proposes a command from any member; returns once this member has applied it. Retries use one request id until a
-    /// deadline of ten seconds, so the command is applied at most once. After an error it may still be applied, unless
+    /// deadline of ten seconds (later while a large transfer makes progress), so the command is applied at most once. After an error it may still be applied, unless
     /// the error rules that out.
     pub fn propose<'a>(&'a self, by: &'a str, command: Command) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
         self.core.propose(self.core.new_request(), by, command)
@@ -77,8 +82,8 @@ impl Cluster {
         to: MemberId,
         packets: impl Stream<Item = Bytes> + Send + 'static,
     ) -> BoxFuture<'static, std::io::Result<()>> {
-        let mut client = self.core.dialer.channel(to);
-        let frames = packets.map(|data| Frame { kind: 0, data });
+        let mut client = self.core.dialer.channel(to, Lane::Background);
+        let frames = packets.map(|data| Frame::new(0, data));
         Box::pin(async move { client.relay(frames).await.map(drop).map_err(std::io::Error::other) })
     }
 
@@ -132,6 +137,31 @@ impl Cluster {
     /// Where this member stands now.
     pub fn status(&self) -> RaftStatus {
         self.core.status()
+    }
+
+    /// Whether the cluster can commit a write made at this member.
+    pub fn quorum(&self) -> Quorum {
+        self.core.quorum()
+    }
+
+    /// The cluster's timing now.
+    pub fn timing(&self) -> Timing {
+        self.core.dialer.timing()
+    }
+
+    /// The way from this member to each other one.
+    pub fn links(&self) -> BTreeMap<MemberId, LinkHealth> {
+        self.core.dialer.links.map(Link::health)
+    }
+
+    /// Puts the addresses of this member's relay into the DERP map, unless its options name some.
+    pub fn set_relay_addresses(&self, addresses: RelayAddresses) {
+        self.core.relay_addresses.send_replace(Some(addresses));
+    }
+
+    /// Tells the other members the public key of this member's relay.
+    pub fn report_relay_key(&self, key: String) {
+        self.core.health.inner().relay_key = key;
     }
 
     /// The newest entries of this member's log, oldest first: entries that members share must be equal.
@@ -321,11 +351,13 @@ impl Cluster {
         self.core.remove_member(id, force, by).await
     }
 
-    /// Transfers leadership (for at most a second), stops, and closes the database.
+    /// Transfers leadership (for at most a second, or two leases), stops, and closes the database.
     pub async fn shutdown(&self) {
         let core = &self.core;
         if core.status().role == Role::Leader && core.status().voters.len() > 1 {
-            match timeout(Duration::from_secs(1), core.hand_over_here(None)).await {
+            match timeout((self.timing().election_max() * 2).max(Duration::from_secs(1)), core.hand_over_here(None))
+                .await
+            {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tracing::warn!(error, "leadership transfer failed"),
                 Err(_) => tracing::warn!("leadership transfer timed out"),

@@ -10,7 +10,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use openraft::{Instant as _, ServerState, async_runtime::WatchReceiver};
+use openraft::{ServerState, async_runtime::WatchReceiver};
 use state_machine::{MemberId, RequestId, State, Timestamp, codes};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use world::World;
@@ -31,7 +31,8 @@ use crate::{
     keyring::Keyring,
     log::WeakLog,
     metrics::Metrics,
-    peers::{Client, Dialer},
+    options::Timing,
+    peers::{Dialer, link::Link},
     pki::PeerCertificateInfo,
     publish::StateReader,
     quarantine::QuarantineReport,
@@ -39,7 +40,7 @@ use crate::{
     renewal::{CaTrust, RenewalRequest, RenewedCertificate},
     scrub::ScrubStatus,
     seal::unseal,
-    status::{Leadership, RaftStatus, ReplicationProgress, Role, SnapshotProgress},
+    status::{Leadership, RaftStatus, RelayAddresses, ReplicationProgress, Role, SnapshotProgress},
     store::DatabaseClosed,
     task_group::{self, TaskGroup},
 };
@@ -76,7 +77,10 @@ pub struct MemberCore {
     pub scrubbing: Mutex<ScrubStatus>,
     pub quarantine_report: QuarantineReport,
     pub disk_space: watch::Receiver<DiskSpace>,
-    pub clients: Mutex<BTreeMap<MemberId, Client>>,
+    /// What this member alone needs (tasks/timing.rs).
+    pub needed_timing: watch::Sender<Timing>,
+    /// Where clients reach this member's relay; none: not found yet.
+    pub relay_addresses: watch::Sender<Option<RelayAddresses>>,
     /// What other members forward for this member's relay.
     pub relay_packets: broadcast::Sender<bytes::Bytes>,
     pub statuses: watch::Receiver<RaftStatus>,
@@ -87,12 +91,6 @@ pub struct MemberCore {
 }
 
 impl MemberCore {
-    /// A channel for single calls.
-    pub fn dialer_client(&self, to: MemberId) -> Client {
-        let mut clients = self.clients.lock().expect("nobody panics while holding the clients");
-        clients.entry(to).or_insert_with(|| self.dialer.channel(to)).clone()
-    }
-
     /// A unique request id.
     pub fn new_request(&self) -> RequestId {
         RequestId(u128::from_le_bytes(self.world.entropy.bytes()))
@@ -154,7 +152,10 @@ impl MemberCore {
 
     /// Receives a health report; a leader answers with its view of all members.
     pub fn hear(&self, from: MemberId, report: HealthReport) -> ReportResponse {
-        self.health.hear(from, report, self.world.clock.now_ms());
+        // A report has one round trip for all members, which may be at different distances.
+        let round_trip = self.dialer.links.get(from, Link::round_trip).flatten();
+        let round_trip_ms = round_trip.map_or(report.round_trip_ms, |round_trip| round_trip.as_millis() as u64);
+        self.health.hear(from, HealthReport { round_trip_ms, ..report }, self.world.clock.now_ms());
         ReportResponse { cluster_health: self.local_cluster_health() }
     }
 
@@ -232,7 +233,7 @@ impl MemberCore {
         if let Some(heartbeat) = &metrics.heartbeat {
             for (id, acked) in heartbeat {
                 if let (Some(progress), Some(acked)) = (members.get_mut(&MemberId(*id)), acked) {
-                    progress.last_contact = Some(acked.into_inner().elapsed());
+                    progress.last_contact = Some(acked.into_inner().real().elapsed());
                 }
             }
         }
@@ -257,12 +258,13 @@ impl MemberCore {
             learners: membership.learner_ids().map(MemberId).collect(),
             joint: membership.get_joint_config().len() > 1,
             members,
-            quorum_contact: metrics.last_quorum_acked.map(|acked| acked.into_inner().elapsed()),
+            quorum_contact: metrics.last_quorum_acked.map(|acked| acked.into_inner().real().elapsed()),
         }
     }
 
     pub(crate) fn update_metrics(&self, status: &RaftStatus) {
         let metrics = &self.metrics;
+        metrics.election_timeout.set(self.dialer.timing().election_min().as_secs_f64());
         metrics.term.set(status.term as i64);
         metrics.leader.set(status.leader.map_or(0, |leader| leader.0 as i64));
         metrics.is_leader.set(i64::from(status.role == Role::Leader));

@@ -232,6 +232,14 @@ pub enum PeerMethod {
     Report = 7,
     /// Requests what is known of a member that is about to start (health.rs).
     Remember = 8,
+    /// Measures the round trip, and asks what has arrived (peers/link.rs).
+    Probe = 9,
+    /// An append without entries, on a stream that carries nothing else. Older members take it for [`PeerMethod::Append`].
+    Heartbeat = 10,
+    /// Bytes that are dropped, to open a connection or measure its throughput.
+    Discard = 11,
+    /// Asks whether a machine that wants to join can be reached (join/address.rs).
+    DialBack = 12,
     /// Requests a new certificate for this member (renewal.rs).
     Renew = 20,
     /// A sealing key to be put beside the one in force (rotation.rs).
@@ -241,12 +249,25 @@ pub enum PeerMethod {
 impl PeerMethod {
     /// Reads a frame's kind.
     pub fn from_wire(kind: u32) -> Option<PeerMethod> {
-        use PeerMethod::{
-            Append, PreVote, ReadIndex, Remember, Renew, Report, RequestTransfer, TakeSealingKey, TransferLeader, Vote,
-        };
-        [Vote, PreVote, Append, TransferLeader, ReadIndex, RequestTransfer, Report, Remember, Renew, TakeSealingKey]
-            .into_iter()
-            .find(|call| *call as u32 == kind)
+        use PeerMethod::*;
+        [
+            Vote,
+            PreVote,
+            Append,
+            TransferLeader,
+            ReadIndex,
+            RequestTransfer,
+            Report,
+            Remember,
+            Probe,
+            Heartbeat,
+            Discard,
+            DialBack,
+            Renew,
+            TakeSealingKey,
+        ]
+        .into_iter()
+        .find(|call| *call as u32 == kind)
     }
 }
 

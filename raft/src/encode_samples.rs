@@ -110,6 +110,7 @@ fn heard() -> ReportResponse {
         last_contact_ms: Some(40),
         per_second: Some(500),
         clock_ahead_ms: Some(-3),
+        stalled: false,
         report: Some(report()),
     };
     ReportResponse {

@@ -1,15 +1,12 @@
 //! Follows openraft: leader, term, and whether a leader still has its quorum.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
 };
 
-use openraft::{Instant as _, ServerState, async_runtime::WatchReceiver};
-use state_machine::MemberId;
+use openraft::{ServerState, async_runtime::WatchReceiver};
+use state_machine::{MemberId, mutants};
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
@@ -18,6 +15,7 @@ use tokio::{
 use crate::{
     fatal::{Fatal, FatalSignal},
     options::Timing,
+    peers::{Dialer, link::PROBE_EVERY},
     raft_handle::RaftHandle,
     status::Leadership,
 };
@@ -27,14 +25,15 @@ use crate::{
 /// missed, and its clients are not refused for its own delay.
 ///
 /// The earliest refusal is therefore the lease (the longest election timeout) plus seven heartbeats after the last
-/// answer of a majority: 650 ms in the profile `lan`, or twelve unanswered heartbeats. By then the other members have
+/// answer of a majority: 650 ms on a LAN, or twelve unanswered heartbeats. By then the other members have
 /// elected another leader (450 to 600 ms).
 const MISSED_CHECKS_MAX: u32 = 8;
 
 /// Detects that a leader has lost its quorum.
+#[derive(Default)]
 struct QuorumMonitor {
-    lease: Duration,
-    pub heartbeat: Duration,
+    /// When the last heartbeat that a majority answered was sent.
+    answered: Option<Instant>,
     /// The term it leads, and since when: a new leader has not been answered yet.
     leads: Option<(u64, Instant)>,
     /// Checks in a row that found the lease expired.
@@ -42,19 +41,9 @@ struct QuorumMonitor {
 }
 
 impl QuorumMonitor {
-    fn new(timing: Timing) -> QuorumMonitor {
-        let millis = Duration::from_millis;
-        QuorumMonitor {
-            lease: millis(timing.election_max_ms),
-            heartbeat: millis(timing.heartbeat_ms),
-            leads: None,
-            deaf: 0,
-        }
-    }
-
     /// One check. `leading`: the term this member leads with other voters, and the last answer of a majority. Returns
     /// the time of the next check; none: when it becomes the leader.
-    fn check(&mut self, leading: Option<(u64, Option<Instant>)>, now: Instant) -> Option<Instant> {
+    fn check(&mut self, leading: Option<(u64, Option<Instant>)>, timing: Timing, now: Instant) -> Option<Instant> {
         let Some((term, answered)) = leading else {
             (self.leads, self.deaf) = (None, 0);
             return None;
@@ -66,13 +55,15 @@ impl QuorumMonitor {
                 now
             }
         };
-        let expires = answered.map_or(since, |answered| answered.max(since)) + self.lease;
+        let expires = answered.map_or(since, |answered| answered.max(since)) + timing.election_max();
+        let is_new = std::mem::replace(&mut self.answered, answered) < answered;
         if now < expires {
             self.deaf = 0;
             return Some(expires);
         }
-        self.deaf = self.deaf.saturating_add(1);
-        Some(now + self.heartbeat)
+        // Answers that come after the lease show a slow network, to which the timing is about to adjust.
+        self.deaf = if is_new { 1 } else { self.deaf.saturating_add(1) };
+        Some(now + timing.heartbeat())
     }
 
     fn alone(&self) -> bool {
@@ -86,8 +77,21 @@ fn leading(raft: &RaftHandle) -> Option<(u64, Option<Instant>)> {
     let now = metrics.borrow_watched();
     let voters = now.membership_config.membership().voter_ids();
     let others = voters.filter(|voter| *voter != now.id).count();
-    let answered = now.last_quorum_acked.map(|acked| Instant::now() - acked.into_inner().elapsed());
+    let answered = now.last_quorum_acked.map(|acked| acked.into_inner().real());
     (now.state == ServerState::Leader && others > 0).then_some((now.current_term, answered))
+}
+
+fn reaches_majority(raft: &RaftHandle, dialer: &Dialer) -> bool {
+    let (me, membership) = {
+        let metrics = raft.server_metrics();
+        let now = metrics.borrow_watched();
+        (now.id, now.membership_config.clone())
+    };
+    let within = dialer.timing().election_max() + PROBE_EVERY;
+    let answers =
+        |id: u64| id == me || dialer.links.get(MemberId(id), |link| link.answered_within(within)) == Some(true);
+    let sets = membership.membership().get_joint_config();
+    sets.iter().all(|voters| voters.iter().filter(|voter| answers(**voter)).count() > voters.len() / 2)
 }
 
 /// Forwards openraft's changes of leader, term and membership until the engine stops, then reports why.
@@ -98,10 +102,10 @@ pub async fn watch_engine(
     fatal: FatalSignal,
     broken: FatalSignal,
     stopping: Arc<AtomicBool>,
-    timing: Timing,
+    dialer: Dialer,
 ) {
     let mut metrics = raft.server_metrics();
-    let mut monitor = QuorumMonitor::new(timing);
+    let mut monitor = QuorumMonitor::default();
     loop {
         let (term, leader, leads_alone) = {
             let now = metrics.borrow_watched();
@@ -114,7 +118,11 @@ pub async fn watch_engine(
         };
         // Ticks drive heartbeats and elections, a hundred times a second. The only member of a cluster needs neither.
         raft.enable_ticks(!leads_alone);
-        let next_check = monitor.check(leading(&raft), Instant::now());
+        let next_check = monitor.check(leading(&raft), dialer.timing(), Instant::now());
+        // A follower that still gets heartbeats refuses its vote, which a majority without this member may need. Probes
+        // go on, so heartbeats resume as soon as a majority answers.
+        let steps_back = monitor.deaf > 0 && !reaches_majority(&raft, &dialer);
+        raft.pause_heartbeats(steps_back && !mutants::is_active("lone-leader-sends-heartbeats"));
         leadership.send_if_modified(|known| {
             let news = Leadership { term, leader, alone: monitor.alone() };
             let changed = *known != news;
@@ -145,34 +153,51 @@ pub async fn watch_engine(
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn quorum_loss_needs_several_checks() {
         let timing = Timing::lan();
         let (start, millis) = (Instant::now(), Duration::from_millis);
-        let mut monitor = QuorumMonitor::new(timing);
-        assert_eq!(monitor.check(None, start), None, "followers need no look");
-        assert_eq!(monitor.check(Some((1, None)), start), Some(start + millis(300)), "a new leader has time");
-        assert_eq!(monitor.check(Some((1, Some(start + millis(200)))), start + millis(300)), Some(start + millis(500)));
+        let mut monitor = QuorumMonitor::default();
+        assert_eq!(monitor.check(None, timing, start), None, "followers need no look");
+        assert_eq!(monitor.check(Some((1, None)), timing, start), Some(start + millis(300)), "a new leader has time");
+        assert_eq!(
+            monitor.check(Some((1, Some(start + millis(200)))), timing, start + millis(300)),
+            Some(start + millis(500))
+        );
         // The process stood still for a minute: that alone says nothing.
         let mut now = start + Duration::from_secs(60);
         for _ in 1..MISSED_CHECKS_MAX {
             assert!(!monitor.alone());
-            now = monitor.check(Some((1, Some(start + millis(200)))), now).unwrap();
+            now = monitor.check(Some((1, Some(start + millis(200)))), timing, now).unwrap();
         }
         assert!(!monitor.alone());
-        now = monitor.check(Some((1, Some(start + millis(200)))), now).unwrap();
+        now = monitor.check(Some((1, Some(start + millis(200)))), timing, now).unwrap();
         assert!(monitor.alone());
-        monitor.check(Some((1, Some(now))), now);
+        monitor.check(Some((1, Some(now))), timing, now);
         assert!(!monitor.alone(), "a majority answers again");
         for _ in 0..MISSED_CHECKS_MAX {
-            monitor.check(Some((1, None)), now + millis(300));
+            monitor.check(Some((1, None)), timing, now + millis(300));
         }
         assert!(monitor.alone());
-        monitor.check(Some((2, None)), now + millis(300));
+        monitor.check(Some((2, None)), timing, now + millis(300));
         assert!(!monitor.alone(), "another term begins anew");
-        monitor.check(None, now);
+        monitor.check(None, timing, now);
         assert!(!monitor.alone());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn answers_after_the_lease_still_count() {
+        let (timing, start) = (Timing::lan(), Instant::now());
+        let mut monitor = QuorumMonitor::default();
+        for check in 0..100 {
+            // A round trip of seven heartbeats.
+            let answered = (check >= 7).then(|| start + timing.heartbeat() * (check / 7 - 1) * 7);
+            monitor.check(Some((1, answered)), timing, start + timing.heartbeat() * check);
+            assert!(!monitor.alone(), "check {check}");
+        }
     }
 }

@@ -33,6 +33,8 @@ pub enum StartError {
     WrongPin(String),
     #[error("no member could be reached: {0}; check the addresses and that a majority of members is up")]
     Unreachable(String),
+    #[error("{0}; then run the same command again; the token was not used")]
+    AddressUnreachable(String),
     #[error("version skew: {0}")]
     VersionSkew(String),
     /// Positive: this member's clock is behind.
@@ -89,6 +91,7 @@ impl StartError {
             StartError::Token { code, .. } => (10, code),
             StartError::WrongPin(_) => (11, &codes::START_WRONG_PIN),
             StartError::Unreachable(_) => (12, &codes::START_UNREACHABLE),
+            StartError::AddressUnreachable(_) => (12, &codes::START_ADDRESS_UNREACHABLE),
             StartError::Outdated(..) => (12, &codes::START_OUTDATED),
             StartError::VersionSkew(_) => (13, &codes::START_SKEW),
             StartError::OtherMember(_) => (14, &codes::START_FOREIGN),

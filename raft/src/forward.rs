@@ -1,19 +1,16 @@
 //! Streams over which this member passes commands to the leader.
 
-use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+use std::{collections::BTreeMap, sync::Mutex};
 
 use bytes::Bytes;
 use openraft::errors::{ForwardReason, ForwardToLeader};
 use state_machine::{CommandResult, MemberId, codec};
-use tokio::{
-    sync::{mpsc, oneshot},
-    time::timeout,
-};
+use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::{
     encode::{self, Blob, LeaderRejection, ProposeBatch, ResponseBatch, decode, encode},
-    peers::{Dialer, proto::Frame},
+    peers::{Dialer, link::Lane, proto::Frame},
     types::Types,
 };
 
@@ -70,10 +67,9 @@ impl ProposalForwarder {
             return stream.clone();
         }
         let (stream, proposals) = mpsc::channel(IN_FLIGHT);
-        let (dialer, within) = (dialer.clone(), dialer.silence() * 4);
-        let tasks = dialer.tasks.clone();
+        let (dialer, tasks) = (dialer.clone(), dialer.tasks.clone());
         tasks.spawn(async move {
-            if let Err(why) = forward_proposals(dialer.channel(to), proposals, within).await {
+            if let Err(why) = forward_proposals(&dialer, to, proposals).await {
                 tracing::debug!(member = %to, why, "forwarding stopped");
             }
         });
@@ -84,18 +80,17 @@ impl ProposalForwarder {
 
 /// One stream to one leader until it breaks; pending proposals then fail.
 async fn forward_proposals(
-    mut client: crate::peers::Client,
+    dialer: &Dialer,
+    to: MemberId,
     mut proposals: mpsc::Receiver<PendingProposal>,
-    within: Duration,
 ) -> Result<(), String> {
     let mut waiting: BTreeMap<u64, oneshot::Sender<Result<encode::WireAppliedCommand, LeaderRejection>>> =
         BTreeMap::new();
     let mut packed: Vec<PendingProposal> = Vec::new();
     let mut number = 0;
     let (frames, body) = mpsc::channel::<Frame>(8);
-    let opened = timeout(within, client.propose(ReceiverStream::new(body))).await;
-    let mut answers =
-        opened.map_err(|_| "no answer in time")?.map_err(|status| status.message().to_string())?.into_inner();
+    let opened = dialer.shared(to, Lane::Log).propose(ReceiverStream::new(body)).await;
+    let mut answers = opened.map_err(|status| status.message().to_string())?.into_inner();
     loop {
         tokio::select! { biased;
             answer = answers.message() => {
@@ -117,7 +112,7 @@ async fn forward_proposals(
                     batch.commands.push((number, Blob(proposal.entry)));
                     waiting.insert(number, proposal.reply);
                 }
-                permit.send(Frame { kind: 0, data: encode(&batch).into() });
+                permit.send(Frame::new(0, encode(&batch)).compressed_if(dialer.may_compress(to)));
             }
             some = proposals.recv_many(&mut packed, BATCH_COMMANDS_MAX), if packed.is_empty() && waiting.len() < IN_FLIGHT => {
                 if some == 0 {

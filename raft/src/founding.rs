@@ -26,6 +26,7 @@ pub fn prepare(options: &Options, own_row: &Member, world: &World) -> Result<Ide
     Ok(Identity {
         listen: options.peer_listen.to_string(),
         address: own_row.peer_address.clone(),
+        address_is_learned: options.address_is_learned,
         authority_key: Some(Blob(authority_key.to_vec().into())),
         ..identity
     })

@@ -19,6 +19,8 @@ use tokio::time::Instant;
 use crate::{
     disk_space::DiskSpace,
     fingerprints::{self, FINGERPRINTS_REPORTED, Fingerprint, StateAgreement},
+    peers::link::LinkHealth,
+    quorum::STALLED_AFTER,
     status::{RaftStatus, ReplicationProgress, Role},
 };
 
@@ -76,6 +78,12 @@ pub struct HealthReport {
     /// Services outside the cluster that fail for it, and why.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failing_services: BTreeMap<String, String>,
+    /// Its links to the other members; empty from d730167 and older.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub links: BTreeMap<u64, LinkHealth>,
+    /// The public key of its relay; empty: it has none, or does not say.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub relay_key: String,
 }
 
 /// One member as the leader sees it.
@@ -91,11 +99,22 @@ pub struct MemberHealth {
     pub per_second: Option<u64>,
     /// How far its clock is ahead of the leader's, in milliseconds.
     pub clock_ahead_ms: Option<i64>,
+    /// Entries wait for it, and it takes none.
+    pub stalled: bool,
     /// Its last health report, if recent.
     pub report: Option<HealthReport>,
 }
 
 impl ClusterHealth {
+    /// Members that have had an answer from `member` within this time, by their last reports.
+    pub fn reaching(&self, member: MemberId, within: Duration) -> Vec<MemberId> {
+        let reaches = |report: &HealthReport| {
+            let link = report.links.get(&member.0).filter(|link| link.round_trip_us.is_some());
+            link.is_some_and(|link| Duration::from_millis(link.silent_ms) + self.age < within)
+        };
+        self.members.iter().filter(|(_, seen)| seen.report.as_ref().is_some_and(reaches)).map(|(id, _)| *id).collect()
+    }
+
     /// Whether a member may be serving without the entry at `index`. One that has just started has sent no report yet.
     pub fn may_lack(&self, member: MemberId, index: u64) -> bool {
         self.members.get(&member).is_none_or(|seen| match &seen.report {
@@ -151,6 +170,8 @@ pub struct WireMemberHealth {
     pub last_contact_ms: Option<u64>,
     pub per_second: Option<u64>,
     pub clock_ahead_ms: Option<i64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stalled: bool,
     pub report: Option<HealthReport>,
 }
 
@@ -187,6 +208,12 @@ pub struct Inner {
     pub seen: Option<(Instant, WireClusterHealth)>,
     /// Recent replication progress of the other members; on the leader.
     pub matched: BTreeMap<MemberId, VecDeque<(Instant, u64)>>,
+    /// Members that lack entries, and this leader while entries are not committed: the index reached, and since when.
+    waiting: BTreeMap<MemberId, (Option<u64>, Instant)>,
+    commit_waiting: Option<(Option<u64>, Instant)>,
+    /// When each member last sent an append or a heartbeat.
+    appended: BTreeMap<MemberId, Instant>,
+    pub relay_key: String,
     /// The last report of this member.
     pub own: HealthReport,
     /// The term this member leads, and since when.
@@ -225,6 +252,28 @@ impl HealthTracker {
     /// Another member calls this one, so it is not outdated.
     pub fn note_call(&self) {
         self.inner().called = true;
+    }
+
+    pub fn note_append(&self, from: MemberId) {
+        let mut inner = self.inner();
+        inner.called = true;
+        inner.appended.insert(from, Instant::now());
+    }
+
+    pub fn appended_within(&self, from: MemberId, span: Duration) -> bool {
+        self.inner().appended.get(&from).is_some_and(|at| at.elapsed() < span)
+    }
+
+    /// For how long entries have waited on this leader without one being committed.
+    pub fn commit_wait(&self) -> Duration {
+        self.inner().commit_waiting.map(|(_, since)| since.elapsed()).unwrap_or_default()
+    }
+
+    /// A transfer to this member made progress then.
+    pub fn note_transfer(&self, to: MemberId, at: Instant) {
+        if let Some((_, since)) = self.inner().waiting.get_mut(&to) {
+            *since = at.max(*since);
+        }
     }
 
     pub fn take_called(&self) -> bool {
@@ -325,12 +374,21 @@ impl HealthTracker {
         let mut inner = self.inner();
         if status.role != Role::Leader {
             inner.matched.clear();
-            inner.leading = None;
+            inner.waiting.clear();
+            (inner.leading, inner.commit_waiting) = (None, None);
             return;
         }
         if inner.leading.is_none_or(|(term, _)| term != status.term) {
             inner.leading = Some((status.term, now));
         }
+        let still = |before: Option<(Option<u64>, Instant)>, index| {
+            before.filter(|(was, _)| *was == index).unwrap_or((index, now))
+        };
+        inner.commit_waiting =
+            (status.committed < status.last_log).then(|| still(inner.commit_waiting, status.committed));
+        let behind = status.members.iter().filter(|(_, progress)| progress.lag > 0);
+        inner.waiting =
+            behind.map(|(id, progress)| (*id, still(inner.waiting.get(id).copied(), progress.matched))).collect();
         inner.matched.retain(|member, _| status.members.contains_key(member));
         for (member, progress) in &status.members {
             let samples = inner.matched.entry(*member).or_default();
@@ -393,6 +451,7 @@ impl Inner {
             last_contact_ms: progress.last_contact.map(|silence| silence.as_millis() as u64),
             per_second: self.matched.get(&member).and_then(per_second),
             clock_ahead_ms: received.map(|received| received.clock_ahead_ms),
+            stalled: self.waiting.get(&member).is_some_and(|(_, since)| since.elapsed() >= STALLED_AFTER),
             report: received.map(|received| received.report.clone()),
         }
     }
@@ -406,6 +465,7 @@ impl WireClusterHealth {
             last_contact: row.last_contact_ms.map(|silence| Duration::from_millis(silence) + age),
             per_second: row.per_second,
             clock_ahead_ms: row.clock_ahead_ms,
+            stalled: row.stalled,
             report: row.report.clone(),
         };
         let members = self.members.iter().map(|(id, row)| (MemberId(*id), seen(row))).collect();
@@ -545,6 +605,26 @@ mod tests {
         let cluster_health = row.aged(Duration::from_secs(7));
         assert_eq!((cluster_health.by, cluster_health.age), (Some(MemberId(1)), Duration::from_secs(7)));
         assert_eq!(cluster_health.members[&MemberId(2)].last_contact, Some(Duration::from_millis(7020)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn entries_that_wait_without_progress_are_a_stall() {
+        let (health, member) = (HealthTracker::default(), MemberId(2));
+        let mut status =
+            RaftStatus { role: Role::Leader, last_log: Some(9), committed: Some(7), ..RaftStatus::default() };
+        status.members.insert(member, ReplicationProgress { matched: Some(7), lag: 2, last_contact: None });
+        let after_a_while = async |status: &RaftStatus| {
+            tokio::time::advance(STALLED_AFTER).await;
+            health.sample(status, Instant::now());
+            let stalled = health.inner().seen(member, &status.members[&member]).stalled;
+            (health.commit_wait() >= STALLED_AFTER, stalled)
+        };
+        assert_eq!(after_a_while(&status).await, (false, false));
+        assert_eq!(after_a_while(&status).await, (true, true));
+        health.note_transfer(member, Instant::now() + STALLED_AFTER);
+        assert_eq!(after_a_while(&status).await, (true, false), "a large entry is on its way");
+        status.committed = Some(9);
+        assert_eq!(after_a_while(&status).await, (false, true), "committed without this member");
     }
 
     #[tokio::test(start_paused = true)]

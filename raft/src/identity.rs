@@ -54,6 +54,9 @@ pub struct Identity {
     pub listen: String,
     #[serde(default)]
     pub address: String,
+    /// The advertised address was found from outside, behind NAT.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub address_is_learned: bool,
     /// Addresses of the other members at the time of the join, for the first connections.
     #[serde(default)]
     pub peers: Vec<(u64, String)>,
@@ -79,6 +82,8 @@ pub struct MemberDirInfo {
     pub listen: Option<SocketAddr>,
     /// Address advertised to other members.
     pub address: String,
+    /// It was found from outside, so the machine cannot find it again by itself.
+    pub address_is_learned: bool,
 }
 
 /// The folder's member; `None` for an unused folder.
@@ -90,6 +95,7 @@ pub fn member_dir_info(disk: &dyn Disk, folder: &Path) -> Result<Option<MemberDi
         name: identity.name,
         listen: identity.listen.parse().ok(),
         address: identity.address,
+        address_is_learned: identity.address_is_learned,
     }))
 }
 

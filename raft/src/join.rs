@@ -1,4 +1,4 @@
-//! A new member joins.
+//! A new member joins, after its address was checked (address.rs).
 //!
 //! ```text
 //! joiner                                              any member
@@ -15,6 +15,7 @@
 //! and public key, so a retry yields the same member; another joiner with the same token is refused. The leader then
 //! adds the member to Raft (tasks/membership.rs).
 
+pub mod address;
 pub mod client;
 pub mod server;
 

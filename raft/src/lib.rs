@@ -9,7 +9,7 @@
 //! | `cluster.rs`, `options.rs`, `error.rs`, `fatal.rs` | public API, options, errors and exit codes |
 //! | `start.rs`, `start/`, `founding.rs`, `join.rs`, `join/`, `token.rs` | a member starts; founds a cluster or joins one |
 //! | `core.rs`, `tasks/` | what a member's tasks share, and the tasks |
-//! | `propose.rs`, `forward.rs`, `read.rs` | the path of a command into the log; linearizable reads |
+//! | `propose.rs`, `forward.rs`, `read.rs`, `deadline.rs` | the path of a command into the log; linearizable reads |
 //! | `apply.rs`, `publish.rs`, `snapshot.rs` | openraft's state machine, the published State, snapshots |
 //! | `raft_handle.rs` | calls to openraft that are safe to cancel |
 //! | `log.rs`, `store/` | openraft's log on one RocksDB |
@@ -17,10 +17,11 @@
 //! | `pki.rs`, `renewal.rs`, `certificates.rs`, `certificate_chain.rs` | the cluster's CA, member certificates, certificates for clients |
 //! | `seal.rs`, `keyring.rs`, `rotation.rs`, `identity.rs` | sealed secrets, sealing keys, the identity of this member |
 //! | `backup/` | backups: made, read, and restored |
-//! | `health.rs`, `status.rs`, `engine.rs`, `metrics.rs` | health of all members, status of this one |
+//! | `health.rs`, `quorum.rs`, `status.rs`, `engine.rs`, `metrics.rs` | health of all members, whether the cluster can commit, status of this member |
 //! | `fingerprints.rs`, `quarantine.rs`, `scrub.rs`, `disk_space.rs` | damaged State or disk, free disk space |
 //! | `upgrade.rs`, `restart.rs`, `wipe.rs` | rolling upgrades and restarts; a member that left |
-//! | `drills.rs`, `timing_profile.rs` | fault injection for drills; choice of a timing profile |
+//! | `timing_profile.rs`, `engine_clock.rs` | the timing that a network needs; how the engine follows it |
+//! | `drills.rs` | fault injection for drills |
 //! | `types.rs`, `runtime.rs`, `encode.rs`, `task_group.rs` | openraft's type table, seedable runtime, encoding, tasks that end together |
 //!
 //! Each module only uses modules below it: `tasks/` know [`core::MemberCore`], which knows no task.
@@ -33,12 +34,14 @@ mod cluster;
 #[cfg(test)]
 mod conformance;
 mod core;
+mod deadline;
 mod disk_space;
 pub mod drills;
 mod encode;
 #[cfg(test)]
 mod encode_samples;
 mod engine;
+mod engine_clock;
 mod error;
 mod fatal;
 mod fingerprints;
@@ -56,6 +59,7 @@ mod pki;
 mod propose;
 mod publish;
 mod quarantine;
+mod quorum;
 mod raft_handle;
 mod read;
 mod renewal;
@@ -85,16 +89,22 @@ pub use fatal::Fatal;
 pub use fingerprints::{Fingerprint, StateAgreement};
 pub use health::{ClientCertificate, ClusterHealth, HealthReport, MemberCertificate, MemberHealth};
 pub use identity::{MemberDirInfo, has_identity, is_founding_pending, member_dir_info};
-pub use join::{SharedConfig, client::fetch_shared_config};
+pub use join::{
+    SharedConfig,
+    address::{AddressCheck, check_address, find_own_address},
+    client::fetch_shared_config,
+};
 pub use log::LogEntryInfo;
 pub use metrics::Metrics;
 pub use options::{JOIN_WITHIN, Options, PEER_PORT, StartMode, Timing};
+pub use peers::link::LinkHealth;
 pub use propose::AppliedCommand;
+pub use quorum::Quorum;
 pub use renewal::RenewedCertificate;
 pub use rotation::SealingKeyRotation;
 pub use scrub::{ScrubReport, ScrubStatus, verify_folder};
 pub use start::prepare;
-pub use status::{RaftStatus, ReplicationProgress, Role, SnapshotProgress};
+pub use status::{RaftStatus, RelayAddresses, ReplicationProgress, Role, SnapshotProgress};
 pub use tasks::{integrity::StateComparison, membership::CLOCK_SKEW_LIMIT_MS};
 pub use token::token_cluster_id;
 pub use world::{World, real::permission};

@@ -62,6 +62,11 @@ impl WeakLog {
     pub fn upgrade(&self) -> Option<Log> {
         Some(Log { store: self.store.upgrade()?, cache: self.cache.clone() })
     }
+
+    /// The last vote that was synced.
+    pub fn stored_vote(&self) -> Option<Vote> {
+        self.cache.lock().expect("nobody panics while holding the facts").vote
+    }
 }
 
 #[derive(Debug, Default)]

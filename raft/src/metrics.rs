@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, sync::Arc};
 
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry, core::Collector};
+use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntGauge, Registry, core::Collector};
 
 use crate::store::SyncLatency;
 
@@ -12,6 +12,7 @@ pub struct Metrics {
     collectors: Arc<Vec<Registration>>,
     pub(crate) store: StoreMetrics,
     pub(crate) apply: ApplyMetrics,
+    pub(crate) election_timeout: Gauge,
     pub(crate) term: IntGauge,
     pub(crate) leader: IntGauge,
     pub(crate) is_leader: IntGauge,
@@ -81,6 +82,13 @@ impl Default for Metrics {
                 entries: counter("hsraft_raft_applied_entries_total", "Log entries applied by this member"),
                 rows: counter("hsraft_raft_changed_rows_total", "Rows written because of applied entries"),
             },
+            election_timeout: keep(
+                &all,
+                Gauge::new(
+                    "hsraft_raft_election_timeout_seconds",
+                    "The shortest election timeout; follows network and disks",
+                ),
+            ),
             term: gauge("hsraft_raft_term", "Raft term"),
             leader: gauge("hsraft_raft_leader", "Id of the leading member, 0 when none is known"),
             is_leader: gauge("hsraft_raft_is_leader", "1 when this member leads"),

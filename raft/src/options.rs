@@ -28,6 +28,9 @@ pub struct Options {
     pub peer_listen: SocketAddr,
     /// `host:port` at which other members connect. Port 0 stands for the bound port.
     pub peer_advertise: String,
+    /// That address was found from outside, behind NAT; the folder keeps it for later starts.
+    pub address_is_learned: bool,
+    /// The fastest timing that the cluster may use; it slows down by itself as network and disks require.
     pub timing: Timing,
     /// Version of the program, for people.
     pub version: String,
@@ -65,6 +68,7 @@ impl Options {
             name: name.into(),
             peer_listen: "127.0.0.1:0".parse().unwrap(),
             peer_advertise: "127.0.0.1:0".into(),
+            address_is_learned: false,
             timing: Timing::cautious(),
             version: "0.0.0-test".into(),
             client_url: String::new(),
@@ -95,27 +99,39 @@ pub enum StartMode {
     Continue,
 }
 
-/// Heartbeat and election timeouts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Heartbeat interval and election timeouts, which keep their proportions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Timing {
-    pub heartbeat_ms: u64,
+    /// The shortest election timeout.
     pub election_min_ms: u64,
-    pub election_max_ms: u64,
 }
 
 impl Timing {
     /// One data centre: a crashed leader is replaced in 0.5 to 0.65 s.
     pub const fn lan() -> Timing {
-        Timing { heartbeat_ms: 50, election_min_ms: 150, election_max_ms: 300 }
+        Timing { election_min_ms: 150 }
     }
 
-    /// Slow disks, noisy neighbours: about 1.2 s.
+    /// Noisy neighbours: about 1.2 s.
     pub const fn cautious() -> Timing {
-        Timing { heartbeat_ms: 100, election_min_ms: 300, election_max_ms: 600 }
+        Timing { election_min_ms: 300 }
     }
 
-    /// Round trips up to 100 ms: about 4 s.
+    /// About 4 s.
     pub const fn wan() -> Timing {
-        Timing { heartbeat_ms: 250, election_min_ms: 1000, election_max_ms: 2000 }
+        Timing { election_min_ms: 1000 }
+    }
+
+    pub const fn heartbeat(self) -> Duration {
+        Duration::from_millis(self.election_min_ms / 3)
+    }
+
+    pub const fn election_min(self) -> Duration {
+        Duration::from_millis(self.election_min_ms)
+    }
+
+    /// Also the leader's lease.
+    pub const fn election_max(self) -> Duration {
+        Duration::from_millis(self.election_min_ms * 2)
     }
 }

@@ -13,7 +13,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use state_machine::{Command, CommandResult, LogEntry, MemberId, RequestId, Revision, Timestamp, codec, mutants};
 use tokio::{
     sync::{mpsc, watch},
-    time::{Instant, timeout_at},
+    time::{Instant, timeout},
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -21,6 +21,7 @@ use tonic::{Status, Streaming};
 
 use crate::{
     core::MemberCore,
+    deadline::Deadline,
     encode::{self, Blob, LeaderRejection, ProposeBatch, ResponseBatch, decode, encode},
     error::ProposeError,
     forward::{BATCH_COMMANDS_MAX, IN_FLIGHT, rejection_of_forward},
@@ -38,7 +39,7 @@ pub struct AppliedCommand {
     pub answer: CommandResult,
 }
 
-/// Timeout of all attempts together.
+/// Timeout of all attempts together, unless a large transfer makes progress meanwhile.
 pub const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl MemberCore {
@@ -51,7 +52,7 @@ impl MemberCore {
         by: &'a str,
         command: Command,
     ) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
-        let proposed = self.propose_until(request, by, command, Instant::now() + PROPOSE_TIMEOUT);
+        let proposed = self.propose_until(request, by, command, Deadline::after(PROPOSE_TIMEOUT, &self.dialer.links));
         async move {
             self.metrics.proposals.inc();
             proposed.await.inspect_err(|_| self.metrics.proposal_failures.inc())
@@ -64,7 +65,7 @@ impl MemberCore {
         request: RequestId,
         by: &str,
         command: Command,
-        deadline: Instant,
+        deadline: Deadline,
     ) -> Result<AppliedCommand, ProposeError> {
         // An older leader would drop the fields it does not know.
         if command.feature_level() > 0
@@ -80,7 +81,7 @@ impl MemberCore {
         let mut leadership = self.leadership.clone();
         let mut attempts = Attempts { why: "no leader known".into(), ..Attempts::default() };
         let mut pause = PAUSE_MIN;
-        while Instant::now() < deadline {
+        while !deadline.has_passed() {
             if self.tasks.is_stopped() {
                 return Err(ProposeError::Stopped);
             }
@@ -103,14 +104,14 @@ impl MemberCore {
                             false => self.forwarder.pass(&self.dialer, leader, bytes.clone()).await,
                         }
                     };
-                    match attempt_until(deadline, leader, attempt, seen, &mut leadership).await {
-                        Ok((revision, answer)) => return self.once_applied(revision, answer, deadline).await,
+                    match attempt_until(&deadline, leader, attempt, seen, &mut leadership).await {
+                        Ok((revision, answer)) => return self.once_applied(revision, answer, &deadline).await,
                         Err(rejection) => rejection,
                     }
                 }
             };
             attempts.learn(rejection, leader, self)?;
-            let _ = timeout_at(deadline.min(Instant::now() + pause), leadership.changed()).await;
+            let _ = timeout(pause, leadership.changed()).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
         Err(match attempts.sent {
@@ -132,7 +133,7 @@ impl MemberCore {
         &self,
         revision: u64,
         answer: CommandResult,
-        until: Instant,
+        until: &Deadline,
     ) -> Result<AppliedCommand, ProposeError> {
         let revision = Revision(revision);
         if mutants::is_active("answer-before-applied") {
@@ -223,14 +224,14 @@ impl Attempts {
 
 /// Ends an attempt early when the member that was asked stops leading.
 async fn attempt_until<T>(
-    deadline: Instant,
+    deadline: &Deadline,
     leader: MemberId,
     attempt: impl Future<Output = Result<T, LeaderRejection>>,
     seen: Leadership,
     leadership: &mut watch::Receiver<Leadership>,
 ) -> Result<T, LeaderRejection> {
     tokio::select! { biased;
-        outcome = timeout_at(deadline, attempt) => outcome.unwrap_or_else(|_| {
+        outcome = deadline.run(attempt) => outcome.unwrap_or_else(|| {
             Err(LeaderRejection::Unknown(format!("no response from leader {leader}")))
         }),
         _ = leadership.wait_for(|now| *now != seen && (now.leader != Some(leader) || now.alone)) => {
@@ -276,7 +277,7 @@ pub fn serve_proposals(
                     {
                         batch.answers.push(done);
                     }
-                    let frame = Frame { kind: 0, data: encode(&batch).into() };
+                    let frame = Frame::new(0, encode(&batch));
                     if sender.send(Ok(frame)).await.is_err() {
                         return;
                     }
@@ -285,7 +286,7 @@ pub fn serve_proposals(
                 () = leaving.cancelled(), if open => open = false,
                 frame = frames.message(), if open && running.len() < IN_FLIGHT => {
                     let batch = match frame {
-                        Ok(Some(frame)) => decode::<ProposeBatch>(&frame.data),
+                        Ok(Some(frame)) => decode_batch(frame),
                         _ => { open = false; continue }
                     };
                     match batch {
@@ -296,9 +297,9 @@ pub fn serve_proposals(
                                 running.push(async move { (number, write(&core, command.0).await) });
                             }
                         }
-                        Err(error) => {
-                            tracing::warn!(member = %from, %error, "invalid forwarded commands");
-                            let _ = sender.send(Err(Status::invalid_argument(error.to_string()))).await;
+                        Err(status) => {
+                            tracing::warn!(member = %from, error = status.message(), "invalid forwarded commands");
+                            let _ = sender.send(Err(status)).await;
                             return;
                         }
                     }
@@ -307,6 +308,10 @@ pub fn serve_proposals(
         }
     });
     ReceiverStream::new(receiver)
+}
+
+fn decode_batch(frame: Frame) -> Result<ProposeBatch, Status> {
+    decode(&frame.into_data()?).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 async fn write(core: &Arc<MemberCore>, bytes: Bytes) -> Result<encode::WireAppliedCommand, LeaderRejection> {

@@ -7,10 +7,9 @@ use std::{
 };
 
 use state_machine::{Revision, State};
-use tokio::{
-    sync::{oneshot, watch},
-    time::{Instant, timeout_at},
-};
+use tokio::sync::{oneshot, watch};
+
+use crate::deadline::Deadline;
 
 /// By revision; `None` once the publisher is gone.
 type Waiting = Arc<Mutex<Option<BTreeMap<u64, Vec<oneshot::Sender<()>>>>>>;
@@ -68,7 +67,7 @@ impl Drop for StatePublisher {
 
 impl StateReader {
     /// The latest State, once it is at `revision` or later.
-    pub async fn at_least(&self, revision: Revision, until: Instant) -> Result<Arc<State>, WaitError> {
+    pub async fn at_least(&self, revision: Revision, until: &Deadline) -> Result<Arc<State>, WaitError> {
         if let Some(state) = self.reached(revision) {
             return Ok(state);
         }
@@ -77,10 +76,10 @@ impl StateReader {
         if let Some(state) = self.reached(revision) {
             return Ok(state);
         }
-        match timeout_at(until, woken).await {
-            Ok(Ok(())) => Ok(self.latest.borrow().clone()),
-            Ok(Err(_)) => Err(WaitError::Stopped),
-            Err(_) => Err(WaitError::Deadline),
+        match until.run(woken).await {
+            Some(Ok(())) => Ok(self.latest.borrow().clone()),
+            Some(Err(_)) => Err(WaitError::Stopped),
+            None => Err(WaitError::Deadline),
         }
     }
 
@@ -111,15 +110,15 @@ mod tests {
     #[tokio::test]
     async fn wakes_only_waiters_of_the_revision() {
         let (publisher, published) = state_channel(at(1));
-        let soon = Instant::now() + Duration::from_secs(10);
-        assert_eq!(published.at_least(Revision(1), soon).await.unwrap().revision(), Revision(1));
+        let soon = || Deadline::after(Duration::from_secs(10), &Default::default());
+        assert_eq!(published.at_least(Revision(1), &soon()).await.unwrap().revision(), Revision(1));
         let five = tokio::spawn({
             let published = published.clone();
-            async move { published.at_least(Revision(5), soon).await.map(|state| state.revision()) }
+            async move { published.at_least(Revision(5), &soon()).await.map(|state| state.revision()) }
         });
         let nine = tokio::spawn({
             let published = published.clone();
-            async move { published.at_least(Revision(9), soon).await.map(|state| state.revision()) }
+            async move { published.at_least(Revision(9), &soon()).await.map(|state| state.revision()) }
         });
         tokio::task::yield_now().await;
         publisher.put(at(4));
@@ -128,6 +127,6 @@ mod tests {
         assert!(!nine.is_finished());
         drop(publisher);
         assert_eq!(nine.await.unwrap(), Err(WaitError::Stopped));
-        assert_eq!(published.at_least(Revision(9), soon).await.unwrap_err(), WaitError::Stopped);
+        assert_eq!(published.at_least(Revision(9), &soon()).await.unwrap_err(), WaitError::Stopped);
     }
 }

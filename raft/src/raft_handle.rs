@@ -3,6 +3,11 @@
 //! The first call that finds openraft 0.10.0-alpha.37 stopped joins its task for all others. If that call is dropped
 //! meanwhile, by a timeout or a closed connection, every later call panics. So such a call runs to its end.
 
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
 use openraft::{
     RaftMetrics,
@@ -14,19 +19,21 @@ use openraft::{
 };
 use tokio::{runtime::Handle, task::JoinError};
 
-use crate::{apply::Raft, types::Types};
+use crate::{apply::Raft, engine_clock::EngineClock, types::Types};
 
 /// The only way to a running openraft. Cheap to clone.
 #[derive(Clone)]
 pub struct RaftHandle {
     raft: Raft,
     runtime: Handle,
+    clock: EngineClock,
+    heartbeats_paused: Arc<AtomicBool>,
 }
 
 impl RaftHandle {
-    /// For an engine that runs on the current runtime.
-    pub fn new(raft: Raft) -> RaftHandle {
-        RaftHandle { raft, runtime: Handle::current() }
+    /// For an engine that runs on the current runtime, by this clock.
+    pub fn new(raft: Raft, clock: EngineClock) -> RaftHandle {
+        RaftHandle { raft, runtime: Handle::current(), clock, heartbeats_paused: Arc::default() }
     }
 
     pub fn metrics(&self) -> WatchReceiverOf<Types, RaftMetrics<Types>> {
@@ -41,13 +48,22 @@ impl RaftHandle {
         self.raft.runtime_config().tick(enabled);
     }
 
+    pub fn pause_heartbeats(&self, paused: bool) {
+        self.heartbeats_paused.store(paused, Ordering::Relaxed);
+        self.raft.runtime_config().heartbeat(!paused);
+    }
+
+    pub fn are_heartbeats_paused(&self) -> bool {
+        self.heartbeats_paused.load(Ordering::Relaxed)
+    }
+
     /// Dropping the future cancels the call, unless the engine has stopped.
     pub async fn call<T: Send + 'static, F>(&self, call: impl FnOnce(Raft) -> F) -> T
     where
         F: Future<Output = T> + Send + 'static,
     {
         let mut guard = CallGuard { handle: self, unfinished: None };
-        let result = guard.unfinished.insert(call(self.raft.clone()).boxed()).await;
+        let result = guard.unfinished.insert(self.clock.scope(call(self.raft.clone())).boxed()).await;
         guard.unfinished = None;
         result
     }
@@ -56,7 +72,7 @@ impl RaftHandle {
         self,
         requests: impl Stream<Item = AppendEntriesRequest<Types>> + Send + 'static,
     ) -> impl Stream<Item = Result<StreamAppendResult<Types>, Fatal<Types>>> {
-        let results = self.raft.stream_append(requests).boxed();
+        let results = self.clock.sync_scope(|| self.raft.stream_append(requests)).boxed();
         futures::stream::unfold((self, results), |(handle, results)| async move {
             let (result, results) = handle.call(|_| StreamExt::into_future(results)).await;
             Some((result?, (handle, results)))

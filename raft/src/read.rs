@@ -9,10 +9,11 @@ use openraft::{
     errors::{LinearizableReadError, RaftError},
 };
 use state_machine::{MemberId, Revision, State, mutants};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::timeout;
 
 use crate::{
     core::MemberCore,
+    deadline::Deadline,
     encode::{LeaderRejection, PeerMethod},
     error::ReadError,
     forward::rejection_of_forward,
@@ -28,6 +29,10 @@ impl MemberCore {
         if mutants::is_active("read-without-quorum") {
             return Ok(self.latest.borrow().revision().0);
         }
+        // A read would send heartbeats.
+        if self.raft.are_heartbeats_paused() {
+            return Err(LeaderRejection::NotYet);
+        }
         match self.raft.call(|raft| async move { raft.get_read_linearizer(ReadPolicy::ReadIndex).await }).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
@@ -39,17 +44,17 @@ impl MemberCore {
     }
 
     async fn read_index_of(&self, leader: MemberId) -> Result<u64, LeaderRejection> {
-        let within = self.dialer.silence() * 2;
-        let answer = peers::call(self.dialer_client(leader), PeerMethod::ReadIndex, Bytes::new(), within).await;
+        let within = self.dialer.timeout(leader);
+        let answer = peers::call(self.dialer.control(leader), PeerMethod::ReadIndex, Bytes::new(), within).await;
         answer.map_err(|status| LeaderRejection::Unknown(format!("leader {leader}: {}", status.message())))?
     }
 
     /// A State that includes every write acknowledged before this call.
     pub async fn confirm(&self, within: Duration) -> Result<Arc<State>, ReadError> {
-        let deadline = Instant::now() + within;
+        let deadline = Deadline::after(within, &self.dialer.links);
         let mut leadership = self.leadership.clone();
         let mut why = "no leader known".to_string();
-        while Instant::now() < deadline {
+        while !deadline.has_passed() {
             if self.tasks.is_stopped() {
                 return Err(ReadError::Stopped);
             }
@@ -63,13 +68,13 @@ impl MemberCore {
                     if leader == self.me { self.read_index_here().await } else { self.read_index_of(leader).await }
                 };
                 let answer = tokio::select! { biased;
-                    answer = timeout_at(deadline, attempt) => answer,
+                    answer = deadline.run(attempt) => answer,
                     _ = leadership.wait_for(|now| now.alone) => continue,
                 };
                 match answer {
-                    Ok(Ok(index)) => return self.at_least(Revision(index), deadline).await,
-                    Ok(Err(declined)) => why = declined.to_string(),
-                    Err(_) => break,
+                    Some(Ok(index)) => return self.at_least(Revision(index), &deadline).await,
+                    Some(Err(declined)) => why = declined.to_string(),
+                    None => break,
                 }
             }
             let _ = timeout(PAUSE, leadership.changed()).await;
@@ -77,7 +82,7 @@ impl MemberCore {
         Err(ReadError::Deadline(why))
     }
 
-    pub async fn at_least(&self, revision: Revision, deadline: Instant) -> Result<Arc<State>, ReadError> {
+    pub async fn at_least(&self, revision: Revision, deadline: &Deadline) -> Result<Arc<State>, ReadError> {
         self.published.at_least(revision, deadline).await.map_err(|missed| match missed {
             WaitError::Stopped => ReadError::Stopped,
             WaitError::Deadline => ReadError::Deadline(format!("this member has not applied {revision} yet")),

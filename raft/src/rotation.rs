@@ -109,7 +109,7 @@ impl MemberCore {
         let taken = match member.id == self.me {
             true => self.take_successor(successor.clone()).await,
             false => {
-                let client = self.dialer_client(member.id);
+                let client = self.dialer.control(member.id);
                 let answer = peers::call(client, PeerMethod::TakeSealingKey, encode(successor), HAND_WITHIN).await;
                 answer.map_err(|_| {
                     rotation_blocked(format!(

@@ -1,4 +1,4 @@
-//! tokio with a seedable random number generator: the same type in production and in simulation.
+//! tokio with a seedable random number generator and a clock of its own (engine_clock.rs): the same type in production and in simulation.
 //!
 //! openraft needs random numbers for election timeouts and the phase of its ticks, only through
 //! [`AsyncRuntime::thread_rng`]. A simulation runs on one thread, so a generator of that thread, seeded once, makes
@@ -13,9 +13,16 @@ use std::{
     time::Duration,
 };
 
-use openraft_rt::{AsyncRuntime, OptionalSend};
+use openraft_rt::{AsyncRuntime, Instant as _, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
+use state_machine::mutants;
+
+use crate::engine_clock::{EngineInstant, inherit, real_span};
+
+/// openraft drops the answer to a heartbeat after one interval, and a vote after one election timeout. A late answer is
+/// an answer: calls end when their connection stops making progress (peers/link.rs), and this is only a backstop.
+const CALL_TIMEOUT_MIN: Duration = Duration::from_secs(10);
 
 static SIMULATED: AtomicBool = AtomicBool::new(false);
 
@@ -43,7 +50,7 @@ fn random_u64() -> u64 {
     })
 }
 
-/// openraft's runtime: tokio, except for the random numbers.
+/// openraft's runtime: tokio, except for the random numbers and the time.
 #[derive(Debug)]
 pub struct SeededRuntime(TokioRuntime);
 
@@ -51,7 +58,7 @@ impl AsyncRuntime for SeededRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
-    type Instant = <TokioRuntime as AsyncRuntime>::Instant;
+    type Instant = EngineInstant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, F: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, F>;
     type ThreadLocalRng = SmallRng;
@@ -65,23 +72,24 @@ impl AsyncRuntime for SeededRuntime {
         F: Future + OptionalSend + 'static,
         F::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        TokioRuntime::spawn(inherit(future))
     }
 
     fn sleep(span: Duration) -> Self::Sleep {
-        TokioRuntime::sleep(span)
+        TokioRuntime::sleep(real_span(span))
     }
 
     fn sleep_until(until: Self::Instant) -> Self::Sleep {
-        TokioRuntime::sleep_until(until)
+        Self::sleep(until - EngineInstant::now())
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(span: Duration, future: F) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(span, future)
+        let least = if mutants::is_active("late-heartbeat-dropped") { Duration::ZERO } else { CALL_TIMEOUT_MIN };
+        TokioRuntime::timeout(real_span(span).max(least), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(at: Self::Instant, future: F) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout_at(at, future)
+        TokioRuntime::timeout(real_span(at - EngineInstant::now()), future)
     }
 
     fn is_panic(error: &Self::JoinError) -> bool {

@@ -6,7 +6,10 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::Duration,
 };
 
@@ -32,11 +35,37 @@ const KEPT: usize = 2;
 const ROOM_WITHIN: Duration = Duration::from_secs(10);
 const AGAIN: Duration = Duration::from_millis(250);
 
+/// Snapshots that are on their way to other members. No newer one is built meanwhile: the log after the one that is sent
+/// would be purged, and on a slow link the member would need one snapshot after the other.
+#[derive(Clone, Default)]
+pub struct SnapshotTransfers(Arc<AtomicUsize>);
+
+/// One of them, until it is dropped.
+pub struct SnapshotTransfer(SnapshotTransfers);
+
+impl SnapshotTransfers {
+    pub fn begin(&self) -> SnapshotTransfer {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        SnapshotTransfer(self.clone())
+    }
+
+    pub fn any(&self) -> bool {
+        self.0.load(Ordering::Relaxed) > 0
+    }
+}
+
+impl Drop for SnapshotTransfer {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 /// The folder of snapshot files.
 #[derive(Clone)]
 pub struct Snapshots {
     folder: PathBuf,
     disk: Arc<dyn Disk>,
+    pub transfers: SnapshotTransfers,
 }
 
 fn damaged(what: &str) -> io::Error {
@@ -46,7 +75,7 @@ fn damaged(what: &str) -> io::Error {
 impl Snapshots {
     pub fn open(folder: PathBuf, disk: Arc<dyn Disk>) -> io::Result<Snapshots> {
         disk.create_dir_all(&folder)?;
-        Ok(Snapshots { folder, disk })
+        Ok(Snapshots { folder, disk, transfers: SnapshotTransfers::default() })
     }
 
     /// Writes one and removes what is too old.
@@ -119,7 +148,7 @@ impl Snapshots {
 
 /// Names of the files in a folder of snapshots whose bytes are not what was written.
 pub async fn damaged_files(folder: &Path, disk: &Arc<dyn Disk>) -> io::Result<Vec<String>> {
-    let snapshots = Snapshots { folder: folder.to_path_buf(), disk: disk.clone() };
+    let snapshots = Snapshots { folder: folder.to_path_buf(), disk: disk.clone(), transfers: Default::default() };
     let work = move || {
         let mut damaged = Vec::new();
         for path in snapshots.files()? {

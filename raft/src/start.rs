@@ -12,10 +12,10 @@ use futures::{
     FutureExt,
     future::{BoxFuture, join_all},
 };
-use state_machine::{Member, MemberState, State, mutants};
+use state_machine::{Member, MemberId, MemberState, State, mutants};
 use tokio::{
     sync::{mpsc, watch},
-    time::timeout,
+    time::{sleep, timeout},
 };
 use world::{Listener, World};
 
@@ -24,10 +24,12 @@ use crate::{
     backup,
     cluster::Cluster,
     core::{MemberCore, ShutdownGuard},
+    deadline::Deadline,
     disk_space::DiskSpace,
     drills::DrillController,
     encode::PeerMethod,
     engine::watch_engine,
+    engine_clock::EngineClock,
     error::StartError,
     fatal::{Fatal, FatalSignal},
     forward::ProposalForwarder,
@@ -37,8 +39,12 @@ use crate::{
     keyring::Keyring,
     log::Log,
     metrics::Metrics,
-    options::Options,
-    peers::{self, AddressBook, Dialer, PeerNetwork, server::PeerService},
+    options::{Options, Timing},
+    peers::{
+        self, AddressBook, Dialer, PeerNetwork,
+        link::{Lane, Links},
+        server::PeerService,
+    },
     pki::MemberTls,
     publish::StateReader,
     quarantine::QuarantineReport,
@@ -49,8 +55,8 @@ use crate::{
     store::{DatabaseClosed, Store},
     task_group::TaskGroup,
     tasks::{
-        announce::announce, certificate, disk_space, health, integrity, membership, publish_status, scrub, sealing_key,
-        slow_disk, watch_disk, watch_removal,
+        announce::announce, certificate, disk_space, health, integrity, links, membership, publish_status, scrub,
+        sealing_key, slow_disk, timing, watch_disk, watch_removal,
     },
 };
 use open::{OpenedMember, open_member_dir};
@@ -160,6 +166,7 @@ fn prepare_identity(
     identity.incarnation += 1;
     (own_row.id, own_row.incarnation) = (me, identity.incarnation);
     (identity.listen, identity.address) = (options.peer_listen.to_string(), own_row.peer_address.clone());
+    identity.address_is_learned = options.address_is_learned;
     renew_if_due(identity, state, &member.sealing.of(state), world, false)?;
     Ok(())
 }
@@ -190,6 +197,7 @@ async fn start_engine(
         .map_err(StartError::engine)?;
     let snapshots = Snapshots::open(options.data_dir.join("snapshots"), world.disk.clone())
         .map_err(|error| StartError::disk(&options.data_dir.join("snapshots"), error))?;
+    let snapshot_transfers = snapshots.transfers.clone();
     let (mut machine, published) =
         StateMachine::new(store.clone(), snapshots, recovered, options.feature_level, metrics.apply.clone());
     if mutants::is_active("wall-clock-on-members") {
@@ -202,9 +210,14 @@ async fn start_engine(
         cluster_id: identity.cluster_id.as_str().into(),
         book: AddressBook::new(published.latest.clone(), identity.peers.iter().cloned()),
         tasks: tasks.clone(),
-        timing: options.timing,
+        clock: EngineClock::new(options.timing),
+        links: Links::default(),
         drills,
     };
+    if recovered.state.0.member(identity.member()).is_none() {
+        // Without a State these are the only members it knows.
+        identity.peers.iter().for_each(|(id, _)| dialer.links.with(MemberId(*id), |_| ()));
+    }
     if !member.is_new && !mutants::is_active("rollback-not-noticed") {
         let last = recovered.end().map_or(0, |last| last.index);
         check_for_rollback(&dialer, &recovered.state.0, identity, last).await?;
@@ -218,10 +231,11 @@ async fn start_engine(
     world::failpoint!("start.engine.before");
     let log = Log::new(store.clone(), recovered);
     let config = Arc::new(engine_config(options, &identity.cluster_id)?);
-    let network = PeerNetwork(dialer.clone());
-    let raft = Raft::new(identity.member, config, network, log.clone(), machine).await.map_err(engine_error)?;
+    let network = PeerNetwork::new(dialer.clone(), snapshot_transfers);
+    let raft = dialer.clock.scope(Raft::new(identity.member, config, network, log.clone(), machine));
+    let raft = RaftHandle::new(raft.await.map_err(engine_error)?, dialer.clock.clone());
     world::failpoint!("start.engine.after");
-    Ok(Engine { raft: RaftHandle::new(raft), log, closed: store.closed(), dialer, published, samples })
+    Ok(Engine { raft, log, closed: store.closed(), dialer, published, samples })
 }
 
 /// The sending ends of what [`MemberCore`] watches.
@@ -268,7 +282,8 @@ fn new_core(
         scrubbing: Mutex::default(),
         quarantine_report: QuarantineReport::new(options, world),
         disk_space,
-        clients: Mutex::default(),
+        relay_addresses: watch::Sender::default(),
+        needed_timing: watch::Sender::new(options.timing),
         relay_packets: tokio::sync::broadcast::Sender::new(crate::peers::RELAY_PACKETS_MAX),
         statuses,
         fatal: FatalSignal::default(),
@@ -290,10 +305,10 @@ fn spawn_tasks(
 ) {
     let (changed_sender, changed) = watch::channel(0);
     let (raft, stopping, broken) = (core.raft.clone(), core.stopping.clone(), store.broken.clone());
-    let (fatal, timing) = (core.fatal.clone(), options.timing);
-    let engine = watch_engine(raft, feeds.leadership, changed_sender, fatal, broken.clone(), stopping, timing);
+    let (fatal, dialer) = (core.fatal.clone(), core.dialer.clone());
+    let engine = watch_engine(raft, feeds.leadership, changed_sender, fatal, broken.clone(), stopping, dialer);
     let service = PeerService(core.clone());
-    let vital: [(&'static str, BoxFuture<'static, ()>); 13] = [
+    let vital: [(&'static str, BoxFuture<'static, ()>); 16] = [
         ("engine", engine.boxed()),
         ("disk", watch_disk(core.clone(), broken).boxed()),
         ("integrity", integrity::watch_state_agreement(core.clone()).boxed()),
@@ -303,11 +318,14 @@ fn spawn_tasks(
         ),
         ("scrub", scrub::scrub_weekly(core.clone()).boxed()),
         ("health", health::exchange_reports(core.clone(), incarnation).boxed()),
+        ("probes", links::probe_members(core.clone()).boxed()),
+        ("throughput", links::measure_throughput(core.clone()).boxed()),
+        ("timing", timing::follow_network(core.clone(), options.timing).boxed()),
         ("removal", watch_removal(core.clone()).boxed()),
         ("status", publish_status(core.clone(), changed, feeds.statuses).boxed()),
         ("peers", peers::listen::serve(listener, core.dialer.clone(), service).boxed()),
         ("membership", membership::reconcile(core.clone()).boxed()),
-        ("slow disk", slow_disk::watch(core.clone()).boxed()),
+        ("slow disk", slow_disk::watch(core.clone(), options.timing).boxed()),
         ("fingerprints", integrity::record_fingerprints(core.clone(), samples, store.clone()).boxed()),
         ("sealing key", sealing_key::activate_successors(core.clone(), store).boxed()),
     ];
@@ -316,16 +334,27 @@ fn spawn_tasks(
     }
 }
 
-/// Timeout for the other members. One that is down, or starting as well, is not waited for any longer.
-const MEMORY_WITHIN: Duration = Duration::from_secs(1);
+/// Timeouts for the other members: to accept a connection, and to answer. One that is down, or starting as well, is not
+/// waited for any longer.
+const CONNECTED_WITHIN: Duration = Duration::from_secs(1);
+const MEMORY_WITHIN: Duration = Duration::from_secs(5);
 
 /// A folder restored from an old copy is consistent in itself; only the other members can detect it. It must not take
 /// part: it would contradict its own votes, and the leader would find a log that became shorter.
 async fn check_for_rollback(dialer: &Dialer, state: &State, identity: &Identity, last: u64) -> Result<(), StartError> {
     let others = state.active_members().filter(|member| member.id != identity.member());
     let asked = others.map(|other| {
-        let answer = peers::call(dialer.channel(other.id), PeerMethod::Remember, Bytes::new(), MEMORY_WITHIN);
-        async move { (&other.name, answer.await) }
+        let answer = peers::call(dialer.control(other.id), PeerMethod::Remember, Bytes::new(), MEMORY_WITHIN);
+        let not_connected = async move {
+            sleep(CONNECTED_WITHIN).await;
+            !dialer.links.with(other.id, |link| link.is_connected(Lane::Control))
+        };
+        async move {
+            tokio::select! { biased;
+                answer = answer => (&other.name, answer),
+                true = not_connected => (&other.name, Err(tonic::Status::unavailable("no connection"))),
+            }
+        }
     });
     for (name, answer) in join_all(asked).await {
         let memory: RememberedProgress = match answer {
@@ -374,12 +403,13 @@ fn announced_member(options: &Options, port: u16) -> Result<Member, StartError> 
 }
 
 fn engine_config(options: &Options, cluster_id: &str) -> Result<openraft::Config, StartError> {
-    let (timing, every) = (options.timing, options.snapshot_every.max(10));
+    // The engine's clock makes this the cluster's timing (engine_clock.rs).
+    let (timing, every) = (Timing::lan(), options.snapshot_every.max(10));
     openraft::Config {
         cluster_name: cluster_id.into(),
-        heartbeat_interval: timing.heartbeat_ms,
+        heartbeat_interval: timing.heartbeat().as_millis() as u64,
         election_timeout_min: timing.election_min_ms,
-        election_timeout_max: timing.election_max_ms,
+        election_timeout_max: timing.election_max().as_millis() as u64,
         enable_pre_vote: Some(true),
         // Required for safety: a leader that lost an entry it had replicated but not synced must not lead the same term
         // again (it would write another entry under the same id).
@@ -388,7 +418,6 @@ fn engine_config(options: &Options, cluster_id: &str) -> Result<openraft::Config
         max_in_snapshot_log_to_keep: every / 6,
         replication_lag_threshold: every * 2,
         max_payload_entries: 1024,
-        install_snapshot_timeout: 30_000,
         // A restarted member learns of new entries after this time at the latest; clients writing there wait as long.
         backoff: "50ms 100ms ...200ms".into(),
         ..openraft::Config::default()
@@ -407,10 +436,11 @@ fn engine_error(fatal: openraft::errors::Fatal<crate::types::Types>) -> StartErr
 /// A new member has joined once it has applied its own admission.
 async fn wait_for_admission(core: &MemberCore, within: Duration) -> Result<(), StartError> {
     let mut latest = core.latest.clone();
-    match timeout(within, latest.wait_for(|state| state.member(core.me).is_some())).await {
-        Ok(Ok(_)) => Ok(()),
-        Ok(Err(_)) => Err(StartError::Engine("Raft engine stopped".into())),
-        Err(_) => Err(StartError::CatchingUp),
+    let admitted = async { latest.wait_for(|state| state.member(core.me).is_some()).await.is_ok() };
+    match Deadline::after(within, &core.dialer.links).without_limit().run(admitted).await {
+        Some(true) => Ok(()),
+        Some(false) => Err(StartError::Engine("Raft engine stopped".into())),
+        None => Err(StartError::CatchingUp),
     }
 }
 

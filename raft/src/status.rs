@@ -39,6 +39,13 @@ pub struct SnapshotProgress {
     pub total: Option<u64>,
 }
 
+/// The addresses of a relay in the DERP map: each an address, `none`, or empty for "ask DNS".
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RelayAddresses {
+    pub ipv4: String,
+    pub ipv6: String,
+}
+
 /// Where this member stands in the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct RaftStatus {

@@ -1,7 +1,7 @@
-//! Whether a timing profile suits a machine: its disk's sync time and the round trips to the other members.
+//! The timing that a network and a disk need, and how both are measured before a member runs.
 //!
-//! The shortest election timeout must be several times a heartbeat and an append; otherwise leaders change without a
-//! reason. The disk is measured with real syncs, the network with real connections.
+//! An election takes two round trips and two syncs, and a leader's lease must outlast two round trips. A running cluster
+//! applies [`Timing::needed`] to what its members measure (tasks/timing.rs).
 
 use std::{io, path::Path, time::Duration};
 
@@ -10,14 +10,14 @@ use world::{Disk, Net};
 
 use crate::{options::Timing, store::sync_latency::percentile};
 
-/// The shortest election timeout is at least this many times the append that 99 of 100 do not exceed.
-pub const APPENDS_IN_ELECTION: u32 = 10;
-/// And this many times the round trip to the farthest member.
-pub const ROUND_TRIPS_IN_ELECTION: u32 = 5;
-
-/// The profiles by name, the fastest first.
-pub const PROFILES: [(&str, Timing); 3] =
-    [("lan", Timing::lan()), ("cautious", Timing::cautious()), ("wan", Timing::wan())];
+/// The slowest timing: a leader is replaced in about 8 s.
+pub const SLOWEST: Timing = Timing { election_min_ms: 2000 };
+/// The longest round trip between members that is tested.
+pub const ROUND_TRIP_MAX: Duration = Duration::from_millis(250);
+/// With slower syncs elections may not finish even at the slowest timing.
+pub const SYNC_MAX: Duration = Duration::from_secs(1);
+/// Syncs within this time need no more than [`Timing::lan`].
+pub const FAST_SYNC: Duration = Duration::from_millis(15);
 
 /// Summary of measured durations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,31 +62,18 @@ pub async fn time_round_trips(net: &dyn Net, to: &str, count: usize, within: Dur
 }
 
 impl Timing {
-    /// Its name, or `custom`.
-    pub fn name(&self) -> &'static str {
-        PROFILES.iter().find(|(_, timing)| timing == self).map_or("custom", |(name, _)| name)
+    /// That of a LAN up to 10 ms; beyond that the election timeout grows by a little more than twice the delay.
+    pub fn needed(round_trip: Duration, sync: Duration) -> Timing {
+        let delay = round_trip.saturating_add(sync.saturating_sub(FAST_SYNC)).min(SLOWEST.election_max());
+        let beyond_lan_ms = (delay.as_millis() as u64).saturating_sub(10);
+        // Rounded, so that jitter does not change it all the time.
+        Timing { election_min_ms: Timing::lan().election_min_ms + beyond_lan_ms * 15 / 70 * 10 }.min(SLOWEST)
     }
 
-    /// The largest 99th percentile of sync times that it tolerates.
-    pub fn append_max(&self) -> Duration {
-        Duration::from_millis(self.election_min_ms) / APPENDS_IN_ELECTION
+    /// How long writes pause at most when the leader fails: its lease, an election timeout, the election, and a write.
+    pub fn failover(self, round_trip: Duration) -> Duration {
+        self.election_max() * 2 + self.heartbeat() + round_trip * 5
     }
-
-    /// The longest round trip that it tolerates.
-    pub fn round_trip_max(&self) -> Duration {
-        Duration::from_millis(self.election_min_ms) / ROUND_TRIPS_IN_ELECTION
-    }
-
-    /// Whether it suits this disk and network.
-    pub fn holds(&self, append_p99: Option<Duration>, round_trip: Option<Duration>) -> bool {
-        append_p99.is_none_or(|p99| p99 <= self.append_max())
-            && round_trip.is_none_or(|trip| trip <= self.round_trip_max())
-    }
-}
-
-/// The fastest suitable profile; `None`: there is none.
-pub fn best_profile(append_p99: Option<Duration>, round_trip: Option<Duration>) -> Option<&'static str> {
-    PROFILES.iter().find(|(_, timing)| timing.holds(append_p99, round_trip)).map(|(name, _)| *name)
 }
 
 #[cfg(test)]
@@ -94,18 +81,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_profile_follows_from_disk_and_network() {
-        let profile = |append_us: u64, trip_ms: u64| {
-            best_profile(Some(Duration::from_micros(append_us)), Some(Duration::from_millis(trip_ms)))
-        };
-        assert_eq!(profile(15_000, 30), Some("lan"), "150 ms are ten appends and five round trips");
-        assert_eq!(profile(15_001, 30), Some("cautious"));
-        assert_eq!(profile(2_000, 31), Some("cautious"));
-        assert_eq!(profile(30_001, 1), Some("wan"));
-        assert_eq!(profile(100_000, 200), Some("wan"));
-        assert_eq!(profile(100_001, 1), None);
-        assert_eq!(best_profile(None, None), Some("lan"), "what was not measured is not held against it");
-        assert_eq!((Timing::wan().name(), Timing { heartbeat_ms: 20, ..Timing::lan() }.name()), ("wan", "custom"));
+    fn timing_follows_round_trip_and_disk() {
+        let millis = Duration::from_millis;
+        for (round_trip, sync, election_min_ms) in
+            [(0, 0, 150), (14, 15, 150), (70, 2, 270), (200, 2, 550), (250, 2, 660), (1, 500, 1170), (1, 5000, 2000)]
+        {
+            assert_eq!(Timing::needed(millis(round_trip), millis(sync)), Timing { election_min_ms });
+        }
+        assert_eq!(Timing::needed(Duration::MAX, Duration::MAX), SLOWEST);
+        for (round_trip, goal) in [(1, 700), (70, 2000), (200, 4000)].map(|(trip, goal)| (millis(trip), millis(goal))) {
+            let timing = Timing::needed(round_trip, Duration::ZERO);
+            assert!(timing.failover(round_trip) <= goal && timing.election_max() > round_trip * 4, "{timing:?}");
+        }
     }
 
     #[tokio::test]

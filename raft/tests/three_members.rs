@@ -322,3 +322,18 @@ async fn leader_with_a_slow_disk_transfers_leadership() {
         member.shutdown().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_is_not_transferred_to_a_stopped_member() {
+    let places = places();
+    let [one, two, three] = three(&places).await;
+    led_by(&one, &one).await;
+    let stopped = three.me();
+    three.shutdown().await;
+    drop(three);
+    one.transfer_leader(Some(stopped)).await.unwrap_err();
+    write(&two, "after-the-refusal").await;
+    for member in [one, two] {
+        member.shutdown().await;
+    }
+}

@@ -141,11 +141,12 @@ table! {
     START_ALREADY 3024, "this machine already has a member", "a machine is set up once; its member starts automatically", "hsraft status shows its state; add another machine with the output of: hsraft token create";
     START_SERVICE 3025, "the service did not start", "the message contains its last log line", "journalctl -u hsraft shows all of it; correct that, then the same command again";
     START_ADDRESS 3026, "the address for the other members is ambiguous", "the machine has several addresses", "say which: --advertise ADDRESS, or cluster.peer_advertise_addr in the configuration";
+    START_ADDRESS_UNREACHABLE 3027, "the joining machine and the members cannot reach each other", "an advertised address is private or wrong, or a firewall blocks the peer port", "open the peer port (TCP 7443) in both directions, or use the address that the message names: --advertise ADDRESS";
     START_CATCHING_UP 3020, "the member was admitted, but is still catching up", "the state is large or the network slow", "start it again; it continues where it was";
     START_INTEGRITY 3040, "the data folder lost or changed confirmed data", "disk damage, a deleted file, or a folder restored from an old copy", "keep it (quarantine.txt has the details) and replace the member: hsraft join --replace";
     START_FATAL 3070, "Raft or the disk failed", "a write or sync failed; continuing could lose confirmed data", "check the disk; start again; report it if it happens again";
 
-    START_UNFIT 3116, "this machine is too slow for the timing profile", "the disk syncs too slowly, or the other members are too far away for its election timeouts; leadership would change without need", "use the profile the message names (cluster.timing), or a faster disk; measure again with: hsraft check perf,net";
+    START_UNFIT 3116, "this machine is too slow for a member", "its disk takes more than a second to sync, so elections might never finish, or its processor lacks needed instructions", "use a faster disk, or set cluster.timing_check: warn; measure again with: hsraft check perf";
 
     BACKUP_BEHIND 4040, "the newest backup is more than a minute old, or the last attempt failed", "the backup target is down, slow, full or refuses writes; the cluster itself is not affected", "hsraft snapshot agent status shows the target and the reason; backups continue automatically when it works again";
     BACKUP_DAMAGED 4041, "a backup is damaged or cannot be decrypted", "its data changed, a file is missing, or it was made with another key", "use another repository or an older full backup: hsraft snapshot verify TARGET";

@@ -32,6 +32,15 @@ pub const ALL: &[(&str, &str)] = &[
     ("no-second-attempt", "a member does not retry when the leader it asked has lost leadership"),
     ("sealing-key-too-early", "the sealing key is replaced before the secrets are encrypted with the new one"),
     ("sealing-key-in-memory", "a member reports that it has the next sealing key, but has not written it to disk"),
+    ("fixed-timing", "the timing does not follow the network"),
+    ("late-heartbeat-dropped", "the answer to a heartbeat is dropped after one heartbeat interval"),
+    ("vote-dials-anew", "each vote opens a connection, within the election timeout"),
+    ("append-deadline", "an append must be answered within the election timeout, whatever its size"),
+    ("stall-reported-healthy", "the same, and entries that do not commit leave the status \"healthy\""),
+    ("heartbeat-waits-for-disk", "a heartbeat is answered only when earlier entries are synced"),
+    ("lone-leader-sends-heartbeats", "a leader without a quorum keeps its last follower from voting"),
+    ("private-address-advertised", "a member behind NAT joins with the address of its interface"),
+    ("relay-without-address", "a relay behind NAT is in the DERP map under the name that all members share"),
 ];
 
 #[cfg(feature = "mutants")]

@@ -57,12 +57,18 @@ pub enum Trust {
 pub struct Client {
     target: Target,
     timeout: Duration,
+    allows_for_size: bool,
 }
 
 impl Client {
     /// A client that gives up after `timeout` per call.
     pub fn new(target: Target, timeout: Duration) -> Client {
-        Client { target, timeout }
+        Client { target, timeout, allows_for_size: false }
+    }
+
+    /// The same, but it waits longer for a large request, which the members may pass on over slow links.
+    pub fn allowing_for_size(self) -> Client {
+        Client { allows_for_size: true, ..self }
     }
 
     /// `GET`, read into a type.
@@ -86,14 +92,18 @@ impl Client {
     }
 
     async fn call<T: DeserializeOwned>(&self, method: Method, path: &str, body: Option<Value>) -> Result<T, Problem> {
+        // Five copies at 1 Mbit/s.
+        const BYTES_PER_SECOND: usize = 25_000;
+        let size = body.as_ref().filter(|_| self.allows_for_size).map_or(0, |body| body.to_string().len());
+        let timeout = self.timeout + Duration::from_secs((size / BYTES_PER_SECOND) as u64);
         let exchange = self.exchange(method, path, body);
-        let (status, bytes) = tokio::time::timeout(self.timeout, exchange).await.map_err(|_| {
+        let (status, bytes) = tokio::time::timeout(timeout, exchange).await.map_err(|_| {
             Problem::of(
                 &codes::CALL_TIMEOUT,
                 format!(
                     "{} did not reply within {} s; see its log, or wait longer with --timeout",
                     self.place(),
-                    self.timeout.as_secs()
+                    timeout.as_secs()
                 ),
             )
         })??;
@@ -292,6 +302,16 @@ const SYSTEM_BUNDLES: [&str; 4] = [
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ];
+
+/// TLS with any certificate, for a probe that sends nothing secret.
+pub async fn unverified_tls<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin>(
+    host: &str,
+    stream: S,
+) -> std::io::Result<tokio_rustls::client::TlsStream<S>> {
+    let config = tls(&Trust::AnyCertificate).map_err(|problem| std::io::Error::other(problem.to_string()))?;
+    let name = host.trim_matches(['[', ']']).to_owned().try_into().map_err(std::io::Error::other)?;
+    tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, stream).await
+}
 
 fn tls(trust: &Trust) -> Result<rustls::ClientConfig, Problem> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());

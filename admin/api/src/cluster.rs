@@ -27,8 +27,16 @@ pub struct MemberInfo {
     pub state: String,
     /// It leads no more, says it is not ready, and sends its clients elsewhere.
     pub draining: bool,
-    /// Voters that it does not reach or that do not reach it: they keep it from voting.
+    /// Voters that it does not reach or that do not reach it; they keep a learner from voting.
     pub cut_off_from: Vec<String>,
+    /// Members that reach it although the leader does not: then it runs, and the network is at fault.
+    pub reached_by: Vec<String>,
+    /// Entries wait for it, and it takes none.
+    pub stalled: bool,
+    /// From the member that answers to this one.
+    pub round_trip_us: Option<u64>,
+    /// The same way, in the last large transfer or throughput test.
+    pub bits_per_second: Option<u64>,
     /// Why its port for clients is closed; empty: it is open; absent: it does not say.
     pub client_port_closed: Option<String>,
     /// Its state is the others', as last compared; absent: not compared yet.
@@ -87,10 +95,14 @@ pub struct MemberList {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterSummary {
+    /// Absent from d730167 and older.
+    pub verdict: Option<ClusterVerdict>,
+    /// The shortest election timeout, which follows network and disks.
+    pub election_timeout_ms: u64,
     pub voters: u64,
     /// How many voters it takes to write.
     pub quorum: u64,
-    /// How many more voters can fail; absent without a leader.
+    /// How many more voters can fail, whichever they are; absent without a quorum.
     pub can_lose: Option<u64>,
     pub term: u64,
     pub leader: Option<String>,
@@ -142,6 +154,39 @@ pub struct ClusterStatus {
     pub nodes: u64,
     pub nodes_online: u64,
     pub members: Vec<MemberInfo>,
+}
+
+/// `9.5 Mbit/s`.
+pub fn bit_rate(bits_per_second: u64) -> String {
+    match bits_per_second as f64 / 1e6 {
+        megabits @ ..100.0 => format!("{megabits:.1} Mbit/s"),
+        megabits => format!("{megabits:.0} Mbit/s"),
+    }
+}
+
+/// A relay of the DERP map.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RelayNode {
+    pub region: u32,
+    /// Absent for an external relay.
+    pub member: Option<String>,
+    /// It belongs to the member that answered.
+    pub me: bool,
+    pub host_name: String,
+    /// An address, `none`, or empty: clients ask DNS.
+    pub ipv4: String,
+    pub ipv6: String,
+    pub port: u16,
+    /// The public key that its member reports; empty: not known.
+    pub key: String,
+}
+
+/// Reply around relays.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RelayList {
+    pub relays: Vec<RelayNode>,
 }
 
 /// The state of a member's backup.

@@ -42,7 +42,7 @@ pub mod exit {
             3010 | 3019 => TOKEN,
             3011..=3016 => i32::from(code.number - 3000),
             3017 | 3021 | 3024 => 14,
-            3022 => UNREACHABLE,
+            3022 | 3027 => UNREACHABLE,
             3018 | 3023 | 3025 | 3031 | 3032 | 3116 | 9208 => PREFLIGHT,
             3020 | 3033 | 9041 | 9043 => STILL_STARTING,
             3040..=3049 => 40,

@@ -4,7 +4,9 @@ use std::{io::IsTerminal, time::Duration};
 
 use api::{
     client::escape,
-    cluster::{ClusterStatus, ClusterSummary, ClusterVerdict, JoinTokenList, MemberInfo, MemberList, NewJoinToken},
+    cluster::{
+        ClusterStatus, ClusterSummary, ClusterVerdict, JoinTokenList, MemberInfo, MemberList, NewJoinToken, bit_rate,
+    },
     problem::{Problem, exit},
 };
 use clap::{Args, Subcommand, ValueEnum};
@@ -299,13 +301,8 @@ pub fn page(status: &ClusterStatus, now: Timestamp) -> String {
          {users} users · {nodes} nodes, {nodes_online} online\n\n"
     );
     page += &table(&status.members, now).render();
-    page += &match status.verdict {
-        ClusterVerdict::NoQuorum => {
-            let ClusterSummary { quorum, voters, .. } = &status.summary;
-            format!("quorum {quorum} of {voters} · lost\n{}", whose_view(&status.summary))
-        }
-        _ => footer(&ClusterSummary { advice: Vec::new(), ..status.summary.clone() }, now),
-    };
+    let summary = ClusterSummary { verdict: Some(status.verdict), advice: Vec::new(), ..status.summary.clone() };
+    page += &footer(&summary, now);
     for reason in &status.reasons {
         page += &format!("! {reason}\n");
     }
@@ -322,6 +319,8 @@ fn table(members: &[MemberInfo], now: Timestamp) -> Table {
         "Version",
         "Lag",
         "Last contact",
+        "Round trip",
+        "Throughput",
         "Cert",
         "Clock",
         "State hash",
@@ -342,6 +341,7 @@ fn table(members: &[MemberInfo], now: Timestamp) -> Table {
             member.role.clone(),
             match member {
                 MemberInfo { disk_full: true, .. } => format!("{state}, DISK FULL"),
+                MemberInfo { stalled: true, .. } if member.state == "follower" => format!("{state}, STALLED"),
                 MemberInfo { draining: true, .. } => format!("{state}, drained"),
                 _ if member.has_shut_clients_out() => format!("{state}, client port closed"),
                 _ => state,
@@ -349,6 +349,8 @@ fn table(members: &[MemberInfo], now: Timestamp) -> Table {
             member.version.clone(),
             lag(member),
             member.last_contact_ms.map_or_else(dash, span),
+            member.round_trip_us.map_or_else(dash, |micros| format!("{:.1}ms", micros as f64 / 1e3)),
+            member.bits_per_second.map_or_else(dash, bit_rate),
             member.certificate_ends.map_or_else(dash, |end| format!("{}d", end.0.saturating_sub(now.0) / DAY_MS)),
             member.clock_ahead_ms.map_or_else(dash, |ahead| format!("{ahead:+}ms")),
             member.same_state.map_or_else(dash, |same| if same { "same" } else { "DIFFERS" }.into()),
@@ -381,6 +383,10 @@ fn backup_age(at: Timestamp, now: Timestamp) -> String {
 
 fn footer(summary: &ClusterSummary, now: Timestamp) -> String {
     let ClusterSummary { voters, quorum, can_lose, term, leader, .. } = summary;
+    if summary.verdict == Some(ClusterVerdict::NoQuorum) {
+        let advice: String = summary.advice.iter().map(|line| format!("! {line}\n")).collect();
+        return format!("quorum {quorum} of {voters} · lost\n{}{advice}", whose_view(summary));
+    }
     let spare = can_lose.map_or_else(String::new, |spare| format!(" · tolerates {spare} more failures"));
     let leader = leader.as_deref().unwrap_or("nobody");
     let backup = summary.backup_at.map_or_else(String::new, |at| format!(" · backup {}", backup_age(at, now)));

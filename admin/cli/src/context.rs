@@ -42,9 +42,10 @@ impl CommandContext {
     pub fn open(global: &GlobalOptions, output: Output) -> Result<CommandContext, Problem> {
         let (file, folder) = config(global.config.as_deref())?;
         let timeout = match global.timeout {
-            Some(timeout) => timeout,
+            Some(timeout) => Some(timeout),
             None => setting("TIMEOUT", &file, "timeout")
-                .map_or(Ok(TIMEOUT), |text| duration::parse(&text))
+                .map(|text| duration::parse(&text))
+                .transpose()
                 .map_err(|why| Problem::of(&codes::SPAN_WRONG, why))?,
         };
         let address = match (&global.address, &global.socket) {
@@ -56,7 +57,11 @@ impl CommandContext {
             Some(address) => Target::Remote(remote(&address, global, &file)?),
             None => Target::Socket(socket(global, &file, &folder)),
         };
-        Ok(CommandContext { client: Client::new(target, timeout), output, force: global.force, now: files::now() })
+        let client = match timeout {
+            Some(timeout) => Client::new(target, timeout),
+            None => Client::new(target, TIMEOUT).allowing_for_size(),
+        };
+        Ok(CommandContext { client, output, force: global.force, now: files::now() })
     }
 
     /// Whether a person, or `--force`, says yes.

@@ -38,7 +38,6 @@ use crate::{
     Api,
     console::live::{EventKinds, LiveEvents, keep_alive},
     request::{Query, number},
-    stale,
     status::ApiError,
 };
 
@@ -56,7 +55,7 @@ pub(crate) async fn follow(Shared(api): Shared<Api>, headers: HeaderMap, query: 
     let events = match kinds.are_live() {
         false => changes.boxed(),
         true => {
-            let mut live = LiveEvents::begin(api, kinds, !stale::is_marked());
+            let mut live = LiveEvents::begin(api, kinds);
             let first = live.take_ready();
             let later = stream::unfold(live, |mut live| async move { Some((live.next().await?, live)) });
             stream::iter(first).chain(stream::select(changes, later)).boxed()

@@ -25,8 +25,9 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
 
 /// `GET /cluster/status`: always an answer, also without a quorum.
 pub(crate) async fn status(Shared(api): Shared<Api>) -> Reply<TimedStatus> {
-    let confirmed = tokio::time::timeout(QUORUM_TIMEOUT, api.backend.confirm()).await;
-    Reply(TimedStatus::of(&api, matches!(confirmed, Ok(Ok(_)))))
+    // Brings this member up to date; or, after a failure a moment ago, waits until that has been noticed.
+    let _ = tokio::time::timeout(QUORUM_TIMEOUT, api.backend.confirm()).await;
+    Reply(TimedStatus::of(&api))
 }
 
 /// Who shall lead.

@@ -16,7 +16,7 @@ use crate::{
     Api,
     auth::Caller,
     policy_warnings::policy_warnings,
-    request::{Json, Query},
+    request::{Json, PolicyJson, Query},
     status::ApiError,
     v1,
 };
@@ -31,7 +31,7 @@ pub(crate) struct PolicyRequest {
 /// `POST /policy/check`: as `/api/v1/policy/check`, with warnings.
 pub(crate) async fn check(
     Shared(api): Shared<Api>,
-    Json(request): Json<PolicyRequest>,
+    Json(request): PolicyJson<PolicyRequest>,
 ) -> Result<Reply<PolicyCheckReply>, ApiError> {
     let state = api.current().await?;
     let parsed = v1::policy::judge(&request.policy, &state)?;
@@ -71,7 +71,7 @@ pub(crate) async fn reach(Shared(api): Shared<Api>, query: Query) -> Result<Repl
 /// `POST /policy/impact`: who would gain and lose what against the policy in force.
 pub(crate) async fn impact(
     Shared(api): Shared<Api>,
-    Json(request): Json<PolicyRequest>,
+    Json(request): PolicyJson<PolicyRequest>,
 ) -> Result<Reply<PolicyImpact>, ApiError> {
     let state = api.current().await?;
     let parsed = v1::policy::judge(&request.policy, &state)?;

@@ -64,6 +64,10 @@ impl Backend for Cluster {
         Ok(Cluster::seal(self, name, secret))
     }
 
+    fn confirm_time(&self) -> Duration {
+        self.timing().election_max()
+    }
+
     fn raft_view(&self) -> RaftView {
         let (status, cluster_health) = (self.status(), self.cluster_health());
         let agreements = cluster_health.agreements(&status.voters);
@@ -74,6 +78,14 @@ impl Backend for Cluster {
         };
         let contact = |id: MemberId, seen: &raft::MemberHealth| MemberContact {
             same_state: same_state(id),
+            stalled: seen.stalled,
+            links: seen
+                .report
+                .iter()
+                .flat_map(|report| &report.links)
+                .map(|(to, link)| (MemberId(*to), *link))
+                .collect(),
+            relay_key: seen.report.as_ref().map(|report| report.relay_key.clone()).unwrap_or_default(),
             lag: Some(seen.lag),
             silent_for: seen.last_contact,
             per_second: seen.per_second,
@@ -93,6 +105,9 @@ impl Backend for Cluster {
         RaftView {
             me: status.me,
             leader: status.leader,
+            quorum: self.quorum(),
+            election_timeout: self.timing().election_min(),
+            links: self.links(),
             term: status.term,
             voters: status.voters.iter().copied().collect(),
             learners: status.learners.iter().copied().collect(),

@@ -6,13 +6,21 @@ use std::{
 };
 
 use api::cluster::{BACKUP_OLD, BackupStatus, ClusterStatus, ClusterSummary, ClusterVerdict, MemberInfo, MemberList};
+use raft::{LinkHealth, Quorum};
 use state_machine::{MemberId, MemberRole, MemberState, State, Timestamp, codes};
+
+use super::tolerance::failures_tolerated;
 
 /// What Raft knows at this member.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RaftView {
     pub me: MemberId,
     pub leader: Option<MemberId>,
+    /// Whether a write at this member would be committed.
+    pub quorum: Quorum,
+    pub election_timeout: Duration,
+    /// From this member to the others.
+    pub links: BTreeMap<MemberId, LinkHealth>,
     pub term: u64,
     pub voters: BTreeSet<MemberId>,
     pub learners: BTreeSet<MemberId>,
@@ -43,6 +51,26 @@ impl RaftView {
     pub fn is_fresh(&self) -> bool {
         self.seen_by.is_some() && self.seen_ago <= FRESH
     }
+
+    /// Without a quorum there is no leader, whatever was reported last.
+    fn working_leader(&self) -> Option<MemberId> {
+        self.leader.filter(|_| self.quorum.can_commit())
+    }
+
+    /// Whether the leader hears from a member.
+    fn is_heard(&self, id: MemberId) -> bool {
+        let silence = self.contacts.get(&id).and_then(|contact| contact.silent_for);
+        id == self.me || self.leader == Some(id) || silence.is_some_and(|silence| silence <= SILENT)
+    }
+
+    /// How long `to` has not answered `from`, by the report of `from`.
+    fn silence(&self, from: MemberId, to: MemberId) -> Option<Duration> {
+        Some(Duration::from_millis(self.contacts.get(&from)?.links.get(&to)?.silent_ms))
+    }
+
+    fn are_cut_off(&self, one: MemberId, other: MemberId) -> bool {
+        self.silence(one, other).max(self.silence(other, one)).is_some_and(|silence| silence > SILENT)
+    }
 }
 
 /// The leader's view of a member.
@@ -64,6 +92,12 @@ pub struct MemberContact {
     pub scrubbed_at: Option<Timestamp>,
     /// Its State was compared with the others': the same, another, or none: not compared yet.
     pub same_state: Option<bool>,
+    /// Entries wait for it, and it takes none.
+    pub stalled: bool,
+    /// From it to the others; empty: it does not say.
+    pub links: BTreeMap<MemberId, LinkHealth>,
+    /// The public key of its relay; empty: not known.
+    pub relay_key: String,
     /// Members that answered it a moment ago.
     pub reaches: Option<BTreeSet<MemberId>>,
     /// When the certificate it shows to other members ends.
@@ -102,11 +136,19 @@ pub fn backup_status(report: raft::backup::BackupHealth) -> BackupStatus {
 const CLOCK_MS: u64 = 250;
 /// Silence above this causes a warning.
 const SILENT: Duration = Duration::from_secs(5);
+/// A report is some seconds old: a shorter silence in it shows that a member answered after it fell silent for the leader.
+const REACHED: Duration = Duration::from_millis(1500);
 /// A lag above this many entries causes a warning.
 const LAG: u64 = 1000;
 
 /// Members in the order they came, without the removed ones unless `removed_too`.
 pub fn members(state: &State, raft_view: &RaftView, removed_too: bool) -> MemberList {
+    let members = member_infos(state, raft_view, removed_too);
+    let summary = summary(state, raft_view, judge(state, raft_view, &members));
+    MemberList { members, summary }
+}
+
+fn member_infos(state: &State, raft_view: &RaftView, removed_too: bool) -> Vec<MemberInfo> {
     let mut streams = BTreeMap::<MemberId, u64>::new();
     for presence in state.presences().values() {
         if let Some(session) = presence.session {
@@ -114,10 +156,11 @@ pub fn members(state: &State, raft_view: &RaftView, removed_too: bool) -> Member
         }
     }
     let shown = state.members().values().filter(|member| removed_too || member.state == MemberState::Active);
-    let members = shown
+    shown
         .map(|member| {
             let contact = raft_view.contacts.get(&member.id).cloned().unwrap_or_default();
-            let is_leader = raft_view.leader == Some(member.id);
+            let is_leader = raft_view.working_leader() == Some(member.id);
+            let link = raft_view.links.get(&member.id).filter(|link| Duration::from_millis(link.silent_ms) <= SILENT);
             MemberInfo {
                 id: member.id.0,
                 name: member.name.clone(),
@@ -129,6 +172,10 @@ pub fn members(state: &State, raft_view: &RaftView, removed_too: bool) -> Member
                 state: member_state(raft_view, member).into(),
                 draining: member.draining,
                 cut_off_from: cut_off_from(state, raft_view, member),
+                reached_by: reached_by(state, raft_view, member.id),
+                stalled: contact.stalled && raft_view.is_fresh(),
+                round_trip_us: link.and_then(|link| link.round_trip_us),
+                bits_per_second: link.and_then(|link| link.bits_per_second),
                 client_port_closed: contact.client_port_closed.clone(),
                 same_state: contact.same_state,
                 disk_full: contact.disk_space.is_some_and(|disk_space| disk_space.short),
@@ -150,9 +197,18 @@ pub fn members(state: &State, raft_view: &RaftView, removed_too: bool) -> Member
                 joined_at: Some(member.joined_at),
             }
         })
-        .collect::<Vec<MemberInfo>>();
-    let summary = ClusterSummary { advice: advice_for(&members), ..summary(state, raft_view) };
-    MemberList { members, summary }
+        .collect()
+}
+
+/// For a member that the leader does not hear: those that do.
+fn reached_by(state: &State, raft_view: &RaftView, id: MemberId) -> Vec<String> {
+    if raft_view.is_heard(id) || !raft_view.is_fresh() {
+        return Vec::new();
+    }
+    let answers = |link: &LinkHealth| link.round_trip_us.is_some() && Duration::from_millis(link.silent_ms) <= REACHED;
+    let others = raft_view.contacts.iter().filter(|(other, _)| raft_view.leader != Some(**other));
+    let reaching = others.filter(|(_, contact)| contact.links.get(&id).is_some_and(answers));
+    reaching.map(|(other, _)| name_of(state, *other)).collect()
 }
 
 fn eta_secs(contact: &MemberContact) -> Option<u64> {
@@ -160,9 +216,13 @@ fn eta_secs(contact: &MemberContact) -> Option<u64> {
     Some(lag.div_ceil(rate))
 }
 
-/// For a learner that shall vote: the healthy voters with which it has no path both ways.
+/// For a voter, or a learner that shall vote: the healthy voters with which it has no path both ways.
 fn cut_off_from(state: &State, raft_view: &RaftView, member: &state_machine::Member) -> Vec<String> {
     let id = member.id;
+    if raft_view.voters.contains(&id) && raft_view.is_fresh() && raft_view.is_heard(id) {
+        let cut_off = |voter: &&MemberId| raft_view.is_heard(**voter) && raft_view.are_cut_off(id, **voter);
+        return raft_view.voters.iter().filter(cut_off).map(|voter| name_of(state, *voter)).collect();
+    }
     if member.role != MemberRole::Voter || !raft_view.learners.contains(&id) || !raft_view.is_fresh() {
         return Vec::new();
     }
@@ -191,7 +251,7 @@ fn member_state(raft_view: &RaftView, member: &state_machine::Member) -> &'stati
     let contact = raft_view.contacts.get(&member.id);
     match contact.and_then(|contact| contact.silent_for) {
         _ if member.state == MemberState::Removed => "removed",
-        _ if raft_view.leader == Some(member.id) => "leader",
+        _ if raft_view.working_leader() == Some(member.id) => "leader",
         _ if raft_view.me == member.id => "follower",
         _ if !raft_view.is_fresh() => "unknown",
         Some(silence) if silence <= SILENT => "follower",
@@ -277,66 +337,93 @@ fn failing_services(state: &State, raft_view: &RaftView) -> Vec<String> {
     members.iter().map(|((service, why), names)| format!("{service} fails at {}: {why}", names.join(", "))).collect()
 }
 
-fn summary(state: &State, raft_view: &RaftView) -> ClusterSummary {
-    let voters = raft_view.voters.len() as u64;
-    let quorum = voters / 2 + 1;
-    let is_fresh = raft_view.is_fresh();
-    let heard = |id: &&MemberId| {
-        **id == raft_view.me
-            || raft_view
-                .contacts
-                .get(id)
-                .and_then(|contact| contact.silent_for)
-                .is_some_and(|silence| silence <= SILENT)
-    };
-    let reachable = raft_view.voters.iter().filter(heard).count() as u64;
-    ClusterSummary {
-        voters,
-        quorum,
-        can_lose: is_fresh.then(|| reachable.saturating_sub(quorum)),
-        term: raft_view.term,
-        leader: raft_view.leader.map(|id| name_of(state, id)),
-        leading_secs: raft_view.leading_for.as_secs(),
-        seen_by: raft_view.seen_by.map(|id| name_of(state, id)),
-        seen_ms_ago: raft_view.seen_ago.as_millis() as u64,
-        is_fresh,
-        backup_at: raft_view.contacts.values().filter_map(|contact| Some(contact.backup.as_ref()?.archived_at)).max(),
-        warnings: warnings(state, raft_view),
-        advice: Vec::new(),
+/// The health of the cluster. Status, members, checks, metrics and the console all show this.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Verdict {
+    pub verdict: ClusterVerdict,
+    /// How many more voters can fail; none without a quorum, or without a current view.
+    pub can_lose: Option<u64>,
+    /// Why it is not healthy, and what to do.
+    pub reasons: Vec<String>,
+}
+
+impl Verdict {
+    pub fn is_healthy(&self) -> bool {
+        self.verdict == ClusterVerdict::Healthy
+    }
+
+    pub fn can_commit(&self) -> bool {
+        self.verdict != ClusterVerdict::NoQuorum
     }
 }
 
-/// One screen about the cluster. `has_quorum`: a read that must be current went through a moment ago.
-pub fn status(state: &State, raft_view: &RaftView, has_quorum: bool) -> ClusterStatus {
-    // Without a quorum there is no leader, whatever was reported last.
-    let raft_view = &match has_quorum {
-        true => raft_view.clone(),
-        false => RaftView { leader: None, ..raft_view.clone() },
-    };
-    let MemberList { members, summary } = members(state, raft_view, false);
-    let name = |id: MemberId| name_of(state, id);
+/// The verdict at this member now.
+pub fn verdict(cluster: &raft::Cluster) -> Verdict {
+    let (state, raft_view) = (cluster.latest(), crate::backend::Backend::raft_view(cluster));
+    judge(&state, &raft_view, &member_infos(&state, &raft_view, false))
+}
+
+fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict {
+    if !raft_view.quorum.can_commit() {
+        return Verdict {
+            verdict: ClusterVerdict::NoQuorum,
+            can_lose: None,
+            reasons: vec![no_quorum(state, raft_view)],
+        };
+    }
     let halted = raft_view.halted.as_ref().map(|why| {
         format!(
             "no writes are accepted: {why}; hsraft verify --cluster compares the members' states [{}]",
             codes::STATES_DIFFER
         )
     });
-    let reasons = match has_quorum {
-        true => halted.into_iter().chain(advice_for(&members)).collect(),
-        false => vec![no_quorum(&summary)],
+    let slow = (raft_view.quorum == Quorum::Slow)
+        .then(|| "writes wait behind a large entry or a snapshot on a slow link; it is making progress".to_owned());
+    let reasons: Vec<String> = halted.into_iter().chain(slow).chain(advice_for(members)).collect();
+    let takes_entries = |id: &MemberId| {
+        let is_stuck =
+            |contact: &MemberContact| contact.stalled || contact.disk_space.is_some_and(|disk| disk.exhausted);
+        raft_view.is_heard(*id) && !raft_view.contacts.get(id).is_some_and(is_stuck)
     };
-    let verdict = match (has_quorum, reasons.is_empty()) {
-        (false, _) => ClusterVerdict::NoQuorum,
-        (true, false) => ClusterVerdict::Degraded,
-        (true, true) => ClusterVerdict::Healthy,
-    };
-    ClusterStatus {
-        verdict,
+    let usable: Vec<MemberId> = raft_view.voters.iter().copied().filter(takes_entries).collect();
+    let reach = |one: &MemberId, other: &MemberId| !raft_view.are_cut_off(*one, *other);
+    Verdict {
+        verdict: if reasons.is_empty() { ClusterVerdict::Healthy } else { ClusterVerdict::Degraded },
+        can_lose: raft_view.is_fresh().then(|| failures_tolerated(&usable, raft_view.voters.len() / 2 + 1, reach)),
         reasons,
+    }
+}
+
+fn summary(state: &State, raft_view: &RaftView, verdict: Verdict) -> ClusterSummary {
+    let (voters, is_fresh) = (raft_view.voters.len() as u64, raft_view.is_fresh());
+    ClusterSummary {
+        verdict: Some(verdict.verdict),
+        election_timeout_ms: raft_view.election_timeout.as_millis() as u64,
+        voters,
+        quorum: voters / 2 + 1,
+        can_lose: verdict.can_lose,
+        term: raft_view.term,
+        leader: raft_view.working_leader().map(|id| name_of(state, id)),
+        leading_secs: raft_view.leading_for.as_secs(),
+        seen_by: raft_view.seen_by.map(|id| name_of(state, id)),
+        seen_ms_ago: raft_view.seen_ago.as_millis() as u64,
+        is_fresh,
+        backup_at: raft_view.contacts.values().filter_map(|contact| Some(contact.backup.as_ref()?.archived_at)).max(),
+        warnings: warnings(state, raft_view),
+        advice: verdict.reasons,
+    }
+}
+
+/// One screen about the cluster.
+pub fn status(state: &State, raft_view: &RaftView) -> ClusterStatus {
+    let MemberList { members, summary } = members(state, raft_view, false);
+    ClusterStatus {
+        verdict: summary.verdict.unwrap_or_default(),
+        reasons: summary.advice.clone(),
         cluster_id: state.cluster_id().to_owned(),
         server_url: state.settings().server_url.clone(),
-        me: name(raft_view.me),
-        leader: raft_view.leader.map(name),
+        me: name_of(state, raft_view.me),
+        leader: summary.leader.clone(),
         summary,
         last_log: raft_view.last_log,
         committed: raft_view.committed,
@@ -350,11 +437,30 @@ pub fn status(state: &State, raft_view: &RaftView, has_quorum: bool) -> ClusterS
     }
 }
 
-fn no_quorum(summary: &ClusterSummary) -> String {
-    let ClusterSummary { voters, quorum, .. } = summary;
+/// This member cannot tell members that are down from those it is cut off from, so it advises replacing none.
+fn no_quorum(state: &State, raft_view: &RaftView) -> String {
+    let (voters, quorum) = (raft_view.voters.len(), raft_view.voters.len() / 2 + 1);
+    let leader = raft_view.leader.map(|id| name_of(state, id)).unwrap_or_default();
+    let answers =
+        |id: &&MemberId| raft_view.links.get(id).is_some_and(|link| Duration::from_millis(link.silent_ms) <= REACHED);
+    let reached = 1 + raft_view.voters.iter().filter(answers).count();
+    let (why, next) = match raft_view.quorum {
+        Quorum::Stalled => (
+            format!("the leader {leader} reaches that many, but they store no entries"),
+            "check their disks and the network between them",
+        ),
+        _ if reached < quorum => (
+            "this member cannot reach that many".to_owned(),
+            "either it is cut off, or the others are down: run hsraft status on them, and start those that are stopped",
+        ),
+        Quorum::LeaderUnreachable => (
+            format!("this member does not reach the leader {leader}"),
+            "if that lasts, the others may still have a quorum: repair the network between the two",
+        ),
+        _ => ("no leader has their support yet".to_owned(), "if that lasts, check the network between the members"),
+    };
     format!(
-        "no quorum: writes need {quorum} of {voters} voters and this member cannot reach that many; connected clients \
-         keep their network maps; start the missing members (see hsraft members)"
+        "no quorum: writes need {quorum} of {voters} voters and {why}; connected clients keep their network maps; {next}"
     )
 }
 
@@ -364,13 +470,17 @@ fn advice_for(members: &[MemberInfo]) -> Vec<String> {
     for member in members {
         let name = &member.name;
         match (member.state.as_str(), member.role.as_str()) {
+            ("unreachable", _) if !member.reached_by.is_empty() => worries.push(format!(
+                "{name} runs, but is cut off from the leader (it answers {}): repair the network between them",
+                member.reached_by.join(", ")
+            )),
             ("unreachable", _) => {
                 let silence = match member.last_contact_ms {
                     Some(silence) => format!("silent for {} s", silence / 1000),
                     None => "silent since the current leader was elected".to_owned(),
                 };
                 worries.push(format!(
-                    "{name} is {silence}: start it again; if the machine is gone: hsraft token create --name {name}, \
+                    "{name} is {silence}: start it again, or repair its network; only if the machine is gone: hsraft token create --name {name}, \
                      then on the new one: hsraft join … --replace {name}"
                 ));
             }
@@ -386,6 +496,14 @@ fn advice_for(members: &[MemberInfo]) -> Vec<String> {
             )),
             (_, "learner") if !member.cut_off_from.is_empty() => worries.push(format!(
                 "{name} cannot vote yet: it and {} do not reach each other; open the peer port (TCP) in both directions",
+                member.cut_off_from.join(", ")
+            )),
+            _ if member.stalled => worries.push(format!(
+                "{name} answers but stores no entries, so it does not count for the quorum: check its disk and network"
+            )),
+            _ if !member.cut_off_from.is_empty() => worries.push(format!(
+                "{name} does not reach {}, which may cost the quorum when the leader fails; open the peer port (TCP) in \
+                 both directions",
                 member.cut_off_from.join(", ")
             )),
             _ if member.draining => {

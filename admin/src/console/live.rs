@@ -21,10 +21,10 @@ use imbl::ordmap::DiffItem;
 use serde::Serialize;
 use serde_json::json;
 use state_machine::{MemberState, Node, SshCheckResult, State, Timestamp};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use super::logins;
-use crate::{Api, QUORUM_TIMEOUT, cluster::view, request::Query, status::ApiError};
+use crate::{Api, cluster::view, request::Query, status::ApiError};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const STATUS_EVERY: Duration = Duration::from_secs(5);
@@ -84,10 +84,9 @@ pub(crate) struct TimedStatus {
 }
 
 impl TimedStatus {
-    /// `has_quorum`: a read that must be current went through a moment ago.
-    pub fn of(api: &Api, has_quorum: bool) -> TimedStatus {
+    pub fn of(api: &Api) -> TimedStatus {
         let raft_view = api.backend.raft_view();
-        TimedStatus { now: Some(raft_view.now), status: view::status(&api.backend.latest(), &raft_view, has_quorum) }
+        TimedStatus { now: Some(raft_view.now), status: view::status(&api.backend.latest(), &raft_view) }
     }
 
     /// What is worth an event at once.
@@ -163,12 +162,12 @@ pub(crate) struct LiveEvents {
 }
 
 impl LiveEvents {
-    /// With the first events ready. `has_quorum`: as in [`TimedStatus::of`].
-    pub fn begin(api: Api, kinds: EventKinds, has_quorum: bool) -> LiveEvents {
+    /// With the first events ready.
+    pub fn begin(api: Api, kinds: EventKinds) -> LiveEvents {
         let (seen, look_at) = (api.backend.latest(), Instant::now() + LOOK_EVERY);
         let mut live =
             LiveEvents { api, kinds, seen, last_sent: None, waiting: None, events: VecDeque::new(), look_at };
-        live.look(has_quorum);
+        live.look();
         live
     }
 
@@ -186,17 +185,13 @@ impl LiveEvents {
             }
             leaving.run_until_cancelled(sleep_until(self.look_at)).await?;
             self.look_at = Instant::now() + LOOK_EVERY;
-            let has_quorum = !self.kinds.has("status") || {
-                let confirmed = timeout(QUORUM_TIMEOUT, self.api.backend.confirm());
-                matches!(leaving.run_until_cancelled(confirmed).await?, Ok(Ok(_)))
-            };
-            self.look(has_quorum);
+            self.look();
         }
     }
 
-    fn look(&mut self, has_quorum: bool) {
+    fn look(&mut self) {
         if self.kinds.has("status") {
-            let status = TimedStatus::of(&self.api, has_quorum);
+            let status = TimedStatus::of(&self.api);
             let mark = status.mark();
             let is_news = self
                 .last_sent

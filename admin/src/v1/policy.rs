@@ -13,7 +13,7 @@ use crate::{
     Api,
     auth::Caller,
     policy_warnings::policy_warnings,
-    request::{Json, Query},
+    request::{Json, PolicyJson, Query},
     status::ApiError,
 };
 
@@ -57,7 +57,7 @@ pub(crate) struct SetPolicyRequest {
 pub(crate) async fn set(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Json(request): Json<SetPolicyRequest>,
+    Json(request): PolicyJson<SetPolicyRequest>,
 ) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
     refuse_in_file_mode(&api)?;
     let state = api.current().await?;
@@ -69,7 +69,7 @@ pub(crate) async fn set(
 /// `POST /policy/check`: whether [`set`] would take it.
 pub(crate) async fn check(
     Shared(api): Shared<Api>,
-    Json(request): Json<SetPolicyRequest>,
+    Json(request): PolicyJson<SetPolicyRequest>,
 ) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let state = api.current().await?;
     let warnings = policy_warnings(&judge(&request.policy, &state)?, &state);

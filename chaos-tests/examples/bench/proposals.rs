@@ -50,9 +50,6 @@ pub struct MemberArguments {
     join: Option<String>,
     #[arg(long)]
     token: Option<String>,
-    /// What its program can apply.
-    #[arg(long, default_value_t = state_machine::FEATURE_LEVEL)]
-    feature_level: u32,
 }
 
 /// What the parent asks, one line of JSON each.
@@ -61,16 +58,7 @@ enum MemberRequest {
     Token { name: String },
     AwaitVoters { voters: usize },
     Furnish { nodes: u64 },
-    Load { clients: usize, secs: u64, writes: WriteKind },
-}
-
-/// What the load writes.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum WriteKind {
-    /// The commonest: a node has another endpoint. Never in the audit log.
-    Endpoints,
-    /// What people do: a node gets another name. Always there.
-    Names,
+    Load { clients: usize, secs: u64 },
 }
 
 /// What the child answers, one line of JSON each.
@@ -97,16 +85,16 @@ pub struct LoadResult {
     pub applied: u64,
 }
 
-/// Three members whose programs apply this level, with so many nodes; the founder is the first.
-pub async fn start_members(folder: &std::path::Path, feature_level: u32, nodes: u64) -> Result<Vec<Member>> {
-    let mut first = Member::spawn(folder.join("b1"), "b1", None, feature_level).await?;
+/// Three members with so many nodes; the founder is the first.
+async fn start_members(folder: &std::path::Path, nodes: u64) -> Result<Vec<Member>> {
+    let mut first = Member::spawn(folder.join("b1"), "b1", None).await?;
     let mut members = Vec::new();
     for name in ["b2", "b3"] {
         let MemberReply::Token { token } = first.ask(&MemberRequest::Token { name: name.into() }).await? else {
             bail!("a token was asked for");
         };
         let join_token = Some((first.address.clone(), token));
-        members.push(Member::spawn(folder.join(name), name, join_token, feature_level).await?);
+        members.push(Member::spawn(folder.join(name), name, join_token).await?);
         first.ask(&MemberRequest::AwaitVoters { voters: members.len() + 1 }).await?;
     }
     first.ask(&MemberRequest::Furnish { nodes }).await?;
@@ -117,19 +105,19 @@ pub async fn start_members(folder: &std::path::Path, feature_level: u32, nodes: 
 /// The parent: starts three members, loads the leader, then all of them.
 pub async fn run(arguments: Arguments) -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let mut members = start_members(folder.path(), state_machine::FEATURE_LEVEL, arguments.nodes).await?;
+    let mut members = start_members(folder.path(), arguments.nodes).await?;
 
     println!("three processes, {} nodes, one endpoint report per proposal", arguments.nodes);
     for clients in &arguments.clients {
         for member in &mut members {
-            let figures = member.load(*clients, arguments.secs, WriteKind::Endpoints).await?;
+            let figures = member.load(*clients, arguments.secs).await?;
             // The founder leads unless it stumbled; the others show what forwarding costs.
             if figures.leads || member.name == "b2" {
                 print(&figures, *clients, if figures.leads { "at the leader" } else { "at a follower" });
             }
         }
         let each = clients.div_ceil(3);
-        let loads = members.iter_mut().map(|member| member.load(each, arguments.secs, WriteKind::Endpoints));
+        let loads = members.iter_mut().map(|member| member.load(each, arguments.secs));
         let all = futures::future::try_join_all(loads).await?;
         let together = LoadResult {
             per_second: all.iter().map(|figures| figures.per_second).sum(),
@@ -163,9 +151,9 @@ pub struct Member {
 }
 
 impl Member {
-    async fn spawn(dir: PathBuf, name: &str, join_token: Option<(String, String)>, level: u32) -> Result<Member> {
+    async fn spawn(dir: PathBuf, name: &str, join_token: Option<(String, String)>) -> Result<Member> {
         let mut command = tokio::process::Command::new(std::env::current_exe()?);
-        command.args(["member", "--name", name, "--feature-level", &level.to_string(), "--dir"]).arg(dir);
+        command.args(["member", "--name", name, "--dir"]).arg(dir);
         if let Some((address, token)) = join_token {
             command.args(["--join", &address, "--token", &token]);
         }
@@ -191,8 +179,8 @@ impl Member {
     }
 
     /// Loads the cluster through this member.
-    pub async fn load(&mut self, clients: usize, secs: u64, writes: WriteKind) -> Result<LoadResult> {
-        match self.ask(&MemberRequest::Load { clients, secs, writes }).await? {
+    pub async fn load(&mut self, clients: usize, secs: u64) -> Result<LoadResult> {
+        match self.ask(&MemberRequest::Load { clients, secs }).await? {
             MemberReply::Measured(figures) => Ok(figures),
             other => bail!("figures were asked for, not {other:?}"),
         }
@@ -214,13 +202,14 @@ pub async fn member(arguments: MemberArguments) -> Result<()> {
         name: arguments.name,
         peer_listen: SocketAddr::from(([127, 0, 0, 1], 0)),
         peer_advertise: "127.0.0.1:0".into(),
+        address_is_learned: false,
         timing: Timing::lan(),
         version: env!("CARGO_PKG_VERSION").into(),
         client_url: String::new(),
         relay: None,
         start,
         snapshot_every: 10_000,
-        feature_level: arguments.feature_level,
+        feature_level: state_machine::FEATURE_LEVEL,
         space: raft::SpaceLimits::default(),
         auto_remove_after: None,
         join_within: raft::JOIN_WITHIN,
@@ -252,8 +241,8 @@ pub async fn member(arguments: MemberArguments) -> Result<()> {
                 create_nodes(&cluster, &world.entropy, nodes).await?;
                 MemberReply::Done
             }
-            MemberRequest::Load { clients, secs, writes } => {
-                MemberReply::Measured(load(&cluster, &world.entropy, clients, secs, writes).await?)
+            MemberRequest::Load { clients, secs } => {
+                MemberReply::Measured(load(&cluster, &world.entropy, clients, secs).await?)
             }
         };
         tell(&answer)?;
@@ -313,13 +302,7 @@ async fn create_nodes(cluster: &Cluster, entropy: &Entropy, nodes: u64) -> Resul
     Ok(())
 }
 
-async fn load(
-    cluster: &Cluster,
-    entropy: &Entropy,
-    clients: usize,
-    secs: u64,
-    writes: WriteKind,
-) -> Result<LoadResult> {
+async fn load(cluster: &Cluster, entropy: &Entropy, clients: usize, secs: u64) -> Result<LoadResult> {
     let nodes: Vec<(NodeId, NodeKey)> =
         cluster.latest().nodes().values().map(|node| (node.id, node.node_key)).collect();
     let nodes = Arc::new(nodes);
@@ -338,15 +321,10 @@ async fn load(
                 let (node, node_key) = nodes[turn % nodes.len()];
                 turn += 1;
                 let rng = entropy.u64();
-                let command = match writes {
-                    WriteKind::Endpoints => {
-                        let addr = SocketAddr::from(([192, 0, 2, rng as u8], 1024 + (rng >> 8) as u16 % 60_000));
-                        let endpoints = Some(vec![Endpoint { addr, kind: 2 }]);
-                        Command::Report {
-                            reports: vec![NodeReport { node, node_key, endpoints, ..NodeReport::default() }],
-                        }
-                    }
-                    WriteKind::Names => Command::RenameNode { node, name: format!("n{node}-{:04x}", rng as u16) },
+                let addr = SocketAddr::from(([192, 0, 2, rng as u8], 1024 + (rng >> 8) as u16 % 60_000));
+                let endpoints = Some(vec![Endpoint { addr, kind: 2 }]);
+                let command = Command::Report {
+                    reports: vec![NodeReport { node, node_key, endpoints, ..NodeReport::default() }],
                 };
                 let asked = Instant::now();
                 match propose(&cluster, command).await {

@@ -67,7 +67,7 @@ pub struct RunOptions {
     /// Only these faults of the schedule: `--only 3,4`; `--only none`: no faults at all.
     #[arg(long, global = true)]
     only: Option<String>,
-    /// All seeds of this class, instead of what their number says: trio, churn, rough or patient.
+    /// All seeds of this class, instead of what their number says: trio, churn, rough, patient or wide.
     #[arg(long, global = true)]
     class: Option<String>,
     /// Disks that answer syncs without doing them: invariants must break, so these seeds must fail.
@@ -144,10 +144,9 @@ impl RunOptions {
         };
         let class = match &self.class {
             None => SeedClass::of(seed),
-            Some(name) => SeedClass::ALL
-                .into_iter()
-                .find(|class| class.name() == name)
-                .with_context(|| format!("no class is called {name:?}; there are trio, churn, rough and patient"))?,
+            Some(name) => SeedClass::ALL.into_iter().find(|class| class.name() == name).with_context(|| {
+                format!("no class is called {name:?}; there are trio, churn, rough, patient and wide")
+            })?,
         };
         let storm = Duration::from_secs(self.storm);
         Ok(SimulationPlan {

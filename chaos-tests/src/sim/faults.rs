@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{host::Machine, member::MemberCommand, run::Simulation, trace};
+use super::{host::Machine, member::MemberCommand, run::Simulation, trace, wide_area::Conditions};
 use crate::nemesis::{Fault, FaultTarget, ScheduledFault};
 
 /// What ends a fault.
@@ -25,6 +25,8 @@ pub enum Repair {
     PowerOff(u64, Duration),
     /// This device is switched on again.
     SwitchOn(u64),
+    /// The relay traffic ends.
+    FreeUplink,
 }
 
 /// As the network was built.
@@ -51,6 +53,7 @@ impl Simulation<'_> {
             let now = self.net.elapsed();
             self.shared.history.borrow_mut().lose_leader(now);
         }
+        self.expect_liveness_after(&strike.fault);
         self.land(member, &strike.fault);
     }
 
@@ -151,7 +154,38 @@ impl Simulation<'_> {
                 let device = *self.devices.keys().nth(device as usize % self.devices.len()).expect("there are devices");
                 self.switch_off(device, down);
             }
+            Fault::Distance { round_trip } => self.change_network(|now| (now.round_trip, now.far) = (round_trip, None)),
+            Fault::FarMember { round_trip } => {
+                self.change_network(|now| (now.round_trip, now.far) = (LATENCY, Some((member, round_trip))));
+            }
+            Fault::PartialPartition { lasting } => {
+                let after = |steps: u64| (member + steps - 1) % 5 + 1;
+                self.crash(after(1), Some(now + lasting), |machine| machine.disk.thaw());
+                for other in [after(2), after(3)] {
+                    self.cut(machine.name.clone(), format!("hs{other}"), now + lasting);
+                }
+                self.partitions += 1;
+            }
+            Fault::LargeWrite { bytes, uplink_kbit } => {
+                self.change_network(|now| now.uplink_kbit = uplink_kbit);
+                let seed = self.random().into();
+                self.send(member, MemberCommand::SetLargePolicy { bytes, seed });
+            }
+            Fault::FullUplink { lasting } => {
+                self.change_network(|now| now.congested = Some(member));
+                self.repairs.push((now + lasting, Repair::FreeUplink));
+            }
+            Fault::OtherDisksSlow { sync, lasting } => {
+                for (other, machine) in self.machines.iter().filter(|(other, _)| **other != member) {
+                    machine.disk.slow_down(sync);
+                    self.repairs.push((now + lasting, Repair::FastDisk(*other)));
+                }
+            }
         }
+    }
+
+    fn change_network(&self, change: impl FnOnce(&mut Conditions)) {
+        self.wide_area.as_ref().expect("only runs across clouds have these faults").change(change);
     }
 
     /// A device loses power: its connections are not closed, and what is sent to it is lost. It returns after `down`.
@@ -224,12 +258,14 @@ impl Simulation<'_> {
         drop(self.shared.up.borrow_mut().remove(&member));
         self.shared.stopping.borrow_mut().remove(&member);
         self.shared.stopped.borrow_mut().remove(&member);
+        self.disturb(Duration::ZERO);
         self.net.crash(machine.name.clone());
         lose(&machine);
         self.down.insert(member, until);
     }
 
     pub fn cut(&mut self, one: String, other: String, until: Duration) {
+        self.disturb(Duration::ZERO);
         self.net.partition(one.clone(), other.clone());
         self.repairs.push((until, Repair::Reconnect(one, other)));
     }
@@ -289,6 +325,7 @@ impl Simulation<'_> {
     fn repair(&mut self, repair: Repair, all: bool) {
         trace::event("repair", 0, format!("{repair:?}").as_bytes());
         let now = self.net.elapsed();
+        self.disturb(Duration::ZERO);
         match repair {
             Repair::Reconnect(one, other) => {
                 if !self.repairs.iter().any(|(_, later)| later.parts(&one, &other)) {
@@ -315,6 +352,7 @@ impl Simulation<'_> {
                 }
             }
             Repair::FastDisk(member) => self.machines[&member].disk.slow_down(Duration::ZERO),
+            Repair::FreeUplink => self.change_network(|now| now.congested = None),
             Repair::SteadyClock(member) => self.machines[&member].clock.drift(now, 0),
             Repair::PowerOff(member, down) => {
                 self.machines[&member].disk.slow_down(Duration::ZERO);
@@ -339,7 +377,7 @@ impl Simulation<'_> {
 
 impl Repair {
     /// Whether two hosts are separated until this is done.
-    fn parts(&self, one: &str, other: &str) -> bool {
+    pub fn parts(&self, one: &str, other: &str) -> bool {
         match self {
             Repair::Reconnect(a, b) | Repair::ReconnectOneWay(a, b) => {
                 (a == one && b == other) || (a == other && b == one)
@@ -349,7 +387,7 @@ impl Repair {
     }
 
     /// Whether traffic between two hosts is held until this is done.
-    fn holds(&self, one: &str, other: &str) -> bool {
+    pub fn holds(&self, one: &str, other: &str) -> bool {
         matches!(self, Repair::Release(a, b) if (a == one && b == other) || (a == other && b == one))
     }
 }

@@ -8,7 +8,7 @@ use std::sync::{
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use world::{Entropy, World};
 
-use super::{clock::SimClock, disk::SimDisk, net::SimNet, trace};
+use super::{clock::SimClock, disk::SimDisk, net::SimNet, trace, wide_area::WideArea};
 
 /// A machine of the simulation.
 pub struct Machine {
@@ -18,6 +18,7 @@ pub struct Machine {
     pub number: u64,
     pub disk: Arc<SimDisk>,
     pub clock: Arc<SimClock>,
+    wide_area: Option<WideArea>,
     seed: u64,
     lives: AtomicU64,
 }
@@ -35,9 +36,20 @@ impl Machine {
             number,
             disk: Arc::default(),
             clock: Arc::new(SimClock::new(offset_ms, drift_ppm)),
+            wide_area: None,
             seed,
             lives: AtomicU64::new(0),
         }
+    }
+
+    /// The same machine, reaching other members through this network.
+    pub fn across(self, wide_area: Option<WideArea>) -> Machine {
+        Machine { wide_area, ..self }
+    }
+
+    /// Whether it is in a cloud of its own, behind 1:1 NAT.
+    pub fn is_behind_nat(&self) -> bool {
+        self.wide_area.is_some()
     }
 
     /// The number of this start, and its world: the same disk and clock, new random numbers.
@@ -48,7 +60,7 @@ impl Machine {
         let world = World {
             clock: self.clock.clone(),
             entropy: Entropy::new(move |bytes| rng.fill_bytes(bytes)),
-            net: Arc::new(SimNet { host: self.number }),
+            net: Arc::new(SimNet { host: self.number, wide_area: self.wide_area.clone() }),
             disk: self.disk.clone(),
         };
         (life, world)

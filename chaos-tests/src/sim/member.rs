@@ -4,14 +4,14 @@ use std::{cell::RefCell, net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
 
 use node::{
     Server, StartError,
-    options::{BackupStore, JoinTokenSecret, MemberStart, Options, ServerLimits},
+    options::{AddressSource, BackupStore, EmbeddedRelayOptions, JoinTokenSecret, MemberStart, Options, ServerLimits},
 };
 use raft::{Cluster, Fatal};
 use state_machine::{Command, MemberId, MemberRole, codes};
 use tokio::sync::mpsc;
 use world::World;
 
-use super::{host::Machine, trace};
+use super::{host::Machine, net::SHARED_NAME, trace};
 use crate::{
     client::{Identity, dial::DnsName},
     workload::{
@@ -65,6 +65,10 @@ pub enum MemberCommand {
     RotateSealingKey,
     /// Another policy than the one in force: the last change of a run.
     SetFinalPolicy,
+    SetLargePolicy {
+        bytes: usize,
+        seed: u64,
+    },
 }
 
 /// Starts a member, retrying while it may not start yet, and runs an operator's workload at it.
@@ -110,7 +114,7 @@ pub async fn run_member(machine: Arc<Machine>, founders: u64, shared: Rc<Simulat
             }
             Some(command) = asked.recv() => match command {
                 MemberCommand::Stop => break,
-                command => drop(tokio::task::spawn_local(execute(command, cluster.clone(), shared.clone()))),
+                command => drop(tokio::task::spawn_local(execute(command, number, cluster.clone(), shared.clone()))),
             },
             never = &mut work => match never {},
             never = &mut reading => match never {},
@@ -133,7 +137,7 @@ pub async fn run_member(machine: Arc<Machine>, founders: u64, shared: Rc<Simulat
 }
 
 /// Errors are expected: leadership moved meanwhile, or there were too many faults. The caller asks again.
-async fn execute(member_command: MemberCommand, cluster: Cluster, shared: Rc<SimulationContext>) {
+async fn execute(member_command: MemberCommand, machine: u64, cluster: Cluster, shared: Rc<SimulationContext>) {
     let done = match member_command {
         // Handled by the member itself.
         MemberCommand::Stop => return,
@@ -144,6 +148,9 @@ async fn execute(member_command: MemberCommand, cluster: Cluster, shared: Rc<Sim
         MemberCommand::CreateJoinToken { machine, replaces } => invite(&cluster, machine, replaces, &shared).await,
         MemberCommand::ShareJoinToken(machines) => invite_many(&cluster, &machines, &shared).await,
         MemberCommand::SetFinalPolicy => operator::set_final_policy(&cluster, &shared).await,
+        MemberCommand::SetLargePolicy { bytes, seed } => {
+            return operator::set_large_policy(&cluster, machine, bytes, seed, &shared).await;
+        }
         MemberCommand::Remove(member) => {
             cluster.remove_member(member, false, "operator").await.map_err(|error| error.to_string())
         }
@@ -276,7 +283,7 @@ fn how_to_start(machine: &Machine, shared: &SimulationContext) -> Option<MemberS
 
 fn options(machine: &Machine, start: MemberStart, shared: &SimulationContext) -> Options {
     let anywhere = |port| SocketAddr::from(([0, 0, 0, 0], port));
-    Options {
+    let options = Options {
         start,
         peer_listen: anywhere(PEER_PORT),
         peer_advertise: format!("{}:{PEER_PORT}", machine.name),
@@ -287,7 +294,36 @@ fn options(machine: &Machine, start: MemberStart, shared: &SimulationContext) ->
         // No kernel here notices a device that lost power.
         limits: ServerLimits { ping_clients: Some(Duration::from_secs(20)), ..ServerLimits::default() },
         ..Options::new(&machine.name, "/data")
-    }
+    };
+    if machine.is_behind_nat() { behind_nat(options, machine) } else { options }
+}
+
+/// The first member is told its public address. The others know only a private one, until they have learned theirs.
+fn behind_nat(mut options: Options, machine: &Machine) -> Options {
+    let resident = raft::member_dir_info(&*machine.disk, &options.data_dir).ok().flatten();
+    (options.peer_advertise, options.address_source) = match resident {
+        _ if machine.number == 1 => (format!("{}:{PEER_PORT}", turmoil::lookup("hs1")), AddressSource::Configured),
+        Some(resident) if resident.address_is_learned => (resident.address, AddressSource::Learned),
+        _ => (format!("refusing:{PEER_PORT}"), AddressSource::Guessed),
+    };
+    options.settings.server_url = format!("http://{SHARED_NAME}:{CLIENT_PORT}");
+    let relay = EmbeddedRelayOptions {
+        listen: None,
+        stun_listen: None,
+        tls: None,
+        key_path: options.data_dir.join("derp.key"),
+        verify_clients: false,
+        advertise: true,
+        region_code: String::new(),
+        region_name: String::new(),
+        host_name: SHARED_NAME.into(),
+        ipv4: String::new(),
+        ipv6: String::new(),
+        port: None,
+        stun_port: None,
+        insecure_for_tests: true,
+    };
+    Options { relay: Some(relay), ..options }
 }
 
 async fn invite(cluster: &Cluster, machine: u64, replaces: String, shared: &SimulationContext) -> Result<(), String> {

@@ -44,8 +44,8 @@ enum MembershipChange {
 
 impl Membership {
     /// The machines on which members should run.
-    pub fn expected(&self) -> BTreeSet<u64> {
-        let all = if self.grown { 5 } else { SimulationPlan::FOUNDERS };
+    pub fn expected(&self, founders: u64) -> BTreeSet<u64> {
+        let all = if self.grown { 5 } else { founders };
         (1..=all).filter(|machine| !self.gone.contains(machine)).collect()
     }
 }

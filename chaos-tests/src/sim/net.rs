@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     pin::Pin,
     task::{Context, Poll},
 };
@@ -10,23 +10,50 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use world::{BoxFuture, BoxStream, DatagramSocket, Listener, Net};
 
-use super::trace;
+use super::{
+    trace,
+    wide_area::{WideArea, WideAreaStream},
+};
 
 /// How long a dial waits for an answer. Turmoil drops segments across a partition and never sends them again, so
 /// without a limit a dial would outlive the partition.
 const DIAL: std::time::Duration = std::time::Duration::from_secs(10);
 
+/// Has a record for each of the first three members; those of further members are missing.
+pub const SHARED_NAME: &str = "hs.example.com";
+
 /// The network as the host named `host` sees it.
+#[derive(Clone)]
 pub struct SimNet {
     /// The number of the host, for the trace.
     pub host: u64,
+    /// What lies between this member and the others; none: a LAN.
+    pub wide_area: Option<WideArea>,
+}
+
+impl SimNet {
+    /// The network to the other end and its number, if that is a distant member.
+    fn distant_member(&self, stream: &turmoil::net::TcpStream) -> Option<(&WideArea, u64)> {
+        let network = self.wide_area.as_ref()?;
+        let name = turmoil::reverse_lookup(stream.peer_addr().ok()?.ip())?;
+        Some((network, name.strip_prefix("hs")?.parse().ok()?))
+    }
+
+    fn wrap(&self, stream: turmoil::net::TcpStream) -> BoxStream {
+        let distant = self.distant_member(&stream);
+        let stream = TracedStream { inner: stream, host: self.host };
+        match distant {
+            Some((network, other)) => Box::new(WideAreaStream::new(stream, network.clone(), self.host, other)),
+            None => Box::new(stream),
+        }
+    }
 }
 
 impl Net for SimNet {
     fn listen<'a>(&'a self, addr: SocketAddr) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let inner = turmoil::net::TcpListener::bind(addr).await?;
-            Ok(Box::new(SimListener { inner, host: self.host }) as Box<dyn Listener>)
+            Ok(Box::new(SimListener { inner, net: self.clone() }) as Box<dyn Listener>)
         })
     }
 
@@ -35,8 +62,20 @@ impl Net for SimNet {
             trace::event("dial", self.host, host_port.as_bytes());
             let dialled = tokio::time::timeout(DIAL, turmoil::net::TcpStream::connect(host_port)).await;
             let stream = dialled.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-            Ok(Box::new(TracedStream { inner: stream, host: self.host }) as BoxStream)
+            if let Some((network, other)) = self.distant_member(&stream) {
+                // TCP's handshake.
+                tokio::time::sleep(network.conditions().round_trip_between(self.host, other)).await;
+            }
+            Ok(self.wrap(stream))
         })
+    }
+
+    fn resolve<'a>(&'a self, host: &'a str) -> BoxFuture<'a, io::Result<Vec<IpAddr>>> {
+        let found = match host {
+            SHARED_NAME => Ok(["hs1", "hs2", "hs3"].map(turmoil::lookup).into()),
+            literal => literal.parse().map(|ip| vec![ip]).map_err(|_| io::ErrorKind::NotFound.into()),
+        };
+        Box::pin(async { found })
     }
 
     fn udp<'a>(&'a self, addr: SocketAddr) -> BoxFuture<'a, io::Result<Box<dyn DatagramSocket>>> {
@@ -48,15 +87,15 @@ impl Net for SimNet {
 
 struct SimListener {
     inner: turmoil::net::TcpListener,
-    host: u64,
+    net: SimNet,
 }
 
 impl Listener for SimListener {
     fn accept<'a>(&'a mut self) -> BoxFuture<'a, io::Result<(BoxStream, SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = self.inner.accept().await?;
-            trace::event("accept", self.host, from.to_string().as_bytes());
-            Ok((Box::new(TracedStream { inner: stream, host: self.host }) as BoxStream, from))
+            trace::event("accept", self.net.host, from.to_string().as_bytes());
+            Ok((self.net.wrap(stream), from))
         })
     }
 

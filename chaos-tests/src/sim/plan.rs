@@ -18,15 +18,19 @@ pub enum SeedClass {
     Rough,
     /// Devices never send anything: only their watchdog of two minutes notices a dead connection.
     Patient,
+    /// Three or five members in different clouds; one fault at a time, for up to two minutes.
+    Wide,
 }
 
 impl SeedClass {
-    pub const ALL: [SeedClass; 4] = [SeedClass::Trio, SeedClass::Churn, SeedClass::Rough, SeedClass::Patient];
+    pub const ALL: [SeedClass; 5] =
+        [SeedClass::Trio, SeedClass::Churn, SeedClass::Rough, SeedClass::Patient, SeedClass::Wide];
 
-    /// Of ten seeds four are trios, three churn, two are rough, and one is patient.
+    /// Of ten seeds three are trios, one is wide, three churn, two are rough, and one is patient.
     pub fn of(seed: u64) -> SeedClass {
         match seed % 10 {
-            1..=4 => SeedClass::Trio,
+            1..=3 => SeedClass::Trio,
+            4 => SeedClass::Wide,
             5..=7 => SeedClass::Churn,
             8 | 9 => SeedClass::Rough,
             _ => SeedClass::Patient,
@@ -39,6 +43,7 @@ impl SeedClass {
             SeedClass::Churn => "churn",
             SeedClass::Rough => "rough",
             SeedClass::Patient => "patient",
+            SeedClass::Wide => "wide",
         }
     }
 }
@@ -63,16 +68,26 @@ impl SimulationPlan {
     /// Members that found the cluster.
     pub const FOUNDERS: u64 = 3;
 
+    /// Members of the cluster when the faults begin.
+    pub fn founders(&self) -> u64 {
+        if self.class == SeedClass::Wide && self.seed / 10 % 2 == 1 { 5 } else { SimulationPlan::FOUNDERS }
+    }
+
+    /// How long faults begin.
+    pub fn fault_phase(&self) -> Duration {
+        if self.class == SeedClass::Wide { self.storm * 6 } else { self.storm }
+    }
+
     /// Machines a member may run on.
     pub fn machines(&self) -> u64 {
-        if self.class == SeedClass::Churn { 5 } else { SimulationPlan::FOUNDERS }
+        if self.class == SeedClass::Churn { 5 } else { self.founders() }
     }
 
     /// Hosts are given turns of so long, and segments arrive at the beginning of a turn. Finer for some seeds; coarser
-    /// where most of the time devices wait for their watchdogs.
+    /// where most of the time devices wait for their watchdogs, or segments are on their way.
     pub fn tick(&self) -> Duration {
         Duration::from_millis(match self.class {
-            SeedClass::Patient => 8,
+            SeedClass::Patient | SeedClass::Wide => 8,
             _ if self.seed.is_multiple_of(7) => 2,
             _ => 6,
         })
@@ -81,7 +96,7 @@ impl SimulationPlan {
     /// Whether all members are restarted as planned, once during the faults and once after recovery, and get other
     /// sealing keys.
     pub fn restarts(&self) -> bool {
-        self.seed % 6 == 5 || self.seed % 60 == 30
+        self.class != SeedClass::Wide && (self.seed % 6 == 5 || self.seed % 60 == 30)
     }
 
     /// Whether the cluster has an object store for backups.
@@ -92,7 +107,11 @@ impl SimulationPlan {
     /// Often enough that snapshots are built, sent and installed in every run; but for every other run with backups,
     /// where the log is kept long enough to be archived in segments.
     pub fn snapshot_every(&self) -> u64 {
-        if self.seed % 8 == 1 { 4000 } else { 80 }
+        match self.class {
+            SeedClass::Wide => 400,
+            _ if self.seed % 8 == 1 => 4000,
+            _ => 80,
+        }
     }
 }
 

@@ -58,7 +58,7 @@ fn seeded_rng(seed: u64) -> SmallRng {
 impl Simulation<'_> {
     /// Begins a round over all machines on which members should run.
     pub fn begin_restarts(&mut self) {
-        let machines: Vec<u64> = self.membership.expected().into_iter().collect();
+        let machines: Vec<u64> = self.membership.expected(self.plan.founders()).into_iter().collect();
         let first = seeded_rng(self.plan.seed).random_range(0..machines.len());
         self.rolling.left = machines[first..].iter().chain(&machines[..first]).copied().collect();
         self.rolling.stage = RestartStep::Drain;
@@ -74,7 +74,9 @@ impl Simulation<'_> {
         };
         self.rolling.looked = now;
         // Members that are being removed, or have not joined yet, are skipped.
-        let Some(member) = self.active(machine).filter(|_| self.membership.expected().contains(&machine)) else {
+        let Some(member) =
+            self.active(machine).filter(|_| self.membership.expected(self.plan.founders()).contains(&machine))
+        else {
             return self.next_member();
         };
         let drained = self.is_drained(member);
@@ -169,7 +171,7 @@ impl Simulation<'_> {
         }
         self.shared.history.borrow_mut().restarts_are_over();
         match self.rolling.restarted - before {
-            restarted if restarted == self.membership.expected().len() as u64 => Ok(()),
+            restarted if restarted == self.membership.expected(self.plan.founders()).len() as u64 => Ok(()),
             restarted => Err(format!("only {restarted} members were restarted as planned")),
         }
     }

@@ -21,6 +21,7 @@ use super::{
     plan::{SeedClass, SimulationPlan, SimulationReport},
     rolling_restart::{self, RollingRestart},
     trace,
+    wide_area::WideArea,
 };
 use crate::{
     checks::{Checker, Observation, backups_restore::TrialRestore, checkers},
@@ -93,6 +94,10 @@ type TracedStatus = (u64, u64, Option<MemberId>, Option<u64>, usize);
 pub(super) struct Simulation<'a> {
     pub plan: SimulationPlan,
     pub net: turmoil::Sim<'a>,
+    /// What lies between the members (class `wide`).
+    pub wide_area: Option<WideArea>,
+    /// The last fault or repair.
+    pub undisturbed_from: Duration,
     pub machines: BTreeMap<u64, Arc<Machine>>,
     pub devices: BTreeMap<u64, Arc<Machine>>,
     pub shared: Rc<SimulationContext>,
@@ -121,6 +126,8 @@ pub(super) struct Simulation<'a> {
     statuses_sent: Vec<TracedStatus>,
     acknowledged_when_healed: BTreeMap<u64, u64>,
     settled: bool,
+    /// The machines whose member reported "healthy" when last asked.
+    healthy: BTreeSet<u64>,
     /// Map frames until every watchdog had fired (class `patient`).
     heard_before_watchdog: u64,
 }
@@ -145,15 +152,18 @@ impl Simulation<'_> {
             snapshot_every: plan.snapshot_every(),
             ..SimulationContext::default()
         });
+        let wide_area = (plan.class == SeedClass::Wide).then(|| {
+            WideArea::new(nemesis::wide_area_conditions(derive_seed(plan.seed, 10)), derive_seed(plan.seed, 11))
+        });
         let mut machines = BTreeMap::new();
         for number in 1..=plan.machines() {
-            let machine = Arc::new(Machine::new(&format!("hs{number}"), number, plan.seed));
+            let machine = Arc::new(Machine::new(&format!("hs{number}"), number, plan.seed).across(wide_area.clone()));
             if plan.lying_disks {
                 machine.disk.ignore_syncs();
             }
             machines.insert(number, machine.clone());
             let shared = shared.clone();
-            let founders = SimulationPlan::FOUNDERS;
+            let founders = plan.founders();
             net.host(machine.name.clone(), move || member::run_member(machine.clone(), founders, shared.clone()));
         }
         // Two addresses of the name lead nowhere: one refuses, one answers nothing at all.
@@ -182,6 +192,8 @@ impl Simulation<'_> {
         Simulation {
             plan: plan.clone(),
             net,
+            wide_area,
+            undisturbed_from: Duration::ZERO,
             machines,
             devices,
             shared,
@@ -207,6 +219,7 @@ impl Simulation<'_> {
             statuses_sent: Vec::new(),
             acknowledged_when_healed: BTreeMap::new(),
             settled: false,
+            healthy: BTreeSet::new(),
             heard_before_watchdog: 0,
         }
     }
@@ -222,7 +235,7 @@ impl Simulation<'_> {
     /// The first member founds, the others join, the operators create users, keys and registers.
     fn form(&mut self) -> Result<(), String> {
         let end = self.net.elapsed() + TIMEOUT;
-        while !self.is_whole(SimulationPlan::FOUNDERS) {
+        while !self.is_whole(self.plan.founders()) {
             if self.net.elapsed() > end {
                 return Err(format!("the cluster did not come together: {}", self.describe()));
             }
@@ -237,10 +250,16 @@ impl Simulation<'_> {
         self.run_for(Duration::from_secs(2))?;
         let begin = self.net.elapsed();
         let seed = derive_seed(self.plan.seed, 4);
-        let strikes = nemesis::fault_schedule(seed, self.plan.machines(), self.plan.storm, self.plan.only.as_ref());
+        let is_wide = self.plan.class == SeedClass::Wide;
+        let schedule = if is_wide { nemesis::wide_area_schedule } else { nemesis::fault_schedule };
+        let strikes = schedule(seed, self.plan.machines(), self.plan.fault_phase(), self.plan.only.as_ref());
         let mut strikes: VecDeque<ScheduledFault> = strikes.into();
         let mut rolls_at = self.plan.restarts().then(|| rolling_restart::starts_at(self.plan.seed));
-        while self.net.elapsed() < begin + self.plan.storm {
+        // Across clouds the last fault lasts as long as the others.
+        let is_lasting = |this: &Self| {
+            is_wide && (!this.repairs.is_empty() || !this.down.is_empty() || this.undisturbed_from > this.net.elapsed())
+        };
+        while self.net.elapsed() < begin + self.plan.fault_phase() || is_lasting(self) {
             self.step()?;
             self.repair_due(false);
             let now = self.net.elapsed() - begin;
@@ -260,6 +279,10 @@ impl Simulation<'_> {
     fn calm(&mut self) -> Result<(), String> {
         trace::event("healed", 0, &[]);
         self.repair_due(true);
+        self.shared.history.borrow_mut().forbid_failed_writes(false);
+        if self.plan.class == SeedClass::Wide {
+            self.wait_for("members do not catch up", TIMEOUT, Self::is_intact)?;
+        }
         self.shared.backups.as_ref().inspect(|backups| backups.make_reliable());
         self.finish_changes(TIMEOUT)?;
         if self.plan.restarts() {
@@ -417,7 +440,9 @@ impl Simulation<'_> {
         let mut logs: BTreeMap<u64, Vec<LogEntryInfo>> = BTreeMap::new();
         if self.net.elapsed() >= self.logs_watched + WATCH_LOGS {
             self.logs_watched = self.net.elapsed();
+            self.healthy.clear();
             for (member, running) in &*self.shared.up.borrow() {
+                self.healthy.extend(node::verdict(&running.cluster).is_healthy().then_some(*member));
                 let log = running.cluster.newest_entries(LOG_TAIL);
                 logs.insert(*member, log.map_err(|error| format!("hs{member}: its log cannot be read: {error}"))?);
             }
@@ -428,7 +453,9 @@ impl Simulation<'_> {
             states: &states,
             statuses: &statuses,
             logs: &logs,
-            members: &self.membership.expected(),
+            members: &self.membership.expected(self.plan.founders()),
+            liveness: self.liveness(&statuses),
+            healthy: &self.healthy,
             settled: self.settled,
             acknowledged_when_healed: &self.acknowledged_when_healed,
             history: &history,
@@ -556,7 +583,9 @@ impl Simulation<'_> {
         if self.plan.restarts() {
             owed.push(("planned restarts", self.rolling.restarted, SimulationPlan::FOUNDERS));
         }
-        if storm {
+        if storm && self.plan.class == SeedClass::Wide {
+            owed.push(("faults", verdict.strikes.len() as u64, 1));
+        } else if storm {
             owed.extend([
                 ("faults", verdict.strikes.len() as u64, 5),
                 ("crashes or partitions", verdict.crashes + verdict.partitions, 2),
@@ -565,7 +594,7 @@ impl Simulation<'_> {
             match self.plan.class {
                 SeedClass::Churn => owed.push(("members that came and went", self.membership.changes, 4)),
                 SeedClass::Rough => owed.push(("members that were replaced", self.membership.changes, 1)),
-                SeedClass::Trio | SeedClass::Patient => {}
+                SeedClass::Trio | SeedClass::Patient | SeedClass::Wide => {}
             }
         }
         let missed = owed.into_iter().filter(|(_, had, owed)| had < owed);

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeSet, convert::Infallible, rc::Rc};
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use raft::Cluster;
+use rand::{Rng, SeedableRng, rngs::SmallRng};
 use state_machine::{
     ClientRegistration, Command, LoginId, NodeId, Outcome, PreAuthKey, Refusal, RegisterMethod, UserId,
 };
@@ -282,7 +284,8 @@ impl Operator {
                 }
                 Some(applied.answer)
             }
-            Err(_) => {
+            Err(error) => {
+                tracing::info!(at = ?now(), member = self.member, %error, "a write failed");
                 history.give_up(self.member, begun);
                 None
             }
@@ -323,6 +326,18 @@ pub async fn set_final_policy(cluster: &Cluster, shared: &SimulationContext) -> 
     applied.answer.map_err(|refusal| refusal.to_string())?;
     shared.last_word.set(true);
     Ok(())
+}
+
+/// Sets a policy with a long comment that compression shrinks by a quarter only.
+pub async fn set_large_policy(cluster: &Cluster, machine: u64, bytes: usize, seed: u64, shared: &SimulationContext) {
+    let mut comment = vec![0; bytes * 3 / 4];
+    SmallRng::seed_from_u64(seed).fill_bytes(&mut comment);
+    let text = format!("// {}\n{}", BASE64_STANDARD.encode(comment), POLICIES[1]);
+    let begun = shared.history.borrow_mut().moment();
+    match cluster.propose("operator", set_policy(&text)).await {
+        Ok(applied) => drop(applied.answer.expect("the policy is valid")),
+        Err(_) => shared.history.borrow_mut().give_up(machine, begun),
+    }
 }
 
 fn register_name(register: u64, value: u64) -> String {

@@ -61,8 +61,6 @@ pub struct Config {
     pub warnings: Vec<ConfigProblem>,
     /// Why no cluster can be created with this file; members of an existing cluster do not need it.
     pub not_for_founding: Option<FoundingProblem>,
-    /// The address for other members was detected, and not set in the file or by an earlier start.
-    pub address_is_guessed: bool,
     /// The part of the file that joining members take over: without the keys of this machine.
     pub shared: String,
     pub values: ReadValues,
@@ -190,7 +188,6 @@ pub fn from_text_at(
     let settings = settings::read(d, read);
     let data_dir = d.path("cluster.data_dir").unwrap_or_default();
     let address = member_address::read(d, env.get("HOSTNAME").map(String::as_str), &around(&data_dir));
-    let is_guessed = address.is_guessed;
     let noise_key = d.text("noise.private_key_path").map(PathBuf::from);
     let options = member_options(d, env, read, settings, data_dir, address, noise_key.as_deref());
     let log = LogOptions { level: d.text("log.level").unwrap_or_default(), json: is_json(d) };
@@ -203,7 +200,6 @@ pub fn from_text_at(
             backup,
             warnings: document.warnings,
             not_for_founding: None,
-            address_is_guessed: is_guessed,
             shared,
             values: document.values,
             noise_key,
@@ -222,7 +218,7 @@ fn member_options(
     address: MemberAddress,
     noise_key: Option<&Path>,
 ) -> Options {
-    let MemberAddress { name, peer_listen, peer_advertise, .. } = address;
+    let MemberAddress { name, peer_listen, peer_advertise, source: address_source } = address;
     let server = Url::parse(&settings.server_url).ok();
     let client_listen = d.address("listen_addr").expect("has a default");
     let client_tls = tls(d, "tls_cert_path", "tls_key_path");
@@ -240,6 +236,7 @@ fn member_options(
     let cert_dns = cert_dns::read(d, &settings, env, read);
     Options {
         peer_advertise,
+        address_source,
         relay: relay(d, &data_dir, server.as_ref(), &client_url, client_listen, speaks_tls),
         start: MemberStart::Found,
         noise_private: noise_key.and_then(read).and_then(|text| noise_private(&text.ok()?)),
@@ -259,7 +256,7 @@ fn member_options(
         unix_socket_mode: unix_socket_mode(d),
         allowed_origins: d.list("http.cors.allowed_origins"),
         peer_listen,
-        timing: d.choice("cluster.timing", [Timing::lan(), Timing::cautious(), Timing::wan()]),
+        timing: d.choice("cluster.timing", [Timing::lan(), Timing::lan(), Timing::cautious(), Timing::wan()]),
         space: space(d),
         timing_must_hold: d.choice("cluster.timing_check", [true, false]),
         backup_dir: d.path("cluster.backup_dir"),

@@ -8,7 +8,8 @@
 //! | `server.rs`, `server/` | [`Server`]: build, serve, drain |
 //! | `config.rs`, `config/` | Headscale-shaped file → [`options::Options`] |
 //! | `listen.rs` | ports, TLS, and routing of paths |
-//! | `preflight.rs` | can this machine hold its timing profile? asked before a member is made |
+//! | `preflight.rs` | checks disk and processor before a member is created |
+//! | `public_address.rs` | the address of this member for the others and for clients |
 //! | `wellness.rs` | health checks behind `/readyz` |
 //! | `reload.rs` | what SIGHUP takes over |
 //! | `fetch.rs` | small HTTP requests |
@@ -31,6 +32,7 @@
 mod acme;
 pub mod atlas;
 mod cert_dns;
+mod cluster_metrics;
 pub mod config;
 pub mod control;
 #[cfg(feature = "failpoints")]
@@ -49,6 +51,7 @@ pub mod options;
 pub mod preflight;
 mod presence;
 pub mod proxy;
+pub mod public_address;
 mod relay;
 pub mod reload;
 mod server;
@@ -56,6 +59,7 @@ pub mod service_manager;
 mod tasks;
 
 pub use acme::error_chain as with_causes;
+pub use admin::verdict;
 pub use options::Options;
 
 /// Points at which tests stop a member; this program has none.

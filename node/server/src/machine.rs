@@ -124,7 +124,7 @@ fn fetched_relay_name(options: &Options) -> Option<&str> {
 
 /// Clients expect the relay's host name in its certificate. Where the fetched one has another name, that one is given
 /// out, with the addresses of the relay's own, so that nobody asks DNS and finds another member.
-async fn with_certificate_name(options: Options, world: &World) -> Options {
+pub async fn with_certificate_name(options: Options, world: &World) -> Options {
     let Some((relay, name)) = options.relay.as_ref().zip(fetched_relay_name(&options)) else { return options };
     if relay.host_name == name {
         return options;
@@ -150,40 +150,26 @@ async fn with_certificate_name(options: Options, world: &World) -> Options {
     Options { relay, ..options }
 }
 
-/// Relays of members that share one name in DNS are told apart by address: each member gives out its own, when DNS has it
-/// among several. What the file says stays.
-pub async fn with_relay_address(options: Options, world: &World) -> Options {
-    let options = with_certificate_name(options, world).await;
-    let Some(relay) = options.relay.as_ref().filter(|relay| relay.ipv4.is_empty() && relay.ipv6.is_empty()) else {
-        return options;
-    };
-    let known = tokio::time::timeout(DNS_WITHIN, world.net.resolve(&relay.host_name)).await;
-    let machine = LocalHost::look(&*world.disk);
-    let Some(own) = known.ok().and_then(Result::ok).and_then(|known| one_of_several(&known, &machine)) else {
-        return options;
-    };
-    let (ipv4, ipv6) = match own {
-        IpAddr::V4(four) => (four.to_string(), String::new()),
-        IpAddr::V6(six) => (String::new(), six.to_string()),
-    };
-    let relay = Some(EmbeddedRelayOptions { ipv4, ipv6, ..relay.clone() });
-    Options { relay, ..options }
-}
-
-/// The machine's address among those of a family that several machines answer under.
-fn one_of_several(known: &[IpAddr], machine: &LocalHost) -> Option<IpAddr> {
-    let own = known.iter().find(|ip| !ip.is_loopback() && machine.has(**ip))?;
-    known.iter().any(|other| other != own && other.is_ipv4() == own.is_ipv4()).then_some(*own)
-}
-
 /// A DNS label.
 pub fn is_label(text: &str) -> bool {
     let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     !text.is_empty() && text.len() <= 63 && text.bytes().all(inner) && !text.starts_with('-') && !text.ends_with('-')
 }
 
-/// Of interfaces that are up and lead to other machines. IPv6 counts where there is nothing else.
+/// All addresses at which other machines may reach this one.
+pub fn all_addresses() -> Vec<IpAddr> {
+    interface_addresses().iter().map(InterfaceAddress::ip).collect()
+}
+
+/// IPv6 counts where there is nothing else.
 fn addresses() -> Vec<InterfaceAddress> {
+    let (four, six): (Vec<InterfaceAddress>, Vec<InterfaceAddress>) =
+        interface_addresses().into_iter().partition(|address| address.ip().is_ipv4());
+    if four.is_empty() { six } else { four }
+}
+
+/// Of interfaces that are up and lead to other machines.
+fn interface_addresses() -> Vec<InterfaceAddress> {
     use nix::net::if_::InterfaceFlags;
     let Ok(all) = nix::ifaddrs::getifaddrs() else { return Vec::new() };
     let usable = all.filter(|one| {
@@ -191,16 +177,13 @@ fn addresses() -> Vec<InterfaceAddress> {
             && !one.flags.contains(InterfaceFlags::IFF_LOOPBACK)
             && !INTERNAL_INTERFACES.iter().any(|prefix| one.interface_name.starts_with(prefix))
     });
-    let found: Vec<InterfaceAddress> = usable
+    usable
         .filter_map(|one| {
             let (ip, mask) = (address_of(one.address.as_ref()?)?, address_of(one.netmask.as_ref()?)?);
             let network = IpNet::with_netmask(ip, mask).ok()?;
             (!is_link_local(ip)).then_some(InterfaceAddress { interface: one.interface_name, network })
         })
-        .collect();
-    let (four, six): (Vec<InterfaceAddress>, Vec<InterfaceAddress>) =
-        found.into_iter().partition(|address| address.ip().is_ipv4());
-    if four.is_empty() { six } else { four }
+        .collect()
 }
 
 fn address_of(storage: &nix::sys::socket::SockaddrStorage) -> Option<IpAddr> {
@@ -244,12 +227,15 @@ mod tests {
         let read = |text: &str| {
             crate::config::from_text(text, "c", Path::new("/"), &Default::default(), &|_| None).unwrap().options
         };
-        let relay = with_relay_address(read(text), &world::real::world()).await.relay.unwrap();
+        let relay = with_certificate_name(read(text), &world::real::world()).await.relay.unwrap();
         assert_eq!(relay.host_name, "hs.example.com");
         assert!(relay.ipv4 == "127.0.0.1" || relay.ipv6 == "::1", "{relay:?}");
         // With a certificate of its own it keeps its name.
         let own = format!("{text}  ").replace("localhost'", "localhost', derp_tls_cert_path: a, derp_tls_key_path: b");
-        assert_eq!(with_relay_address(read(&own), &world::real::world()).await.relay.unwrap().host_name, "localhost");
+        assert_eq!(
+            with_certificate_name(read(&own), &world::real::world()).await.relay.unwrap().host_name,
+            "localhost"
+        );
     }
 
     #[test]
@@ -275,17 +261,6 @@ mod tests {
         assert_eq!(two.address(), ip("203.0.113.5"));
         assert_eq!(machine("a", &[], None).address(), ip("127.0.0.1"));
         assert!(two.has(ip("10.0.0.1")) && two.has(ip("127.0.0.1")) && !two.has(ip("10.0.0.9")));
-    }
-
-    #[test]
-    fn a_relay_is_found_by_its_own_address() {
-        let ips = |list: &[&str]| list.iter().map(|ip| ip.parse().unwrap()).collect::<Vec<IpAddr>>();
-        let machine = machine("a", &[("eth0", "10.0.0.2/24")], None);
-        let own = |known: &[&str]| one_of_several(&ips(known), &machine).map(|ip| ip.to_string());
-        assert_eq!(own(&["10.0.0.1", "10.0.0.2", "10.0.0.3"]).as_deref(), Some("10.0.0.2"));
-        // Alone under the name, or behind an address of somebody else's: DNS is enough, or all there is.
-        assert_eq!((own(&["10.0.0.2"]), own(&["203.0.113.1", "203.0.113.2"])), (None, None));
-        assert_eq!(own(&["10.0.0.2", "fd00::1"]), None);
     }
 
     #[test]

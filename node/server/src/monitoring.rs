@@ -36,6 +36,7 @@ pub struct MonitoringService {
     pub atlas: watch::Receiver<Atlas>,
     pub world: World,
     pub metrics: Metrics,
+    pub cluster_metrics: crate::cluster_metrics::ClusterMetrics,
     pub registry: Registry,
     pub leaving: CancellationToken,
     pub data_dir: PathBuf,
@@ -85,6 +86,7 @@ impl MonitoringService {
             "/metrics" => {
                 // The tailnet is counted when somebody looks, not whenever it moves.
                 self.metrics.count(&self.cluster.latest());
+                self.cluster_metrics.update(&self.cluster);
                 let text = observe::render(&self.registry);
                 with_type(StatusCode::OK, "text/plain; version=0.0.4", text.into())
             }
@@ -184,17 +186,21 @@ impl MonitoringService {
 
     fn leader(&self) -> Result<String, String> {
         match self.cluster.leader() {
-            Some(leader) => Ok(format!("member {leader} is the leader")),
+            Some(leader) if self.cluster.quorum().can_commit() => Ok(format!("member {leader} is the leader")),
+            Some(leader) => {
+                Err(format!("member {leader} was the leader, but cannot commit for this one; see hsraft status"))
+            }
             None => Err("no leader is known; maps are served, changes are refused".to_owned()),
         }
     }
 
     async fn read_index(&self) -> Result<String, String> {
         let begun = tokio::time::Instant::now();
-        match tokio::time::timeout(READ_INDEX_MAX, self.cluster.confirm()).await {
+        let within = self.cluster.timing().election_max().max(READ_INDEX_MAX);
+        match tokio::time::timeout(within, self.cluster.confirm()).await {
             Ok(Ok(_)) => Ok(format!("confirmed by a quorum in {} ms", begun.elapsed().as_millis())),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err(format!("no quorum confirmed a read within {} ms", READ_INDEX_MAX.as_millis())),
+            Err(_) => Err(format!("no quorum confirmed a read within {} ms", within.as_millis())),
         }
     }
 

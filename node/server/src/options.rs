@@ -54,6 +54,8 @@ pub struct Options {
     pub peer_listen: SocketAddr,
     /// `host:port` other members dial. Port 0: the port that was bound.
     pub peer_advertise: String,
+    pub address_source: AddressSource,
+    /// The fastest timing that the cluster may use.
     pub timing: raft::Timing,
     /// A silent voter is removed after so long, when a learner is ready to vote in its place; none: never.
     pub auto_remove_after: Option<Duration>,
@@ -63,7 +65,7 @@ pub struct Options {
     pub arrival: Option<tokio::sync::watch::Sender<Option<raft::SnapshotProgress>>>,
     /// Told what a start is waiting for.
     pub service_manager: ServiceManager,
-    /// A newcomer whose disk or network cannot hold the timing is turned away, not only warned.
+    /// A new member whose disk is too slow for any timing is refused, not only warned.
     pub timing_must_hold: bool,
     /// Log entries between snapshots.
     pub snapshot_every: u64,
@@ -87,6 +89,17 @@ pub struct Options {
     pub raft_runtime: Option<tokio::runtime::Handle>,
     /// Where the relay lives; `None`: the runtime that starts the server.
     pub relay_runtime: Option<tokio::runtime::Handle>,
+}
+
+/// Where [`Options::peer_advertise`] comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AddressSource {
+    /// From the configuration, or an address of this machine that it has used before.
+    Configured,
+    /// From the machine's interfaces; behind NAT, or with several networks, others may not reach it.
+    Guessed,
+    /// Found from outside (public_address.rs).
+    Learned,
 }
 
 /// How a member with an empty data folder begins. With data it continues what it was.
@@ -419,6 +432,7 @@ impl Options {
             allowed_origins: Vec::new(),
             peer_listen: anywhere,
             peer_advertise: "127.0.0.1:0".to_owned(),
+            address_source: AddressSource::Configured,
             timing: raft::Timing::lan(),
             auto_remove_after: None,
             join_within: raft::JOIN_WITHIN,

@@ -1,13 +1,12 @@
-//! Checks before a member is created whether this machine has disk space, and is fast enough for its timing profile.
+//! Checks before a member is created whether this machine has disk space, and whether its disk is fast enough.
 //!
-//! Only new members are refused. A member that has data is started whatever its disk does at that moment: it is needed
-//! more than a profile is.
+//! Only new members are refused. A member that has data is started whatever its disk does at that moment.
 
 use std::{io, time::Duration};
 
 use raft::{
     StartError,
-    timing_profile::{LatencyStats, best_profile, time_appends, time_round_trips},
+    timing_profile::{LatencyStats, SYNC_MAX, time_appends},
 };
 use state_machine::Timestamp;
 use url::Url;
@@ -23,8 +22,6 @@ const SYNCS: usize = 100;
 const SYNCS_WITHIN: Duration = Duration::from_secs(2);
 /// A neighbour's noise passes; a slow disk is slow each time.
 const ROUNDS: usize = 3;
-const TRIPS: usize = 5;
-const TRIP_WITHIN: Duration = Duration::from_secs(2);
 
 /// Measures, and refuses or warns as the options say. To be called before the start.
 pub async fn check(options: &Options, world: &World) -> Result<(), StartError> {
@@ -34,30 +31,17 @@ pub async fn check(options: &Options, world: &World) -> Result<(), StartError> {
     }
     let append = appends(options, world)?.map(|spans| spans.p99);
     free_space(options, world)?;
-    let trip = match &options.start {
-        MemberStart::Join { addresses, .. } => round_trip(addresses, world).await,
-        MemberStart::Found | MemberStart::Continue => None,
-    };
-    let timing = options.timing;
-    if timing.holds(append, trip) {
-        return Ok(());
-    }
-    let millis = |span: Option<Duration>| {
-        span.map_or("not measured".to_owned(), |it| format!("{:.1} ms", it.as_secs_f64() * 1e3))
-    };
-    let better = match best_profile(append, trip) {
-        Some(name) => format!("set cluster.timing: {name}"),
-        None => "no profile fits; use a faster disk".to_owned(),
-    };
+    judge_disk(append, options)
+}
+
+/// `sync`: the 99th percentile. Up to the limit the cluster's timing follows the disk.
+fn judge_disk(sync: Option<Duration>, options: &Options) -> Result<(), StartError> {
+    let Some(sync) = sync.filter(|sync| *sync > SYNC_MAX) else { return Ok(()) };
     let why = format!(
-        "this machine is too slow for cluster.timing: {}: appends are synced within {} at the 99th percentile (at \
-         most {}), the farthest member is {} away (at most {}); {better}, or set cluster.timing_check: warn; measure \
-         again with: hsraft check perf,net",
-        timing.name(),
-        millis(append),
-        millis(Some(timing.append_max())),
-        millis(trip),
-        millis(Some(timing.round_trip_max())),
+        "the disk is too slow: a sync takes {} ms at the 99th percentile, and at most {} ms are supported; use a faster \
+         disk, or set cluster.timing_check: warn; measure again with: hsraft check perf",
+        sync.as_millis(),
+        SYNC_MAX.as_millis()
     );
     match options.timing_must_hold {
         true => Err(StartError::UnsuitableMachine(why)),
@@ -134,44 +118,34 @@ fn appends(options: &Options, world: &World) -> Result<Option<LatencyStats>, Sta
     for _ in 0..ROUNDS {
         let Some(spans) = time_appends(&*world.disk, folder, SYNCS, SYNCS_WITHIN).map_err(disk)? else { break };
         best = Some(best.filter(|best| best.p99 <= spans.p99).unwrap_or(spans));
-        if options.timing.holds(best.map(|best| best.p99), None) {
+        if spans.p99 <= SYNC_MAX {
             break;
         }
     }
     Ok(best)
 }
 
-/// The farthest of those that answer; who does not answer is told by joining.
-async fn round_trip(addresses: &[String], world: &World) -> Option<Duration> {
-    let mut farthest: Option<Duration> = None;
-    for address in addresses {
-        if let Ok(spans) = time_round_trips(&*world.net, address, TRIPS, TRIP_WITHIN).await {
-            farthest = farthest.max(Some(spans.p50));
-        }
-    }
-    farthest
-}
-
 #[cfg(test)]
 mod tests {
-    use raft::Timing;
-
     use super::*;
 
-    #[tokio::test]
-    async fn a_newcomer_with_a_slow_disk_is_turned_away_and_a_member_is_not() {
-        let world = world::real::world();
-        let folder = tempfile::tempdir().unwrap();
-        let mut options = Options::new("hs1", folder.path());
-        // No disk syncs a hundred appends within a tenth of this.
-        options.timing = Timing { heartbeat_ms: 0, election_min_ms: 0, election_max_ms: 1 };
-        let refused = check(&options, &world).await.unwrap_err();
+    #[test]
+    fn slow_disk_is_refused_unless_the_check_only_warns() {
+        let mut options = Options::new("hs1", "data");
+        judge_disk(Some(SYNC_MAX), &options).unwrap();
+        let refused = judge_disk(Some(SYNC_MAX * 2), &options).unwrap_err();
         assert_eq!((refused.exit_code(), refused.code().number), (16, 3116));
         let message = refused.to_string();
-        assert!(message.contains("cluster.timing: custom") && message.contains("hsraft check perf,net"), "{message}");
+        assert!(message.contains("2000 ms") && message.contains("hsraft check perf"), "{message}");
         options.timing_must_hold = false;
-        check(&options, &world).await.unwrap();
-        options.timing_must_hold = true;
+        judge_disk(Some(SYNC_MAX * 2), &options).unwrap();
+    }
+
+    #[tokio::test]
+    async fn existing_member_is_not_checked() {
+        let (world, folder) = (world::real::world(), tempfile::tempdir().unwrap());
+        let mut options = Options::new("hs1", folder.path());
+        options.space.low_bytes = 1 << 60;
         world.disk.write(&folder.path().join("identity"), b"a member's").unwrap();
         check(&options, &world).await.unwrap();
     }

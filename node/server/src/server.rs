@@ -73,6 +73,7 @@ struct Addresses {
 impl Server {
     /// Starts a member, and returns when it serves. The only entry point, for production and simulation alike.
     pub async fn start(options: Options, world: World) -> Result<Server, StartError> {
+        let options = Box::pin(crate::public_address::confirm_before_join(options, &world)).await?;
         let registry = Registry::new();
         let metrics = Metrics::new(&registry)?;
         let placeholder = placeholder(&options, &world)?;
@@ -159,7 +160,9 @@ impl Server {
     async fn leave(&self) {
         self.closing.stop.cancel();
         if self.cluster.is_leader() && self.cluster.status().voters.len() > 1 {
-            match tokio::time::timeout(LEADER_TRANSFER_TIMEOUT, self.cluster.transfer_leader(None)).await {
+            let within =
+                (self.cluster.timing().election_max() * 2).clamp(LEADER_TRANSFER_TIMEOUT, LEADER_TRANSFER_TIMEOUT * 3);
+            match tokio::time::timeout(within, self.cluster.transfer_leader(None)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tracing::info!(%error, "leadership transfer failed"),
                 Err(_) => tracing::info!("leadership transfer timed out"),
@@ -311,6 +314,7 @@ pub fn raft_options(options: &Options, relay: Option<state_machine::RelayInfo>, 
         name: options.name.clone(),
         peer_listen: options.peer_listen,
         peer_advertise: options.peer_advertise.clone(),
+        address_is_learned: options.address_source == crate::options::AddressSource::Learned,
         timing: options.timing,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         client_url: options.client_url.clone(),

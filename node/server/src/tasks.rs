@@ -13,6 +13,7 @@ pub mod draining;
 mod elapse;
 mod member_loss;
 mod policy_drift;
+mod relay_address;
 mod restart;
 mod settings_drift;
 mod text_records;
@@ -74,11 +75,12 @@ pub fn start(
     };
     let (has_policy, has_urls) = (options.policy.is_some(), !options.derp.urls.is_empty());
     // The names are labels of hsraft_task_panics_total.
-    let all: [(&'static str, bool, StartTask); 10] = [
+    let all: [(&'static str, bool, StartTask); 11] = [
         ("elapse", true, |it| elapse::run(it.cluster, it.world.clock, it.name).boxed()),
         ("member loss", true, |it| member_loss::run(it.cluster, it.name).boxed()),
         ("news", true, |it| activity_log::run(it.cluster).boxed()),
         ("addresses", true, |it| addresses::run(it.cluster, (*it.options).clone(), it.world).boxed()),
+        ("relay address", true, |it| relay_address::run(it.cluster, it.options, it.world).boxed()),
         ("restart", true, |it| restart::run(it.cluster, it.world, it.options.data_dir.clone(), it.name).boxed()),
         ("policy drift", has_policy, |it| policy_drift::run(it.cluster, it.policy_file, it.metrics).boxed()),
         ("webhooks", true, |it| {

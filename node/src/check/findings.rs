@@ -3,12 +3,12 @@
 use std::{collections::BTreeSet, io, net::IpAddr, path::Path, time::Duration};
 
 use api::{
-    cluster::{ClusterStatus, MemberInfo},
+    cluster::{ClusterStatus, ClusterVerdict, MemberInfo, bit_rate},
     problem::Problem,
 };
 use raft::{
     Timing,
-    timing_profile::{APPENDS_IN_ELECTION, LatencyStats, ROUND_TRIPS_IN_ELECTION, best_profile},
+    timing_profile::{FAST_SYNC, LatencyStats, ROUND_TRIP_MAX, SYNC_MAX},
 };
 use serde::Serialize;
 use state_machine::Timestamp;
@@ -68,24 +68,24 @@ fn millis(span: Duration) -> String {
     format!("{:.1} ms", span.as_secs_f64() * 1e3)
 }
 
-fn other_profile(append: Option<Duration>, trip: Option<Duration>) -> String {
-    match best_profile(append, trip) {
-        Some(profile) => format!("set cluster.timing: {profile} on every member, one after the other"),
-        None => "no profile allows this latency, not even wan".to_owned(),
-    }
+/// The verdict of `hsraft status`.
+pub fn cluster(status: &ClusterStatus) -> CheckResult {
+    let why = "writes need a majority of voters that reach each other and store entries";
+    let spare = status.summary.can_lose.map(|spare| format!(", tolerates {spare} more failures")).unwrap_or_default();
+    let (verdict, what) = match status.verdict {
+        ClusterVerdict::Healthy => (CheckVerdict::Ok, format!("healthy{spare}")),
+        ClusterVerdict::Degraded => (CheckVerdict::Warn, format!("degraded{spare}")),
+        ClusterVerdict::NoQuorum => (CheckVerdict::Fail, "no quorum".to_owned()),
+    };
+    line("cluster", verdict, what, why, status.reasons.join("; "))
 }
 
 /// `live`: what the running member measures for its own appends.
-pub fn perf(
-    folder: &Path,
-    timing: Timing,
-    measured: io::Result<Option<LatencyStats>>,
-    live: Option<Duration>,
-) -> CheckResult {
+pub fn perf(folder: &Path, measured: io::Result<Option<LatencyStats>>, live: Option<Duration>) -> CheckResult {
     let why = format!(
-        "every write waits for a sync; {} needs a 99th percentile of {} or less, a {APPENDS_IN_ELECTION}th of its shortest election timeout",
-        timing.name(),
-        millis(timing.append_max())
+        "every write waits for a sync; above {} failover takes longer, and above {} elections may not finish",
+        millis(FAST_SYNC),
+        millis(SYNC_MAX)
     );
     let spans = match measured {
         Ok(Some(spans)) => spans,
@@ -111,22 +111,17 @@ pub fn perf(
     if let Some(live) = live {
         what += &format!("; the running member measures {}", millis(live));
     }
-    match timing.holds(Some(p99), None) {
-        true => line("perf", CheckVerdict::Ok, what, &why, ""),
-        false => {
-            let next = format!("use a faster disk for {}, or {}", folder.display(), other_profile(Some(p99), None));
-            line("perf", CheckVerdict::Fail, what, &why, next)
-        }
+    let next = format!("use a faster disk for {}", folder.display());
+    match () {
+        () if p99 <= FAST_SYNC => line("perf", CheckVerdict::Ok, what, &why, ""),
+        () if p99 <= SYNC_MAX => line("perf", CheckVerdict::Warn, what, &why, next),
+        () => line("perf", CheckVerdict::Fail, what, &why, next),
     }
 }
 
-/// The way to one member.
-pub fn net(name: &str, address: &str, timing: Timing, trips: io::Result<LatencyStats>) -> CheckResult {
-    let why = format!(
-        "heartbeats must arrive in time; {} needs a round trip of {} or less, a {ROUND_TRIPS_IN_ELECTION}th of its shortest election timeout",
-        timing.name(),
-        millis(timing.round_trip_max())
-    );
+/// The way to one member; `bits_per_second` as the running member has measured it.
+pub fn net(name: &str, address: &str, trips: io::Result<LatencyStats>, bits_per_second: Option<u64>) -> CheckResult {
+    let why = format!("writes and failover take longer with distance; tested up to {}", millis(ROUND_TRIP_MAX));
     match trips {
         Err(error) => {
             let next = format!(
@@ -136,10 +131,22 @@ pub fn net(name: &str, address: &str, timing: Timing, trips: io::Result<LatencyS
             line("net", CheckVerdict::Fail, format!("{name} at {address} cannot be reached: {error}"), &why, next)
         }
         Ok(LatencyStats { p50, max, count, .. }) => {
-            let what = format!("{name} at {address}: round trip {} (maximum of {count}: {})", millis(p50), millis(max));
-            match timing.holds(None, Some(p50)) {
+            let throughput = bits_per_second.map(|rate| format!(", {}", bit_rate(rate))).unwrap_or_default();
+            let what = format!(
+                "{name} at {address}: round trip {} (maximum of {count}: {}){throughput}; failover within {:.1} s",
+                millis(p50),
+                millis(max),
+                Timing::needed(p50, Duration::ZERO).failover(p50).as_secs_f64()
+            );
+            match p50 <= ROUND_TRIP_MAX {
                 true => line("net", CheckVerdict::Ok, what, &why, ""),
-                false => line("net", CheckVerdict::Fail, what, &why, other_profile(None, Some(p50))),
+                false => line(
+                    "net",
+                    CheckVerdict::Warn,
+                    what,
+                    &why,
+                    format!("use a nearer member, or: hsraft member demote {name}"),
+                ),
             }
         }
     }
@@ -248,6 +255,7 @@ const DAYS_WARN: u64 = 7;
 
 pub fn certs(
     client: Option<&Result<Timestamp, String>>,
+    has_cluster_certificate: bool,
     status: &Result<ClusterStatus, Problem>,
     now: Timestamp,
 ) -> Vec<CheckResult> {
@@ -272,6 +280,13 @@ pub fn certs(
             let what = format!("the certificate of tls_cert_path cannot be used: {error}");
             lines.push(line("certs", CheckVerdict::Fail, what, why, "provide a certificate chain and its key as PEM"));
         }
+        None if has_cluster_certificate => lines.push(line(
+            "certs",
+            CheckVerdict::Ok,
+            "the client port serves TLS with the cluster's certificate; hsraft cert status shows it",
+            why,
+            "",
+        )),
         None => lines.push(line(
             "certs",
             CheckVerdict::Ok,
@@ -386,24 +401,19 @@ mod tests {
     }
 
     #[test]
-    fn the_profile_that_holds_is_named() {
+    fn disk_and_distance_are_judged_by_what_the_timing_can_follow() {
         let folder = Path::new("/data");
-        let judged = |timing, p99| perf(folder, timing, Ok(Some(spans(p99))), None);
-        assert_eq!(judged(Timing::lan(), 15).verdict, CheckVerdict::Ok);
-        let slow = judged(Timing::lan(), 16);
-        assert_eq!(slow.verdict, CheckVerdict::Fail);
-        assert!(slow.next.contains("cluster.timing: cautious"), "{slow:?}");
-        assert_eq!(judged(Timing::wan(), 100).verdict, CheckVerdict::Ok);
-        assert!(judged(Timing::wan(), 101).next.contains("no profile allows"));
-        let refused = perf(folder, Timing::lan(), Err(io::ErrorKind::PermissionDenied.into()), None);
+        let verdicts = [15, 16, 1000, 1001].map(|p99| perf(folder, Ok(Some(spans(p99))), None).verdict);
+        assert_eq!(verdicts, [CheckVerdict::Ok, CheckVerdict::Warn, CheckVerdict::Warn, CheckVerdict::Fail]);
+        let refused = perf(folder, Err(io::ErrorKind::PermissionDenied.into()), None);
         assert!(
             refused.verdict == CheckVerdict::Fail && refused.what.starts_with("/data cannot be written"),
             "{refused:?}"
         );
 
-        let far = net("hs2", "10.0.0.2:7443", Timing::lan(), Ok(spans(90)));
-        assert!(far.verdict == CheckVerdict::Fail && far.next.contains("cluster.timing: cautious"), "{far:?}");
-        assert_eq!(net("hs2", "10.0.0.2:7443", Timing::lan(), Ok(spans(50))).verdict, CheckVerdict::Ok);
+        let far = net("hs2", "10.0.0.2:7443", Ok(spans(140)), Some(9_500_000));
+        assert!(far.verdict == CheckVerdict::Ok && far.what.ends_with("9.5 Mbit/s; failover within 1.5 s"), "{far:?}");
+        assert_eq!(net("hs2", "10.0.0.2:7443", Ok(spans(600)), None).verdict, CheckVerdict::Warn);
     }
 
     #[test]
@@ -437,7 +447,7 @@ mod tests {
         let verdicts = |lines: &[CheckResult]| lines.iter().map(|line| line.verdict).collect::<Vec<_>>();
         assert_eq!(verdicts(&clock(&status)), [CheckVerdict::Ok, CheckVerdict::Warn, CheckVerdict::Fail]);
         assert_eq!(
-            verdicts(&certs(None, &status, now))[1..],
+            verdicts(&certs(None, false, &status, now))[1..],
             [CheckVerdict::Ok, CheckVerdict::Warn, CheckVerdict::Fail]
         );
         assert_eq!(verdicts(&backup(true, &status, now)), [CheckVerdict::Warn], "nobody keeps one");

@@ -63,6 +63,9 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
         lines.push("    enabled: true".into());
         lines.push("    stun_listen_addr: 0.0.0.0:3478".into());
     }
+    if speaks_tls && args.listen.is_none() {
+        cluster.push("  dial_plan: true".into());
+    }
     if let Some(name) = &args.name {
         check_name(name)?;
         cluster.push(format!("  name: {name}"));
@@ -122,7 +125,7 @@ mod tests {
                 .unwrap();
         assert_eq!(config.warnings, [], "{text}");
         assert_eq!(config.shared, text, "goes to every member as it is");
-        assert!(text.lines().count() <= 18, "{text}");
+        assert!(text.lines().count() <= 20, "{text}");
         (text, config)
     }
 
@@ -134,6 +137,7 @@ mod tests {
         assert_eq!(options.settings.base_domain, "tailnet.example.com");
         assert_eq!(options.client_acme.unwrap().request.name, "hs.example.com");
         assert_eq!((options.name.as_str(), options.peer_listen.port()), ("hs1", 7443));
+        assert!(options.settings.dial_plan);
 
         let files = InitArgs { cert: Some("c".into()), key: Some("k".into()), ..InitArgs::default() };
         let request = read(&files, "https://hs.internal:8443").1.options.client_acme.unwrap().request;

@@ -1,6 +1,6 @@
 //! `init`: the first member of a new cluster.
 
-use std::{path::Path, time::Duration};
+use std::{net::SocketAddr, path::Path, time::Duration};
 
 use crate::local_member::{LocalMember, LocalMemberStatus, pem};
 use api::{
@@ -8,14 +8,14 @@ use api::{
     problem::{Problem, exit},
 };
 use cli::{GlobalOptions, InitArgs};
-use node::{config::Config, machine::LocalHost, preflight};
+use node::{config::Config, machine::LocalHost, options::AddressSource, preflight, public_address};
 use raft::{MemberDirInfo, certificate_chain::CertificateChain};
 use state_machine::{Timestamp, codes};
 use url::Url;
 use world::World;
 
 use super::{
-    SetupTarget, StartingService, check_host_name, file, late, ports, prepare, print_notice, problem,
+    SetupTarget, StartingService, check_host_name, check_machine, file, late, ports, prepare, print_notice, problem,
     service::SystemdService,
 };
 
@@ -36,11 +36,12 @@ struct PemPair {
 pub async fn init(args: &InitArgs, global: &GlobalOptions, world: &World) -> Result<(), Problem> {
     let place = SetupTarget::choose(global, args.data_dir.as_deref(), world).await?;
     let (text, mut config) = choose_config(args, &place, world)?;
+    config.options = public_address::learn_from_dns(config.options, world).await;
     let given = check(args, &config, world).await?;
     let folder = config.options.data_dir.clone();
     // What lay there before is nobody's to take back.
     let was_untouched = raft::wipe::is_untouched(&*world.disk, &folder).unwrap_or(false);
-    let founded = create_cluster(&place, text, &mut config, given.as_ref(), world).await;
+    let founded = create_cluster(&place, &text, &config, given.as_ref(), world).await;
     if founded.is_err() {
         if let Some(service) = &place.service {
             service.stop().await;
@@ -55,13 +56,13 @@ pub async fn init(args: &InitArgs, global: &GlobalOptions, world: &World) -> Res
 
 async fn create_cluster(
     place: &SetupTarget,
-    text: String,
-    config: &mut Config,
+    text: &str,
+    config: &Config,
     given: Option<&PemPair>,
     world: &World,
 ) -> Result<(), Problem> {
-    let text = place.fit_timing(text, &mut config.options, world).await?;
-    place.write(&text, world).await?;
+    check_machine(&config.options, world).await?;
+    place.write(text, world).await?;
     let founded = prepare(&config.options, world).await?;
     match &place.service {
         Some(service) => {
@@ -73,6 +74,7 @@ async fn create_cluster(
                 url.trim_end_matches('/')
             ));
             print_certificate_hint(config, given.is_some());
+            print_address_hint(config);
             print_notice("On the two other machines, as root, within an hour:");
             println!("{line}");
         }
@@ -135,7 +137,7 @@ async fn check(args: &InitArgs, config: &Config, world: &World) -> Result<Option
     if let Some(why) = &config.not_for_founding {
         return Err(Problem::of(why.code, why.to_string()).exiting(exit::USAGE));
     }
-    if config.address_is_guessed {
+    if config.options.address_source == AddressSource::Guessed {
         let why = LocalHost::look(&*world.disk).certain_address(None).err();
         if let Some(why) = why {
             let text = format!("{why}; give the one the other members dial: --advertise ADDRESS");
@@ -191,6 +193,17 @@ async fn begin(
         starting.member.give_certificate(&given.chain, &given.key).await?;
     }
     Ok((name, starting.member.join_line(OTHERS, JOIN_LINE_TTL).await?))
+}
+
+fn print_address_hint(config: &Config) {
+    let address = &config.options.peer_advertise;
+    let is_private = address.parse::<SocketAddr>().is_ok_and(|address| public_address::is_private(address.ip()));
+    if is_private && config.options.address_source == AddressSource::Guessed {
+        print_notice(&format!(
+            "Other members will dial the private address {address}; for members in other networks, set \
+             cluster.peer_advertise_addr to the public one and restart hsraft"
+        ));
+    }
 }
 
 fn print_certificate_hint(config: &Config, is_given: bool) {

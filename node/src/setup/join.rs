@@ -12,15 +12,17 @@ use cli::{GlobalOptions, JoinArgs};
 use node::{
     config::{Config, member_address::check_name, shared},
     machine::LocalHost,
-    options::{JoinTokenSecret, MemberStart, Options},
-    preflight,
+    options::{AddressSource, JoinTokenSecret, MemberStart, Options},
+    preflight, public_address,
 };
 use raft::SharedConfig;
 use state_machine::codes;
 use tokio::time::Instant;
 use world::World;
 
-use super::{SetupTarget, StartingService, check_host_name, late, ports, prepare, print_notice, problem, service};
+use super::{
+    SetupTarget, StartingService, check_host_name, check_machine, late, ports, prepare, print_notice, problem, service,
+};
 
 /// How long the members at the given addresses may be silent before anything is known of them.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(20);
@@ -31,8 +33,8 @@ const VOTE_TIMEOUT: Duration = Duration::from_secs(15);
 pub enum JoinOutcome {
     /// The service runs the member.
     Done,
-    /// This process shall become the member, by this file. The others find it at `advertise`; none: where the file says.
-    RunHere { file: PathBuf, advertise: Option<String> },
+    /// This process shall become the member, by this file. `address`: where the others find it, if that is settled.
+    RunHere { file: PathBuf, address: Option<(String, AddressSource)> },
 }
 
 /// Brings this machine in. `usual`: the configuration file that is found without being named.
@@ -55,10 +57,13 @@ pub async fn join(
         Some(_) => None,
     };
     if let Some(file) = runs_here {
-        return Ok(JoinOutcome::RunHere { file, advertise: args.advertise.clone() });
+        return Ok(JoinOutcome::RunHere {
+            file,
+            address: args.advertise.clone().map(|it| (it, AddressSource::Configured)),
+        });
     }
     let before = resident(args.data_dir.as_deref().unwrap_or(Path::new(service::DATA)), &args.token, world)?;
-    let mut text = match &place.text {
+    let text = match &place.text {
         Some(text) => text.clone(),
         None => config_from_cluster(args, &place, world).await?,
     };
@@ -70,11 +75,19 @@ pub async fn join(
             let text = format!("{why}; copy it from the first member; the token was not used");
             return Err(Problem::of(&codes::START_CERTIFICATE, text));
         }
-        text = place.fit_timing(text, &mut options, world).await?;
+        print_notice("checking that this machine and the members reach each other");
+        options = public_address::confirm_before_join(options, world).await.map_err(|error| problem(&error))?;
+        if options.address_source == AddressSource::Learned {
+            print_notice(&format!("the members reach this machine at {}", options.peer_advertise));
+        }
+        check_machine(&options, world).await?;
     }
     place.write(&text, world).await?;
     let Some(service) = &place.service else {
-        return Ok(JoinOutcome::RunHere { file: place.file, advertise: Some(options.peer_advertise) });
+        return Ok(JoinOutcome::RunHere {
+            file: place.file,
+            address: Some((options.peer_advertise, options.address_source)),
+        });
     };
     if before.is_none()
         && let Err(problem) = prepare(&options, world).await
@@ -151,8 +164,17 @@ async fn config_from_cluster(args: &JoinArgs, place: &SetupTarget, world: &World
 
 /// As a joiner, and found by the others in the network it shares with them.
 async fn options(args: &JoinArgs, config: Config, world: &World) -> Result<Options, Problem> {
-    let Config { mut options, address_is_guessed, .. } = config;
-    if address_is_guessed {
+    let mut options = config.options;
+    if let Some(address) = args.advertise.as_ref().filter(|address| **address != options.peer_advertise) {
+        // The service reads only the file.
+        let text = format!(
+            "--advertise {address} differs from {}, the address by the existing configuration file; set \
+             cluster.peer_advertise_addr there; the token was not used",
+            options.peer_advertise
+        );
+        return Err(Problem::of(&codes::CONFIG_WRONG, text));
+    }
+    if options.address_source == AddressSource::Guessed {
         let toward = first_member_address(&args.addresses, world).await;
         let machine = LocalHost::look(&*world.disk);
         let ip = machine.certain_address(toward).map_err(|why| {

@@ -100,6 +100,19 @@ async fn two_machines_become_a_cluster_without_an_editor() {
     assert!(code == Some(10) && output.contains("hsraft token create"), "{code:?} {output}");
     assert!(fs::read_dir(two.path()).unwrap().next().is_none());
 
+    // Another program answers at the advertised address. The token is still good for the next attempt.
+    let other = world::real::world().net.listen(([127, 0, 0, 78], 0).into()).await.unwrap();
+    let (wrong, port) = (other.local_addr().unwrap().to_string(), other.local_addr().unwrap().port());
+    let mut unreachable = command(two.path(), &[&join(token)[..], &[&data_two, "--advertise", &wrong]].concat());
+    let refused =
+        unreachable.env("HSRAFT_CLUSTER_PEER_LISTEN_ADDR", format!("127.0.0.77:{port}")).output().await.unwrap();
+    let output = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(12), "{output}");
+    for part in ["HSR-3027", &format!("this machine at {wrong}"), &format!("sees it at 127.0.0.1:{port}")] {
+        assert!(output.contains(part), "{part}: {output}");
+    }
+    assert!(fs::read_dir(two.path()).unwrap().next().is_none());
+
     let mut two = running(two, &[&join(token)[..], &[&data_two]].concat()).await;
     two.wait_for_log(&["is a voter"]).await;
     let file = fs::read_to_string(two.file("config.yaml")).unwrap();

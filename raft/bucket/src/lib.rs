@@ -7,6 +7,8 @@
 #[cfg(feature = "s3")]
 mod instance_role;
 #[cfg(feature = "s3")]
+mod progress;
+#[cfg(feature = "s3")]
 mod proxy;
 #[cfg(feature = "s3")]
 mod s3;

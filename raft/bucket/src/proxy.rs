@@ -38,8 +38,8 @@ impl HttpService for ProxyChoice {
         'a: 'b,
         Self: 'b,
     {
-        let client = if is_local(&request.uri().to_string()) { &self.direct } else { &self.proxied };
-        Box::pin(client.execute(request))
+        let is_direct = is_local(&request.uri().to_string());
+        Box::pin(crate::progress::execute(if is_direct { &self.direct } else { &self.proxied }, request, is_direct))
     }
 }
 

@@ -23,8 +23,6 @@ use crate::{
     settings::{BucketSettings, virtual_endpoint},
 };
 
-/// Timeout of one request; a full backup of a gigabyte requires 35 MB a second.
-const REQUEST_WITHIN: Duration = Duration::from_secs(30);
 pub const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// Timeout of all attempts of one request. The backup agent itself retries every ten seconds.
 pub const RETRY_WITHIN: Duration = Duration::from_secs(20);
@@ -66,7 +64,8 @@ fn builder(
     bucket: &str,
 ) -> Result<AmazonS3Builder, object_store::Error> {
     let client = ClientOptions::new()
-        .with_timeout(REQUEST_WITHIN)
+        // Requests end when they stall (progress.rs).
+        .with_timeout_disabled()
         .with_connect_timeout(CONNECT_WITHIN)
         .with_allow_http(config.allow_http);
     let backoff = BackoffConfig {

@@ -207,7 +207,7 @@ impl JoinConnection {
         let channel = Endpoint::from_static("http://join.hsraft").connect_with_connector(connector).await;
         let mut client =
             PeersClient::new(channel.map_err(JoinError::again)?).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let answer = client.join(Frame { kind, data: request.into() }).await;
+        let answer = client.join(Frame::new(kind, request)).await;
         Ok(answer.map_err(|status| JoinError::again(status.message()))?.into_inner().data)
     }
 }

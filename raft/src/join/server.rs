@@ -165,7 +165,16 @@ async fn check_replaced_is_silent(core: &Arc<MemberCore>, name: &str) -> Result<
     let Some(known) = known.filter(|known| known.incarnation > 0) else { return Ok(()) };
     let cluster_health = core.cluster_health();
     let silence = cluster_health.members.get(&known.id).and_then(|seen| seen.last_contact);
-    match silence.filter(|silence| *silence < GONE_AFTER) {
+    let silence = silence.filter(|silence| *silence < GONE_AFTER);
+    let reaching = cluster_health.reaching(known.id, GONE_AFTER);
+    if let (None, Some(other)) = (silence, reaching.first().and_then(|other| state.member(*other))) {
+        return Err(JoinRefusal::Member(format!(
+            "{name} is not gone: the leader does not reach it, but {} does; repair the network, or stop {name} first [{}]",
+            other.name,
+            codes::REPLACES_LIVING
+        )));
+    }
+    match silence {
         Some(silence) => Err(JoinRefusal::Member(format!(
             "{name} is not gone: it answered {} ms ago, and is taken for gone after {} s of silence; if it is dead, ask \
              again in {} s; if it runs, stop it first, or take it out: hsraft member remove {name} [{}]",

@@ -1,11 +1,11 @@
 //! openraft's network: append, vote, snapshot, hand-over.
 //!
-//! Each peer gets three connections: a big batch or a snapshot must not delay a heartbeat. Every failure is reported
+//! Heartbeats and votes, entries, and snapshots each have their own connection ([`Lane`]). Appends and snapshots have no
+//! deadline: they fail when their connection stops making progress (link.rs). Every failure is reported
 //! as "unreachable", which makes openraft back off; its other kind of error is retried at once.
 
-use std::{future::Future, time::Duration};
+use std::future::Future;
 
-use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, stream};
 use openraft::{
     AnyError, OptionalSend, RaftNetworkFactory, RaftNetworkV2,
@@ -17,7 +17,7 @@ use openraft::{
 use state_machine::{MemberId, mutants};
 use tokio::{
     sync::mpsc::{self, error::TrySendError},
-    time::{Instant, timeout},
+    time::timeout,
 };
 use tonic::{Status, Streaming, transport::Channel};
 
@@ -26,8 +26,11 @@ use crate::{
     peers::{
         SNAPSHOT_PIECE_BYTES,
         dial::Dialer,
+        link::Lane,
         proto::{Frame, peers_client::PeersClient},
+        voter_logs::VoterLogs,
     },
+    snapshot::SnapshotTransfers,
     types::{
         AppendRequest, AppendResponse, AppendResult, RaftNode, Snapshot, SnapshotData, TransferRequest,
         TransferResponse, Types, Vote, VoteRequest, VoteResponse,
@@ -35,13 +38,23 @@ use crate::{
 };
 
 /// Makes connections for openraft.
-pub struct PeerNetwork(pub Dialer);
+pub struct PeerNetwork {
+    dialer: Dialer,
+    snapshot_transfers: SnapshotTransfers,
+    voter_logs: VoterLogs,
+}
 
 impl PeerNetwork {
-    fn connection(&self, to: u64, node: &RaftNode) -> PeerConnection {
-        self.0.book.hear(MemberId(to), &node.address);
-        let time_limit = Duration::from_millis(self.0.timing.election_min_ms);
-        PeerConnection { client: self.0.channel(MemberId(to)), time_limit, at_rest: None }
+    pub fn new(dialer: Dialer, snapshot_transfers: SnapshotTransfers) -> PeerNetwork {
+        PeerNetwork { dialer, snapshot_transfers, voter_logs: VoterLogs::default() }
+    }
+
+    fn connection(&self, to: u64, node: &RaftNode, lane: Lane) -> PeerConnection {
+        let (dialer, to) = (self.dialer.clone(), MemberId(to));
+        dialer.book.hear(to, &node.address);
+        let client = if lane == Lane::Snapshot { dialer.channel(to, lane) } else { dialer.shared(to, lane) };
+        let (snapshot_transfers, voter_logs) = (self.snapshot_transfers.clone(), self.voter_logs.clone());
+        PeerConnection { dialer, to, lane, client, snapshot_transfers, voter_logs, at_rest: None }
     }
 }
 
@@ -49,25 +62,26 @@ impl RaftNetworkFactory<Types> for PeerNetwork {
     type Network = PeerConnection;
 
     async fn new_client(&mut self, to: u64, node: &RaftNode) -> PeerConnection {
-        self.connection(to, node)
+        self.connection(to, node, Lane::Log)
     }
 
     async fn new_heartbeat_client(&mut self, to: u64, node: &RaftNode) -> PeerConnection {
-        self.connection(to, node)
+        self.connection(to, node, Lane::Control)
     }
 
     async fn new_snapshot_client(&mut self, to: u64, node: &RaftNode) -> PeerConnection {
-        self.connection(to, node)
+        self.connection(to, node, Lane::Snapshot)
     }
 }
 
 /// One connection to one member.
 pub struct PeerConnection {
+    dialer: Dialer,
+    to: MemberId,
+    lane: Lane,
     client: PeersClient<Channel>,
-    /// Timeout of the oldest unanswered append. openraft grants three quarters of a heartbeat, less than the round
-    /// trips of the slower profiles; a stream closed that early would be reopened without progress, and a follower
-    /// without appends for this long starts an election.
-    time_limit: Duration,
+    snapshot_transfers: SnapshotTransfers,
+    voter_logs: VoterLogs,
     /// An idle stream, reused by the next appends. openraft opens one for each heartbeat, which takes six messages
     /// instead of two.
     at_rest: Option<AppendExchange>,
@@ -105,38 +119,41 @@ fn unreachable(error: impl ToString) -> RPCError<Types> {
     RPCError::Unreachable(Unreachable::new(&AnyError::error(error.to_string())))
 }
 
-fn append_frame(request: &AppendRequest) -> Frame {
-    Frame { kind: PeerMethod::Append as u32, data: request.to_wire().into() }
-}
-
 impl PeerConnection {
-    async fn call<Q: WireFormat, A: WireFormat>(
-        &mut self,
-        call: PeerMethod,
-        request: &Q,
-        within: Duration,
-    ) -> Result<A, RPCError<Types>> {
-        let frame = Frame { kind: call as u32, data: request.to_wire().into() };
-        let answer = timeout(within, self.client.call(frame)).await.map_err(|_| unreachable("no answer in time"))?;
+    fn append_frame(&self, request: &AppendRequest) -> Frame {
+        let method = if self.lane == Lane::Control { PeerMethod::Heartbeat } else { PeerMethod::Append };
+        Frame::new(method as u32, request.to_wire()).compressed_if(self.dialer.may_compress(self.to))
+    }
+
+    fn append_failed(&self, error: impl ToString) -> RPCError<Types> {
+        if self.lane == Lane::Log {
+            self.dialer.links.with(self.to, |link| link.append_failed());
+        }
+        unreachable(error)
+    }
+
+    /// A small call, on the connection that is always open for those.
+    async fn call<Q: WireFormat, A: WireFormat>(&self, call: PeerMethod, request: &Q) -> Result<A, RPCError<Types>> {
+        let (dialer, to) = (&self.dialer, self.to);
+        let (mut client, within) = match mutants::is_active("vote-dials-anew") {
+            true => (dialer.channel(to, Lane::Background), dialer.timing().election_min() * 3 / 4),
+            false => (dialer.control(to), dialer.timeout(to)),
+        };
+        let frame = Frame::new(call as u32, request.to_wire());
+        let answer = timeout(within, client.call(frame)).await.map_err(|_| unreachable("no answer in time"))?;
         let frame = answer.map_err(|status| unreachable(status.message()))?.into_inner();
         A::from_wire(&frame.data).map_err(unreachable)
     }
-}
 
-impl PeerConnection {
     /// For the mutant `sub-quorum-commit`: a member that does not answer counts as having everything.
-    fn append_and_hope<'s, S>(
-        &'s mut self,
-        input: S,
-        within: Duration,
-    ) -> BoxStream<'s, Result<AppendResult, RPCError<Types>>>
+    fn append_and_hope<'s, S>(&'s mut self, input: S) -> BoxStream<'s, Result<AppendResult, RPCError<Types>>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         let results = stream::unfold((self, input), move |(connection, mut input)| async move {
             let request = input.next().await?;
             let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-            let result = match connection.call::<_, AppendResponse>(PeerMethod::Append, &request, within).await {
+            let result = match connection.call::<_, AppendResponse>(PeerMethod::Append, &request).await {
                 Ok(answer) => answer.into_stream_result(request.prev_log_id, last),
                 Err(_) => Ok(last),
             };
@@ -152,25 +169,27 @@ impl RaftNetworkV2<Types> for PeerConnection {
     async fn append_entries(
         &mut self,
         request: AppendRequest,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendResponse, RPCError<Types>> {
-        self.call(PeerMethod::Append, &request, option.hard_ttl().max(self.time_limit)).await
+        self.call(PeerMethod::Append, &request).await
     }
 
-    async fn vote(&mut self, request: VoteRequest, option: RPCOption) -> Result<VoteResponse, RPCError<Types>> {
-        self.call(PeerMethod::Vote, &request, option.soft_ttl()).await
+    async fn vote(&mut self, request: VoteRequest, _: RPCOption) -> Result<VoteResponse, RPCError<Types>> {
+        let response = self.call(PeerMethod::Vote, &request).await?;
+        self.voter_logs.note_vote(self.to, &request, &response);
+        Ok(response)
     }
 
-    async fn pre_vote(&mut self, request: VoteRequest, option: RPCOption) -> Result<VoteResponse, RPCError<Types>> {
-        self.call(PeerMethod::PreVote, &request, option.soft_ttl()).await
+    async fn pre_vote(&mut self, request: VoteRequest, _: RPCOption) -> Result<VoteResponse, RPCError<Types>> {
+        self.call(PeerMethod::PreVote, &request).await
     }
 
     async fn transfer_leader(
         &mut self,
         request: TransferRequest,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<TransferResponse, RPCError<Types>> {
-        self.call(PeerMethod::TransferLeader, &request, option.soft_ttl()).await
+        self.call(PeerMethod::TransferLeader, &request).await
     }
 
     /// Pipelined replication. Three rules that openraft expects and does not state:
@@ -180,25 +199,29 @@ impl RaftNetworkV2<Types> for PeerConnection {
     /// 2. `input` belongs to the returned stream. All sessions to one member share one state behind it, and hyper
     ///    polls a request body until the HTTP/2 stream is gone: given `input` itself, it would steal requests from the
     ///    next session. So requests are pulled while answers are awaited, and handed over by a bounded channel.
-    /// 3. The oldest unanswered request has a deadline, not the stream; an end with requests unanswered is an error.
+    /// 3. An end with requests unanswered is an error.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        option: RPCOption,
+        _: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RPCError<Types>>>, RPCError<Types>>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let within = option.hard_ttl().max(self.time_limit);
             let mut input = input;
             if mutants::is_active("sub-quorum-commit") {
-                return Ok(self.append_and_hope(input, within));
+                return Ok(self.append_and_hope(input));
             }
             let Some(first) = input.next().await else {
                 return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>);
             };
-            let first = append_frame(&first);
+            if self.lane == Lane::Log
+                && let Some(matching) = self.voter_logs.confirm(self.to, &first)
+            {
+                return Ok(Box::pin(stream::iter([Ok(Ok(Some(matching)))])) as BoxStream<'s, _>);
+            }
+            let first = self.append_frame(&first);
             let resumed = match self.at_rest.take() {
                 Some(exchange) => exchange.resume(first),
                 None => Err(first),
@@ -206,13 +229,10 @@ impl RaftNetworkV2<Types> for PeerConnection {
             let exchange = match resumed {
                 Ok(exchange) => exchange,
                 Err(first) => {
-                    let opened = timeout(within, open(&mut self.client, first)).await;
-                    let opened = opened.map_err(|_| unreachable("no answer in time"))?;
-                    opened.map_err(|status| unreachable(status.message()))?
+                    open(&mut self.client, first).await.map_err(|status| self.append_failed(status.message()))?
                 }
             };
-            let (rest, since) = (&mut self.at_rest, Instant::now());
-            let session = AppendSession { input, asked_all: false, exchange, rest, unanswered: 1, since, within };
+            let session = AppendSession { input, asked_all: false, exchange, connection: self, unanswered: 1 };
             let results = stream::unfold(Some(session), |session| async move { session?.next().await });
             Ok(Box::pin(results) as BoxStream<'s, _>)
         })
@@ -223,25 +243,25 @@ impl RaftNetworkV2<Types> for PeerConnection {
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let failed = |why: &str| StreamingError::Unreachable(Unreachable::new(&AnyError::error(why)));
         let data = snapshot.snapshot;
         let size = data.len();
         let head = SnapshotHeader { bytes: Some(size as u64), ..SnapshotHeader::new(&snapshot.meta, Some(vote)) };
-        let head = Frame { kind: 0, data: encode(&head).into() };
-        let pieces = (0..size).step_by(SNAPSHOT_PIECE_BYTES).map(move |start| Frame {
-            kind: 1,
-            data: Bytes::slice(&data, start..(start + SNAPSHOT_PIECE_BYTES).min(size)),
+        let (head, compress) = (Frame::new(0, encode(&head)), self.dialer.may_compress(self.to));
+        // A member that was rolled back a moment ago must refuse the header: it would install compressed pieces as they are.
+        let head = if compress { head.compress() } else { head };
+        let pieces = (0..size).step_by(SNAPSHOT_PIECE_BYTES).map(move |start| {
+            Frame::new(1, data.slice(start..(start + SNAPSHOT_PIECE_BYTES).min(size))).compressed_if(compress)
         });
-        // A slow link carries a megabyte in a second.
-        let within = option.soft_ttl().max(Duration::from_secs(10)) + Duration::from_secs((size >> 20) as u64);
-        let call = timeout(within, self.client.snapshot(stream::iter(std::iter::once(head).chain(pieces))));
+        // Attempts to reach a member that is down must not keep the log from being purged.
+        let is_up = self.dialer.links.get(self.to, |link| link.answered_within(self.dialer.fresh()));
+        let _transfer = (is_up == Some(true)).then(|| self.snapshot_transfers.begin());
         let answer = tokio::select! { biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            answer = call => answer,
+            answer = self.client.snapshot(stream::iter(std::iter::once(head).chain(pieces))) => answer,
         };
-        let answer = answer.map_err(|_| failed("snapshot: no answer in time"))?;
         let frame = answer.map_err(|status| failed(status.message()))?.into_inner();
         let ballot: WireVote = decode(&frame.data).map_err(|error| failed(&error.to_string()))?;
         Ok(SnapshotResponse::new(ballot.into()))
@@ -257,72 +277,67 @@ struct AppendSession<'s, S> {
     asked_all: bool,
     exchange: AppendExchange,
     /// Takes the exchange back when everything was answered.
-    rest: &'s mut Option<AppendExchange>,
+    connection: &'s mut PeerConnection,
     unanswered: usize,
-    /// When the oldest unanswered request became the oldest.
-    since: Instant,
-    within: Duration,
 }
 
 enum Event {
     Answer(Result<Option<Frame>, Status>),
     /// A request was sent, or there are no more.
     Request(bool),
-    Late,
 }
 
 impl<S: Stream<Item = AppendRequest> + Unpin> AppendSession<'_, S> {
     async fn event(&mut self) -> Event {
-        let (busy, late) = (self.unanswered > 0, self.since + self.within);
-        let AppendSession { input, exchange, asked_all, .. } = self;
+        let AppendSession { input, exchange, asked_all, connection, unanswered } = self;
+        let has_deadline = mutants::is_active("append-deadline") || mutants::is_active("stall-reported-healthy");
+        let deadline = async { tokio::time::sleep(connection.dialer.timing().election_min()).await };
         tokio::select! { biased;
             answer = exchange.answers.message() => Event::Answer(answer),
-            more = pass_on(input, &exchange.requests), if !*asked_all => Event::Request(more),
-            () = tokio::time::sleep_until(late), if busy => Event::Late,
+            more = pass_on(input, &exchange.requests, connection), if !*asked_all => Event::Request(more),
+            () = deadline, if has_deadline && *unanswered > 0 => Event::Answer(Err(Status::deadline_exceeded("late"))),
         }
     }
 
     /// The next result, and the session unless it is over.
     async fn next(mut self) -> Option<(Result<AppendResult, RPCError<Types>>, Option<Self>)> {
-        loop {
+        let failure = loop {
             if self.asked_all && self.unanswered == 0 {
-                *self.rest = Some(self.exchange);
+                self.connection.at_rest = Some(self.exchange);
                 return None;
             }
             match self.event().await {
-                Event::Request(true) => {
-                    if self.unanswered == 0 {
-                        self.since = Instant::now();
-                    }
-                    self.unanswered += 1;
-                }
+                Event::Request(true) => self.unanswered += 1,
                 Event::Request(false) => self.asked_all = true,
-                Event::Late => return Some((Err(unreachable("append: no answer in time")), None)),
                 Event::Answer(Ok(Some(frame))) => {
                     self.unanswered = self.unanswered.saturating_sub(1);
-                    self.since = Instant::now();
-                    return match AppendResult::from_wire(&frame.data) {
+                    match AppendResult::from_wire(&frame.data) {
                         // No more responses follow a rejection on this stream.
-                        Ok(no @ Err(_)) => Some((Ok(no), None)),
-                        Ok(result) => Some((Ok(result), Some(self))),
-                        Err(error) => Some((Err(unreachable(error)), None)),
-                    };
+                        Ok(no @ Err(_)) => return Some((Ok(no), None)),
+                        Ok(result) => return Some((Ok(result), Some(self))),
+                        Err(error) => break error.to_string(),
+                    }
                 }
                 Event::Answer(Ok(None)) if self.unanswered == 0 => return None,
-                Event::Answer(Ok(None)) => return Some((Err(unreachable("append: closed early")), None)),
-                Event::Answer(Err(status)) => return Some((Err(unreachable(status.message())), None)),
+                Event::Answer(Ok(None)) => break "append: closed early".to_owned(),
+                Event::Answer(Err(status)) => break status.message().to_owned(),
             }
-        }
+        };
+        Some((Err(self.connection.append_failed(failure)), None))
     }
 }
 
 /// Forwards one request when the channel has capacity. False when there are no more, or the channel is closed.
-async fn pass_on<S: Stream<Item = AppendRequest> + Unpin>(input: &mut S, requests: &mpsc::Sender<Frame>) -> bool {
+async fn pass_on<S: Stream<Item = AppendRequest> + Unpin>(
+    input: &mut S,
+    requests: &mpsc::Sender<Frame>,
+    connection: &PeerConnection,
+) -> bool {
     // Reserve first: a request taken from `input` must not be lost when another branch of the select wins.
     let Ok(permit) = requests.reserve().await else { return false };
     match input.next().await {
         Some(request) => {
-            permit.send(append_frame(&request));
+            permit.send(connection.append_frame(&request));
             true
         }
         None => false,

@@ -7,25 +7,37 @@ use std::{
     time::Duration,
 };
 
+use futures::{StreamExt, stream::FuturesUnordered};
 use hyper_util::rt::TokioIo;
 use rustls_pki_types::ServerName;
 use state_machine::{MemberId, State};
-use tokio::sync::watch;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 use tokio_rustls::{TlsConnector, client::TlsStream};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Endpoint;
 use world::{BoxStream, Net};
 
 use crate::{
     drills::DrillController,
+    engine_clock::EngineClock,
     options::Timing,
     peers::{
-        MESSAGE_BYTES_MAX,
+        Client, EXPORTER_LABEL, MESSAGE_BYTES_MAX,
         fault_stream::{StreamPeer, stallable},
+        link::{Lane, Links, connection_id},
+        meter::metered,
         proto::peers_client::PeersClient,
     },
     pki::{MemberTls, member_name},
     task_group::TaskGroup,
 };
+
+/// A further attempt begins beside one that is still open after this time: TCP would wait longer and longer, and miss the
+/// end of a partition.
+const ATTEMPT_EVERY: Duration = Duration::from_secs(1);
+const ATTEMPTS: usize = 4;
 
 /// Addresses of members: from State, or else from the time of the join.
 #[derive(Clone)]
@@ -61,53 +73,86 @@ pub struct Dialer {
     pub cluster_id: Arc<str>,
     pub book: AddressBook,
     pub tasks: TaskGroup,
-    pub timing: Timing,
+    pub clock: EngineClock,
+    pub links: Links,
     pub drills: DrillController,
 }
 
 impl Dialer {
-    /// Keep-alive time: only pings detect a black-holed connection, which returns no error.
-    pub fn silence(&self) -> Duration {
-        Duration::from_millis(self.timing.election_max_ms.max(500))
+    /// The cluster's timing now.
+    pub fn timing(&self) -> Timing {
+        self.clock.timing()
     }
 
-    async fn dial(&self, to: MemberId) -> io::Result<TokioIo<TlsStream<BoxStream>>> {
+    /// A member that was heard within this time counts as running.
+    pub fn fresh(&self) -> Duration {
+        (self.timing().election_max() * 4).max(Duration::from_secs(2))
+    }
+
+    /// Timeout of a small call to a member.
+    pub fn timeout(&self, to: MemberId) -> Duration {
+        let timing = self.timing();
+        self.links.with(to, |link| link.timeout(timing))
+    }
+
+    pub fn may_compress(&self, to: MemberId) -> bool {
+        self.links.get(to, |link| link.response().is_some()).unwrap_or(false)
+    }
+
+    async fn dial(&self, to: MemberId, lane: Lane) -> io::Result<TokioIo<TlsStream<BoxStream>>> {
+        let mut attempts = FuturesUnordered::new();
+        for _ in 0..ATTEMPTS {
+            attempts.push(self.attempt(to, lane));
+            tokio::select! { biased;
+                Some(result) = attempts.next() => {
+                    return result.map(TokioIo::new).inspect_err(|error| {
+                        tracing::debug!(member = %to, %error, "could not connect");
+                    });
+                }
+                () = sleep(ATTEMPT_EVERY) => {}
+            }
+        }
+        Err(io::Error::new(io::ErrorKind::TimedOut, format!("member {to} did not answer")))
+    }
+
+    async fn attempt(&self, to: MemberId, lane: Lane) -> io::Result<TlsStream<BoxStream>> {
         let address = self
             .book
             .address(to)
             .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no address of member {to} is known")))?;
-        let connect = async {
-            let stream = stallable(self.net.connect(&address).await?, &self.drills, StreamPeer::known(to));
-            let name = ServerName::try_from(member_name(to, &self.cluster_id)).map_err(io::Error::other)?;
-            TlsConnector::from(self.tls.client()).connect(name, stream).await
-        };
-        let at_most = self.silence() * 2;
-        match tokio::time::timeout(at_most, connect).await {
-            Ok(Ok(stream)) => Ok(TokioIo::new(stream)),
-            Ok(Err(error)) => {
-                tracing::debug!(member = %to, address, %error, "could not connect");
-                Err(error)
-            }
-            Err(_) => {
-                Err(io::Error::new(io::ErrorKind::TimedOut, format!("member {to} did not answer in {at_most:?}")))
-            }
-        }
+        let begun = Instant::now();
+        let (stream, meter) =
+            metered(stallable(self.net.connect(&address).await?, &self.drills, StreamPeer::known(to)));
+        let name = ServerName::try_from(member_name(to, &self.cluster_id)).map_err(io::Error::other)?;
+        let stream = TlsConnector::from(self.tls.client()).connect(name, stream).await?;
+        let exporter = stream.get_ref().1.export_keying_material([0; 32], EXPORTER_LABEL, None);
+        let id = connection_id(&exporter.map_err(io::Error::other)?);
+        self.links.with(to, |link| link.connected(lane, id, meter, begun.elapsed()));
+        Ok(stream)
     }
 
-    /// A channel of its own; connects when it is first used and again after a failure.
-    pub fn channel(&self, to: MemberId) -> PeersClient<Channel> {
+    /// The channel of a lane that all callers share.
+    pub fn shared(&self, to: MemberId, lane: Lane) -> Client {
+        self.links.with(to, |link| link.clients.entry(lane).or_insert_with(|| self.channel(to, lane)).clone())
+    }
+
+    /// The channel for small calls.
+    pub fn control(&self, to: MemberId) -> Client {
+        self.shared(to, Lane::Control)
+    }
+
+    /// A channel of its own; connects when it is first used and again after a failure. It sends no HTTP/2 pings, which
+    /// would wait behind its data: link.rs notices a dead connection.
+    pub fn channel(&self, to: MemberId, lane: Lane) -> Client {
         let dialer = self.clone();
         let connector = tower::service_fn(move |_: hyper::Uri| {
             let dialer = dialer.clone();
-            Box::pin(async move { dialer.dial(to).await })
+            Box::pin(async move { dialer.dial(to, lane).await })
                 as std::pin::Pin<Box<dyn Future<Output = io::Result<TokioIo<TlsStream<BoxStream>>>> + Send>>
         });
         let channel = Endpoint::from_shared(format!("http://{}", member_name(to, &self.cluster_id)))
             .expect("a member name is a host name")
             .executor(self.tasks.clone())
-            .http2_keep_alive_interval(self.silence())
-            .keep_alive_timeout(self.silence())
-            .keep_alive_while_idle(true)
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(8 << 20)
             .connect_with_connector_lazy(connector);

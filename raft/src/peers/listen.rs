@@ -23,6 +23,8 @@ use crate::{
         Caller, EXPORTER_LABEL, MESSAGE_BYTES_MAX,
         dial::Dialer,
         fault_stream::{StreamPeer, stallable},
+        link::connection_id,
+        meter::metered,
         proto::peers_server::PeersServer,
         server::PeerService,
     },
@@ -30,7 +32,7 @@ use crate::{
 };
 
 /// Limit of connections without an authenticated member. A further one closes the oldest: members complete their
-/// handshake within milliseconds, so other callers cannot lock them out.
+/// handshake within a round trip, so other callers cannot lock them out.
 const UNAUTHENTICATED_MAX: usize = 32;
 /// Timeout of the handshake, and of a join request.
 const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(30);
@@ -129,7 +131,7 @@ impl Drop for UnauthenticatedSlot {
 
 async fn handshake(stream: BoxStream, from: SocketAddr, dialer: &Dialer) -> io::Result<(TlsStream<BoxStream>, Caller)> {
     let peer = StreamPeer::default();
-    let stream = stallable(stream, &dialer.drills, peer.clone());
+    let (stream, meter) = metered(stallable(stream, &dialer.drills, peer.clone()));
     let stream = TlsAcceptor::from(dialer.tls.server()).accept(stream).await?;
     let session = stream.get_ref().1;
     let member = match session.peer_certificates() {
@@ -139,13 +141,17 @@ async fn handshake(stream: BoxStream, from: SocketAddr, dialer: &Dialer) -> io::
                 .ok_or_else(|| io::Error::other("certificate without a member name"))?,
         ),
     };
+    let exporter = session.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(io::Error::other)?;
     if let Some(member) = member {
         peer.is(member);
+        dialer.links.accepted(member, connection_id(&exporter), meter);
     }
-    let exporter = session.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(io::Error::other)?;
     Ok((stream, Caller { member, exporter, from, leaving: CancellationToken::new() }))
 }
 
+/// Pings only clean up after callers that have vanished: a caller watches its connections itself (link.rs).
+const PING_AFTER: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// Connections close after a certificate change; running requests may finish within this time.
 const GRACEFUL_CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// A caller has renewed its certificate long before this much of the old one is left.
@@ -189,8 +195,8 @@ async fn serve_connection(
         .timer(TokioTimer::new())
         // The header would use the system clock, and simulations would not be repeatable.
         .auto_date_header(false)
-        .keep_alive_interval(dialer.silence() * 2)
-        .keep_alive_timeout(dialer.silence() * 2)
+        .keep_alive_interval(PING_AFTER)
+        .keep_alive_timeout(PING_TIMEOUT)
         .initial_stream_window_size(4 << 20)
         .initial_connection_window_size(8 << 20)
         .max_concurrent_streams(256)

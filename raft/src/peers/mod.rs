@@ -3,19 +3,27 @@
 //! | file | holds |
 //! |---|---|
 //! | `dial.rs` | where a member is, and a channel to it |
+//! | `link.rs`, `meter.rs` | round trip, throughput and progress of the connections to each member |
+//! | `compress.rs` | compression of large frames |
 //! | `client.rs` | openraft's network: append, vote, snapshot, hand-over |
+//! | `voter_logs.rs` | what a new leader knows of its voters' logs |
 //! | `listen.rs` | accepting connections and learning who calls |
-//! | `server.rs` | the methods |
+//! | `server.rs`, `heartbeat.rs` | the methods |
 //! | `fault_stream.rs` | a stream that a drill can stall |
 //!
 //! Identities are proved by certificates: a server must present the certificate of the member that was addressed, and a
 //! caller is the member in its client certificate. Callers without one may only ask to join.
 
 mod client;
+mod compress;
 mod dial;
 mod fault_stream;
+mod heartbeat;
+pub mod link;
 pub mod listen;
+mod meter;
 pub mod server;
+mod voter_logs;
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -47,7 +55,7 @@ pub async fn call<A: DeserializeOwned>(
     data: impl Into<Bytes>,
     within: Duration,
 ) -> Result<A, Status> {
-    let frame = proto::Frame { kind: method as u32, data: data.into() };
+    let frame = proto::Frame::new(method as u32, data);
     let answer = timeout(within, client.call(frame)).await;
     let answer = answer.map_err(|_| Status::deadline_exceeded("no answer in time"))??;
     decode(&answer.into_inner().data).map_err(|error| Status::internal(error.to_string()))
@@ -60,7 +68,7 @@ pub const COMMAND_BYTES_MAX: usize = 4 << 20;
 /// Largest snapshot a member takes.
 pub const SNAPSHOT_BYTES_MAX: usize = 2 << 30;
 /// Snapshots travel in pieces of this size.
-pub const SNAPSHOT_PIECE_BYTES: usize = 1 << 20;
+pub const SNAPSHOT_PIECE_BYTES: usize = 256 << 10;
 
 /// Forwarded packets that wait for the relay; beyond that the oldest are dropped.
 pub const RELAY_PACKETS_MAX: usize = 256;

@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::{
     core::MemberCore,
     encode::{DecodeError, PeerMethod, SnapshotHeader, WireFormat, WireVote, decode, encode},
-    join::{self, server},
+    join::{self, address, server},
     peers::{
         Caller, SNAPSHOT_BYTES_MAX,
         proto::{Frame, peers_server::Peers},
@@ -28,7 +28,7 @@ pub struct PeerService(pub Arc<MemberCore>);
 type Frames = Pin<Box<dyn Stream<Item = Result<Frame, Status>> + Send>>;
 
 fn frame(data: impl Into<bytes::Bytes>) -> Frame {
-    Frame { kind: 0, data: data.into() }
+    Frame::new(0, data)
 }
 
 fn malformed(error: DecodeError) -> Status {
@@ -69,24 +69,36 @@ impl Peers for PeerService {
     async fn append(&self, request: Request<Streaming<Frame>>) -> Result<Response<Frames>, Status> {
         let from = self.member(&request)?;
         let (core, leaving) = (self.0.clone(), leaving(&request));
-        let ends = (request.into_inner(), core, leaving);
-        let requests = stream::unfold(ends, move |(mut frames, core, leaving)| async move {
-            let frame = leaving.run_until_cancelled(frames.message()).await?.ok()??;
-            core.health.note_call();
-            match AppendRequest::from_wire(&frame.data) {
+        let mut frames = request.into_inner();
+        let Some(first) = leaving.run_until_cancelled(frames.message()).await.transpose()?.flatten() else {
+            return Ok(Response::new(Box::pin(stream::empty())));
+        };
+        let are_heartbeats = first.kind == PeerMethod::Heartbeat as u32;
+        let frames = stream::iter([Ok(first)]).chain(frames.take_until(leaving.cancelled_owned())).boxed();
+        let requests = stream::unfold((frames, core.clone()), move |(mut frames, core)| async move {
+            let data = frames.next().await?.ok()?.into_data();
+            core.health.note_append(from);
+            match data.and_then(|data| AppendRequest::from_wire(&data).map_err(malformed)) {
                 // The leader sees the stream end and retries until there is space.
                 Ok(request) if !request.entries.is_empty() && core.disk_space().exhausted => {
                     tracing::debug!(member = %from, "disk full: refusing entries");
                     None
                 }
-                Ok(request) => Some((request, (frames, core, leaving))),
-                Err(error) => {
-                    tracing::warn!(member = %from, %error, "invalid append request");
+                Ok(request) => Some((request, (frames, core))),
+                Err(status) => {
+                    tracing::warn!(member = %from, error = status.message(), "invalid append request");
                     None
                 }
             }
         });
-        let results = self.0.raft.clone().stream_append(requests);
+        let answer = move |request| {
+            let core = core.clone();
+            async move { core.answer_heartbeat(request).await }
+        };
+        let results = match are_heartbeats {
+            true => requests.then(answer).boxed(),
+            false => self.0.raft.clone().stream_append(requests).boxed(),
+        };
         Ok(Response::new(Box::pin(results.map(|result| match result {
             Ok(result) => Ok(frame(result.to_wire())),
             Err(fatal) => Err(unavailable(fatal)),
@@ -95,7 +107,7 @@ impl Peers for PeerService {
 
     async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
         let from = self.member(&request)?;
-        let Frame { kind, data } = request.into_inner();
+        let (kind, data) = (request.get_ref().kind, request.into_inner().into_data()?);
         let raft = &self.0.raft;
         let call = PeerMethod::from_wire(kind).ok_or_else(|| Status::unimplemented(format!("call {kind}")))?;
         let answer = match call {
@@ -110,7 +122,7 @@ impl Peers for PeerService {
                 let request = VoteRequest::from_wire(&data).map_err(malformed)?;
                 raft.call(|raft| async move { raft.pre_vote(request).await }).await.map_err(unavailable)?.to_wire()
             }
-            PeerMethod::Append => {
+            PeerMethod::Append | PeerMethod::Heartbeat => {
                 let request = AppendRequest::from_wire(&data).map_err(malformed)?;
                 if !request.entries.is_empty() && self.0.disk_space().exhausted {
                     return Err(Status::resource_exhausted("the disk of this member is full"));
@@ -135,6 +147,9 @@ impl Peers for PeerService {
             PeerMethod::ReadIndex => encode(&self.0.read_index_here().await),
             PeerMethod::Report => encode(&self.0.hear(from, decode(&data).map_err(malformed)?)),
             PeerMethod::Remember => encode(&self.0.remember(from)),
+            PeerMethod::Probe => encode(&self.0.answer_probe(from)),
+            PeerMethod::Discard => encode(&()),
+            PeerMethod::DialBack => encode(&address::dial_back(&self.0, &decode(&data).map_err(malformed)?).await),
             PeerMethod::Renew => encode(&self.0.renew_here().await),
             PeerMethod::TakeSealingKey => {
                 let successor = decode(&data).map_err(malformed)?;
@@ -158,16 +173,17 @@ impl Peers for PeerService {
         self.member(&request)?;
         let mut frames = request.into_inner();
         let head = frames.message().await?.ok_or_else(|| Status::invalid_argument("snapshot without a header"))?;
-        let head: SnapshotHeader = decode(&head.data).map_err(malformed)?;
+        let head: SnapshotHeader = decode(&head.into_data()?).map_err(malformed)?;
         let vote = head.vote.ok_or_else(|| Status::invalid_argument("a snapshot without a vote"))?;
         let total = head.bytes;
         let meta = head.meta().map_err(malformed)?;
         let mut data = BytesMut::new();
         while let Some(piece) = frames.message().await? {
-            if data.len() + piece.data.len() > SNAPSHOT_BYTES_MAX {
+            let piece = piece.into_data()?;
+            if data.len() + piece.len() > SNAPSHOT_BYTES_MAX {
                 return Err(Status::resource_exhausted("the snapshot is too large"));
             }
-            data.extend_from_slice(&piece.data);
+            data.extend_from_slice(&piece);
             self.0.health.note_call();
             if let Some(arrival) = &self.0.arrival {
                 arrival.send_replace(Some(SnapshotProgress { received: data.len() as u64, total }));
@@ -196,9 +212,10 @@ impl Peers for PeerService {
             .get::<Caller>()
             .cloned()
             .ok_or_else(|| Status::internal("connection without caller information"))?;
-        let Frame { kind, data } = request.into_inner();
+        let Frame { kind, data, .. } = request.into_inner();
         Ok(Response::new(frame(match kind {
             join::SHARED_CONFIG_REQUEST => encode(&server::serve_shared_config(&self.0, &caller, &data).await),
+            address::ADDRESS_REQUEST => encode(&address::serve(&self.0, &caller, &data).await),
             _ => encode(&server::serve(&self.0, &caller, &data).await),
         })))
     }

@@ -190,6 +190,7 @@ async fn ask_to_join(
         name: options.name.clone(),
         listen: options.peer_listen.to_string(),
         address: own_row.peer_address.clone(),
+        address_is_learned: options.address_is_learned,
         incarnation: 0,
         certificate: joined.certificate,
         key: Blob(key.into()),

@@ -57,6 +57,18 @@ impl SyncLatency {
         spans.sort_unstable();
         percentile(&spans, 99)
     }
+
+    /// The shortest of the last three syncs: one slow sync does not make a slow disk.
+    pub fn sustained(&self) -> Duration {
+        let mut inner = self.inner();
+        inner.forget(Instant::now());
+        inner.recent.iter().rev().take(3).map(|(_, span)| *span).min().unwrap_or_default()
+    }
+
+    /// For how long the current write has been running.
+    pub fn running_for(&self) -> Duration {
+        self.inner().under_way.map(|begun| begun.elapsed()).unwrap_or_default()
+    }
 }
 
 impl Inner {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::{StreamExt, stream::FuturesUnordered};
 use state_machine::MemberId;
 use tokio::time::{Instant, sleep_until};
 
@@ -14,7 +14,7 @@ use crate::{
     encode::{PeerMethod, encode},
     fatal::Fatal,
     health::{HealthReport, ReportResponse},
-    peers::{self, Client},
+    peers::{self, Client, link::Link},
     pki,
 };
 
@@ -22,19 +22,28 @@ use crate::{
 const ROUNDS_UNTIL_OUTDATED: u32 = 5;
 /// Interval of the health reports.
 const PERIOD: Duration = Duration::from_secs(1);
-/// Shorter than the interval, so that a dead member delays nobody's report.
-const ANSWER_WITHIN: Duration = Duration::from_millis(800);
 
 /// Exchanges health reports once a second for the member's lifetime. A member that learns that it was removed ends.
 pub async fn exchange_reports(core: Arc<MemberCore>, incarnation: u64) {
     let mut next = Instant::now();
     let mut round_trip = Duration::ZERO;
+    // A member gets its next report when it has answered the last one, so a slow member delays nobody else's.
+    let (mut pending, mut asked) = (FuturesUnordered::new(), BTreeSet::new());
     let mut reaches = BTreeSet::new();
     let mut settled = 0;
     let mut alone_among_newer = 0;
     loop {
         let status = core.status();
         core.health.sample(&status, Instant::now());
+        for (to, sent_at) in core.dialer.links.map(Link::sent_at) {
+            sent_at.inspect(|at| core.health.note_transfer(to, *at));
+        }
+        let others = core.others();
+        reaches.retain(|member| others.contains(&MemberId(*member)));
+        let (client_port_closed, relay_key) = {
+            let inner = core.health.inner();
+            (inner.client_port_closed.clone(), inner.relay_key.clone())
+        };
         core.health.take_able(core.common_level(&status), Instant::now());
         let report = HealthReport {
             incarnation,
@@ -44,7 +53,7 @@ pub async fn exchange_reports(core: Arc<MemberCore>, incarnation: u64) {
             clock_ms: core.world.clock.now_ms(),
             round_trip_ms: round_trip.as_millis() as u64,
             certificate_ends_ms: pki::not_after_ms(&core.dialer.tls.certificate()).unwrap_or(0),
-            reaches: std::mem::take(&mut reaches),
+            reaches: reaches.clone(),
             append_p99_us: core.metrics.store.pace.p99().map(|p99| p99.as_micros() as u64),
             stepped_aside_ms_ago: core.health.own_step_aside_ago().map(|ago| ago.as_millis() as u64),
             backup: core.health.backup().map(|backup| backup.at(core.world.clock.now_ms())),
@@ -55,14 +64,24 @@ pub async fn exchange_reports(core: Arc<MemberCore>, incarnation: u64) {
             certificate: core.member_certificate(),
             client_certificate: core.health.client_certificate(),
             failing_services: core.health.failing_services(),
-            client_port_closed: core.health.inner().client_port_closed.clone(),
+            client_port_closed,
+            links: core.dialer.links.map(Link::health).into_iter().map(|(to, link)| (to.0, link)).collect(),
+            relay_key,
         };
         backup::update_backup_metrics(&core, report.backup.clone());
         core.health.inner().own = report.clone();
         let report = Bytes::from(encode(&report));
         let mut heard_anybody = false;
-        let reports = core.others().into_iter().map(|to| send_report(core.dialer_client(to), to, report.clone()));
-        for (member, outcome) in join_all(reports).await {
+        for to in others.into_iter().filter(|to| asked.insert(*to)) {
+            pending.push(send_report(core.dialer.control(to), to, report.clone(), core.dialer.timeout(to)));
+        }
+        next = next.max(Instant::now()) + PERIOD;
+        loop {
+            let (member, outcome) = tokio::select! { biased;
+                Some(answered) = pending.next() => answered,
+                () = sleep_until(next) => break,
+            };
+            asked.remove(&member);
             match outcome {
                 ReportOutcome::Answered(response, took) => {
                     heard_anybody = true;
@@ -76,7 +95,7 @@ pub async fn exchange_reports(core: Arc<MemberCore>, incarnation: u64) {
                     core.fatal.report(Fatal::Removed);
                     return;
                 }
-                ReportOutcome::NoAnswer => {}
+                ReportOutcome::NoAnswer => _ = reaches.remove(&member.0),
             }
         }
         // Not decided by the known leader: an isolated member keeps the last leader it knew.
@@ -88,8 +107,6 @@ pub async fn exchange_reports(core: Arc<MemberCore>, incarnation: u64) {
             core.fatal.report(Fatal::Outdated { theirs, ours });
             return;
         }
-        next = next.max(Instant::now()) + PERIOD;
-        sleep_until(next).await;
     }
 }
 
@@ -99,9 +116,9 @@ enum ReportOutcome {
     Removed,
 }
 
-async fn send_report(client: Client, to: MemberId, report: Bytes) -> (MemberId, ReportOutcome) {
+async fn send_report(client: Client, to: MemberId, report: Bytes, within: Duration) -> (MemberId, ReportOutcome) {
     let start = Instant::now();
-    let outcome = match peers::call(client, PeerMethod::Report, report, ANSWER_WITHIN).await {
+    let outcome = match peers::call(client, PeerMethod::Report, report, within).await {
         Ok(response) => ReportOutcome::Answered(response, start.elapsed()),
         Err(status) if status.code() == tonic::Code::PermissionDenied => ReportOutcome::Removed,
         Err(_) => ReportOutcome::NoAnswer,

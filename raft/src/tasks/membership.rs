@@ -38,6 +38,8 @@ use crate::{
 
 /// A learner with at most this lag counts as caught up.
 const LAG_MAX: u64 = 100;
+/// A learner is promoted after keeping up for twenty heartbeats, or for this long.
+const STABLE_FOR_MAX: Duration = Duration::from_secs(5);
 const VOTERS_MAX: usize = 7;
 /// A membership change is two entries; a live leader finishes it sooner.
 const JOINT_FOR: Duration = Duration::from_secs(2);
@@ -91,7 +93,6 @@ enum MembershipStep {
 pub async fn reconcile(core: Arc<MemberCore>) {
     let mut leadership = core.leadership.clone();
     let mut history = ReconcileHistory::default();
-    let period = Duration::from_millis((core.dialer.timing.heartbeat_ms * 2).clamp(100, 1000));
     loop {
         if leadership.borrow_and_update().leader != Some(core.me) {
             history = ReconcileHistory::default();
@@ -107,6 +108,7 @@ pub async fn reconcile(core: Arc<MemberCore>) {
             tracing::debug!(?step, "membership");
             execute(&core, step).await;
         }
+        let period = (core.dialer.timing().heartbeat() * 2).min(Duration::from_secs(1));
         let _ = timeout(period, leadership.changed()).await;
     }
 }
@@ -120,8 +122,8 @@ fn next_step(core: &MemberCore, status: &RaftStatus, history: &mut ReconcileHist
         return (now - since > JOINT_FOR).then_some(MembershipStep::FinishChange);
     }
     history.joint_since = None;
-    let stable = Duration::from_millis(core.dialer.timing.heartbeat_ms * 20);
-    let fresh = core.dialer.silence() * 4;
+    let stable = (core.dialer.timing().heartbeat() * 20).min(STABLE_FOR_MAX);
+    let fresh = core.dialer.fresh();
     remember_ready(history, status, fresh, now);
     remember_silent(history, status, fresh, now);
     let ready = |member: &MemberId| {
@@ -135,7 +137,11 @@ fn next_step(core: &MemberCore, status: &RaftStatus, history: &mut ReconcileHist
         .or_else(|| add_missing(&state, &membership))
         .or_else(|| promote(&state, status, fresh, ready))
         .or_else(|| remove_silent_voter(&state, status, history, core.auto_remove_after, fresh, now, ready))
-        .or_else(|| remove_never_started(&state, core.stamp()))
+        .or_else(|| {
+            // On a slow link it may still be receiving its first snapshot.
+            let receives = core.dialer.links.sent_at().is_some_and(|at| at.elapsed() < fresh);
+            remove_never_started(&state, core.stamp()).filter(|_| !receives)
+        })
 }
 
 /// Voters without a working connection to or from `learner`, according to recent reports. Silent voters do not count.
@@ -376,15 +382,20 @@ impl MemberCore {
             return Ok(());
         }
         let state = self.latest.borrow().clone();
-        let fresh = self.dialer.silence() * 4;
+        let fresh = self.dialer.fresh();
+        let name = |id: MemberId| state.member(id).map_or_else(|| format!("member {id}"), |known| known.name.clone());
         let fit = |member: &MemberId| {
             *member != self.me
                 && state.member(*member).is_none_or(|known| known.state == MemberState::Active && !known.draining)
                 && status.heard_within(*member, fresh)
         };
         let successor = match to {
-            Some(to) if status.voters.contains(&to) => to,
-            Some(to) => return Err(format!("member {to} is not a voter")),
+            Some(to) if !status.voters.contains(&to) => return Err(format!("member {to} is not a voter")),
+            // The leader would refuse writes until another member is elected.
+            Some(to) if self.dialer.links.get(to, |link| link.silent_for() >= fresh) == Some(true) => {
+                return Err(format!("{} does not answer; leadership was not transferred", name(to)));
+            }
+            Some(to) => to,
             None => {
                 let along = |member: &&MemberId| status.members.get(member).and_then(|progress| progress.matched);
                 *status.voters.iter().filter(|voter| fit(voter)).max_by_key(along).ok_or("no other voter is healthy")?
@@ -392,7 +403,7 @@ impl MemberCore {
         };
         let mut leadership = self.leadership.clone();
         world::failpoint!("leader.transfer.before", |error: std::io::Error| Err(error.to_string()));
-        let timing = self.dialer.timing;
+        let timing = self.dialer.timing();
         let request = || self.raft.call(move |raft| async move { raft.trigger().transfer_leader(successor.0).await });
         // openraft sends the request once and refuses writes from then on, also when the request is lost or arrives
         // before the successor has synced its log.
@@ -400,17 +411,20 @@ impl MemberCore {
             request().await.ok()?;
             loop {
                 let changed = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != self.me));
-                if let Ok(changed) = timeout(Duration::from_millis(timing.election_min_ms), changed).await {
-                    return changed.map(drop).ok();
+                if let Ok(changed) = timeout(timing.election_min(), changed).await {
+                    return changed.ok()?.leader;
                 }
                 if self.status().heard_within(successor, fresh) {
                     request().await.ok()?;
                 }
             }
         };
-        let within = Duration::from_millis(timing.election_max_ms * 2).max(TRANSFER_TIMEOUT_MIN);
+        let within = (timing.election_max() * 2).max(TRANSFER_TIMEOUT_MIN);
         match timeout(within, transferred).await {
-            Ok(Some(())) => Ok(()),
+            Ok(Some(leader)) if to.is_none_or(|to| to == leader) => Ok(()),
+            Ok(Some(leader)) => {
+                Err(format!("{} did not take over; {} was elected instead", name(successor), name(leader)))
+            }
             Ok(None) => Err("Raft engine stopped".into()),
             Err(_) => Err(format!("member {successor} did not take over in {within:?}")),
         }
@@ -424,7 +438,7 @@ impl MemberCore {
             Some(leader) if leader == self.me => self.hand_over_here(to).await,
             Some(leader) => {
                 let to = encode(&to.map(|to| to.0));
-                let client = self.dialer_client(leader);
+                let client = self.dialer.control(leader);
                 let answer = peers::call(client, PeerMethod::RequestTransfer, to, PROPOSE_TIMEOUT).await;
                 answer.map_err(|status| ProposeError::Deadline(format!("leader {leader}: {}", status.message())))?
             }
@@ -448,7 +462,7 @@ impl MemberCore {
             return None;
         }
         let left = status.voters.len() - 1;
-        let fresh = self.dialer.silence() * 4;
+        let fresh = self.dialer.fresh();
         let silence = |member: &MemberId| cluster_health.members.get(member).and_then(|seen| seen.last_contact);
         let heard = |member: &&MemberId| {
             **member != id && (**member == self.me || silence(member).is_some_and(|silence| silence < fresh))

@@ -5,10 +5,12 @@ pub mod certificate;
 pub mod disk_space;
 pub mod health;
 pub mod integrity;
+pub mod links;
 pub mod membership;
 pub mod scrub;
 pub mod sealing_key;
 pub mod slow_disk;
+pub mod timing;
 
 use std::{sync::Arc, time::Duration};
 

@@ -10,7 +10,7 @@ use std::{sync::Arc, time::Duration};
 use state_machine::{MemberId, MemberState};
 use tokio::time::{Instant, sleep};
 
-use crate::{core::MemberCore, status::Role};
+use crate::{core::MemberCore, options::Timing, status::Role};
 
 /// Interval of the check; health reports arrive as often.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ impl SlowDiskDetector {
 }
 
 /// Runs as long as the member does; acts only while it leads.
-pub async fn watch(core: Arc<MemberCore>) {
+pub async fn watch(core: Arc<MemberCore>, configured: Timing) {
     let mut detector = SlowDiskDetector::default();
     loop {
         sleep(LOOK_EVERY).await;
@@ -80,7 +80,7 @@ pub async fn watch(core: Arc<MemberCore>) {
             detector = SlowDiskDetector::default();
             continue;
         }
-        let observation = observe(&core);
+        let observation = observe(&core, configured);
         let Some(successor) = detector.slower_than_limit(&observation, Instant::now()) else { continue };
         detector = SlowDiskDetector::default();
         core.health.note_stepping_aside();
@@ -94,10 +94,11 @@ pub async fn watch(core: Arc<MemberCore>) {
     }
 }
 
-fn observe(core: &MemberCore) -> DiskObservation {
+/// Judged by the configured timing: the current one follows the disk.
+fn observe(core: &MemberCore, configured: Timing) -> DiskObservation {
     let (status, cluster_health) = (core.status(), core.cluster_health());
     let state = core.latest.borrow().clone();
-    let fresh = core.dialer.silence() * 4;
+    let fresh = core.dialer.fresh();
     let fit = |id: &MemberId| {
         *id != core.me
             && state.member(*id).is_some_and(|member| member.state == MemberState::Active && !member.draining)
@@ -109,7 +110,7 @@ fn observe(core: &MemberCore) -> DiskObservation {
         Some(LeaderCandidate { id: *id, append_p99, lag: seen.lag })
     };
     DiskObservation {
-        limit: Duration::from_millis(core.dialer.timing.election_min_ms) / 2,
+        limit: configured.election_min() / 2,
         append_p99: core.metrics.store.pace.p99(),
         stepped_aside_ago: core.health.stepped_aside_ago(),
         others: status.voters.iter().filter(|id| fit(id)).filter_map(other).collect(),

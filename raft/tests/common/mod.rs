@@ -80,6 +80,7 @@ impl Place {
             name: self.name.clone(),
             peer_listen: ([127, 0, 0, 1], self.port.as_ref().map_or(0, HeldPort::number)).into(),
             peer_advertise: "127.0.0.1:0".into(),
+            address_is_learned: false,
             timing: Timing::cautious(),
             version: "0.0.0-test".into(),
             client_url: String::new(),

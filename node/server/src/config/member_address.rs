@@ -5,7 +5,10 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use raft::{MemberDirInfo, PEER_PORT};
 
 use super::document::Document;
-use crate::machine::{self, LocalHost};
+use crate::{
+    machine::{self, LocalHost},
+    options::AddressSource,
+};
 
 /// What the file need not say.
 #[derive(Clone, Debug, Default)]
@@ -21,8 +24,7 @@ pub struct MemberAddress {
     pub name: String,
     pub peer_listen: SocketAddr,
     pub peer_advertise: String,
-    /// The address was detected, and the machine may have others.
-    pub is_guessed: bool,
+    pub source: AddressSource,
 }
 
 /// Defaults of earlier versions; existing data folders keep them.
@@ -33,8 +35,8 @@ pub fn read(d: &mut Document, host_name: Option<&str>, around: &MachineContext) 
     let configured_listen = d.address("cluster.peer_listen_addr");
     let configured_address = advertised_address(d);
     let peer_listen = configured_listen.unwrap_or_else(|| default_peer_listen(configured_address.as_deref(), around));
-    let (peer_advertise, is_guessed) = match configured_address {
-        Some(address) => (address, false),
+    let (peer_advertise, source) = match configured_address {
+        Some(address) => (address, AddressSource::Configured),
         None => address(d, peer_listen, around),
     };
     let name = name(d, host_name, around);
@@ -43,7 +45,7 @@ pub fn read(d: &mut Document, host_name: Option<&str>, around: &MachineContext) 
         name: d.noted("cluster.name", name),
         peer_listen: d.noted("cluster.peer_listen_addr", peer_listen),
         peer_advertise: d.noted("cluster.peer_advertise_addr", peer_advertise),
-        is_guessed,
+        source,
     }
 }
 
@@ -90,11 +92,15 @@ fn default_peer_listen(configured_address: Option<&str>, around: &MachineContext
     }
 }
 
-/// Who listens at one address is found there; who listens everywhere, where it was found until now, or where the machine
-/// is reached; the last is a guess.
-fn address(d: &mut Document, listen: SocketAddr, around: &MachineContext) -> (String, bool) {
+/// The address that was learned behind NAT; else the one it listens on; else the one it had, or a guess.
+fn address(d: &mut Document, listen: SocketAddr, around: &MachineContext) -> (String, AddressSource) {
+    if let Some(resident) = around.resident.as_ref().filter(|resident| resident.address_is_learned)
+        && port_of(&resident.address) == Some(listen.port())
+    {
+        return (resident.address.clone(), AddressSource::Learned);
+    }
     if !listen.ip().is_unspecified() {
-        return (listen.to_string(), false);
+        return (listen.to_string(), AddressSource::Configured);
     }
     let Some(machine) = &around.machine else {
         d.wrong(
@@ -102,13 +108,13 @@ fn address(d: &mut Document, listen: SocketAddr, around: &MachineContext) -> (St
             "listens on all addresses, so the address that other members dial is needed: set \
              cluster.peer_advertise_addr: host:port",
         );
-        return (listen.to_string(), false);
+        return (listen.to_string(), AddressSource::Configured);
     };
     let before = around.resident.as_ref().and_then(|resident| resident.address.rsplit_once(':'));
     let before: Option<IpAddr> = before.and_then(|(host, _)| host.trim_matches(['[', ']']).parse().ok());
     match before.filter(|ip| !ip.is_loopback() && machine.has(*ip)) {
-        Some(ip) => (SocketAddr::new(ip, listen.port()).to_string(), false),
-        None => (SocketAddr::new(machine.address(), listen.port()).to_string(), true),
+        Some(ip) => (SocketAddr::new(ip, listen.port()).to_string(), AddressSource::Configured),
+        None => (SocketAddr::new(machine.address(), listen.port()).to_string(), AddressSource::Guessed),
     }
 }
 
@@ -142,6 +148,7 @@ mod tests {
             name: "old".into(),
             listen,
             address: address.into(),
+            address_is_learned: false,
         }
     }
 
@@ -178,5 +185,12 @@ mod tests {
         // The machine has another address now.
         let moved = resident(Some("[::]:7443"), "10.0.0.77:7443");
         assert_eq!(place("", Some(moved)), expected("old", "[::]:7443", "10.0.0.2:7443"));
+    }
+
+    #[test]
+    fn learned_address_stays_until_another_is_configured() {
+        let behind_nat = MemberDirInfo { address_is_learned: true, ..resident(Some("[::]:7443"), "203.0.113.2:7443") };
+        assert_eq!(place("", Some(behind_nat.clone())).2, "203.0.113.2:7443");
+        assert_eq!(place("peer_advertise_addr: '203.0.113.9:7443'", Some(behind_nat)).2, "203.0.113.9:7443");
     }
 }

@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 use super::{Addresses, StartError};
 use crate::{
     atlas, cert_dns,
+    cluster_metrics::ClusterMetrics,
     control::{Control, ControlDependencies, reports::Reports},
     listen,
     listen::{ClientServices, ShutdownSignals, client_port::PortState, tls::ServedCertificate},
@@ -108,6 +109,7 @@ impl ServerParts {
     ) -> Result<Option<derp::Relay>, StartError> {
         let Some(prepared) = prepared else { return Ok(None) };
         let relay = prepared.start(self.cluster.clone(), &self.world, &self.tasks, &self.closing.stop);
+        self.cluster.report_relay_key(relay.public_key().to_string());
         relay.metrics().register(&self.registry)?;
         Ok(Some(relay))
     }
@@ -224,6 +226,7 @@ impl ServerParts {
             atlas: control.atlas.clone(),
             world: self.world.clone(),
             metrics: self.metrics.clone(),
+            cluster_metrics: ClusterMetrics::new(&self.registry)?,
             registry: self.registry.clone(),
             leaving: control.drain.clone(),
             data_dir: self.options.data_dir.clone(),

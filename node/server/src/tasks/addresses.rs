@@ -1,18 +1,18 @@
 //! Publishes the addresses of this member to the cluster, for the dial plan.
 //!
 //! What the configuration says, or else what DNS says of this member's own URL: that name may be looked up by members
-//! now and then, so that clients need not. A name that cannot be resolved changes nothing.
+//! now and then, so that clients need not. Without either, its public address. A name that cannot be resolved changes nothing.
 
 use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
 use raft::Cluster;
-use state_machine::{Command, State};
+use state_machine::{Command, MemberId, State};
 use tokio::time::Instant;
 use url::{Host, Url};
 use world::World;
 
 use super::RETRY;
-use crate::options::Options;
+use crate::{options::Options, public_address};
 
 /// Addresses move seldom; records live for about as long.
 const LOOK_EVERY: Duration = Duration::from_secs(300);
@@ -29,7 +29,7 @@ pub async fn run(cluster: Cluster, options: Options, world: World) {
         let state = states.borrow_and_update().clone();
         let on = state.settings().dial_plan;
         if on && Instant::now() >= due {
-            let found = addresses(&state, &options, &world).await;
+            let found = addresses(&state, cluster.me(), &options, &world).await;
             due = Instant::now() + if found.is_some() { LOOK_EVERY } else { AGAIN };
             known = found.or(known);
         }
@@ -61,9 +61,14 @@ fn reported<'a>(state: &'a State, cluster: &Cluster) -> Option<&'a [IpAddr]> {
 }
 
 /// `None`: nothing is known now.
-async fn addresses(state: &State, options: &Options, world: &World) -> Option<Vec<IpAddr>> {
+async fn addresses(state: &State, me: MemberId, options: &Options, world: &World) -> Option<Vec<IpAddr>> {
     if !options.client_addresses.is_empty() {
         return Some(options.client_addresses.clone());
+    }
+    if options.client_url.is_empty() {
+        let records = public_address::resolve(&public_address::host_of(&state.settings().server_url)?, world).await?;
+        let own = public_address::for_clients(&records, options, me, state, world).await;
+        return Some(own).filter(|own| !own.is_empty());
     }
     let host = dialled_host(&options.client_url, &state.settings().server_url)?;
     match tokio::time::timeout(ANSWER_WITHIN, world.net.resolve(&host)).await {

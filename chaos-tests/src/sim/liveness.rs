@@ -1,0 +1,82 @@
+//! When the cluster must be able to commit, judged by the faults that the simulation has injected.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use raft::RaftStatus;
+
+use super::run::Simulation;
+use crate::{checks::majority_commits::Liveness, nemesis::Fault};
+
+/// A majority commits within this time plus [`ROUND_TRIPS`] of the longest round trip.
+const COMMITS_WITHIN: Duration = Duration::from_secs(5);
+const ROUND_TRIPS: u32 = 12;
+/// A member that is further behind is still catching up after the fault before.
+const CAUGHT_UP_LAG_MAX: u64 = 30;
+
+impl Simulation<'_> {
+    /// The time within which a write must be acknowledged starts again, after `grace`.
+    pub fn disturb(&mut self, grace: Duration) {
+        self.undisturbed_from = self.undisturbed_from.max(self.net.elapsed() + grace);
+    }
+
+    /// Called before a fault takes effect. One that only slows an intact cluster down must fail no write.
+    pub fn expect_liveness_after(&mut self, fault: &Fault) {
+        let grace = match *fault {
+            // Once to the leader, then to each follower; the log keeps its order, so other writes wait.
+            Fault::LargeWrite { bytes, uplink_kbit } => {
+                Duration::from_millis(bytes as u64 * self.plan.machines() * 8 / uplink_kbit)
+            }
+            // An election takes a sync at the candidate, one at the voters, and those of the first entry.
+            Fault::OtherDisksSlow { sync, .. } => sync * 4,
+            _ => Duration::ZERO,
+        };
+        self.disturb(grace);
+        let only_slows = matches!(
+            fault,
+            Fault::Distance { .. }
+                | Fault::FarMember { .. }
+                | Fault::LargeWrite { .. }
+                | Fault::FullUplink { .. }
+                | Fault::OtherDisksSlow { .. }
+        );
+        let is_intact = only_slows && self.is_intact();
+        self.shared.history.borrow_mut().forbid_failed_writes(is_intact);
+    }
+
+    /// Every member runs and has caught up, and no fault lasts.
+    pub fn is_intact(&self) -> bool {
+        let revisions: Vec<u64> = self.revisions().values().map(|revision| revision.0).collect();
+        let newest = revisions.iter().copied().max().unwrap_or_default();
+        self.repairs.is_empty()
+            && self.is_whole(self.plan.machines())
+            && revisions.iter().all(|revision| newest - revision <= CAUGHT_UP_LAG_MAX)
+    }
+
+    pub fn liveness(&self, statuses: &BTreeMap<u64, RaftStatus>) -> Liveness {
+        let network = self.wide_area.as_ref().map(|network| network.conditions());
+        let round_trip = network.map_or(Duration::ZERO, |conditions| conditions.longest_round_trip());
+        Liveness {
+            operators_write: self.shared.open.get() && !self.shared.quiet.get(),
+            undisturbed_from: self.undisturbed_from,
+            has_majority: self.has_connected_majority(statuses),
+            within: COMMITS_WITHIN + round_trip * ROUND_TRIPS,
+        }
+    }
+
+    /// Whether some running members all reach each other, and each of them takes them for a majority.
+    fn has_connected_majority(&self, statuses: &BTreeMap<u64, RaftStatus>) -> bool {
+        let reach = |one: &u64, other: &u64| {
+            let (one, other) = (&self.machines[one].name, &self.machines[other].name);
+            !self.repairs.iter().any(|(_, repair)| repair.parts(one, other) || repair.holds(one, other))
+        };
+        (1..1_u32 << self.plan.machines()).any(|set| {
+            let chosen = || statuses.iter().filter(move |(machine, _)| set & (1 << (**machine - 1)) != 0);
+            let is_majority = |status: &RaftStatus| {
+                let voters = chosen().filter(|(_, other)| status.voters.contains(&other.me)).count();
+                !status.joint && voters > status.voters.len() / 2
+            };
+            chosen().next().is_some()
+                && chosen().all(|(one, status)| is_majority(status) && chosen().all(|(other, _)| reach(one, other)))
+        })
+    }
+}

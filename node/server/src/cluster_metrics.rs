@@ -1,0 +1,60 @@
+//! Metrics of the cluster's health and of the links to the other members: the same figures as `hsraft status`.
+
+use prometheus::{GaugeVec, IntGauge, Opts, Registry};
+use raft::Cluster;
+
+pub struct ClusterMetrics {
+    can_commit: IntGauge,
+    healthy: IntGauge,
+    failures_tolerated: IntGauge,
+    round_trip: GaugeVec,
+    throughput: GaugeVec,
+    silence: GaugeVec,
+}
+
+impl ClusterMetrics {
+    pub fn new(registry: &Registry) -> Result<ClusterMetrics, prometheus::Error> {
+        let gauge = |name: &str, help: &str| {
+            let metric = IntGauge::new(name, help)?;
+            registry.register(Box::new(metric.clone())).map(|()| metric)
+        };
+        let per_member = |name: &str, help: &str| {
+            let metric = GaugeVec::new(Opts::new(name, help), &["to"])?;
+            registry.register(Box::new(metric.clone())).map(|()| metric)
+        };
+        Ok(ClusterMetrics {
+            can_commit: gauge("hsraft_cluster_can_commit", "1 while a write at this member can be committed")?,
+            healthy: gauge("hsraft_cluster_healthy", "1 while hsraft status says healthy at this member")?,
+            failures_tolerated: gauge(
+                "hsraft_cluster_failures_tolerated",
+                "How many more voters can fail; -1 without a quorum, or while that is not known",
+            )?,
+            round_trip: per_member("hsraft_member_round_trip_seconds", "Round trip from this member to another")?,
+            throughput: per_member(
+                "hsraft_member_throughput_bytes_per_second",
+                "Throughput from this member to another, in the last large transfer or test",
+            )?,
+            silence: per_member("hsraft_member_silence_seconds", "Time since another member last answered this one")?,
+        })
+    }
+
+    /// Called for each scrape.
+    pub fn update(&self, cluster: &Cluster) {
+        let verdict = admin::verdict(cluster);
+        self.can_commit.set(verdict.can_commit().into());
+        self.healthy.set(verdict.is_healthy().into());
+        self.failures_tolerated.set(verdict.can_lose.map_or(-1, |count| count as i64));
+        let (state, links) = (cluster.latest(), cluster.links());
+        for metric in [&self.round_trip, &self.throughput, &self.silence] {
+            metric.reset();
+        }
+        for (member, link) in state.active_members().filter_map(|member| Some((member, links.get(&member.id)?))) {
+            let set = |metric: &GaugeVec, value: Option<u64>, unit: f64| {
+                value.inspect(|value| metric.with_label_values(&[&member.name]).set(*value as f64 / unit));
+            };
+            set(&self.round_trip, link.round_trip_us, 1e6);
+            set(&self.throughput, link.bits_per_second, 8.0);
+            set(&self.silence, Some(link.silent_ms), 1e3);
+        }
+    }
+}
