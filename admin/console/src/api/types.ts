@@ -249,6 +249,12 @@ export interface Member {
   state: 'leader' | 'follower' | 'unreachable' | 'unknown' | 'removed';
   draining: boolean;
   cutOffFrom: string[];
+  /** For a member that the leader does not hear: those that do. Older members send none of these four. */
+  reachedBy?: string[];
+  stalled?: boolean;
+  /** From the member that answers to this one. */
+  roundTripUs?: number | null;
+  bitsPerSecond?: number | null;
   clientPortClosed: string | null;
   sameState: boolean | null;
   diskFull: boolean;

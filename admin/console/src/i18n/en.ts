@@ -102,19 +102,25 @@ export const en = {
     unreachable: 'No member responds',
     age: (span: string) => `This data is ${span} old.`,
     lastSeenBy: (span: string) => `The members last reached each other ${span} ago.`,
-    startMissing: (names: string) => `Start the missing members: ${names}. Connected machines keep working.`,
+    startMissing: (names: string) =>
+      `Check these members and the network to them, and start those that are stopped: ${names}. Connected machines keep working.`,
     tryingMembers: 'All members are being tried; this page reconnects by itself.',
     readOnly: 'Your key is read only',
     reasons: 'Needs attention',
     notes: 'Recommendations',
     silent: (name: string, span: string) => `${name} has not responded for ${span}`,
-    replace: 'Start it. If it is lost for good, this admits a replacement:',
+    replace: 'Start it or repair its network. Only if it is lost for good, this admits a replacement:',
     neverHeard: (name: string) => `${name} has not been seen since the current leader took over`,
     diskFull: (name: string, free: string) =>
       `The disk of ${name} is almost full (${free} free): it accepts no changes`,
     otherState: (name: string) => `The data of ${name} differs from the other members: replace it`,
     cutOff: (name: string, others: string) =>
       `${name} cannot vote yet: no connection in both directions with ${others}`,
+    cutOffFromLeader: (name: string, others: string) =>
+      `${name} runs, but is cut off from the leader (it answers ${others}): repair the network between them`,
+    doesNotReach: (name: string, others: string) =>
+      `${name} does not reach ${others}, which may cost the quorum when the leader fails`,
+    stalled: (name: string) => `${name} responds but stores no changes: check its disk and network`,
     draining: (name: string) => `${name} is drained`,
     portClosed: (name: string, why: string) => `${name} accepts no clients: ${why}`,
     notYet: (name: string) => `${name} was admitted but has not joined yet: check its log`,
@@ -523,6 +529,8 @@ export const en = {
     relay: (region: number, count: number) => `${count} in region ${region}`,
     disk: 'Disk free',
     clock: 'Clock',
+    link: 'Link',
+    linkHint: (name: string) => `Round trip and throughput from ${name}`,
     sync: 'Write p99',
     certificate: 'Certificate',
     days: (count: number) => s(count, 'day'),

@@ -48,6 +48,11 @@ export function milliseconds(microseconds: number): string {
   return `${value < 10 ? value.toFixed(1) : Math.round(value)} ms`;
 }
 
+export function throughput(bitsPerSecond: number): string {
+  const value = bitsPerSecond / 1_000_000;
+  return `${value < 10 ? value.toFixed(1) : Math.round(value)} Mbit/s`;
+}
+
 /** A value of the audit log, as text. */
 export function valueText(value: unknown): string {
   if (value === null || value === undefined) return '–';

@@ -44,6 +44,7 @@ export function reasons(t: Messages, status: Status): Reason[] {
 function reason(t: Messages, member: Member): Reason | null {
   const { name } = member;
   if (member.state === 'unreachable') {
+    if (member.reachedBy?.length) return { text: t.verdict.cutOffFromLeader(name, member.reachedBy.join(', ')) };
     const silence = member.lastContactMs;
     const text = silence === null ? t.verdict.neverHeard(name) : t.verdict.silent(name, span(t, silence));
     return { text, hint: t.verdict.replace, command: command('token', 'create', '--name', name) };
@@ -55,6 +56,8 @@ function reason(t: Messages, member: Member): Reason | null {
   if (member.role === 'learner' && member.cutOffFrom.length > 0) {
     return { text: t.verdict.cutOff(name, member.cutOffFrom.join(', ')) };
   }
+  if (member.stalled) return { text: t.verdict.stalled(name) };
+  if (member.cutOffFrom.length > 0) return { text: t.verdict.doesNotReach(name, member.cutOffFrom.join(', ')) };
   if (member.draining) return { text: t.verdict.draining(name), command: command('undrain', name) };
   if (member.clientPortClosed) return { text: t.verdict.portClosed(name, member.clientPortClosed) };
   if (member.role === 'none') return { text: t.verdict.notYet(name) };

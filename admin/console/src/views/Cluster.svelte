@@ -16,7 +16,7 @@
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
   import { saveFile } from '../text/csv';
-  import { bytes, milliseconds, span } from '../text/format';
+  import { bytes, milliseconds, span, throughput } from '../text/format';
   import { reasons } from '../text/verdict';
 
   const MEMBERS = '/api/v1/cluster/members';
@@ -157,6 +157,7 @@
             </th><th>
               {t.cluster.clock}
             </th>
+            <th title={t.cluster.linkHint(status.me)}>{t.cluster.link}</th>
             <th>{t.cluster.sync}</th><th>{t.cluster.certificate}</th><th>
               <span class="hidden">{t.common.actions}</span>
             </th>
@@ -189,6 +190,10 @@
               </td>
               <td data-label={t.cluster.clock} class="number" class:warn={Math.abs(member.clockAheadMs ?? 0) > 250}>
                 {member.clockAheadMs === null ? '' : `${member.clockAheadMs > 0 ? '+' : ''}${member.clockAheadMs} ms`}
+              </td>
+              <td data-label={t.cluster.link} class="number">
+                {member.roundTripUs ? milliseconds(member.roundTripUs) : '–'}
+                {#if member.bitsPerSecond}<div class="soft">{throughput(member.bitsPerSecond)}</div>{/if}
               </td>
               <td data-label={t.cluster.sync} class="number">
                 {member.appendP99Us === null ? '–' : milliseconds(member.appendP99Us)}

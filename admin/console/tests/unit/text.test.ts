@@ -132,6 +132,20 @@ describe('the verdict', () => {
     expect(headline(en, status('no_quorum', null, three))).toBe('No quorum: changes are not possible');
   });
 
+  test('does not advise replacing a member that is only cut off', () => {
+    const cut = [
+      three[0]!,
+      member('hs2', { state: 'unreachable', reachedBy: ['hs3'] }),
+      member('hs3', { stalled: true }),
+      member('hs4', { cutOffFrom: ['hs3'] }),
+    ];
+    expect(reasons(en, status('degraded', 0, cut))).toEqual([
+      { text: 'hs2 runs, but is cut off from the leader (it answers hs3): repair the network between them' },
+      { text: 'hs3 responds but stores no changes: check its disk and network' },
+      { text: 'hs4 does not reach hs3, which may cost the quorum when the leader fails' },
+    ]);
+  });
+
   test('says what is wrong with whom', () => {
     const bad = [
       three[0]!,
