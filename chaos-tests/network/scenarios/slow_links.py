@@ -3,6 +3,7 @@
 import math
 import time
 from collections.abc import Sequence
+from functools import partial
 
 import bucket
 import cluster
@@ -35,7 +36,7 @@ def commit_policies(context: Context) -> None:
     writer = Writer()
     with writer.steadily(members):
         for kind, make in (("realistic", policies.realistic), ("incompressible", policies.incompressible)):
-            for role in ("the leader", "a follower"):
+            for role in ("the leader", "a follower") * context.lab.options.runs:
                 leader = cluster.wait_until_healthy(members)
                 member = leader if role == "the leader" else next(other for other in members if other is not leader)
                 context.results.seconds(
@@ -48,20 +49,22 @@ def commit_policies(context: Context) -> None:
 def catch_up(context: Context) -> None:
     members = cluster.form(context.lab, 3)
     leader, other, behind = members
-    cluster.make_leader(members, leader)
-    behind.run("systemctl stop hsraft")
     writer = Writer()
-    writer.append_entries(leader, ENTRIES_BEHIND)
+    for _ in range(context.lab.options.runs):
+        cluster.shape(context.lab, members, Links())
+        cluster.make_leader(members, leader)
+        behind.run("systemctl stop hsraft")
+        writer.append_entries(leader, ENTRIES_BEHIND)
 
-    cluster.shape(context.lab, members, SLOW)
-    time.sleep(cluster.ADAPTATION_SECS)
-    with writer.steadily([leader, other]):
-        target = leader.status()["committed"]
-        began = time.monotonic()
-        behind.run("systemctl start --no-block hsraft")
-        wait_until(f"{behind.name} has caught up", lambda: _missing_entries(behind, target), GIVE_UP_SECS)
-        context.results.seconds(f"a member {ENTRIES_BEHIND:,} entries behind catches up", time.monotonic() - began)
-        cluster.wait_until_healthy(members)
+        cluster.shape(context.lab, members, SLOW)
+        time.sleep(cluster.ADAPTATION_SECS)
+        with writer.steadily([leader, other]):
+            target = leader.status()["committed"]
+            began = time.monotonic()
+            behind.run("systemctl start --no-block hsraft")
+            wait_until(f"{behind.name} has caught up", partial(_missing_entries, behind, target), GIVE_UP_SECS)
+            context.results.seconds(f"a member {ENTRIES_BEHIND:,} entries behind catches up", time.monotonic() - began)
+            cluster.wait_until_healthy(members)
     _report_writes(context, writer, members, failed_goal=None)
 
 
