@@ -3,10 +3,11 @@
 use std::io;
 
 use openraft::storage::IOFlushed;
-use rocksdb::{ColumnFamily, DB};
+use rocksdb::ColumnFamily;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{oneshot, watch};
 
+use super::open_db::OpenDb;
 use crate::types::{LogId, Types, Vote};
 
 /// The column families.
@@ -89,7 +90,7 @@ pub struct WriteJob {
 
 /// The database and the lock of its folder; dropping the last handle closes both.
 pub struct Database {
-    pub db: DB,
+    pub db: OpenDb,
     pub _lock: Box<dyn Send + Sync>,
     /// Dropped last: whoever waits for it finds the database closed and the folder unlocked.
     pub gone: watch::Sender<()>,

@@ -5,6 +5,7 @@
 //! | `mod.rs` | opening, reading, asking for writes |
 //! | `writer.rs` | the one place that writes: group commit |
 //! | `sync_mark.rs` | the last synced log id and vote, stored outside the database |
+//! | `open_db.rs` | closing, also while the process exits |
 //! | `recover.rs` | what a start finds, and what it refuses |
 //! | `scrub.rs` | everything read once more from the disk |
 //!
@@ -12,6 +13,7 @@
 //! them, and a vote after the entries that came before it; any synced prefix of it is a consistent member.
 
 pub mod database;
+mod open_db;
 mod recover;
 mod scrub;
 pub mod sync_latency;
@@ -101,8 +103,8 @@ impl Store {
         let StoreOptions { folder, disk, entropy, lock, metrics, drills } = options;
         let mark_path = folder.join(sync_mark::FILE);
         world::failpoint!("store.open.before", |error| Err(OpenError::Io(error)));
-        let database =
-            Database { db: open_database(&folder.join("db"), &*disk)?, _lock: lock, gone: watch::Sender::new(()) };
+        let db = open_db::OpenDb::new(open_database(&folder.join("db"), &*disk)?);
+        let database = Database { db, _lock: lock, gone: watch::Sender::new(()) };
         let mark = SyncMark::read(&*disk, &mark_path)?;
         let recovered = recover::recover(&database, &mark)?;
         world::failpoint!("store.open.recovered", |error| Err(OpenError::Io(error)));
