@@ -40,6 +40,9 @@ pub async fn run(cluster: Cluster, by: String) {
         let logged = logged.get_or_insert_with(|| SilenceLog::by_the_leader_before(&state, now));
         for (name, silent) in logged.look(&silence, &seen, &state, now) {
             match silent {
+                true if !cluster.quorum().can_commit() => {
+                    tracing::warn!("member {name} does not respond, and this member has no quorum");
+                }
                 true => tracing::warn!("member {name} does not respond; clients and writes use the other members"),
                 false => tracing::info!("member {name} responds again"),
             }
