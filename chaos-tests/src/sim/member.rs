@@ -223,6 +223,11 @@ async fn start_with_retries(machine: &Machine, world: &World, shared: &Simulatio
                     shared.rolled_back.borrow_mut().insert(machine.number, true);
                     return process_ended(machine.number, shared).await;
                 }
+                // Its operator sets the clock, as the message says.
+                Err(StartError::Raft(raft::StartError::Clock(behind_ms))) => {
+                    trace::event("clock set", machine.number, &[]);
+                    machine.clock.jump(behind_ms);
+                }
                 // The CA was replaced before it joined: the operators create another join token.
                 Err(error) if *error.code() == codes::START_WRONG_PIN || *error.code() == codes::TOKEN_OUTDATED => {
                     trace::event("join token outdated", machine.number, &[]);

@@ -288,6 +288,8 @@ impl Simulation<'_> {
         if self.plan.restarts() {
             self.restart_after_recovery(TIMEOUT)?;
         }
+        // A removed member that lost power stays off, so only their watchdog frees its devices.
+        self.wait_for("devices stay with a machine that is off", TIMEOUT, Self::devices_left_dead_machines)?;
         self.isolate_follower();
         self.run_for(HEALED_WORK)?;
         self.settled = true;
@@ -343,6 +345,11 @@ impl Simulation<'_> {
 
     fn all_connected(&self) -> bool {
         self.shared.devices.borrow().values().all(|device| device.connected.is_some() || device.off)
+    }
+
+    fn devices_left_dead_machines(&self) -> bool {
+        let is_off_for_good = |machine: u64| self.down.get(&machine) == Some(&None);
+        !self.shared.devices.borrow().values().filter_map(|device| device.connected).any(is_off_for_good)
     }
 
     fn any_device(&mut self) -> u64 {

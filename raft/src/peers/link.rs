@@ -274,7 +274,7 @@ impl Link {
     /// How long a small call may take, and how long a connection may make no progress: enough for TCP to send a lost
     /// packet again twice.
     pub fn timeout(&self, timing: Timing) -> Duration {
-        let longest = self.round_trips.iter().max().copied().unwrap_or_default().min(Duration::from_secs(2));
+        let longest = self.longest_round_trip().unwrap_or_default().min(Duration::from_secs(2));
         Duration::from_secs(1) + timing.election_max().max(longest * 4)
     }
 
@@ -292,6 +292,11 @@ impl Link {
 
     pub fn round_trip(&self) -> Option<Duration> {
         self.round_trips.iter().min().copied()
+    }
+
+    /// The longest of the recent samples: the first sign of a queue on the way, or a lost packet.
+    pub fn longest_round_trip(&self) -> Option<Duration> {
+        self.round_trips.iter().max().copied()
     }
 
     pub fn silent_for(&self) -> Duration {

@@ -38,9 +38,12 @@ pub async fn follow_network(core: Arc<MemberCore>, fastest: Timing) {
     let (mut recent, mut logged) = (SlowestRecent::default(), fastest);
     loop {
         let voters = core.status().voters;
+        // A transfer fills the uplink's queue at once, and a lease on a LAN is over before three probes have shown that.
+        let transfer_runs = core.dialer.links.transferred_at().is_some_and(|at| at.elapsed() < PROBE_EVERY * 4);
+        let round_trip_of = if transfer_runs { Link::longest_round_trip } else { Link::round_trip };
         let measure = |link: &Link| {
             let theirs = link.response().map(|response| Timing { election_min_ms: response.election_min_ms });
-            link.answered_within(COUNTS_FOR).then_some((link.round_trip(), theirs))
+            link.answered_within(COUNTS_FOR).then_some((round_trip_of(link), theirs))
         };
         let measured: Vec<_> = voters.iter().filter_map(|voter| core.dialer.links.get(*voter, measure)?).collect();
         let round_trip = measured.iter().filter_map(|(round_trip, _)| *round_trip).max().unwrap_or_default();
