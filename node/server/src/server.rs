@@ -73,7 +73,7 @@ struct Addresses {
 impl Server {
     /// Starts a member, and returns when it serves. The only entry point, for production and simulation alike.
     pub async fn start(options: Options, world: World) -> Result<Server, StartError> {
-        let options = Box::pin(crate::public_address::confirm_before_join(options, &world)).await?;
+        let options = Box::pin(crate::public_address::confirm_before_join(options, &world, || ())).await?;
         let registry = Registry::new();
         let metrics = Metrics::new(&registry)?;
         let placeholder = placeholder(&options, &world)?;

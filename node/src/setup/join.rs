@@ -76,7 +76,14 @@ pub async fn join(
             return Err(Problem::of(&codes::START_CERTIFICATE, text));
         }
         print_notice("checking that this machine and the members reach each other");
-        options = public_address::confirm_before_join(options, world).await.map_err(|error| problem(&error))?;
+        let warning = format!(
+            "warning: that member runs an older version and cannot check this machine's address; if the members do not \
+             reach {}, this one will not become a voter",
+            options.peer_advertise
+        );
+        options = public_address::confirm_before_join(options, world, || print_notice(&warning))
+            .await
+            .map_err(|error| problem(&error))?;
         if options.address_source == AddressSource::Learned {
             print_notice(&format!("the members reach this machine at {}", options.peer_advertise));
         }

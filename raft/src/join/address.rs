@@ -97,17 +97,17 @@ pub struct AddressCheck<'a> {
     pub within: Duration,
 }
 
-/// The address at which all running members reach this machine.
-pub async fn check_address(check: &AddressCheck<'_>, world: &World) -> Result<String, StartError> {
+/// The address at which all running members reach this machine; none: the member that was asked cannot check it.
+pub async fn check_address(check: &AddressCheck<'_>, world: &World) -> Result<Option<String>, StartError> {
     let (token, nonce) = (JoinCredential::read(check.token)?, world.entropy.bytes());
     let (begun, mut failing_since) = (Instant::now(), None);
     let rounds = async {
         loop {
             let asked_at = Instant::now();
             let (error, give_up_at) = match ask_any(check, &token, nonce, world).await {
-                Ok(None) => return Ok(check.advertise.to_owned()),
+                Ok(None) => return Ok(None),
                 Ok(Some((dialled, response))) => match judge(check, dialled, &response, &*world.net).await {
-                    Ok(address) => return Ok(address),
+                    Ok(address) => return Ok(Some(address)),
                     Err(why) => {
                         (StartError::AddressUnreachable(why), *failing_since.get_or_insert(asked_at) + REPEAT_FOR)
                     }
