@@ -30,7 +30,10 @@ impl Simulation<'_> {
             Fault::OtherDisksSlow { sync, .. } => sync * 4,
             _ => Duration::ZERO,
         };
-        self.disturb(grace);
+        self.disturb(grace + self.time_to_catch_up());
+        if let Fault::LargeWrite { bytes, .. } = fault {
+            self.large_write_bytes += bytes;
+        }
         let only_slows = matches!(
             fault,
             Fault::Distance { .. }
@@ -45,11 +48,19 @@ impl Simulation<'_> {
 
     /// Every member runs and has caught up, and no fault lasts.
     pub fn is_intact(&self) -> bool {
+        self.repairs.is_empty() && self.is_whole(self.plan.machines()) && self.have_caught_up()
+    }
+
+    fn have_caught_up(&self) -> bool {
         let revisions: Vec<u64> = self.revisions().values().map(|revision| revision.0).collect();
         let newest = revisions.iter().copied().max().unwrap_or_default();
-        self.repairs.is_empty()
-            && self.is_whole(self.plan.machines())
-            && revisions.iter().all(|revision| newest - revision <= CAUGHT_UP_LAG_MAX)
+        revisions.iter().all(|revision| newest - revision <= CAUGHT_UP_LAG_MAX)
+    }
+
+    /// The majority that a fault leaves may need a member that still lacks a snapshot, with all large writes in it.
+    fn time_to_catch_up(&self) -> Duration {
+        let network = self.wide_area.as_ref().filter(|_| !self.have_caught_up());
+        network.map_or(Duration::ZERO, |network| network.conditions().time_to_send(self.large_write_bytes))
     }
 
     pub fn liveness(&self, statuses: &BTreeMap<u64, RaftStatus>) -> Liveness {

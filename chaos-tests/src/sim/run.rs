@@ -98,6 +98,8 @@ pub(super) struct Simulation<'a> {
     pub wide_area: Option<WideArea>,
     /// The last fault or repair.
     pub undisturbed_from: Duration,
+    /// Of all large writes so far.
+    pub large_write_bytes: usize,
     pub machines: BTreeMap<u64, Arc<Machine>>,
     pub devices: BTreeMap<u64, Arc<Machine>>,
     pub shared: Rc<SimulationContext>,
@@ -194,6 +196,7 @@ impl Simulation<'_> {
             net,
             wide_area,
             undisturbed_from: Duration::ZERO,
+            large_write_bytes: 0,
             machines,
             devices,
             shared,
