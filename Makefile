@@ -64,7 +64,7 @@ package:
 # begins with the package of OLD_RELEASE, which is built once from the history; OLD_DEB=FILE names another.
 NETWORK ?= --jobs 2 --report network.md all
 OLD_RELEASE ?= d730167
-OLD_DEB ?= $(if $(filter all upgrade,$(NETWORK)),dist/old/$(OLD_RELEASE).deb)
+OLD_DEB ?= $(if $(filter all upgrade join-older,$(NETWORK)),dist/old/$(OLD_RELEASE).deb)
 NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \
 	nft=nftables ping=iputils-ping openssl=openssl pgrep=procps
 

@@ -13,12 +13,12 @@ from system import ScenarioError, wait_until
 # The cluster's timing follows a change of the network within this time.
 ADAPTATION_SECS = 15
 RECOVERY_SECS = 60
+INIT = f"hsraft init https://{SERVER_NAME} --cert fullchain.pem --key privkey.pem"
 
 
 def init(machine: Machine) -> str:
     """Returns the printed line for the next two machines."""
-    command = f"hsraft init https://{SERVER_NAME} --cert fullchain.pem --key privkey.pem"
-    return printed_line(machine.run(f"{command} --advertise {machine.host.address}"), "hsraft join")
+    return printed_line(machine.run(f"{INIT} --advertise {machine.host.address}"), "hsraft join")
 
 
 def new_join_line(member: Machine) -> str:

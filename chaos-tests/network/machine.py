@@ -85,6 +85,11 @@ class Machine:
         )
         self.transcript.clear()
 
+    def configure(self, section: str, settings: str) -> None:
+        """Adds indented lines to a top-level section of the configuration file."""
+        before, _, after = f"\n{self.file(CONFIG).read_text()}".partition(f"\n{section}:\n")
+        self.file(CONFIG).write_text(f"{before.rstrip()}\n{section}:\n{settings}{after}")
+
     def save_logs(self, folder: Path) -> None:
         """Also works while the machine is off."""
         (folder / f"{self.name}.commands").write_text("".join(self.transcript))

@@ -13,8 +13,8 @@ import re
 import signal
 import subprocess
 import sys
-from collections.abc import Iterable
-from contextlib import ExitStack
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -129,8 +129,22 @@ class Network:
         """Like `cut`, from every host that exists or is added later."""
         _nft(self._router, f"add element ip links isolated {{ {host.address} }}")
 
+    def drop_large_packets(self, host: Host) -> None:
+        """Those of full size to this host, as on a path with a small MTU and no ICMP, until `heal`."""
+        _nft(self._router, f"add element ip links small_mtu {{ {host.address} }}")
+
     def heal(self) -> None:
-        _nft(self._router, "flush set ip links cut\nflush set ip links isolated")
+        _nft(self._router, "\n".join(f"flush set ip links {name}" for name in ("cut", "isolated", "small_mtu")))
+
+    @contextmanager
+    def without_hairpin(self, host: Host) -> Iterator[None]:
+        """Meanwhile the host does not reach itself at its public address."""
+        chain = "chain forward { type filter hook forward priority filter; iifname inner oifname inner drop; }"
+        _nft(host.nat_namespace, f"table ip hairpin {{\n{chain}\n}}")
+        try:
+            yield
+        finally:
+            _nft(host.nat_namespace, "delete table ip hairpin")
 
     def publish(self, hosts: Iterable[Host]) -> None:
         """Replaces the A records of the server's name."""
@@ -164,12 +178,14 @@ class Network:
                 set distant { type ipv4_addr . ipv4_addr; }
                 set cut { type ipv4_addr . ipv4_addr; }
                 set isolated { type ipv4_addr; }
+                set small_mtu { type ipv4_addr; }
                 chain loss { }
                 chain arrival {
                     type filter hook prerouting priority mangle
                     ip saddr @isolated drop
                     ip daddr @isolated drop
                     ip saddr . ip daddr @cut drop
+                    ip daddr @small_mtu meta length > 1400 drop
                     iifname "delay" accept
                     jump loss
                     ip saddr . ip daddr @distant meta mark set 1

@@ -23,7 +23,7 @@ from types import FrameType
 from admin_api import ApiError
 from lab import Lab, Options
 from report import Results, render
-from scenarios import bad_address, create, failover, round_trip, slow_links, upgrade
+from scenarios import bad_address, create, failover, health, learned_address, round_trip, slow_links, upgrade
 from scenarios.context import Context
 from system import ScenarioError
 
@@ -32,6 +32,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "round-trip": round_trip.run,
     "failover": failover.lose_leader,
     "create": create.run,
+    "both-limits": slow_links.run_at_both_limits,
     "partial-partition": failover.cut_leader_from_two,
     "far-member": failover.lose_near_member,
     "bad-address": bad_address.run,
@@ -39,7 +40,11 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "relay": slow_links.fill_uplink_with_relay_traffic,
     "catch-up": slow_links.catch_up,
     "policy": slow_links.commit_policies,
+    "health": health.run,
     "upgrade": upgrade.run,
+    "join-older": upgrade.join_older_cluster,
+    "no-hairpin": learned_address.without_hairpin,
+    "hairpin": learned_address.with_hairpin,
 }
 
 # The programs that are needed, and the Debian packages that have them.
@@ -80,7 +85,7 @@ def parse_arguments() -> argparse.Namespace:
     choices = [*SCENARIOS, "all"]
     add("scenarios", nargs="+", choices=choices, metavar="SCENARIO", help=", ".join(choices))
     add("--deb", type=existing_path, required=True, metavar="FILE", help="the package to test")
-    add("--old-deb", type=existing_path, metavar="FILE", help="the package that `upgrade` starts from")
+    add("--old-deb", type=existing_path, metavar="FILE", help="the package that `upgrade` and `join-older` start from")
     add("--tailscale", type=existing_path, required=True, metavar="DIR", help="has tailscaled and tailscale")
     add("--runs", type=positive, default=10, metavar="N", help="runs of each time that has a goal (10)")
     add("--repeat", type=positive, default=1, metavar="N", help="runs of each whole scenario, on a new cluster (1)")
@@ -90,8 +95,8 @@ def parse_arguments() -> argparse.Namespace:
     add("--report", type=Path, metavar="FILE", help="also write the table there")
     arguments = parser.parse_args()
 
-    if arguments.old_deb is None and {"upgrade", "all"} & set(arguments.scenarios):
-        parser.error("the scenario `upgrade` needs --old-deb")
+    if arguments.old_deb is None and {"upgrade", "join-older", "all"} & set(arguments.scenarios):
+        parser.error("the scenarios `upgrade` and `join-older` need --old-deb")
     if arguments.subnet + arguments.jobs > 256:
         parser.error("--subnet and --jobs reach beyond 10.77.255")
     for program in ("tailscaled", "tailscale"):

@@ -35,6 +35,12 @@ def run(*command: str | Path, stdin: str = "") -> str:
     return result.stdout
 
 
+def require(output: str, *phrases: str) -> None:
+    """Fails unless a command has printed all of them."""
+    if missing := [phrase for phrase in phrases if phrase not in " ".join(output.split())]:
+        raise ScenarioError(f"{missing} is missing from:\n{output}")
+
+
 def start(*command: str | Path, log: Path) -> subprocess.Popen[bytes]:
     """Starts a daemon, which `end` ends."""
     with log.open("ab") as file:

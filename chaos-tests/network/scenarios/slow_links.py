@@ -9,7 +9,7 @@ import bucket
 import cluster
 import policies
 from admin_api import ApiError
-from machine import CONFIG, SERVICE_ENVIRONMENT, Machine
+from machine import SERVICE_ENVIRONMENT, Machine
 from network import Links
 from scenarios.context import Context
 from system import ScenarioError, wait_until
@@ -19,6 +19,7 @@ from writer import Writer
 SLOW_MBIT = 2
 SLOW = Links(round_trip_ms=70, uplink_mbit=SLOW_MBIT)
 SLOWEST = Links(round_trip_ms=70, uplink_mbit=1)
+FARTHEST = Links(round_trip_ms=250, uplink_mbit=SLOW_MBIT)
 GIVE_UP_SECS = 240
 
 ENTRIES_BEHIND = 10_000
@@ -44,6 +45,32 @@ def commit_policies(context: Context) -> None:
                 )
         cluster.wait_until_healthy(members)
     _report_writes(context, writer, members, failed_goal=None)
+
+
+def run_at_both_limits(context: Context) -> None:
+    """The longest round trip and the slowest uplink that the README names, together."""
+    members = context.lab.machines(3)
+    cluster.shape(context.lab, members, FARTHEST)
+    context.lab.network.publish(member.host for member in members)
+    line = cluster.init(members[0])
+    for member in members[1:]:
+        member.run(line)
+    cluster.wait_for_voters(members, 3)
+    writer = Writer()
+    for _ in range(context.lab.options.runs):
+        leader = cluster.wait_until_healthy(members)
+        followers = [member for member in members if member is not leader]
+        with writer.steadily(members):
+            took = _commit_policy(context, members, followers[0], policies.realistic())
+        context.results.seconds("realistic 1 MB policy, set at a follower", took)
+        time.sleep(cluster.ADAPTATION_SECS)
+        began = time.monotonic()
+        context.lab.network.isolate(leader.host)
+        context.results.seconds("leader vanishes", writer.first_acknowledgement(followers, GIVE_UP_SECS) - began)
+        context.lab.network.heal()
+        writer.first_acknowledgement([leader], cluster.RECOVERY_SECS)
+    cluster.wait_until_healthy(members)
+    context.results.count("acknowledged writes that are lost", writer.count_lost(members), goal=0)
 
 
 def catch_up(context: Context) -> None:
@@ -185,8 +212,7 @@ def _configure_backups(member: Machine, endpoint: str) -> None:
     settings = (
         f"  backup_url: s3://{bucket.NAME}/hsraft\n  backup_s3:\n    endpoint: {endpoint}\n    allow_http: true\n"
     )
-    before, _, after = member.file(CONFIG).read_text().partition("\ncluster:\n")
-    member.file(CONFIG).write_text(f"{before}\ncluster:\n{settings}{after}")
+    member.configure("cluster", settings)
     member.file(SERVICE_ENVIRONMENT).write_text("AWS_ACCESS_KEY_ID=test\nAWS_SECRET_ACCESS_KEY=test\n")
     member.file(SERVICE_ENVIRONMENT).chmod(0o600)
     member.run(f"{WITH_CREDENTIALS} hsraft configtest && hsraft restart")

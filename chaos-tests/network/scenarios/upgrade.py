@@ -8,7 +8,7 @@ from pathlib import Path
 import cluster
 from machine import Machine
 from scenarios.context import Context
-from system import ScenarioError, wait_until
+from system import ScenarioError, require, wait_until
 from writer import Writer
 
 
@@ -26,6 +26,20 @@ def run(context: Context) -> None:
         context.results.count(f"failed writes at members that were not restarting, {walk}", failed)
         context.results.count(f"acknowledged writes that are lost, {walk}", writer.count_lost(members), goal=0)
         members[0].run("hsraft verify --cluster")
+
+
+def join_older_cluster(context: Context) -> None:
+    """An older member cannot dial the new machine back."""
+    members = cluster.form(context.lab, 3, context.lab.options.old_package)
+    first, *_, last = members
+    last.run("hsraft leave --force")
+    last.wipe()
+    last.install(context.lab.options.package)
+    output = last.run(f"{cluster.new_join_line(first)} --advertise {last.host.address}")
+    require(output, "cannot check this machine's address")
+    cluster.wait_for_voters(members, 3)
+    cluster.wait_until_healthy(members)
+    context.results.say("the join warns and succeeds")
 
 
 def _replace_program(members: Sequence[Machine], member: Machine, package: Path, writer: Writer) -> int:

@@ -1,0 +1,47 @@
+"""`hsraft init` behind NAT without `--advertise`."""
+
+import cluster
+from machine import Machine, printed_line
+from network import Links
+from scenarios.context import Context
+from system import require
+
+
+def with_hairpin(context: Context) -> None:
+    """The first member finds its address among the DNS records."""
+    members = _prepare(context)
+    line = printed_line(members[0].run(cluster.INIT), "hsraft join")
+    require(line, f"join {members[0].host.address}")
+    _join_others(context, members, line)
+
+
+def without_hairpin(context: Context) -> None:
+    """It takes its private address, and the messages lead to a working cluster."""
+    members = _prepare(context)
+    first, second, _ = members
+    public, private = first.host.address, first.host.private_address
+    with context.lab.network.without_hairpin(first.host):
+        output = first.run(cluster.INIT)
+        require(output, f"the private address {private}")
+        line = printed_line(output, "hsraft join").replace(private, public)
+        setting = f"peer_advertise_addr: {public}:7443"
+        require(second.attempt(line).stdout, f"cannot reach {first.name} at its address {private}", setting)
+        first.configure("cluster", f"  {setting}\n")
+        first.run("systemctl restart hsraft")
+        _join_others(context, members, line)
+
+
+def _prepare(context: Context) -> list[Machine]:
+    members = context.lab.machines(3)
+    cluster.shape(context.lab, members, Links(round_trip_ms=70, uplink_mbit=10))
+    context.lab.network.publish(member.host for member in members)
+    return members
+
+
+def _join_others(context: Context, members: list[Machine], line: str) -> None:
+    for member in members[1:]:
+        member.run(line)
+    cluster.wait_for_voters(members, 3)
+    cluster.wait_until_healthy(members)
+    failures = sum(member.attempt("hsraft check").returncode != 0 for member in members)
+    context.results.count("members at which `hsraft check` fails", failures, goal=0)
