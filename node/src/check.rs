@@ -57,7 +57,8 @@ const SYNCS: usize = 200;
 const SYNCS_WITHIN: Duration = Duration::from_secs(10);
 const TRIPS: usize = 7;
 const TRIP_WITHIN: Duration = Duration::from_secs(2);
-const NAME_WITHIN: Duration = Duration::from_secs(5);
+/// The system's resolver repeats a lost query after five seconds.
+const NAME_WITHIN: Duration = Duration::from_secs(12);
 
 /// Everything, for programs.
 #[derive(Serialize)]

@@ -14,7 +14,10 @@ use futures::future::join_all;
 use tokio::time::timeout;
 use world::World;
 
-use super::findings::{CheckResult, CheckVerdict, line};
+use super::{
+    NAME_WITHIN,
+    findings::{CheckResult, CheckVerdict, line},
+};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 const WHY: &str = "clients without a direct connection meet at a relay, and both must reach the same one";
@@ -44,7 +47,7 @@ async fn list(global: &GlobalOptions) -> Result<RelayList, Problem> {
 async fn dial(relay: &RelayNode, world: &World) -> Vec<Answer> {
     let mut addresses: Vec<IpAddr> = [&relay.ipv4, &relay.ipv6].iter().filter_map(|text| text.parse().ok()).collect();
     if relay.ipv4.is_empty() || relay.ipv6.is_empty() {
-        let records = timeout(ANSWER_WITHIN, world.net.resolve(&relay.host_name)).await.ok().and_then(Result::ok);
+        let records = timeout(NAME_WITHIN, world.net.resolve(&relay.host_name)).await.ok().and_then(Result::ok);
         let is_open = |ip: &IpAddr| if ip.is_ipv4() { relay.ipv4.is_empty() } else { relay.ipv6.is_empty() };
         addresses.extend(records.unwrap_or_default().into_iter().filter(is_open));
     }
