@@ -28,6 +28,9 @@ use crate::{
 /// answer of a majority: 650 ms on a LAN, or twelve unanswered heartbeats. By then the other members have
 /// elected another leader (450 to 600 ms).
 const MISSED_CHECKS_MAX: u32 = 8;
+/// The same while probes still pass between it and a majority: traffic that suddenly fills its uplink delays a
+/// heartbeat for as long as TCP needs to send it again.
+const MISSED_CHECKS_IN_CONTACT_MAX: u32 = 32;
 
 /// Detects that a leader has lost its quorum.
 #[derive(Default)]
@@ -66,19 +69,19 @@ impl QuorumMonitor {
         Some(now + timing.heartbeat())
     }
 
-    fn alone(&self) -> bool {
-        self.deaf >= MISSED_CHECKS_MAX
+    fn alone(&self, is_in_contact: bool) -> bool {
+        self.deaf >= if is_in_contact { MISSED_CHECKS_IN_CONTACT_MAX } else { MISSED_CHECKS_MAX }
     }
 }
 
 /// The term this member leads, when others vote as well, and when a majority last answered it.
 fn leading(raft: &RaftHandle) -> Option<(u64, Option<Instant>)> {
-    let metrics = raft.metrics();
+    let answered = raft.metrics().borrow_watched().last_quorum_acked.map(|acked| acked.into_inner().real());
+    // From the channel that wakes the monitor. openraft updates the other one later, so it may not show the election yet.
+    let metrics = raft.server_metrics();
     let now = metrics.borrow_watched();
-    let voters = now.membership_config.membership().voter_ids();
-    let others = voters.filter(|voter| *voter != now.id).count();
-    let answered = now.last_quorum_acked.map(|acked| acked.into_inner().real());
-    (now.state == ServerState::Leader && others > 0).then_some((now.current_term, answered))
+    let others = now.membership_config.membership().voter_ids().filter(|voter| *voter != now.id).count();
+    (now.state == ServerState::Leader && others > 0).then_some((now.vote.leader_id.term, answered))
 }
 
 fn reaches_majority(raft: &RaftHandle, dialer: &Dialer) -> bool {
@@ -89,7 +92,7 @@ fn reaches_majority(raft: &RaftHandle, dialer: &Dialer) -> bool {
     };
     let within = dialer.timing().election_max() + PROBE_EVERY;
     let answers =
-        |id: u64| id == me || dialer.links.get(MemberId(id), |link| link.answered_within(within)) == Some(true);
+        |id: u64| id == me || dialer.links.get(MemberId(id), |link| link.in_contact_within(within)) == Some(true);
     let sets = membership.membership().get_joint_config();
     sets.iter().all(|voters| voters.iter().filter(|voter| answers(**voter)).count() > voters.len() / 2)
 }
@@ -124,7 +127,7 @@ pub async fn watch_engine(
         let steps_back = monitor.deaf > 0 && !reaches_majority(&raft, &dialer);
         raft.pause_heartbeats(steps_back && !mutants::is_active("lone-leader-sends-heartbeats"));
         leadership.send_if_modified(|known| {
-            let news = Leadership { term, leader, alone: monitor.alone() };
+            let news = Leadership { term, leader, alone: monitor.alone(!steps_back) };
             let changed = *known != news;
             if news.alone && !known.alone {
                 tracing::warn!(term, "leader without quorum: refusing writes");
@@ -171,22 +174,33 @@ mod tests {
         // The process stood still for a minute: that alone says nothing.
         let mut now = start + Duration::from_secs(60);
         for _ in 1..MISSED_CHECKS_MAX {
-            assert!(!monitor.alone());
+            assert!(!monitor.alone(false));
             now = monitor.check(Some((1, Some(start + millis(200)))), timing, now).unwrap();
         }
-        assert!(!monitor.alone());
+        assert!(!monitor.alone(false));
         now = monitor.check(Some((1, Some(start + millis(200)))), timing, now).unwrap();
-        assert!(monitor.alone());
+        assert!(monitor.alone(false));
         monitor.check(Some((1, Some(now))), timing, now);
-        assert!(!monitor.alone(), "a majority answers again");
+        assert!(!monitor.alone(false), "a majority answers again");
         for _ in 0..MISSED_CHECKS_MAX {
             monitor.check(Some((1, None)), timing, now + millis(300));
         }
-        assert!(monitor.alone());
+        assert!(monitor.alone(false));
         monitor.check(Some((2, None)), timing, now + millis(300));
-        assert!(!monitor.alone(), "another term begins anew");
+        assert!(!monitor.alone(false), "another term begins anew");
         monitor.check(None, timing, now);
-        assert!(!monitor.alone());
+        assert!(!monitor.alone(false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leader_in_contact_with_a_majority_waits_longer() {
+        let (timing, mut now) = (Timing::lan(), Instant::now());
+        let mut monitor = QuorumMonitor::default();
+        for missed in 0..=MISSED_CHECKS_IN_CONTACT_MAX {
+            now = monitor.check(Some((1, None)), timing, now).unwrap();
+            assert_eq!(monitor.alone(false), missed >= MISSED_CHECKS_MAX);
+            assert_eq!(monitor.alone(true), missed == MISSED_CHECKS_IN_CONTACT_MAX);
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -197,7 +211,7 @@ mod tests {
             // A round trip of seven heartbeats.
             let answered = (check >= 7).then(|| start + timing.heartbeat() * (check / 7 - 1) * 7);
             monitor.check(Some((1, answered)), timing, start + timing.heartbeat() * check);
-            assert!(!monitor.alone(), "check {check}");
+            assert!(!monitor.alone(false), "check {check}");
         }
     }
 }

@@ -75,6 +75,7 @@ impl MemberCore {
 
     pub fn answer_probe(&self, from: MemberId) -> ProbeResponse {
         let links = &self.dialer.links;
+        links.probed_by(from);
         ProbeResponse {
             connections: links.counts_for(from),
             election_min_ms: self.needed_timing.borrow().election_min_ms,

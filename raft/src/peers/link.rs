@@ -115,6 +115,12 @@ impl Links {
         incoming.push((from, id, meter));
     }
 
+    pub fn probed_by(&self, caller: MemberId) {
+        if let Some(link) = self.inner().outgoing.get_mut(&caller) {
+            link.probed_at = Some(Instant::now());
+        }
+    }
+
     /// For [`ProbeResponse::connections`].
     pub fn counts_for(&self, caller: MemberId) -> Vec<(u64, ByteCounts)> {
         let inner = self.inner();
@@ -140,6 +146,8 @@ pub struct Link {
     connections: Vec<Connection>,
     created_at: Instant,
     answered_at: Option<Instant>,
+    /// When the other member's last probe arrived.
+    probed_at: Option<Instant>,
     /// None also from members that run d730167 or older: they answer that they know no such call.
     response: Option<ProbeResponse>,
     round_trips: VecDeque<Duration>,
@@ -193,6 +201,7 @@ impl Link {
             connections: Vec::new(),
             created_at: Instant::now(),
             answered_at: None,
+            probed_at: None,
             response: None,
             round_trips: VecDeque::new(),
             throughput: None,
@@ -305,6 +314,11 @@ impl Link {
 
     pub fn answered_within(&self, span: Duration) -> bool {
         self.answered_at.is_some_and(|at| at.elapsed() < span)
+    }
+
+    /// A probe of the other member counts too: it sends one after the answer to its last, on another connection.
+    pub fn in_contact_within(&self, span: Duration) -> bool {
+        self.answered_at.max(self.probed_at).is_some_and(|at| at.elapsed() < span)
     }
 
     /// The last answer. A member that gives one also reads compressed frames.
