@@ -86,7 +86,7 @@ class Machine:
         self.transcript.clear()
 
     def configure(self, section: str, settings: str) -> None:
-        """Adds indented lines to a top-level section of the configuration file."""
+        """Adds lines to a section of the configuration file. Both are given with their indentation."""
         before, _, after = f"\n{self.file(CONFIG).read_text()}".partition(f"\n{section}:\n")
         self.file(CONFIG).write_text(f"{before.rstrip()}\n{section}:\n{settings}{after}")
 

@@ -66,7 +66,7 @@ def run(context: Context) -> None:
 
 def _misdirect_relay(members: list[Machine]) -> None:
     first, second, third = members
-    third.configure("derp", f"  server:\n    ipv4: {second.host.address}\n")
+    third.configure("  server", f"    ipv4: {second.host.address}\n")
     third.run("hsraft restart")
     cluster.wait_until_healthy(members)
     result = first.attempt("hsraft check")
