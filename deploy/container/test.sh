@@ -79,7 +79,11 @@ stop() {
 }
 ends() { # CODE TEXT COMMAND…: it refuses with this code and one line that says so
     local code=0 said
-    said=$(timeout 120 "${@:3}" 2>&1) || code=$?
+    timeout 120 "${@:3}" >"$work/said" 2>&1 &
+    wait $! || code=$?
+    # As the end of a container does: a listener that was just starting can miss the script's signal.
+    kill -KILL -- "-$!" 2>/dev/null || true
+    said=$(<"$work/said")
     [[ $code = "$1" && $said = *"$2"* && $(wc -l <<<"$said") = 1 ]] || fail "${*:3}: exit $code, $said"
 }
 are_one() {
