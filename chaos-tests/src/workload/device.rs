@@ -7,7 +7,8 @@ use std::{cell::RefCell, net::SocketAddr, rc::Rc, time::Duration};
 use anyhow::{Context, Result, bail};
 use netmap::client_map::ClientMap;
 use state_machine::NodeId;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
 use world::World;
 
 use super::SimulationContext;
@@ -172,16 +173,18 @@ impl SimulatedClient {
         let period = Duration::from_millis(700 + self.world.entropy.below(2500));
         let mut next_news = Instant::now();
         let mut telling = None;
+        let mut heard_at = Instant::now();
         loop {
             tokio::select! { biased;
-                frame = stream.next() => {
-                    self.remember(&frame?, first, server)?;
-                    first = false;
+                // The stream's own watchdog starts again whenever another branch ends.
+                frame = timeout_at(heard_at + crate::client::stream::WATCHDOG, stream.next()) => {
+                    self.remember(&frame.context("the stream fell silent")??, first, server)?;
+                    (first, heard_at) = (false, Instant::now());
                 }
                 output = async { telling.as_mut().expect("looked at only while there is one").await }, if telling.is_some() => {
                     telling = None;
                     next_news = Instant::now() + period;
-                    // A failed update is repeated; the stream has its own watchdog.
+                    // A failed update is repeated; the watchdog ends a dead stream.
                     if let Err(error) = output {
                         let error: anyhow::Error = error;
                         tracing::debug!(device = self.number, %error, "an update failed");
