@@ -27,6 +27,11 @@ use crate::{
 pub const PROBE_EVERY: Duration = Duration::from_millis(250);
 /// The round trip is the shortest of this many samples: a lost packet delays one of them, distance delays all.
 const SAMPLES: usize = 3;
+/// No sample counts as longer in [`Link::timeout`].
+const SAMPLE_MAX: Duration = Duration::from_secs(2);
+/// The same for a sample that no other confirms: it may span the time in which the other member was frozen or cut off,
+/// and must not delay closing a connection that dies next.
+const LONE_SAMPLE_MAX: Duration = Duration::from_millis(400);
 /// So many bytes that have not arrived are a transfer; fewer are ordinary traffic.
 const BACKLOG_BYTES: u64 = 16 << 10;
 /// A transfer may pause for as long as it has run, up to this: closing its connection would throw the work away.
@@ -283,8 +288,11 @@ impl Link {
     /// How long a small call may take, and how long a connection may make no progress: enough for TCP to send a lost
     /// packet again twice.
     pub fn timeout(&self, timing: Timing) -> Duration {
-        let longest = self.longest_round_trip().unwrap_or_default().min(Duration::from_secs(2));
-        Duration::from_secs(1) + timing.election_max().max(longest * 4)
+        let mut samples: Vec<_> = self.round_trips.iter().copied().collect();
+        samples.sort_unstable();
+        let longest = samples.pop().unwrap_or_default().min(LONE_SAMPLE_MAX);
+        let confirmed = samples.pop().unwrap_or_default().min(SAMPLE_MAX);
+        Duration::from_secs(1) + timing.election_max().max(longest.max(confirmed) * 4)
     }
 
     pub fn append_failed(&mut self) {
@@ -412,6 +420,16 @@ mod tests {
         assert_eq!(link.close_stalled(TIMEOUT), []);
         advance(TIMEOUT).await;
         assert_eq!(link.close_stalled(TIMEOUT), [Lane::Log]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn timeout_follows_one_slow_answer_only_part_of_the_way() {
+        let mut link = Link::new();
+        let seen = [8, 8, 1700, 8, 1500, 3000, 3000].map(|took| {
+            link.answered(Duration::from_millis(took), None);
+            link.timeout(Timing::lan()).as_millis()
+        });
+        assert_eq!(seen, [1300, 1300, 2600, 2600, 7000, 7000, 9000]);
     }
 
     #[tokio::test(start_paused = true)]
