@@ -152,6 +152,12 @@ pub struct OidcOptions {
     /// Mail addresses; empty: all.
     pub allowed_users: Vec<String>,
     pub console: ConsoleRoles,
+    /// The claim that names the user: its name, or a dotted path.
+    pub username_claim: String,
+    /// The same for the groups.
+    pub groups_claim: String,
+    /// Unknown keys below `oidc`. Each may be a restriction that is not in force, so nobody signs in at this member.
+    pub misspelled: Vec<String>,
     /// Whether a mail address counts only when the provider has verified it.
     pub email_verified_required: bool,
     /// Whether a node's key ends with the token.
@@ -166,7 +172,10 @@ pub struct OidcOptions {
 /// Who has which role in the console: mail addresses, `oidc:<group>`, and for `user` also `*`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConsoleRoles {
+    pub owner: Vec<String>,
     pub admin: Vec<String>,
+    pub network_admin: Vec<String>,
+    pub it_admin: Vec<String>,
     pub read_only: Vec<String>,
     pub user: Vec<String>,
 }
@@ -174,7 +183,8 @@ pub struct ConsoleRoles {
 impl ConsoleRoles {
     /// Whether nobody has a role.
     pub fn is_empty(&self) -> bool {
-        self.admin.is_empty() && self.read_only.is_empty() && self.user.is_empty()
+        let ConsoleRoles { owner, admin, network_admin, it_admin, read_only, user } = self;
+        [owner, admin, network_admin, it_admin, read_only, user].iter().all(|people| people.is_empty())
     }
 }
 

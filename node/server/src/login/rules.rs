@@ -142,6 +142,9 @@ mod tests {
             allowed_groups: vec![],
             allowed_users: vec![],
             console: Default::default(),
+            username_claim: "preferred_username".into(),
+            groups_claim: "groups".into(),
+            misspelled: vec![],
             email_verified_required: true,
             use_expiry_from_token: false,
             pkce: Pkce::S256,
@@ -205,8 +208,11 @@ mod tests {
 
     #[test]
     fn the_highest_role_holds_and_an_unverified_address_gives_none() {
-        let roles =
-            ConsoleRoles { admin: vec!["ann@example.com".into()], read_only: vec!["oidc:/dev".into()], user: vec![] };
+        let roles = ConsoleRoles {
+            admin: vec!["ann@example.com".into()],
+            read_only: vec!["oidc:/dev".into()],
+            ..ConsoleRoles::default()
+        };
         let unverified = Claims { email_verified: false, ..ann() };
         let unauthenticated_from =
             Claims { email: "oidc:/dev".into(), groups: vec!["ann@example.com".into()], ..ann() };
