@@ -1,16 +1,22 @@
-//! Authentication and authorization with API keys.
+//! Authentication with API keys.
 //!
 //! A key is found by its public prefix and proved by comparing SHA-256 in constant time. Requests through the unix
 //! socket carry none: who may open the socket is the operating system's decision.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Mutex, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use api::key_format;
 use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use state_machine::{ApiKey, ApiKeyRole, Command, State, Timestamp, UserId, codes};
+use base64::{Engine, prelude::BASE64_STANDARD};
+use state_machine::{ApiKey, ApiKeyId, Command, Creator, Role, State, Timestamp, UserId, codes};
 use subtle::ConstantTimeEq;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
@@ -20,18 +26,23 @@ use tokio::{
 
 use crate::{
     Api, CATCH_UP,
-    access::{self, Permission},
+    access::{ChangeRates, Rights},
     console::{idempotency::IdempotencyKey, session},
+    status::ApiError,
     throttle::Throttle,
 };
 
-/// The caller's name in the audit log.
+/// Who makes a request.
 #[derive(Clone, Debug)]
 pub struct Caller {
     /// `cli`, `api key <prefix> from <address>` or `oidc <person> from <address>`.
     pub by: String,
-    /// The user whose objects the caller is restricted to; none: no restriction.
-    pub own: Option<UserId>,
+    /// When the request began.
+    pub rights: Arc<Rights>,
+    /// None on the unix socket.
+    pub key: Option<ApiKeyId>,
+    /// The person behind the key: its user, or its creator.
+    pub person: Option<UserId>,
     /// Of a request that may come twice.
     pub request: Option<IdempotencyKey>,
 }
@@ -39,7 +50,25 @@ pub struct Caller {
 impl Caller {
     /// Anyone with access to the unix socket.
     pub fn local() -> Caller {
-        Caller { by: "cli".into(), own: None, request: None }
+        Caller { by: "cli".into(), rights: Rights::of_role(Role::Owner).into(), key: None, person: None, request: None }
+    }
+
+    pub fn with_key(by: String, key: &ApiKey, rights: Rights) -> Caller {
+        let person = key.user.or(key.creator.as_ref().and_then(|creator| creator.user));
+        Caller { by, rights: rights.into(), key: Some(key.id), person, request: None }
+    }
+
+    /// What its key may do in a later state; none if the key is not valid there.
+    pub fn rights_in(&self, state: &State, now: Timestamp) -> Option<Rights> {
+        match self.key {
+            Some(key) => Rights::of_valid_key(state, state.api_keys().get(&key)?, now),
+            None => Some((*self.rights).clone()),
+        }
+    }
+
+    /// For the keys that it creates.
+    pub fn as_creator(&self) -> Creator {
+        Creator { name: self.name().to_owned(), user: self.person }
     }
 
     /// Who it is, wherever it calls from.
@@ -55,6 +84,7 @@ impl Caller {
 #[derive(Default)]
 pub struct AuthState {
     throttle: Throttle,
+    pub change_rates: ChangeRates,
     /// When a key's last use was last written to the log, by prefix.
     touched: Mutex<BTreeMap<String, Instant>>,
 }
@@ -69,28 +99,7 @@ pub enum AuthError {
     /// Too many failures from this address; it may try again after so long.
     RateLimited(Duration),
     /// The role of the key lacks the permission.
-    Forbidden(&'static str),
-}
-
-/// Who calls with this key. `path` is for the log, `need` says what a key must be for it.
-pub async fn authorize(
-    api: &Api,
-    text: &str,
-    from: Option<IpAddr>,
-    path: &str,
-    need: Permission,
-) -> Result<Caller, AuthError> {
-    let (key, caller) = authenticate(api, text, from, path).await?;
-    permit(&key, need).map(|()| caller)
-}
-
-/// Whether a key has this permission.
-pub fn permit(key: &ApiKey, need: Permission) -> Result<(), AuthError> {
-    // The permissions of an OAuth client are its scopes, which only `/api/v2` evaluates.
-    if !key.scopes.is_empty() {
-        return Err(AuthError::Forbidden("this is the secret of an OAuth client, which only /api/v2 accepts"));
-    }
-    access::check(key.role, need).map_err(AuthError::Forbidden)
+    Forbidden(ApiError),
 }
 
 /// Counts a failed authentication by address.
@@ -120,12 +129,9 @@ pub async fn authenticate(
         // The tabs of an ended session fail many times at once, and have to learn that it ended.
         return Err(if session::is_session(text) { AuthError::InvalidKey } else { error });
     };
-    // A user's key without its user would be everybody's.
-    if (key.role == ApiKeyRole::User) != key.user.is_some() {
-        return Err(AuthError::InvalidKey);
-    }
+    let rights = Rights::of_valid_key(&api.backend.latest(), &key, api.now()).ok_or(AuthError::InvalidKey)?;
     touch(api, &key);
-    let caller = Caller { by: session::caller_name(&key, from), own: key.user, request: None };
+    let caller = Caller::with_key(session::caller_name(&key, from), &key, rights);
     Ok((key, caller))
 }
 
@@ -191,6 +197,15 @@ pub fn bearer(headers: &HeaderMap) -> Option<&str> {
     let text = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, key) = text.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then_some(key.trim())
+}
+
+/// User name and password of Basic (RFC 7617).
+pub fn basic(headers: &HeaderMap) -> Option<(String, String)> {
+    let text = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, rest) = text.split_once(' ')?;
+    let bytes = BASE64_STANDARD.decode(rest.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let (name, password) = std::str::from_utf8(&bytes).ok()?.split_once(':')?;
+    Some((name.to_owned(), password.to_owned()))
 }
 
 /// Records the last use of the key in the background, at most every `TOUCH_EVERY`.

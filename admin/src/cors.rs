@@ -4,13 +4,13 @@
 //! itself, so no cookies are involved.
 
 use axum::{
-    extract::{Request, State as Shared},
+    extract::Request,
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header},
     middleware::Next,
     response::{IntoResponse, Response},
 };
 
-use crate::{Api, console};
+use crate::{Api, console, request::Shared};
 
 /// CORS headers that are added to replies.
 const HEADERS: [(HeaderName, HeaderValue); 3] = [

@@ -20,7 +20,7 @@ use state_machine::{
 };
 
 use crate::{
-    RouterOptions,
+    Api, RouterOptions,
     backend::{Backend, BackendError, RefusableResult},
     cluster::view::{MemberContact, RaftView},
     router_over,
@@ -45,6 +45,11 @@ const START: u64 = 1_767_225_600_000;
 impl FakeCluster {
     /// Founded, with member `hs1`.
     pub fn new() -> Arc<FakeCluster> {
+        FakeCluster::at_level(state_machine::FEATURE_LEVEL)
+    }
+
+    /// The same, founded by an older program.
+    pub fn at_level(feature_level: u32) -> Arc<FakeCluster> {
         let cluster = FakeCluster {
             state: tokio::sync::watch::Sender::default(),
             now: AtomicU64::new(START),
@@ -59,7 +64,7 @@ impl FakeCluster {
             peer_address: "10.0.0.1:7443".into(),
             client_url: "https://hs1.example.com".into(),
             version: "0.1.0".into(),
-            feature_level: state_machine::FEATURE_LEVEL,
+            feature_level,
             ..Member::default()
         };
         let settings = Settings {
@@ -69,6 +74,14 @@ impl FakeCluster {
         };
         cluster.apply(Command::Found { cluster_id: "c1".into(), member, settings, secrets: Vec::new() }).unwrap();
         Arc::new(cluster)
+    }
+
+    /// Another cluster that continues from this one's state.
+    pub fn fork(&self) -> Arc<FakeCluster> {
+        let fork = FakeCluster::new();
+        fork.state.send_replace(self.latest());
+        *fork.rng.lock().unwrap() = *self.rng.lock().unwrap();
+        fork
     }
 
     /// One command, by the log.
@@ -93,6 +106,11 @@ impl FakeCluster {
 
     /// The API over it, with or without asking for keys.
     pub fn router(self: &Arc<FakeCluster>, trusted: bool) -> axum::Router {
+        router_over(self.api(trusted))
+    }
+
+    /// What its handlers hold.
+    pub(crate) fn api(self: &Arc<FakeCluster>, trusted: bool) -> Api {
         let (for_rng, for_clock) = (self.clone(), self.clone());
         let options = RouterOptions {
             send_test_event: Arc::new(|webhook, _| {
@@ -109,10 +127,10 @@ impl FakeCluster {
             leaving: tokio_util::sync::CancellationToken::new(),
             trusted,
             policy_file: false,
-            console_provider: false,
+            console_provider: None,
             drills_freeze: Vec::new(),
         };
-        router_over(self.clone(), options)
+        Api::new(self.clone(), options)
     }
 
     /// Calls the API as the command line of this machine does, over a socket.

@@ -19,7 +19,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use axum::{
     Router,
-    extract::{ConnectInfo, Request, State as Shared},
+    extract::{ConnectInfo, Request},
     http::header,
     middleware::{self, Next},
     response::Response,
@@ -29,9 +29,13 @@ use tonic::{Code, Status};
 
 use crate::{
     Api,
-    access::{self, Permission},
-    auth::{self, AuthError, Caller},
-    request::POLICY_BODY_BYTES_MAX,
+    access::{
+        Permission,
+        middleware::{Interface, admit},
+    },
+    auth::{AuthError, Caller},
+    request::{POLICY_BODY_BYTES_MAX, Shared},
+    v1,
 };
 
 /// Generated from `proto/headscale/v1/headscale.proto`.
@@ -116,24 +120,22 @@ async fn authorize_call(api: &Api, call: &CallMetadata) -> Result<Caller, Status
         return Err(coded(status, &codes::UNAUTHORIZED));
     };
     let method = call.path.rsplit('/').next().unwrap_or_default();
-    let need = access::permission_of_method(method);
-    let caller =
-        auth::authorize(api, key.trim(), call.from, &call.path, need).await.map_err(|denied| match denied {
+    admit(api, Interface::Grpc, key.trim(), call.from, &call.path, permission_of_method(method)).await.map_err(
+        |denied| match denied {
             AuthError::InvalidKey => coded(Status::unauthenticated("invalid token"), &codes::UNAUTHORIZED),
             AuthError::RateLimited(wait) => coded(
                 Status::resource_exhausted(format!("too many failed attempts; try again in {} s", wait.as_secs() + 1)),
                 &codes::TOO_OFTEN,
             ),
-            AuthError::Forbidden(why) => coded(Status::permission_denied(why), &codes::FORBIDDEN),
-        })?;
-    // What a user's key may see is cut out of REST's requests; here it may only ask how the member is.
-    match caller.own.is_some() && need != Permission::AnyKey {
-        true => {
-            let why = "a user's API key works over REST only: https://…/api/v1";
-            Err(coded(Status::permission_denied(why), &codes::FORBIDDEN))
-        }
-        false => Ok(caller),
-    }
+            AuthError::Forbidden(error) => error.into(),
+        },
+    )
+}
+
+/// A method has the permission of the route of REST that has its name.
+pub(crate) fn permission_of_method(name: &str) -> Permission {
+    let route = v1::ROUTES.iter().find(|route| route.documented.iter().any(|operation| operation.id == name));
+    route.map_or(Permission::UNKNOWN, |route| route.permission)
 }
 
 /// The same table as for REST: its codes are gRPC's; ours travels beside them.

@@ -11,8 +11,10 @@
 //! | `grpc.rs`, `grpc/` | the same operations for Headscale's own command line |
 //! | `cluster/` | members, leadership, join tokens |
 //! | `console.rs`, `console/` | the web console, its sessions, and the lists it shows |
-//! | `route.rs`, `access.rs`, `authorization.rs` | how a route is declared; what each role may do; the check of each request |
+//! | `route.rs` | how a route is declared |
+//! | `access.rs`, `access/` | what each role may do, and the check of each request and change |
 //! | `auth.rs`, `throttle.rs` | API keys, and how often one may fail |
+//! | `new_keys.rs` | secrets of new keys, and their creators in lists |
 //! | `openapi.rs`, `openapi/` | OpenAPI, Swagger and a page, from one table |
 //! | `transfer.rs` | rows of a Headscale into the cluster and back |
 //! | `status.rs` | refusal → HTTP status, one table |
@@ -21,7 +23,6 @@
 
 mod access;
 mod auth;
-mod authorization;
 mod backend;
 mod cluster;
 mod console;
@@ -29,6 +30,7 @@ mod cors;
 #[cfg(test)]
 mod fake_cluster;
 mod grpc;
+mod new_keys;
 mod openapi;
 mod policy_warnings;
 mod request;
@@ -56,7 +58,7 @@ use axum::{
     routing::get,
 };
 use futures::future::BoxFuture;
-use state_machine::{State, Timestamp, Webhook};
+use state_machine::{Command, CommandResult, RequestId, State, Timestamp, Webhook};
 use tokio_util::sync::CancellationToken;
 
 use crate::{auth::AuthState, backend::Backend, request::Query, status::ApiError};
@@ -87,8 +89,8 @@ pub struct RouterOptions {
     pub trusted: bool,
     /// This member reads the policy from a file (`policy.mode: file`), so the API cannot set it.
     pub policy_file: bool,
-    /// People can sign in to the console with the login provider.
-    pub console_provider: bool,
+    /// With a login provider: whether this member's file gives anybody a role in the console.
+    pub console_provider: Option<bool>,
     /// No drill begins within these spans: from, until.
     pub drills_freeze: Vec<(Timestamp, Timestamp)>,
     /// Pages from these origins (`https://ui.example.com`, or `*`) may ask from a browser.
@@ -102,16 +104,15 @@ pub struct RouterOptions {
 /// `axum::extract::ConnectInfo<SocketAddr>` as an extension, so that failures are counted by address. On the unix socket
 /// ([`RouterOptions::trusted`]) no key is asked for.
 pub fn router(cluster: raft::Cluster, options: RouterOptions) -> Router {
-    router_over(Arc::new(cluster), options)
+    router_over(Api::new(Arc::new(cluster), options))
 }
 
-fn router_over(backend: Arc<dyn Backend>, options: RouterOptions) -> Router {
-    let api = Api { backend, options: Arc::new(options), guard: Arc::default() };
+fn router_over(api: Api) -> Router {
     let v1 = route::router(v1::ROUTES)
         .merge(v1::legacy::router())
         .merge(route::router(cluster::ROUTES))
         .merge(route::router(transfer::ROUTES))
-        .layer(middleware::from_fn_with_state(api.clone(), authorization::check));
+        .layer(middleware::from_fn_with_state(api.clone(), access::middleware::check_v1));
     Router::new()
         .nest("/api/v1", v1)
         .nest("/api/v2", v2::router(&api))
@@ -149,58 +150,94 @@ struct Api {
     backend: Arc<dyn Backend>,
     options: Arc<RouterOptions>,
     guard: Arc<AuthState>,
+    /// Limits the states that handlers read.
+    reader: Option<Arc<access::Rights>>,
 }
 
 impl Api {
+    fn new(backend: Arc<dyn Backend>, options: RouterOptions) -> Api {
+        Api { backend, options: Arc::new(options), guard: Arc::default(), reader: None }
+    }
+
+    fn seen_by(&self, caller: &auth::Caller) -> Api {
+        Api { reader: Some(caller.rights.clone()), ..self.clone() }
+    }
+
+    fn visible(&self, state: Arc<State>) -> Arc<State> {
+        match &self.reader {
+            Some(rights) => rights.view(state),
+            None => state,
+        }
+    }
+
+    /// What this member has applied; may lag.
+    fn latest(&self) -> Arc<State> {
+        self.visible(self.backend.latest())
+    }
+
+    /// What is certainly current, if that can be had soon.
+    async fn confirm_soon(&self) -> Option<Arc<State>> {
+        tokio::time::timeout(CATCH_UP.max(self.backend.confirm_time()), self.backend.confirm()).await.ok()?.ok()
+    }
+
     /// The state to answer from: what is certainly current, because consoles change at one member and look at another.
     /// Without a majority that cannot be had; then what this member has is better than nothing.
     /// `?consistency=local` does not ask around, `?consistency=linearizable` wants certainty or an error.
     async fn read(&self, query: &Query) -> Result<Arc<State>, ApiError> {
         match query.get("consistency") {
-            None => match tokio::time::timeout(CATCH_UP.max(self.backend.confirm_time()), self.backend.confirm()).await
-            {
-                Ok(Ok(state)) => Ok(state),
-                _ => {
-                    stale::mark();
-                    Ok(self.backend.latest())
-                }
-            },
-            Some("local") => Ok(self.backend.latest()),
-            Some("linearizable") => Ok(self.backend.confirm().await?),
+            None => Ok(self.visible(self.confirm_soon().await.unwrap_or_else(|| {
+                stale::mark();
+                self.backend.latest()
+            }))),
+            Some("local") => Ok(self.latest()),
+            Some("linearizable") => self.current().await,
             Some(other) => Err(ApiError::invalid(format!("consistency is {other:?}; it can be local or linearizable"))),
         }
     }
 
     /// The state to look things up in before changing them: what another member answered a moment ago is in it.
     async fn current(&self) -> Result<Arc<State>, ApiError> {
-        Ok(self.backend.confirm().await?)
+        Ok(self.visible(self.backend.confirm().await?))
     }
 
     /// Has a command done; afterwards [`Backend::latest`] shows it.
-    async fn propose(
-        &self,
-        caller: &auth::Caller,
-        command: state_machine::Command,
-    ) -> Result<state_machine::Outcome, ApiError> {
+    async fn propose(&self, caller: &auth::Caller, command: Command) -> Result<state_machine::Outcome, ApiError> {
         Ok(self.ask(caller, command).await??)
     }
 
     /// [`Api::propose`] for callers who want to know a refusal from a failure.
-    async fn ask(
-        &self,
-        caller: &auth::Caller,
-        command: state_machine::Command,
-    ) -> Result<state_machine::CommandResult, backend::BackendError> {
-        match &caller.request {
-            Some(request) => self.backend.propose_as(request.next(), &caller.by, command).await,
-            None => self.backend.propose(&caller.by, command).await,
-        }
+    async fn ask(&self, caller: &auth::Caller, command: Command) -> Result<CommandResult, ApiError> {
+        self.ask_as(caller, caller.request.as_ref().map(|request| request.next()), command).await
     }
 
-    /// Randomness for a secret that is shown once; the same when the request is repeated.
-    fn random(&self, caller: &auth::Caller) -> Random {
+    /// The one way from a handler to the log: every command is checked here.
+    async fn ask_as(
+        &self,
+        caller: &auth::Caller,
+        id: Option<RequestId>,
+        command: Command,
+    ) -> Result<CommandResult, ApiError> {
+        let (state, now) = (self.backend.latest(), self.now());
+        if let Some(answer) = id.and_then(|id| state.answer_to(id)) {
+            return Ok(answer.clone());
+        }
+        // A caller can keep a request open until it has lost its rights.
+        let still = caller.rights_in(&state, now);
+        let still = still.ok_or_else(|| ApiError::unauthorized("the API key is no longer valid"))?;
+        let first = access::authorize(&state, &caller.rights, now, &command)?;
+        let ground = first.max(access::authorize(&state, &still, now, &command)?);
+        self.guard.change_rates.count(ground, caller.rights.own, now)?;
+        let command = access::prepare(&state, caller.as_creator(), ground, now, command);
+        Ok(match id {
+            Some(id) => self.backend.propose_as(id, &caller.by, command).await?,
+            None => self.backend.propose(&caller.by, command).await?,
+        })
+    }
+
+    /// Randomness for a secret that is shown once. A repeated request gets the same for the same `name`.
+    fn random(&self, caller: &auth::Caller, name: &str) -> Random {
         match &caller.request {
-            Some(request) => request.random(&self.options.token_key),
+            Some(request) => request.random(&self.options.token_key, name),
             None => self.options.random.clone(),
         }
     }

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use policy::{ParsedPolicy, UnmatchedKind, UnmatchedName};
 use state_machine::State;
 
+use crate::cluster::upgrade::loss_warning;
+
 /// More are not of use to anybody.
 const ABSENT_SHOWN: usize = 20;
 
@@ -13,7 +15,13 @@ const ABSENT_SHOWN: usize = 20;
 pub(crate) fn policy_warnings(parsed: &ParsedPolicy, state: &State) -> Vec<String> {
     let mut absent = parsed.policy.absent(&state.inventory_to_check(&parsed.policy));
     absent.retain(|name| name.kind != UnmatchedKind::Tag);
-    parsed.warnings.iter().map(ToString::to_string).chain(shown(&absent)).collect()
+    parsed
+        .warnings
+        .iter()
+        .map(ToString::to_string)
+        .chain(shown(&absent))
+        .chain(loss_warning(state, &parsed.policy))
+        .collect()
 }
 
 fn shown(absent: &[UnmatchedName]) -> Vec<String> {

@@ -31,6 +31,7 @@ pub fn of_refusal(refusal: &Refusal) -> (StatusCode, GrpcCode) {
         Refusal::Taken { .. } => (StatusCode::CONFLICT, GrpcCode::AlreadyExists),
         Refusal::Invalid { .. } => (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument),
         Refusal::UserHasNodes { .. } => (StatusCode::BAD_REQUEST, GrpcCode::FailedPrecondition),
+        Refusal::UserSuspended { .. } => (StatusCode::CONFLICT, GrpcCode::FailedPrecondition),
         Refusal::KeyUnknown => (StatusCode::NOT_FOUND, GrpcCode::NotFound),
         Refusal::KeyExpired => (StatusCode::BAD_REQUEST, GrpcCode::FailedPrecondition),
         Refusal::KeyUsed => (StatusCode::BAD_REQUEST, GrpcCode::FailedPrecondition),
@@ -135,6 +136,17 @@ impl ApiError {
             hsr: &codes::FORBIDDEN,
             message: message.into(),
         }
+    }
+
+    /// A user without an administrator's role has reached a limit.
+    pub fn over_quota(message: impl Into<String>) -> ApiError {
+        let (status, code) = (StatusCode::TOO_MANY_REQUESTS, GrpcCode::ResourceExhausted);
+        ApiError { status, code, hsr: &codes::QUOTA, message: message.into() }
+    }
+
+    /// The request is well-formed, but contradicts an earlier one.
+    pub fn unprocessable(hsr: &'static codes::ErrorCode, message: impl Into<String>) -> ApiError {
+        ApiError { status: StatusCode::UNPROCESSABLE_ENTITY, ..ApiError::unfit(hsr, message) }
     }
 
     /// The body is longer than anybody needs.

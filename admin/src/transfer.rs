@@ -1,15 +1,15 @@
 //! `/api/v1/cluster/import` and `/export`: rows with their ids, into the cluster and out of it.
 
 use api::transfer::{ExportedTailnet, ImportTarget, Imported};
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use state_machine::{Command, ImportedRows, Outcome};
 
 use crate::{
     Api,
-    access::Permission::{Read, Write},
+    access::{Scope::Cluster, read, write},
     auth::Caller,
     openapi::REPLY,
-    request::{Json, Query},
+    request::{Json, Query, Shared},
     route::{Route, routes},
     status::ApiError,
 };
@@ -19,10 +19,10 @@ mod tests;
 
 /// The paths, below `/api/v1`.
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/cluster/import" => place, Read, "ImportStatus", "Show the existing objects that an import would meet", &[], &[], REPLY;
-    POST "/cluster/import" => import, Write, "Import", "Import a batch of rows of another server's database", &[], &[("batch", "object")], REPLY;
+    GET "/cluster/import" => place, read(Cluster), "ImportStatus", "Show the existing objects that an import would meet", &[], &[], REPLY;
+    POST "/cluster/import" => import, write(Cluster), "Import", "Import a batch of rows of another server's database", &[], &[("batch", "object")], REPLY;
     // Not a GET: hashes are nothing for keys that may only read.
-    POST "/cluster/export" => export, Write, "Export", "Export the tailnet as rows of another server's database", &[], &[], REPLY;
+    POST "/cluster/export" => export, write(Cluster), "Export", "Export the tailnet as rows of another server's database", &[], &[], REPLY;
 };
 
 async fn place(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ImportTarget>, ApiError> {

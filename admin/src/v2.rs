@@ -6,7 +6,6 @@
 //! | file | holds |
 //! |---|---|
 //! | `oauth.rs` | client credentials for a token that any member takes |
-//! | `scope.rs` | what a caller may do, by Tailscale's names |
 //! | `keys.rs`, `devices.rs`, `acl.rs`, `dns.rs`, `settings.rs`, `users.rs` | a resource each |
 
 mod acl;
@@ -14,7 +13,6 @@ mod devices;
 mod dns;
 mod keys;
 pub(crate) mod oauth;
-mod scope;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -30,6 +28,13 @@ use serde_json::json;
 
 use crate::{
     Api,
+    access::{
+        self,
+        Scope::{
+            ApiKeys, AuthKeys, DeviceAttributes, Devices, Dns, OauthClients, Policy, Routes, Services, Settings, Users,
+        },
+        read, write,
+    },
     openapi::{NONE, Operation, REPLY},
     route::{self, Route, routes},
     status::ApiError,
@@ -48,50 +53,52 @@ const UNSUPPORTED: &[&str] = &[
     "webhooks",
 ];
 
-const KEYS: &[&str] = &["auth_keys", "oauth_keys", "api_access_tokens"];
-
 /// Needs no scope: its caller has no token yet.
 const TOKEN: &[Route<()>] = routes! { "/api/v2":
     POST "/oauth/token" => oauth::token, (), "CreateAccessToken", "Exchange client credentials for a token valid for an hour (form fields: client_id, client_secret, scope)", &[], &[], REPLY;
 };
 
-/// A caller needs any one of the scopes; to read, its `:read` is enough.
-pub(crate) const ROUTES: &[Route<&[&str]>] = routes! { "/api/v2":
-    GET "/tailnet/{tailnet}/keys" => keys::list, KEYS, "V2ListKeys", "List auth keys, OAuth clients and API keys, as far as the scopes allow", &[("all", "boolean")], &[], REPLY;
-    POST "/tailnet/{tailnet}/keys" => keys::create, KEYS, "V2CreateKey", "Create an auth key, or with keyType client an OAuth client", &[], &[("keyType", "string"), ("capabilities", "object"), ("expirySeconds", "integer"), ("description", "string"), ("scopes", "string[]"), ("tags", "string[]")], REPLY;
-    GET "/tailnet/{tailnet}/keys/{keyId}" => keys::one, KEYS, "V2GetKey", "Show a key, without its secret", &[], &[], REPLY;
-    PUT "/tailnet/{tailnet}/keys/{keyId}" => keys::change, KEYS, "V2ChangeKey", "Change an OAuth client; its secret stays", &[], &[("description", "string"), ("scopes", "string[]"), ("tags", "string[]")], REPLY;
-    DELETE "/tailnet/{tailnet}/keys/{keyId}" => keys::delete, KEYS, "V2DeleteKey", "Delete a key", &[], &[], NONE;
-    GET "/tailnet/{tailnet}/devices" => devices::list, &["devices:core"], "V2ListDevices", "List devices; any field can be a filter", &[("fields", "string"), ("tags", "string"), ("hostname", "string")], &[], REPLY;
-    GET "/device/{deviceId}" => devices::one, &["devices:core"], "V2GetDevice", "Show a device", &[("fields", "string")], &[], REPLY;
-    DELETE "/device/{deviceId}" => devices::delete, &["devices:core"], "V2DeleteDevice", "Delete a device", &[], &[], NONE;
-    POST "/device/{deviceId}/authorized" => devices::authorize, &["devices:core"], "V2AuthorizeDevice", "Approve a device", &[], &[("authorized", "boolean")], NONE;
-    POST "/device/{deviceId}/ip" => devices::set_address, &["devices:core"], "V2SetDeviceAddress", "Set the address of a device", &[], &[("ipv4", "string")], NONE;
-    POST "/device/{deviceId}/name" => devices::rename, &["devices:core"], "V2RenameDevice", "Rename a device", &[], &[("name", "string")], NONE;
-    POST "/device/{deviceId}/tags" => devices::set_tags, &["devices:core"], "V2TagDevice", "Set the tags of a device", &[], &[("tags", "string[]")], NONE;
-    POST "/device/{deviceId}/key" => devices::set_key, &["devices:core"], "V2SetDeviceKey", "Set whether the key of a device expires", &[], &[("keyExpiryDisabled", "boolean")], NONE;
-    POST "/device/{deviceId}/expire" => devices::expire, &["devices:core"], "V2ExpireDevice", "Expire the key of a device now", &[], &[], NONE;
-    GET "/device/{deviceId}/routes" => devices::routes, &["devices:routes"], "V2GetDeviceRoutes", "List the advertised and enabled routes of a device", &[], &[], REPLY;
-    POST "/device/{deviceId}/routes" => devices::set_routes, &["devices:routes"], "V2SetDeviceRoutes", "Set the enabled routes of a device", &[], &[("routes", "string[]")], REPLY;
-    GET "/device/{deviceId}/attributes" => devices::attributes, &["devices:posture_attributes", "devices:core"], "V2GetDeviceAttributes", "List the attributes of a device", &[], &[], REPLY;
-    GET "/tailnet/{tailnet}/acl" => acl::show, &["policy_file"], "V2GetPolicy", "Show the policy, with an ETag; application/hujson returns the original text", &[], &[], REPLY;
-    POST "/tailnet/{tailnet}/acl" => acl::set, &["policy_file"], "V2SetPolicy", "Set the policy (the body itself); If-Match protects against concurrent changes", &[], &[("acls", "object[]")], REPLY;
-    POST "/tailnet/{tailnet}/acl/validate" => acl::validate, &["policy_file"], "V2ValidatePolicy", "Validate a policy, or run a list of tests", &[], &[("acls", "object[]")], REPLY;
-    GET "/tailnet/{tailnet}/dns/nameservers" => dns::nameservers, &["dns"], "V2GetNameservers", "List the name servers", &[], &[], REPLY;
-    POST "/tailnet/{tailnet}/dns/nameservers" => dns::set_nameservers, &["dns"], "V2SetNameservers", "Set the name servers", &[], &[("dns", "string[]")], REPLY;
-    GET "/tailnet/{tailnet}/dns/searchpaths" => dns::search_paths, &["dns"], "V2GetSearchPaths", "List the search domains", &[], &[], REPLY;
-    POST "/tailnet/{tailnet}/dns/searchpaths" => dns::set_search_paths, &["dns"], "V2SetSearchPaths", "Set the search domains", &[], &[("searchPaths", "string[]")], REPLY;
-    GET "/tailnet/{tailnet}/dns/split-dns" => dns::split, &["dns"], "V2GetSplitDns", "List the split DNS domains and their name servers", &[], &[], REPLY;
-    PUT "/tailnet/{tailnet}/dns/split-dns" => dns::set_split, &["dns"], "V2SetSplitDns", "Replace all split DNS domains", &[], &[("corp.example.com", "string[]")], REPLY;
-    PATCH "/tailnet/{tailnet}/dns/split-dns" => dns::change_split, &["dns"], "V2ChangeSplitDns", "Change some split DNS domains; null removes one", &[], &[("corp.example.com", "string[]")], REPLY;
-    GET "/tailnet/{tailnet}/dns/preferences" => dns::preferences, &["dns"], "V2GetDnsPreferences", "Show whether MagicDNS is enabled", &[], &[], REPLY;
-    POST "/tailnet/{tailnet}/dns/preferences" => dns::set_preferences, &["dns"], "V2SetDnsPreferences", "Enable or disable MagicDNS", &[], &[("magicDNS", "boolean")], REPLY;
-    GET "/tailnet/{tailnet}/dns/configuration" => dns::configuration, &["dns"], "V2GetDns", "Show the whole DNS configuration", &[], &[], REPLY;
-    POST "/tailnet/{tailnet}/dns/configuration" => dns::set_configuration, &["dns"], "V2SetDns", "Replace the whole DNS configuration", &[], &[("nameservers", "object[]"), ("splitDNS", "object"), ("searchPaths", "string[]"), ("preferences", "object")], REPLY;
-    GET "/tailnet/{tailnet}/settings" => settings::show, &["feature_settings"], "V2GetSettings", "Show the settings of the tailnet", &[], &[], REPLY;
-    PATCH "/tailnet/{tailnet}/settings" => settings::change, &["feature_settings"], "V2ChangeSettings", "Change settings, as far as a cluster has them", &[], &[("devicesKeyDurationDays", "integer")], REPLY;
-    GET "/tailnet/{tailnet}/users" => users::list, &["users"], "V2ListUsers", "List users", &[("type", "string"), ("role", "string")], &[], REPLY;
-    GET "/users/{userId}" => users::one, &["users"], "V2GetUser", "Show a user", &[], &[], REPLY;
+/// Every path that needs a key or a token.
+pub(crate) const ROUTES: &[Route] = routes! { "/api/v2":
+    GET "/tailnet/{tailnet}/keys" => keys::list, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2ListKeys", "List auth keys, OAuth clients and API keys, as far as the scopes allow", &[("all", "boolean")], &[], REPLY;
+    POST "/tailnet/{tailnet}/keys" => keys::create, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2CreateKey", "Create an auth key, or with keyType client an OAuth client", &[], &[("keyType", "string"), ("capabilities", "object"), ("expirySeconds", "integer"), ("description", "string"), ("scopes", "string[]"), ("tags", "string[]")], REPLY;
+    GET "/tailnet/{tailnet}/keys/{keyId}" => keys::one, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2GetKey", "Show a key, without its secret", &[], &[], REPLY;
+    PUT "/tailnet/{tailnet}/keys/{keyId}" => keys::change, write(AuthKeys).or(OauthClients).or(ApiKeys), "V2ChangeKey", "Change an OAuth client; its secret stays", &[], &[("description", "string"), ("scopes", "string[]"), ("tags", "string[]")], REPLY;
+    DELETE "/tailnet/{tailnet}/keys/{keyId}" => keys::delete, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2DeleteKey", "Delete a key", &[], &[], NONE;
+    GET "/tailnet/{tailnet}/devices" => devices::list, read(Devices).delegated(), "V2ListDevices", "List devices; any field can be a filter", &[("fields", "string"), ("tags", "string"), ("hostname", "string")], &[], REPLY;
+    GET "/device/{deviceId}" => devices::one, read(Devices).delegated(), "V2GetDevice", "Show a device", &[("fields", "string")], &[], REPLY;
+    DELETE "/device/{deviceId}" => devices::delete, write(Devices).delegated(), "V2DeleteDevice", "Delete a device", &[], &[], NONE;
+    POST "/device/{deviceId}/authorized" => devices::authorize, write(Devices).delegated(), "V2AuthorizeDevice", "Approve a device", &[], &[("authorized", "boolean")], NONE;
+    POST "/device/{deviceId}/ip" => devices::set_address, write(Devices), "V2SetDeviceAddress", "Set the address of a device", &[], &[("ipv4", "string")], NONE;
+    POST "/device/{deviceId}/name" => devices::rename, write(Devices).delegated(), "V2RenameDevice", "Rename a device", &[], &[("name", "string")], NONE;
+    POST "/device/{deviceId}/tags" => devices::set_tags, write(Devices).delegated(), "V2TagDevice", "Set the tags of a device", &[], &[("tags", "string[]")], NONE;
+    POST "/device/{deviceId}/key" => devices::set_key, write(Devices).delegated(), "V2SetDeviceKey", "Set whether the key of a device expires", &[], &[("keyExpiryDisabled", "boolean")], NONE;
+    POST "/device/{deviceId}/expire" => devices::expire, write(Devices).delegated(), "V2ExpireDevice", "Expire the key of a device now", &[], &[], NONE;
+    GET "/device/{deviceId}/routes" => devices::routes, read(Routes).delegated(), "V2GetDeviceRoutes", "List the advertised and enabled routes of a device", &[], &[], REPLY;
+    POST "/device/{deviceId}/routes" => devices::set_routes, write(Routes), "V2SetDeviceRoutes", "Set the enabled routes of a device", &[], &[("routes", "string[]")], REPLY;
+    GET "/device/{deviceId}/attributes" => devices::attributes, read(DeviceAttributes).or(Devices).delegated(), "V2GetDeviceAttributes", "List the attributes of a device", &[], &[], REPLY;
+    GET "/tailnet/{tailnet}/acl" => acl::show, read(Policy), "V2GetPolicy", "Show the policy, with an ETag; application/hujson returns the original text", &[], &[], REPLY;
+    POST "/tailnet/{tailnet}/acl" => acl::set, write(Policy), "V2SetPolicy", "Set the policy (the body itself); If-Match protects against concurrent changes", &[], &[("acls", "object[]")], REPLY;
+    POST "/tailnet/{tailnet}/acl/validate" => acl::validate, read(Policy), "V2ValidatePolicy", "Validate a policy, or run a list of tests", &[], &[("acls", "object[]")], REPLY;
+    GET "/tailnet/{tailnet}/dns/nameservers" => dns::nameservers, read(Dns), "V2GetNameservers", "List the name servers", &[], &[], REPLY;
+    POST "/tailnet/{tailnet}/dns/nameservers" => dns::set_nameservers, write(Dns), "V2SetNameservers", "Set the name servers", &[], &[("dns", "string[]")], REPLY;
+    GET "/tailnet/{tailnet}/dns/searchpaths" => dns::search_paths, read(Dns), "V2GetSearchPaths", "List the search domains", &[], &[], REPLY;
+    POST "/tailnet/{tailnet}/dns/searchpaths" => dns::set_search_paths, write(Dns), "V2SetSearchPaths", "Set the search domains", &[], &[("searchPaths", "string[]")], REPLY;
+    GET "/tailnet/{tailnet}/dns/split-dns" => dns::split, read(Dns), "V2GetSplitDns", "List the split DNS domains and their name servers", &[], &[], REPLY;
+    PUT "/tailnet/{tailnet}/dns/split-dns" => dns::set_split, write(Dns), "V2SetSplitDns", "Replace all split DNS domains", &[], &[("corp.example.com", "string[]")], REPLY;
+    PATCH "/tailnet/{tailnet}/dns/split-dns" => dns::change_split, write(Dns), "V2ChangeSplitDns", "Change some split DNS domains; null removes one", &[], &[("corp.example.com", "string[]")], REPLY;
+    GET "/tailnet/{tailnet}/dns/preferences" => dns::preferences, read(Dns), "V2GetDnsPreferences", "Show whether MagicDNS is enabled", &[], &[], REPLY;
+    POST "/tailnet/{tailnet}/dns/preferences" => dns::set_preferences, write(Dns), "V2SetDnsPreferences", "Enable or disable MagicDNS", &[], &[("magicDNS", "boolean")], REPLY;
+    GET "/tailnet/{tailnet}/dns/configuration" => dns::configuration, read(Dns), "V2GetDns", "Show the whole DNS configuration", &[], &[], REPLY;
+    POST "/tailnet/{tailnet}/dns/configuration" => dns::set_configuration, write(Dns), "V2SetDns", "Replace the whole DNS configuration", &[], &[("nameservers", "object[]"), ("splitDNS", "object"), ("searchPaths", "string[]"), ("preferences", "object")], REPLY;
+    GET "/tailnet/{tailnet}/settings" => settings::show, read(Settings), "V2GetSettings", "Show the settings of the tailnet", &[], &[], REPLY;
+    PATCH "/tailnet/{tailnet}/settings" => settings::change, write(Settings), "V2ChangeSettings", "Change settings, as far as a cluster has them", &[], &[("devicesKeyDurationDays", "integer")], REPLY;
+    GET "/tailnet/{tailnet}/users" => users::list, read(Users).delegated(), "V2ListUsers", "List users", &[("type", "string"), ("role", "string")], &[], REPLY;
+    GET "/users/{userId}" => users::one, read(Users).delegated(), "V2GetUser", "Show a user", &[], &[], REPLY;
+    POST "/users/{userId}/role" => users::set_role, write(Users), "V2SetUserRole", "Set the role of a user", &[], &[("role", "string")], NONE;
+    POST "/users/{userId}/suspend" => users::suspend, write(Users).delegated(), "V2SuspendUser", "Suspend a user", &[], &[], NONE;
+    POST "/users/{userId}/restore" => users::restore, write(Users).delegated(), "V2RestoreUser", "Restore a suspended user", &[], &[], NONE;
+    GET "/tailnet/{tailnet}/vip-services" => no_services, read(Services), "V2ListServices", "List services: none, since they are not supported", &[], &[], REPLY;
 };
 
 /// For the OpenAPI document.
@@ -104,9 +111,14 @@ pub(crate) fn router(api: &Api) -> Router<Api> {
     route::router(ROUTES)
         .fallback(unknown_path)
         .method_not_allowed_fallback(unknown_method)
-        .layer(middleware::from_fn_with_state(api.clone(), scope::check))
+        .layer(middleware::from_fn_with_state(api.clone(), access::middleware::check_v2))
         .merge(route::router(TOKEN))
         .layer(middleware::map_response(as_tailscale_error))
+}
+
+/// Tailscale's Kubernetes operator checks its credentials with this list.
+async fn no_services() -> axum::Json<serde_json::Value> {
+    axum::Json(json!({ "vipServices": [] }))
 }
 
 async fn unknown_path(uri: Uri) -> ApiError {

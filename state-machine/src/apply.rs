@@ -13,12 +13,14 @@ mod import;
 mod login;
 mod members;
 mod nodes;
+mod people;
 mod policy;
 mod pre_auth_keys;
 mod presence;
 mod register;
 mod report;
 mod requests;
+mod roles;
 mod routes;
 mod secrets;
 mod settings;
@@ -93,6 +95,7 @@ impl State {
             Command::SetMemberRole { id, role, insist } => self.set_member_role(id, role, insist),
             Command::SetMemberDraining { id, draining } => self.set_member_draining(id, draining),
             Command::SetMemberAddresses { id, addresses } => self.set_member_addresses(id, addresses),
+            Command::RecordFileSettings { member, hashes } => self.record_file_settings(member, hashes),
             Command::PutSecret { name, secret } => self.replace_secret(name, secret),
             Command::ResealSecrets { seen, secrets, dropped } => self.reseal_secrets(seen, secrets, &dropped),
             Command::ConfirmRecoveryKey { key } => self.confirm_recovery_key(key),
@@ -114,6 +117,9 @@ impl State {
             Command::RenameUser { user, name } => self.rename_user(user, name),
             Command::DeleteUser { user } => self.delete_user(user),
             Command::SetUserRanges { user, ranges } => self.set_user_ranges(user, ranges),
+            Command::SetUserRole { user, role, delegation } => self.set_user_role(user, role, delegation),
+            Command::SuspendUser { user } => self.set_suspended(user, true),
+            Command::RestoreUser { user } => self.set_suspended(user, false),
 
             Command::CreatePreAuthKey { key } => self.create_pre_auth_key(key),
             Command::ExpirePreAuthKey { id } => self.expire_pre_auth_key(id),
@@ -168,6 +174,8 @@ impl State {
 
             Command::BeginSignIn { id, subject, provider } => self.begin_sign_in(id, subject, provider),
             Command::ProveSignIn { id, identity, confirm_sha256 } => self.prove_sign_in(&id, identity, confirm_sha256),
+            Command::RefreshUser { identity } => self.refresh_user(&identity),
+            Command::DenyUser { identity } => self.deny_user(&identity),
             Command::FinishSignIn { id, confirm_sha256, accept, seed } => {
                 self.finish_sign_in(&id, confirm_sha256, accept, seed)
             }

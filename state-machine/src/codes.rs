@@ -63,6 +63,7 @@ table! {
     TOO_MANY_RECORDS 1018, "the node has reached the limit of TXT records", "certificates were asked for again and again; a record lives ten minutes", "wait ten minutes; find out why the certificate authority rejects them: runbook cert-dns";
     CHANGED 1020, "it changed since you read it", "somebody else changed it meanwhile; your change would have undone theirs", "read it again, change that version, and try again; nothing changed";
     NOT_HERE 1021, "this server does not support that", "only Tailscale's own service does", "leave it out; /api/v1/docs lists all operations";
+    USER_SUSPENDED 1030, "the user is suspended", "an administrator has suspended this account", "ask an administrator, who can undo it: hsraft users restore NAME";
     TOKEN_UNKNOWN 1101, "the join token is not known", "it is misspelt, was revoked, or belongs to another cluster", "make a new one: hsraft token create";
     TOKEN_EXPIRED 1102, "the join token has expired", "tokens live 15 minutes unless --ttl says otherwise", "make a new one: hsraft token create";
     TOKEN_USED 1103, "the join token was used already", "a token admits one member", "make a new one: hsraft token create";
@@ -102,6 +103,8 @@ table! {
     FORBIDDEN 2101, "the caller is not allowed to do that", "the API key's role does not allow it", "use a key of another role: hsraft apikeys create";
     UNAUTHORIZED 2102, "the API key is not accepted", "it is misspelt, has expired, or was deleted", "make a new one on a member: hsraft apikeys create";
     TOO_OFTEN 2105, "too many failed attempts from one address", "this makes guessing keys slow", "wait as long as the answer says";
+    QUOTA 2120, "the user has reached a limit", "without an administrator's role a user has a limited number of pre-auth keys and changes", "expire keys that you do not need, wait a minute, or ask an administrator";
+    REQUEST_KEY_REUSED 2121, "the Idempotency-Key was used for another request", "a key stands for one request with one body; nothing changed", "send the request with a new Idempotency-Key";
     TOO_LARGE 2103, "the request is too large", "the size of requests is limited", "send less at once";
     INTERNAL 2104, "internal error", "a bug, or damaged data", "report it with the last lines of the member's log";
 
@@ -230,6 +233,7 @@ impl Refusal {
             Refusal::Taken { .. } => &TAKEN,
             Refusal::Invalid { .. } => &INVALID,
             Refusal::UserHasNodes { .. } => &USER_HAS_NODES,
+            Refusal::UserSuspended { .. } => &USER_SUSPENDED,
             Refusal::KeyUnknown => &KEY_UNKNOWN,
             Refusal::KeyExpired => &KEY_EXPIRED,
             Refusal::KeyUsed => &KEY_USED,

@@ -98,6 +98,11 @@ pub enum Command {
         id: MemberId,
         addresses: Vec<IpAddr>,
     },
+    /// Stores [`Member::file_hashes`].
+    RecordFileSettings {
+        member: MemberId,
+        hashes: BTreeMap<String, u64>,
+    },
     PutSecret {
         name: String,
         secret: SealedSecret,
@@ -181,6 +186,18 @@ pub enum Command {
     SetUserRanges {
         user: UserId,
         ranges: BTreeSet<IpNet>,
+    },
+    SetUserRole {
+        user: UserId,
+        role: Role,
+        delegation: Delegation,
+    },
+    /// Takes all access from a user; deletes nothing.
+    SuspendUser {
+        user: UserId,
+    },
+    RestoreUser {
+        user: UserId,
     },
 
     // keys
@@ -382,6 +399,14 @@ pub enum Command {
         identity: OidcIdentity,
         /// SHA-256 of the token in the confirmation page.
         confirm_sha256: [u8; 32],
+    },
+    /// A complete answer of the provider about a person who may sign in. Creates or updates the user.
+    RefreshUser {
+        identity: OidcIdentity,
+    },
+    /// The same about a user who may not sign in any more: expires the user's nodes, sessions and own keys.
+    DenyUser {
+        identity: OidcIdentity,
     },
     /// The user's decision.
     FinishSignIn {

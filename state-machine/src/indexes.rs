@@ -24,6 +24,8 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Indexes {
     pub users_by_name: OrdMap<String, UserId>,
+    /// By [`User::name_keys`].
+    pub users_by_name_key: OrdMap<(String, UserId), ()>,
     /// Only for non-empty provider ids.
     pub users_by_provider_id: OrdMap<(String, UserId), ()>,
     /// Users with ranges of their own.
@@ -127,6 +129,12 @@ impl Indexes {
     pub fn user(&mut self, old: Option<&User>, new: Option<&User>) {
         let name = |user: &User| (user.name.clone(), user.id);
         replace(&mut self.users_by_name, old.map(name), new.map(name));
+        if let Some(user) = old {
+            user.name_keys().into_iter().for_each(|key| _ = self.users_by_name_key.remove(&(key, user.id)));
+        }
+        if let Some(user) = new {
+            self.users_by_name_key.extend(user.name_keys().into_iter().map(|key| ((key, user.id), ())));
+        }
         let person = |user: &User| (!user.provider_id.is_empty()).then(|| ((user.provider_id.clone(), user.id), ()));
         replace(&mut self.users_by_provider_id, old.and_then(person), new.and_then(person));
         let ranges = |user: &User| (!user.ranges.is_empty()).then_some((user.id, ()));

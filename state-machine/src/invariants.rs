@@ -70,6 +70,13 @@ fn check_users(tables: &Tables) {
         assert!(id.0 >= 1 && id.0 <= tables.cluster.last_user, "user {id} was counted");
         assert!(names.insert(&user.name), "name {:?} is one user's", user.name);
         assert!(user.ranges.iter().all(|range| *range == range.trunc()), "ranges of user {id} are masked");
+        assert!(user.delegation.is_empty() || user.role == Role::DelegatedAdmin, "user {id} is a delegated admin");
+        assert!(user.delegation.users.iter().all(|other| tables.users.contains_key(other)), "{id} manages known users");
+    }
+    for (id, node) in &tables.nodes {
+        let owner = node.user.filter(|_| !node.is_tagged()).and_then(|user| tables.users.get(&user));
+        assert_eq!(node.suspended, owner.is_some_and(|user| user.suspended), "node {id} is suspended with its user");
+        assert!(node.claimed_tags.is_subset(&node.tags), "node {id} has the tags that it claimed");
     }
 }
 

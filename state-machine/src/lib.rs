@@ -13,6 +13,8 @@
 //! | `apply.rs`, `apply/` | the commands, one file per group |
 //! | `allocate.rs`, `free_ranges.rs`, `names.rs`, `primaries.rs` | deterministic choices |
 //! | `policy_input.rs` | the tailnet in the types of the policy compiler |
+//! | `subset.rs` | a part of a state, for callers with limited rights |
+//! | `upgrade_losses.rs` | who loses access at the next feature level |
 //! | `deadlines.rs` | what happens without a request, and when |
 //! | `rows.rs`, `snapshot.rs`, `codec.rs` | storage formats, with versions |
 //! | `invariants.rs` | what must be true after every command |
@@ -36,7 +38,9 @@ mod primaries;
 mod rows;
 mod snapshot;
 mod state;
+mod subset;
 mod tables;
+mod upgrade_losses;
 
 pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature};
 pub use codec::DecodeError;
@@ -44,3 +48,4 @@ pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeRepor
 pub use model::*;
 pub use outcome::{CommandResult, ObjectKind, Outcome, Refusal};
 pub use state::State;
+pub use upgrade_losses::UpgradeLoss;

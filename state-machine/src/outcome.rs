@@ -60,6 +60,9 @@ pub enum Refusal {
     UserHasNodes {
         nodes: u64,
     },
+    UserSuspended {
+        name: String,
+    },
     KeyUnknown,
     KeyExpired,
     KeyUsed,
@@ -186,6 +189,9 @@ impl fmt::Display for Refusal {
             Refusal::Invalid { what, why } => write!(f, "invalid {what}: {why}"),
             Refusal::UserHasNodes { nodes } => {
                 write!(f, "the user still has {nodes} node(s); delete or move them first")
+            }
+            Refusal::UserSuspended { name } => {
+                write!(f, "user {name} is suspended; an administrator can undo that: hsraft users restore {name}")
             }
             Refusal::KeyUnknown => f.write_str("invalid pre auth key"),
             Refusal::KeyExpired => f.write_str("AuthKey expired"),

@@ -1,6 +1,6 @@
 //! The tailnet in the types of the policy compiler.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
     apply::Feature,
@@ -40,22 +40,36 @@ impl State {
         if policy.checks_need_nodes() { self.inventory() } else { self.inventory_of_users() }
     }
 
-    fn inventory_of_users(&self) -> policy::Tailnet {
+    /// [`State::inventory`] without nodes.
+    pub fn inventory_of_users(&self) -> policy::Tailnet {
         let users = self.users().values().map(|row| (row.id.0, Arc::new(self.inventory_user(row)))).collect();
         policy::Tailnet { users, ..policy::Tailnet::default() }
     }
 
-    /// A user for [`State::inventory`]. Roles are not supported: the first user is the owner, all others are
-    /// administrators.
+    /// A user for [`State::inventory`].
     pub fn inventory_user(&self, row: &model::User) -> policy::PolicyUser {
-        let role = if self.founder() == Some(row.id) { policy::UserRole::Owner } else { policy::UserRole::Admin };
+        let mut taken_names = BTreeSet::new();
+        if self.has(Feature::UniqueUserNames) {
+            taken_names = row.name_keys();
+            taken_names.retain(|name| self.users_called(name).next().is_some_and(|oldest| oldest.id < row.id));
+        }
         policy::PolicyUser {
             id: row.id.0,
             name: row.name.clone(),
             email: row.email.clone(),
             provider_id: row.provider_id.clone(),
             groups: row.groups.clone(),
-            role,
+            role: self.role_in_policy(row),
+            taken_names,
+        }
+    }
+
+    /// Before users had roles, the first one was the owner and all others were administrators.
+    pub fn role_in_policy(&self, row: &model::User) -> policy::UserRole {
+        match self.has(Feature::UserRoles) {
+            true => row.role.in_policy(),
+            false if self.founder() == Some(row.id) => policy::UserRole::Owner,
+            false => policy::UserRole::Admin,
         }
     }
 
@@ -64,9 +78,9 @@ impl State {
         self.users().keys().next().copied()
     }
 
-    /// A node for [`State::inventory`]; `None` while it waits for approval: policies ignore it.
+    /// A node for [`State::inventory`]; `None` while it is excluded: policies ignore it.
     pub fn in_inventory(&self, row: &model::Node) -> Option<policy::PolicyNode> {
-        (!row.unapproved).then(|| self.inventory_node(row))
+        (!row.is_excluded()).then(|| self.inventory_node(row))
     }
 
     /// Converts a node. Policies ask only of routers whether they are online, so all other nodes are shown as online.

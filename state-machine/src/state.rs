@@ -162,6 +162,13 @@ impl State {
         self.user(*self.indexes.users_by_name.get(name)?)
     }
 
+    /// The users who have this name or mail address, whatever its case; oldest first.
+    pub fn users_called(&self, name: &str) -> impl Iterator<Item = &Arc<User>> + use<'_> {
+        let key = policy::name_key(name);
+        let range = (key.clone(), UserId(0))..=(key, UserId(u64::MAX));
+        self.indexes.users_by_name_key.range(range).filter_map(|((_, user), ())| self.user(*user))
+    }
+
     /// The user with this identity at a login provider (`issuer/subject`).
     pub fn user_by_provider_id(&self, provider_id: &str) -> Option<&Arc<User>> {
         let from = (provider_id.to_owned(), UserId(0));
@@ -252,6 +259,12 @@ impl State {
 
     pub fn pre_auth_key_by_prefix(&self, prefix: &str) -> Option<&Arc<PreAuthKey>> {
         self.pre_auth_key(*self.indexes.pre_auth_keys_by_prefix.get(prefix)?)
+    }
+
+    /// The keys that register nodes for this user.
+    pub fn pre_auth_keys_of(&self, user: UserId) -> impl Iterator<Item = &Arc<PreAuthKey>> {
+        let range = (user, PreAuthKeyId(0))..=(user, PreAuthKeyId(u64::MAX));
+        self.indexes.pre_auth_keys_by_user.range(range).filter_map(|((_, key), ())| self.pre_auth_key(*key))
     }
 
     pub fn api_keys(&self) -> &OrdMap<ApiKeyId, Arc<ApiKey>> {

@@ -51,7 +51,12 @@ impl State {
     pub(crate) fn put_user(&mut self, user: User) {
         let old = self.tables.users.get(&user.id).cloned();
         self.indexes.user(old.as_deref(), Some(&user));
-        self.tables.users.insert(user.id, Arc::new(user));
+        let (id, suspension_changed) = (user.id, old.is_some_and(|old| old.suspended != user.suspended));
+        self.tables.users.insert(id, Arc::new(user));
+        if suspension_changed {
+            let owned: Vec<_> = self.nodes_of_user(id).filter(|node| !node.is_tagged()).cloned().collect();
+            owned.into_iter().for_each(|node| self.put_node((*node).clone()));
+        }
     }
 
     pub(crate) fn drop_user(&mut self, id: UserId) {
@@ -60,7 +65,8 @@ impl State {
         }
     }
 
-    pub(crate) fn put_node(&mut self, node: Node) {
+    pub(crate) fn put_node(&mut self, mut node: Node) {
+        node.suspended = !node.is_tagged() && node.user.and_then(|id| self.user(id)).is_some_and(|user| user.suspended);
         let id = node.id;
         let due = deadlines::node_deadline(&self.tables, id);
         let node = Arc::new(node);

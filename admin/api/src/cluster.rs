@@ -273,6 +273,9 @@ pub struct UpgradeStatus {
     pub common_for_secs: u64,
     /// Every program can do more than the cluster does: finalize raises it.
     pub can_finalize: bool,
+    /// Who loses which access when it is finalized, a sentence each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<String>,
     pub members: Vec<MemberVersion>,
 }
 

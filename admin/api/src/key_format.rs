@@ -37,7 +37,11 @@ pub struct NewKey {
 
 /// Makes a key of the given kind ([`API`] or [`AUTH`]) from `random`.
 pub fn generate(kind: &str, random: &dyn Fn(&mut [u8])) -> NewKey {
-    let prefix = letters(PREFIX_LEN, random);
+    with_prefix(kind, letters(PREFIX_LEN, random), random)
+}
+
+/// The same with a given prefix.
+pub fn with_prefix(kind: &str, prefix: String, random: &dyn Fn(&mut [u8])) -> NewKey {
     let secret = letters(SECRET_LEN, random);
     let text = format!("{kind}{prefix}-{secret}");
     NewKey { secret_sha256: hash(&secret), prefix, text }

@@ -4,7 +4,7 @@
 //! `null`. The command line reads the same types back, so that both ends agree by construction.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use state_machine::Timestamp;
+use state_machine::{Role, Timestamp};
 
 /// A user.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -20,6 +20,44 @@ pub struct User {
     pub provider_id: String,
     pub provider: String,
     pub profile_pic_url: String,
+    /// Ours.
+    pub role: Role,
+    /// Ours: the role follows `oidc.console` at each sign-in.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub role_from_provider: bool,
+    /// Ours: of a delegated administrator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manages: Option<Managed>,
+    /// Ours.
+    pub suspended: bool,
+}
+
+/// What a delegated administrator manages.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Managed {
+    /// Ids.
+    pub users: Vec<String>,
+    pub tags: Vec<String>,
+}
+
+/// Who created a key.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KeyCreator {
+    /// As in the audit log.
+    pub name: String,
+    /// The name of the user behind it.
+    pub user: Option<String>,
+}
+
+impl std::fmt::Display for KeyCreator {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.user {
+            Some(user) => write!(f, "{user} ({})", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
 }
 
 /// A pre-auth key; `key` is whole in the answer to its creation and masked ever after.
@@ -38,6 +76,13 @@ pub struct PreAuthKey {
     #[serde(with = "moment")]
     pub created_at: Option<Timestamp>,
     pub acl_tags: Vec<String>,
+    /// Ours.
+    pub description: String,
+    /// Ours: its nodes need no approval.
+    pub preauthorized: bool,
+    /// Ours.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub created_by: Option<KeyCreator>,
 }
 
 /// An API key, without its secret.
@@ -54,11 +99,22 @@ pub struct ApiKey {
     pub created_at: Option<Timestamp>,
     #[serde(with = "moment")]
     pub last_seen: Option<Timestamp>,
-    /// Ours: `admin` or `read_only`.
+    /// Ours: `admin`, `network_admin`, `it_admin`, `read_only`, `user`, `personal`, or `oauth_client`.
     pub role: String,
     /// Ours: whose sign-in to the console made it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub person: Option<String>,
+    /// Ours: the name of the user for whom it acts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Ours: of an OAuth client.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub scopes: Vec<String>,
+    /// Ours.
+    pub description: String,
+    /// Ours.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub created_by: Option<KeyCreator>,
 }
 
 /// A node.
@@ -190,6 +246,33 @@ pub struct WithWarnings<T> {
     /// Absent where there is nothing to say.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+/// Ours: a suspended user, and the access that does not end with the suspension.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SuspendedUser {
+    pub user: User,
+    /// How many nodes have left the maps.
+    pub nodes: u64,
+    /// Valid keys that the user created for programs, also through other keys.
+    pub program_keys: Vec<ProgramKey>,
+    /// Names of tagged nodes that the user registered, or that came with a key created by the user.
+    pub tagged_nodes: Vec<String>,
+}
+
+/// A key that does not depend on its creator.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ProgramKey {
+    /// `API key`, `OAuth client` or `pre-auth key`.
+    pub kind: String,
+    #[serde(with = "id")]
+    pub id: u64,
+    pub prefix: String,
+    pub description: String,
+    /// This request has expired it.
+    pub expired: bool,
 }
 
 /// Reply around nodes.

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use api::{
+    Empty,
     client::escape,
     problem::Problem,
-    types::{ApiKey, ApiKeys as KeyList, OneApiKey},
+    types::{ApiKey, ApiKeys as KeyList, OneApiKey, WithWarnings},
 };
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     context::CommandContext,
@@ -31,6 +32,12 @@ pub enum ApiKeyCommand {
         /// Restrict the key to the nodes and pre-auth keys of this user: name or id
         #[arg(long, conflicts_with = "read_only")]
         user: Option<String>,
+        /// Rights of the key; personal: those that the role of --user has at each request
+        #[arg(long, conflicts_with = "read_only", value_parser = ["admin", "network-admin", "it-admin", "auditor", "personal"])]
+        role: Option<String>,
+        /// What the key is for
+        #[arg(short, long, default_value = "", hide_default_value = true)]
+        description: String,
     },
     /// List API keys
     #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft apikeys list")]
@@ -56,14 +63,19 @@ pub struct ApiKeySelector {
 
 pub async fn run(word: ApiKeyCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
-        ApiKeyCommand::Create { expiration, read_only, user } => {
-            let role = match (&user, read_only) {
+        ApiKeyCommand::Create { expiration, read_only, user, role, description } => {
+            let implied = match (&user, read_only) {
                 (Some(_), _) => "user",
                 (None, true) => "read_only",
                 (None, false) => "admin",
             };
             let user = user.unwrap_or_default();
-            let request = json!({ "expiration": ctx.now.after(expiration).to_string(), "role": role, "user": user });
+            let request = json!({
+                "expiration": ctx.now.after(expiration).to_string(),
+                "role": role.as_deref().unwrap_or(implied),
+                "user": user,
+                "description": description,
+            });
             let reply: OneApiKey = ctx.client.post("/api/v1/apikey", request).await?;
             ctx.output.text(&reply.api_key)
         }
@@ -76,7 +88,7 @@ pub async fn run(word: ApiKeyCommand, ctx: &CommandContext) -> Result<(), Proble
                 (Some(id), _) => json!({ "id": id.to_string() }),
                 (None, prefix) => json!({ "prefix": prefix.unwrap_or_default() }),
             };
-            ctx.client.post::<Value>("/api/v1/apikey/expire", request).await?;
+            ctx.output.warn(&ctx.client.post::<WithWarnings<Empty>>("/api/v1/apikey/expire", request).await?.warnings);
             ctx.output.done("Key expired")
         }
         ApiKeyCommand::Delete(which) => {
@@ -84,14 +96,14 @@ pub async fn run(word: ApiKeyCommand, ctx: &CommandContext) -> Result<(), Proble
                 (Some(id), _) => format!("/api/v1/apikey/-?id={id}"),
                 (None, prefix) => format!("/api/v1/apikey/{}", escape(&prefix.unwrap_or_default())),
             };
-            ctx.client.delete::<Value>(&path).await?;
+            ctx.output.warn(&ctx.client.delete::<WithWarnings<Empty>>(&path).await?.warnings);
             ctx.output.done("Key deleted")
         }
     }
 }
 
 fn table(keys: &[ApiKey]) -> Table {
-    let mut table = Table::new(["ID", "Prefix", "Expiration", "Created"]);
+    let mut table = Table::new(["ID", "Prefix", "Expiration", "Created", "Role", "User", "Created by", "Description"]);
     for key in keys {
         let expiration = moment(key.expiration).unwrap_or_else(|| "-".into());
         table.row([
@@ -99,6 +111,10 @@ fn table(keys: &[ApiKey]) -> Table {
             format!("{}-***", key.prefix),
             expiration,
             moment(key.created_at).unwrap_or_default(),
+            if key.scopes.is_empty() { key.role.clone() } else { format!("{} ({})", key.role, key.scopes.join(" ")) },
+            key.user.clone().unwrap_or_default(),
+            key.created_by.as_ref().map(ToString::to_string).unwrap_or_default(),
+            key.description.clone(),
         ]);
     }
     table

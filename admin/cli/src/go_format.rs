@@ -5,7 +5,7 @@
 //! values present. One [`GoValue`] describes a value under its Go names; the two dialects follow from it. Release 0.30
 //! prints the REST objects instead; `HSRAFT_CLI_SHAPE=0.30` asks for that.
 
-use api::types::{ApiKey, Node, PreAuthKey, User};
+use api::types::{ApiKey, KeyCreator, Node, PreAuthKey, User};
 use serde::{Serialize, Serializer, ser::SerializeMap};
 use state_machine::Timestamp;
 
@@ -121,6 +121,16 @@ fn texts(texts: &[String]) -> GoValue {
     GoValue::List(texts.iter().map(|each| text(each)).collect())
 }
 
+/// Fields that Headscale does not have follow the others, and only where they have a value.
+fn with_ours<const N: usize>(ours: [(&'static str, GoValue); N], mut fields: Vec<(&'static str, GoValue)>) -> GoValue {
+    fields.extend(ours.into_iter().filter(|(_, value)| !value.is_zero()));
+    GoValue::Object(fields)
+}
+
+fn creator(creator: &Option<KeyCreator>) -> GoValue {
+    creator.as_ref().map_or(GoValue::Nil, |creator| GoValue::Text(creator.to_string()))
+}
+
 fn message<T: ToGoValue>(message: &Option<T>) -> GoValue {
     message.as_ref().map_or(GoValue::Nil, ToGoValue::doc)
 }
@@ -133,44 +143,66 @@ impl<T: ToGoValue> ToGoValue for Vec<T> {
 
 impl ToGoValue for User {
     fn doc(&self) -> GoValue {
-        GoValue::Object(vec![
-            ("Id", GoValue::Number(self.id)),
-            ("Name", text(&self.name)),
-            ("CreatedAt", moment(self.created_at)),
-            ("DisplayName", text(&self.display_name)),
-            ("Email", text(&self.email)),
-            ("ProviderId", text(&self.provider_id)),
-            ("Provider", text(&self.provider)),
-            ("ProfilePicUrl", text(&self.profile_pic_url)),
-        ])
+        let ours = [
+            ("Role", text(if self.role.is_member() { "" } else { self.role.name() })),
+            ("ManagesUsers", self.manages.as_ref().map_or(GoValue::Nil, |it| texts(&it.users))),
+            ("ManagesTags", self.manages.as_ref().map_or(GoValue::Nil, |it| texts(&it.tags))),
+            ("Suspended", GoValue::Bool(self.suspended)),
+        ];
+        with_ours(
+            ours,
+            vec![
+                ("Id", GoValue::Number(self.id)),
+                ("Name", text(&self.name)),
+                ("CreatedAt", moment(self.created_at)),
+                ("DisplayName", text(&self.display_name)),
+                ("Email", text(&self.email)),
+                ("ProviderId", text(&self.provider_id)),
+                ("Provider", text(&self.provider)),
+                ("ProfilePicUrl", text(&self.profile_pic_url)),
+            ],
+        )
     }
 }
 
 impl ToGoValue for PreAuthKey {
     fn doc(&self) -> GoValue {
-        GoValue::Object(vec![
-            ("User", message(&self.user)),
-            ("Id", GoValue::Number(self.id)),
-            ("Key", text(&self.key)),
-            ("Reusable", GoValue::Bool(self.reusable)),
-            ("Ephemeral", GoValue::Bool(self.ephemeral)),
-            ("Used", GoValue::Bool(self.used)),
-            ("Expiration", moment(self.expiration)),
-            ("CreatedAt", moment(self.created_at)),
-            ("AclTags", texts(&self.acl_tags)),
-        ])
+        with_ours(
+            [("Description", text(&self.description)), ("CreatedBy", creator(&self.created_by))],
+            vec![
+                ("User", message(&self.user)),
+                ("Id", GoValue::Number(self.id)),
+                ("Key", text(&self.key)),
+                ("Reusable", GoValue::Bool(self.reusable)),
+                ("Ephemeral", GoValue::Bool(self.ephemeral)),
+                ("Used", GoValue::Bool(self.used)),
+                ("Expiration", moment(self.expiration)),
+                ("CreatedAt", moment(self.created_at)),
+                ("AclTags", texts(&self.acl_tags)),
+            ],
+        )
     }
 }
 
 impl ToGoValue for ApiKey {
     fn doc(&self) -> GoValue {
-        GoValue::Object(vec![
-            ("Id", GoValue::Number(self.id)),
-            ("Prefix", GoValue::Text(format!("{}-***", self.prefix))),
-            ("Expiration", moment(self.expiration)),
-            ("CreatedAt", moment(self.created_at)),
-            ("LastSeen", moment(self.last_seen)),
-        ])
+        let ours = [
+            ("Role", text(if self.role == "admin" { "" } else { &self.role })),
+            ("User", text(self.user.as_deref().unwrap_or_default())),
+            ("Scopes", texts(&self.scopes)),
+            ("Description", text(&self.description)),
+            ("CreatedBy", creator(&self.created_by)),
+        ];
+        with_ours(
+            ours,
+            vec![
+                ("Id", GoValue::Number(self.id)),
+                ("Prefix", GoValue::Text(format!("{}-***", self.prefix))),
+                ("Expiration", moment(self.expiration)),
+                ("CreatedAt", moment(self.created_at)),
+                ("LastSeen", moment(self.last_seen)),
+            ],
+        )
     }
 }
 

@@ -1,6 +1,6 @@
 //! `oauth-clients`: programs that fetch tokens for Tailscale's API.
 
-use api::{client::escape, problem::Problem};
+use api::{client::escape, problem::Problem, types::KeyCreator};
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -48,6 +48,8 @@ struct Client {
     scopes: Vec<String>,
     tags: Vec<String>,
     created: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created_by: Option<KeyCreator>,
 }
 
 /// Several.
@@ -76,11 +78,12 @@ pub async fn run(word: OauthClientCommand, ctx: &CommandContext) -> Result<(), P
             let mut clients = ctx.client.get::<Clients>(&format!("{PATH}?all=true")).await?.keys;
             clients.retain(|client| client.key_type == "client");
             ctx.output.show_native(&clients, || {
-                let mut table = Table::new(["ID", "Description", "Scopes", "Tags", "Created"]);
+                let mut table = Table::new(["ID", "Description", "Scopes", "Tags", "Created", "Created by"]);
                 for client in &clients {
                     let created = client.created.get(..19).unwrap_or(&client.created).replace('T', " ");
                     let (scopes, tags) = (client.scopes.join(" "), client.tags.join(" "));
-                    table.row([client.id.clone(), client.description.clone(), scopes, tags, created]);
+                    let creator = client.created_by.as_ref().map(ToString::to_string).unwrap_or_default();
+                    table.row([client.id.clone(), client.description.clone(), scopes, tags, created, creator]);
                 }
                 table.render()
             })

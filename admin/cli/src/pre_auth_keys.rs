@@ -41,6 +41,12 @@ pub enum PreAuthKeyCommand {
         /// Tags of the nodes it registers
         #[arg(long, value_delimiter = ',')]
         tags: Vec<String>,
+        /// What the key is for
+        #[arg(short, long, default_value = "", hide_default_value = true)]
+        description: String,
+        /// Its nodes wait for approval if node.approval is set
+        #[arg(long)]
+        needs_approval: bool,
     },
     /// List pre-auth keys
     #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft preauthkeys list")]
@@ -73,13 +79,15 @@ pub struct PreAuthKeySelector {
 
 pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
-        PreAuthKeyCommand::Create { user, reusable, ephemeral, expiration, tags } => {
+        PreAuthKeyCommand::Create { user, reusable, ephemeral, expiration, tags, description, needs_approval } => {
             let request = json!({
                 "user": user,
                 "reusable": reusable,
                 "ephemeral": ephemeral,
                 "expiration": ctx.now.after(expiration).to_string(),
                 "aclTags": tags,
+                "description": description,
+                "preauthorized": needs_approval.then_some(false),
             });
             let made = ctx.client.post("/api/v1/preauthkey", request.clone()).await;
             let reply: OnePreAuthKey = match made {
@@ -147,7 +155,18 @@ impl PreAuthKeySelector {
 }
 
 fn table(keys: &[PreAuthKey]) -> Table {
-    let header = ["ID", "Key/Prefix", "Reusable", "Ephemeral", "Used", "Expiration", "Created", "Owner"];
+    let header = [
+        "ID",
+        "Key/Prefix",
+        "Reusable",
+        "Ephemeral",
+        "Used",
+        "Expiration",
+        "Created",
+        "Owner",
+        "Created by",
+        "Description",
+    ];
     let mut table = Table::new(header);
     for key in keys {
         let owner = match &key.user {
@@ -164,6 +183,8 @@ fn table(keys: &[PreAuthKey]) -> Table {
             moment(key.expiration).unwrap_or_else(|| "-".into()),
             moment(key.created_at).unwrap_or_default(),
             owner,
+            key.created_by.as_ref().map(ToString::to_string).unwrap_or_default(),
+            key.description.clone(),
         ]);
     }
     table

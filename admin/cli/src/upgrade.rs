@@ -40,6 +40,9 @@ pub struct FinalizeArgs {
     /// Do not wait until all members have run the new version for five minutes; for lab clusters
     #[arg(long)]
     now: bool,
+    /// Users who get the role admin right afterwards, and so stay in autogroup:admin
+    #[arg(long, value_delimiter = ',', value_name = "USERS")]
+    admins: Vec<String>,
 }
 
 /// `upgrade …`; the result is the exit code.
@@ -51,7 +54,7 @@ pub async fn run(word: UpgradeCommand, ctx: &CommandContext) -> Result<i32, Prob
             ctx.output.show_native(&upgrade, || page(&upgrade))?;
             Ok(exit::OK)
         }
-        UpgradeCommand::Finalize(args) => finalize(args.now, ctx).await,
+        UpgradeCommand::Finalize(args) => finalize(args, ctx).await,
     }
 }
 
@@ -130,10 +133,20 @@ pub fn page(upgrade: &UpgradeStatus) -> String {
         }
         Some(_) => "nothing to finalize: the cluster uses all features of its version".to_owned(),
     };
-    format!("{}feature level {}\n{next}\n", table.render(), upgrade.feature_level)
+    format!("{}feature level {}\n{next}\n{}", table.render(), upgrade.feature_level, losses(upgrade))
 }
 
-async fn finalize(now: bool, ctx: &CommandContext) -> Result<i32, Problem> {
+fn losses(upgrade: &UpgradeStatus) -> String {
+    if upgrade.losses.is_empty() {
+        return String::new();
+    }
+    format!(
+        "Finalizing takes access away:\n  {}\nTo keep users in autogroup:admin: hsraft upgrade finalize --admins NAME,NAME\n",
+        upgrade.losses.join("\n  ")
+    )
+}
+
+async fn finalize(FinalizeArgs { now, admins }: FinalizeArgs, ctx: &CommandContext) -> Result<i32, Problem> {
     let before = ask(ctx).await?;
     if before.common_level.is_some() && !before.can_finalize {
         let older: Vec<&str> = before
@@ -143,6 +156,9 @@ async fn finalize(now: bool, ctx: &CommandContext) -> Result<i32, Problem> {
             .map(|member| member.name.as_str())
             .collect();
         if before.members.len() == older.len() {
+            if !admins.is_empty() {
+                ctx.output.warn(&["--admins is ignored; use: hsraft users set-role NAME admin".to_owned()]);
+            }
             ctx.output.done("Nothing to finalize: the cluster uses all features of its version")?;
             return Ok(exit::OK);
         }
@@ -151,11 +167,19 @@ async fn finalize(now: bool, ctx: &CommandContext) -> Result<i32, Problem> {
             format!("{} still runs an older version; upgrade it first: hsraft upgrade status", older.join(", ")),
         ));
     }
+    if !before.losses.is_empty() {
+        ctx.output.warn(&before.losses);
+        ctx.output.notice(&match admins.is_empty() {
+            true => "To keep users in autogroup:admin: hsraft upgrade finalize --admins NAME,NAME".to_owned(),
+            false => format!("These get the role admin, and so stay in autogroup:admin: {}", admins.join(", ")),
+        });
+    }
     if !ctx.require_confirmation("No member can go back to its old version afterwards. Continue?")? {
         super::users::declined(ctx, "Nothing was changed")?;
         return Ok(exit::OK);
     }
-    let after: UpgradeStatus = ctx.client.post("/api/v1/cluster/upgrade/finalize", json!({ "now": now })).await?;
+    let after: UpgradeStatus =
+        ctx.client.post("/api/v1/cluster/upgrade/finalize", json!({ "now": now, "admins": admins })).await?;
     let reply: Value = json!({ "featureLevel": after.feature_level });
     ctx.output.show_native(&reply, || format!("The cluster uses feature level {}\n", after.feature_level))?;
     Ok(exit::OK)

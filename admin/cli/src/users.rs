@@ -5,12 +5,12 @@ use api::{
     client::escape,
     cluster::{UserRanges, UserRangesList},
     problem::Problem,
-    types::{OneUser, User, Users as UserList, WithWarnings},
+    types::{OneUser, SuspendedUser, User, Users as UserList, WithWarnings},
 };
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use state_machine::codes;
+use state_machine::{Role, codes};
 
 use super::{
     context::CommandContext,
@@ -47,6 +47,41 @@ pub enum UserCommand {
         which: UserSelector,
         /// Name or id, in the form used before 0.25
         #[arg(hide = true)]
+        user: Option<String>,
+    },
+    /// Set the role of a user
+    #[command(
+        after_help = "Example:\n  hsraft users set-role alice admin\n  hsraft users set-role bob delegated-admin --users ci-staging --tags tag:staging"
+    )]
+    SetRole {
+        /// Name or id
+        user: String,
+        #[arg(value_parser = Role::ALL.map(Role::name))]
+        role: String,
+        /// Users whom a delegated administrator manages
+        #[arg(long, value_delimiter = ',')]
+        users: Vec<String>,
+        /// Tags that a delegated administrator manages
+        #[arg(long, value_delimiter = ',')]
+        tags: Vec<String>,
+    },
+    /// Take all access from a user: nodes, sessions, keys and sign-in; nothing is deleted
+    #[command(after_help = "Example:\n  hsraft users suspend alice")]
+    Suspend {
+        #[command(flatten)]
+        which: UserSelector,
+        /// Name or id
+        user: Option<String>,
+        /// Also expire the keys that the user created for programs; restore does not undo this
+        #[arg(long)]
+        expire_keys: bool,
+    },
+    /// Give a suspended user the access back
+    #[command(after_help = "Example:\n  hsraft users restore alice")]
+    Restore {
+        #[command(flatten)]
+        which: UserSelector,
+        /// Name or id
         user: Option<String>,
     },
     /// Set the address ranges of a user's new nodes; without ranges they use all prefixes
@@ -88,7 +123,9 @@ pub async fn run(word: UserCommand, ctx: &CommandContext) -> Result<(), Problem>
         UserCommand::Create { name, display_name, email, picture_url } => {
             let request =
                 json!({ "name": name, "displayName": display_name, "email": email, "pictureUrl": picture_url });
-            let reply: OneUser = ctx.client.post("/api/v1/user", request).await?;
+            let WithWarnings { reply, warnings }: WithWarnings<OneUser> =
+                ctx.client.post("/api/v1/user", request).await?;
+            ctx.output.warn(&warnings);
             ctx.output.show(&reply.user, || "User created\n".into())
         }
         UserCommand::List { which, email } => {
@@ -109,6 +146,25 @@ pub async fn run(word: UserCommand, ctx: &CommandContext) -> Result<(), Problem>
             let response: WithWarnings<Empty> = ctx.client.delete(&format!("/api/v1/user/{}", user.id)).await?;
             ctx.output.warn(&response.warnings);
             ctx.output.done("User destroyed")
+        }
+        UserCommand::SetRole { user, role, users, tags } => {
+            let path = format!("/api/v1/cluster/users/{}/role", escape(&user));
+            let request = json!({ "role": role, "users": users, "tags": tags });
+            let WithWarnings { reply, warnings }: WithWarnings<OneUser> = ctx.client.post(&path, request).await?;
+            ctx.output.warn(&warnings);
+            ctx.output.show(&reply.user, || format!("{} has the role {}\n", reply.user.name, reply.user.role))
+        }
+        UserCommand::Suspend { which, user, expire_keys } => {
+            let path = format!("/api/v1/cluster/users/{}/suspend", which.in_path(user)?);
+            let request = json!({ "expireKeys": expire_keys });
+            let WithWarnings { reply, warnings }: WithWarnings<SuspendedUser> = ctx.client.post(&path, request).await?;
+            ctx.output.warn(&warnings);
+            ctx.output.show_native(&reply, || suspension(&reply))
+        }
+        UserCommand::Restore { which, user } => {
+            let path = format!("/api/v1/cluster/users/{}/restore", which.in_path(user)?);
+            let reply: OneUser = ctx.client.post(&path, json!({})).await?;
+            ctx.output.show(&reply.user, || "User restored\n".into())
         }
         UserCommand::SetRanges { user, ranges } => {
             let path = format!("/api/v1/cluster/users/{}/ranges", escape(&user));
@@ -155,6 +211,15 @@ impl UserSelector {
         self.identifier.filter(|id| *id >= 0)
     }
 
+    fn in_path(self, positional: Option<String>) -> Result<String, Problem> {
+        let given: Vec<String> =
+            self.id().map(|id| id.to_string()).into_iter().chain(self.name).chain(positional).collect();
+        match given.as_slice() {
+            [user] => Ok(escape(user)),
+            _ => Err(Problem::of(&codes::WHICH, "which user? give one name or id; see: hsraft users list")),
+        }
+    }
+
     fn is_empty(&self) -> bool {
         self.id().is_none() && self.name.is_none()
     }
@@ -176,11 +241,51 @@ async fn one(ctx: &CommandContext, which: UserSelector, positional: Option<Strin
     }
 }
 
+fn suspension(reply: &SuspendedUser) -> String {
+    let name = &reply.user.name;
+    let mut text =
+        format!("User suspended; {} node(s) have no access. To undo: hsraft users restore {name}\n", reply.nodes);
+    if !reply.program_keys.is_empty() {
+        let mut table = Table::new(["Kind", "ID", "Prefix", "Description", "State"]);
+        for key in &reply.program_keys {
+            let state = if key.expired { "expired" } else { "valid" };
+            table.row([
+                key.kind.clone(),
+                key.id.to_string(),
+                key.prefix.clone(),
+                key.description.clone(),
+                state.into(),
+            ]);
+        }
+        text += &format!("\nKeys that {name} created for programs:\n{}", table.render());
+    }
+    if reply.program_keys.iter().any(|key| !key.expired) {
+        text += &format!("Replace them, then: hsraft users suspend {name} --expire-keys\n");
+    }
+    if !reply.tagged_nodes.is_empty() {
+        text += &format!("\nTagged nodes that {name} added keep their access: {}\n", reply.tagged_nodes.join(", "));
+    }
+    text
+}
+
 fn table(users: &[User]) -> Table {
-    let mut table = Table::new(["ID", "Name", "Username", "Email", "Created"]);
+    let mut table = Table::new(["ID", "Name", "Username", "Email", "Created", "Role"]);
     for user in users {
         let created = moment(user.created_at).unwrap_or_default();
-        table.row([user.id.to_string(), user.display_name.clone(), user.name.clone(), user.email.clone(), created]);
+        let name_of =
+            |id: &String| users.iter().find(|it| it.id.to_string() == *id).map_or(id.clone(), |it| it.name.clone());
+        let managed = user.manages.iter().flat_map(|it| it.users.iter().map(name_of).chain(it.tags.clone()));
+        let notes: Vec<String> = managed.chain(user.suspended.then(|| "suspended".into())).collect();
+        let role =
+            if notes.is_empty() { user.role.to_string() } else { format!("{} ({})", user.role, notes.join(", ")) };
+        table.row([
+            user.id.to_string(),
+            user.display_name.clone(),
+            user.name.clone(),
+            user.email.clone(),
+            created,
+            role,
+        ]);
     }
     table
 }

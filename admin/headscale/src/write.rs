@@ -193,6 +193,13 @@ fn insert_api_keys(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>)
 
 fn insert_nodes(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) -> rusqlite::Result<()> {
     for node in &rows.nodes {
+        if node.suspended {
+            left.push(format!(
+                "node {} belongs to a suspended user, which Headscale does not know: it is not exported",
+                node.id
+            ));
+            continue;
+        }
         if node.unapproved {
             left.push(format!(
                 "node {} waits for approval, which Headscale does not know: it is not exported",

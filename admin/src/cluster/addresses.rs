@@ -6,10 +6,7 @@ use api::{
     cluster::{UserRanges, UserRangesList},
     types::{Nodes, OneNode},
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use ipnet::IpNet;
 use serde::Deserialize;
 use state_machine::{Command, State};
@@ -17,7 +14,7 @@ use state_machine::{Command, State};
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query},
+    request::{Json, Query, Shared, StrictJson},
     status::ApiError,
     v1::{nodes, users},
 };
@@ -34,7 +31,7 @@ pub(crate) async fn set_addresses(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<SetAddressesRequest>,
+    Json(request): StrictJson<SetAddressesRequest>,
 ) -> Result<Reply<OneNode>, ApiError> {
     let (mut ipv4, mut ipv6) = (None, None);
     for text in &request.addresses {
@@ -52,7 +49,7 @@ pub(crate) async fn set_addresses(
     }
     let node = nodes::find(&*api.current().await?, &id)?.id;
     api.propose(&caller, Command::SetNodeAddresses { node, ipv4, ipv6 }).await?;
-    nodes::reply(&api.backend.latest(), node)
+    nodes::reply(&api.latest(), node)
 }
 
 /// Whether the node may come in.
@@ -73,7 +70,7 @@ pub(crate) async fn approve(
     let approved = request.approved.ok_or_else(|| ApiError::invalid("approved is missing; it can be true or false"))?;
     let node = nodes::find(&*api.current().await?, &id)?.id;
     api.propose(&caller, Command::SetNodeApproval { node, approved }).await?;
-    nodes::reply(&api.backend.latest(), node)
+    nodes::reply(&api.latest(), node)
 }
 
 /// `GET /cluster/nodes/waiting`: those that wait for an approval.
@@ -102,7 +99,7 @@ pub(crate) async fn set_ranges(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<SetRangesRequest>,
+    Json(request): StrictJson<SetRangesRequest>,
 ) -> Result<Reply<UserRanges>, ApiError> {
     let read = |text: &String| {
         let alone = || text.trim().parse::<IpAddr>().ok().map(IpNet::from);
@@ -117,7 +114,7 @@ pub(crate) async fn set_ranges(
     let ranges = request.ranges.iter().map(read).collect::<Result<BTreeSet<IpNet>, ApiError>>()?;
     let user = users::find(&*api.current().await?, &id)?.id;
     api.propose(&caller, Command::SetUserRanges { user, ranges }).await?;
-    let state: std::sync::Arc<State> = api.backend.latest();
+    let state: std::sync::Arc<State> = api.latest();
     let user = state.user(user).ok_or_else(|| ApiError::not_found("the user was deleted in the meantime"))?;
     Ok(Reply(view(user)))
 }

@@ -1,12 +1,12 @@
 //! `/api/v1/cluster/audit`: who changed what, when and from where.
 
 use api::cluster::{AuditEntry, AuditPage, CHAIN_START};
-use axum::{Json as Reply, extract::State as Shared};
+use axum::Json as Reply;
 use serde_json::value::RawValue;
 
 use crate::{
     Api,
-    request::{Query, number},
+    request::{Query, Shared, number},
     status::ApiError,
 };
 

@@ -1,11 +1,16 @@
 //! A whole backup over the API, and the key that opens it.
 
 use api::{Empty, transfer::SavedBackup};
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde::{Deserialize, Serialize};
 
-use crate::{Api, auth::Caller, request::Json, status::ApiError};
+use crate::{
+    Api,
+    auth::Caller,
+    request::{Json, Shared},
+    status::ApiError,
+};
 
 /// `GET /cluster/backup`: the state as it certainly is now. Secrets in it are sealed.
 pub(crate) async fn save(

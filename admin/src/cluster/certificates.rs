@@ -8,7 +8,7 @@ use api::{
         ManagedCertificateInfo, MemberCertificateInfo, RenewReply, SealingKeyRotationReply, SetClientCertificateReply,
     },
 };
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use raft::certificate_chain::CertificateChain;
 use serde::Deserialize;
 use state_machine::{AcmeChallengeKind, Command, ManagedCertificate, MemberState, State, Timestamp, codes};
@@ -17,7 +17,7 @@ use super::{members::find, view::RaftView};
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query},
+    request::{Json, Query, Shared},
     status::ApiError,
 };
 

@@ -4,13 +4,13 @@
 
 use std::{collections::BTreeMap, net::SocketAddr};
 
-use axum::{Json as Reply, extract::State as Shared};
+use axum::Json as Reply;
 use serde::Serialize;
 use state_machine::{MemberRole, MemberState};
 
 use crate::{
     Api,
-    request::{Query, number},
+    request::{Query, Shared, number},
     status::ApiError,
     v1::users,
 };

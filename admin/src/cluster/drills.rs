@@ -9,10 +9,7 @@ use api::{
     Empty,
     cluster::{ActiveFault, DrillStatus},
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use raft::{DrillError, Fault};
 use serde::Deserialize;
 use state_machine::{MemberId, codes};
@@ -20,7 +17,7 @@ use state_machine::{MemberId, codes};
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query},
+    request::{Json, Query, Shared},
     status::ApiError,
 };
 

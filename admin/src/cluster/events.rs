@@ -20,7 +20,6 @@ use std::{
 };
 
 use axum::{
-    extract::State as Shared,
     http::{HeaderMap, HeaderName, HeaderValue},
     response::{
         IntoResponse, Response,
@@ -37,7 +36,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Api,
     console::live::{EventKinds, LiveEvents, keep_alive},
-    request::{Query, number},
+    request::{Query, Shared, number},
     status::ApiError,
 };
 

@@ -1,10 +1,7 @@
 //! Members: list, remove, transfer leadership, status.
 
 use api::{Empty, cluster::MemberList, types};
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use serde::Deserialize;
 use state_machine::{Command, MemberId, MemberRole, MemberState, State};
 
@@ -13,7 +10,7 @@ use crate::{
     Api, QUORUM_TIMEOUT,
     auth::Caller,
     console::live::TimedStatus,
-    request::{Json, Query},
+    request::{Json, Query, Shared},
     status::ApiError,
 };
 

@@ -8,7 +8,7 @@ use api::{
     policy::{AccessExplanation, PolicyCheckReply, PolicyImpact},
     types::{Policy, WithWarnings},
 };
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use serde::Deserialize;
 use state_machine::{Command, State};
 
@@ -16,7 +16,7 @@ use crate::{
     Api,
     auth::Caller,
     policy_warnings::policy_warnings,
-    request::{Json, PolicyJson, Query},
+    request::{Json, PolicyJson, Query, Shared},
     status::ApiError,
     v1,
 };

@@ -1,9 +1,9 @@
 //! `/api/v1/cluster/relays`: what clients dial, for `hsraft check`.
 
 use api::cluster::{RelayList, RelayNode};
-use axum::{Json as Reply, extract::State as Shared};
+use axum::Json as Reply;
 
-use crate::Api;
+use crate::{Api, request::Shared};
 
 /// Port 0 in a DERP map stands for this one.
 const DEFAULT_PORT: u16 = 443;

@@ -4,13 +4,15 @@ use api::{
     Empty,
     cluster::{SshCheckInfo, SshCheckList},
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use state_machine::{Command, NodeId, SshCheckResult, State};
 
-use crate::{Api, auth::Caller, request::Query, status::ApiError};
+use crate::{
+    Api,
+    auth::Caller,
+    request::{Query, Shared},
+    status::ApiError,
+};
 
 fn view(state: &State) -> Vec<SshCheckInfo> {
     let now = state.now();

@@ -6,10 +6,7 @@ use api::{
     Empty,
     cluster::{JoinTokenInfo, JoinTokenList, NewJoinToken},
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use ipnet::IpNet;
 use raft::JoinTokenRequest;
 use serde::Deserialize;
@@ -18,7 +15,7 @@ use state_machine::{Command, JoinToken, MemberRole, Timestamp};
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query},
+    request::{Json, Query, Shared, StrictJson},
     status::ApiError,
 };
 
@@ -77,7 +74,7 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
 pub(crate) async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Json(request): Json<CreateJoinTokenRequest>,
+    Json(request): StrictJson<CreateJoinTokenRequest>,
 ) -> Result<Reply<NewJoinToken>, ApiError> {
     let ttl = request.ttl_secs.map_or(LIFE, Duration::from_secs);
     if ttl.is_zero() || ttl > LIFE_MAX {

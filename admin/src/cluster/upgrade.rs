@@ -1,12 +1,19 @@
 //! A new program on one member after the other: what each runs, and the moment the cluster begins to rely on it.
 
 use api::cluster::{MemberVersion, UpgradeStatus};
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
+use policy::Policy;
 use serde::Deserialize;
-use state_machine::{Command, FEATURE_LEVEL, MemberState, State};
+use state_machine::{Command, Delegation, FEATURE_LEVEL, MemberState, Role, State, UpgradeLoss};
 
 use super::view::RaftView;
-use crate::{Api, auth::Caller, request::Json, status::ApiError};
+use crate::{
+    Api,
+    auth::Caller,
+    request::{Json, Shared, StrictJson},
+    status::ApiError,
+    v1::users,
+};
 
 /// What is known of all programs.
 pub fn view(state: &State, raft_view: &RaftView) -> UpgradeStatus {
@@ -30,8 +37,34 @@ pub fn view(state: &State, raft_view: &RaftView) -> UpgradeStatus {
         common_level: common,
         common_for_secs: able.map_or(0, |(_, since)| since.as_secs()),
         can_finalize: common.is_some_and(|common| common > level),
+        losses: state.policy_in_force().map(|policy| losses(state, policy)).unwrap_or_default(),
         members: programs.collect(),
     }
+}
+
+/// Who loses which access under this policy when the upgrade is finalized, a sentence each.
+fn losses(state: &State, policy: &Policy) -> Vec<String> {
+    let name = |id| state.user(id).map_or("", |user| user.name.as_str());
+    let sentence = |loss| match loss {
+        UpgradeLoss::Admin { user } => format!("{} loses the rules for autogroup:admin", name(user)),
+        UpgradeLoss::Name { user, name: shared, oldest } => {
+            format!("{} loses the rules for {shared}, which will mean only {}", name(user), name(oldest))
+        }
+        UpgradeLoss::KeyTags { key, tags } => format!("pre-auth key {key} can no longer give {}", tags.join(", ")),
+    };
+    state.upgrade_losses(policy).into_iter().map(sentence).collect()
+}
+
+/// The same in one line, for the status and for checks of a policy.
+pub(crate) fn loss_warning(state: &State, policy: &Policy) -> Option<String> {
+    const SHOWN: usize = 3;
+    let mut losses = losses(state, policy);
+    if losses.len() > SHOWN {
+        losses[SHOWN] = format!("and {} more", losses.len() - SHOWN);
+        losses.truncate(SHOWN + 1);
+    }
+    let what = "the policy gives more access than it says until hsraft upgrade finalize. Then";
+    (!losses.is_empty()).then(|| format!("{what} {}; see: hsraft upgrade status", losses.join("; ")))
 }
 
 /// `GET /cluster/upgrade`.
@@ -45,6 +78,8 @@ pub(crate) async fn status(Shared(api): Shared<Api>) -> Reply<UpgradeStatus> {
 pub(crate) struct FinalizeRequest {
     /// Without waiting until all programs have run for five minutes.
     now: bool,
+    /// Users who get the role `admin` right afterwards, by name or id.
+    admins: Vec<String>,
 }
 
 /// `POST /cluster/upgrade/finalize`: enables the features that every member supports. The leader asks all members
@@ -52,14 +87,22 @@ pub(crate) struct FinalizeRequest {
 pub(crate) async fn finalize(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Json(request): Json<FinalizeRequest>,
+    Json(request): StrictJson<FinalizeRequest>,
 ) -> Result<Reply<UpgradeStatus>, ApiError> {
     let state = api.current().await?;
+    let admins = request.admins.iter().map(|name| Ok(users::find(&state, name)?.id));
+    let admins = admins.collect::<Result<Vec<_>, ApiError>>()?;
     let raft_view = api.backend.raft_view();
     let level = raft_view.able.map_or(FEATURE_LEVEL, |(common, _)| common).max(state.feature_level());
     if level > state.feature_level() || raft_view.able.is_none() {
         tracing::info!(by = caller.by, level, now = request.now, "raising the feature level");
         api.propose(&caller, Command::RaiseFeatureLevel { level, at_once: request.now }).await?;
+    }
+    for user in admins {
+        if api.backend.latest().user(user).is_some_and(|user| user.role != Role::Owner) {
+            api.propose(&caller, Command::SetUserRole { user, role: Role::Admin, delegation: Delegation::default() })
+                .await?;
+        }
     }
     Ok(Reply(view(&api.backend.latest(), &api.backend.raft_view())))
 }

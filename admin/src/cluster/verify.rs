@@ -4,11 +4,16 @@ use api::{
     Empty,
     cluster::{MemberStateHash, StateComparisonReply},
 };
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use raft::{StateAgreement, StateComparison};
 use state_machine::State;
 
-use crate::{Api, auth::Caller, request::Json, status::ApiError};
+use crate::{
+    Api,
+    auth::Caller,
+    request::{Json, Shared},
+    status::ApiError,
+};
 
 fn compared(state: &State, comparison: &StateComparison) -> StateComparisonReply {
     let members: Vec<MemberStateHash> = comparison

@@ -7,17 +7,14 @@ use api::{
     cluster::{NewWebhook, Tried, WebhookInfo, WebhookList},
     key_format,
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use serde::Deserialize;
 use state_machine::{Command, codes};
 
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query},
+    request::{Json, Query, Shared, StrictJson},
     status::ApiError,
 };
 
@@ -34,7 +31,8 @@ pub(crate) struct CreateWebhookRequest {
 
 /// `GET /cluster/webhooks`. URLs may be secrets of their receivers, so this is for administrators.
 pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<WebhookList>, ApiError> {
-    let state = api.read(&query).await?;
+    // A member without a quorum may have missed that the caller's key was deleted.
+    let state = if api.options.trusted { api.read(&query).await? } else { api.current().await? };
     let newest = state.audit_log().get_max().map_or(0, |(number, _)| *number);
     let view = |row: &state_machine::Webhook| WebhookInfo {
         id: row.id.clone(),
@@ -50,11 +48,11 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
 pub(crate) async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Json(request): Json<CreateWebhookRequest>,
+    Json(request): StrictJson<CreateWebhookRequest>,
 ) -> Result<Reply<NewWebhook>, ApiError> {
     url::Url::parse(&request.url).map_err(|why| ApiError::invalid(format!("{:?} is not a URL: {why}", request.url)))?;
     let mut id = [0; 4];
-    let random = api.random(&caller);
+    let random = api.random(&caller, "webhook");
     random(&mut id);
     let id = hex::encode(id);
     let secret = format!("{SECRET}{}", key_format::letters(key_format::SECRET_LEN, &*random));

@@ -3,10 +3,13 @@
 //! Each node is a command of its own, so that one which is refused keeps no other from changing. What tags and routes
 //! will be is computed here from what they are, so that two people who add something both have theirs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use api::types::{moment, parse_moment};
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -14,10 +17,10 @@ use serde_json::Value;
 use state_machine::{Command, Node, NodeId, ObjectKind, Outcome, Refusal, State, Timestamp, UserId};
 
 use crate::{
-    Api,
+    Api, access,
     auth::Caller,
     policy_warnings::new_policy_warnings,
-    request::Json,
+    request::{Json, Shared},
     status::ApiError,
     v1::{
         nodes::{self, parse_routes},
@@ -219,11 +222,6 @@ impl PlannedChange {
         }
     }
 
-    /// Whether the owner of a node may do it, too.
-    fn is_for_owners(&self) -> bool {
-        matches!(self, PlannedChange::Expiry(_) | PlannedChange::Delete)
-    }
-
     /// What it changes, as the audit log calls it.
     fn field(&self) -> &'static str {
         match self {
@@ -271,24 +269,25 @@ pub(crate) async fn change(
     let results: Vec<Result<NodeResult, ApiError>> = match request.change {
         Some(change) if request.restore.is_empty() => {
             let change = PlannedChange::of(&api, &before, change)?;
-            if caller.own.is_some() && !change.is_for_owners() {
-                return Err(ApiError::forbidden("this API key can expire and delete nodes of its user, and no more"));
-            }
+            let known = request.nodes.iter().filter_map(|id| nodes::find(&before, id).ok());
+            authorize_all(&api, &caller, known.map(|node| change.command(node).0))?;
             let earlier = earlier_tries(&caller, &before, &request.nodes, change.field());
             let (api, caller, change) = (&api, &caller, &change);
-            let changes: Vec<BoxFuture<'_, _>> =
-                request.nodes.iter().map(|id| change_one(api, caller, id, change, earlier.get(id)).boxed()).collect();
+            let changes: Vec<BoxFuture<'_, _>> = request
+                .nodes
+                .iter()
+                .map(|id| change_one(api, caller, &before, id, change, earlier.get(id)).boxed())
+                .collect();
             stream::iter(changes).buffered(AT_ONCE).collect().await
         }
         None if !request.restore.is_empty() && request.nodes.is_empty() => {
-            let only_expiry = |node: &NodeBefore| {
-                *node == NodeBefore { id: node.id.clone(), expiry: node.expiry, ..NodeBefore::default() }
-            };
-            if caller.own.is_some() && !request.restore.iter().all(only_expiry) {
-                return Err(ApiError::forbidden("this API key can expire and delete nodes of its user, and no more"));
+            for wanted in &request.restore {
+                if let Ok(node) = nodes::find(&before, &wanted.id) {
+                    authorize_all(&api, &caller, wanted.commands(node.id)?)?;
+                }
             }
             let changes: Vec<BoxFuture<'_, _>> =
-                request.restore.iter().map(|node| restore_one(&api, &caller, node).boxed()).collect();
+                request.restore.iter().map(|node| restore_one(&api, &caller, &before, node).boxed()).collect();
             stream::iter(changes).buffered(AT_ONCE).collect().await
         }
         _ => return Err(ApiError::invalid("give nodes and one change, or restore alone")),
@@ -304,32 +303,33 @@ pub(crate) async fn change(
             NodeResult::Refused(node) => reply.refused.push(node),
         }
     }
-    reply.warnings = new_policy_warnings(&before, &api.backend.latest());
+    reply.warnings = new_policy_warnings(&before, &api.latest());
     Ok(Reply(reply))
 }
 
-/// To a user's API key, nodes of others do not exist.
-fn find<'a>(state: &'a State, caller: &Caller, id: &str) -> Result<&'a Node, ApiError> {
-    let node = nodes::find(state, id)?;
-    match caller.own.is_none() || (node.user == caller.own && !node.is_tagged()) {
-        true => Ok(node),
-        false => Err(ApiError::not_found(format!("node not found: {id:?}; see: hsraft nodes list"))),
-    }
+/// A request that the caller may make only in part changes nothing.
+fn authorize_all(api: &Api, caller: &Caller, commands: impl IntoIterator<Item = Command>) -> Result<(), ApiError> {
+    let (state, now) = (api.backend.latest(), api.now());
+    commands.into_iter().try_for_each(|command| access::authorize(&state, &caller.rights, now, &command).map(drop))
 }
 
 async fn change_one(
     api: &Api,
     caller: &Caller,
+    seen: &Arc<State>,
     id: &str,
     change: &PlannedChange,
     earlier: Option<&Value>,
 ) -> Result<NodeResult, ApiError> {
-    let state = api.backend.latest();
-    let node = match find(&state, caller, id) {
+    // A limited view is not built again for each node.
+    let state = if caller.rights.is_limited() { seen.clone() } else { api.latest() };
+    let node = match nodes::find(&state, id) {
         Ok(node) => node,
         Err(_) if earlier.is_some() => return Ok(NodeResult::Changed(None)),
         // Somebody else was faster.
-        Err(_) if matches!(change, PlannedChange::Delete) && caller.own.is_none() => return Ok(NodeResult::Unchanged),
+        Err(_) if matches!(change, PlannedChange::Delete) && !caller.rights.is_limited() => {
+            return Ok(NodeResult::Unchanged);
+        }
         Err(error) => return Ok(NodeResult::Refused(RefusedNode::new(id, "", &error))),
     };
     let (command, mut was) = change.command(node);
@@ -346,9 +346,8 @@ async fn change_one(
     }
 }
 
-async fn restore_one(api: &Api, caller: &Caller, wanted: &NodeBefore) -> Result<NodeResult, ApiError> {
-    let state = api.backend.latest();
-    let node = match find(&state, caller, &wanted.id) {
+async fn restore_one(api: &Api, caller: &Caller, state: &State, wanted: &NodeBefore) -> Result<NodeResult, ApiError> {
+    let node = match nodes::find(state, &wanted.id) {
         Ok(node) => node,
         Err(error) => return Ok(NodeResult::Refused(RefusedNode::new(&wanted.id, "", &error))),
     };
@@ -372,10 +371,7 @@ async fn propose(
     name: &str,
     command: Command,
 ) -> Result<Result<Outcome, Refusal>, ApiError> {
-    Ok(match &caller.request {
-        Some(request) => api.backend.propose_as(request.named(name), &caller.by, command).await?,
-        None => api.backend.propose(&caller.by, command).await?,
-    })
+    api.ask_as(caller, caller.request.as_ref().map(|request| request.named(name)), command).await
 }
 
 /// When a request comes again, what its first try has changed, by node: the audit log has the fields as they were, and

@@ -7,13 +7,12 @@ use std::{
 
 use axum::{
     body::{Body, Bytes},
-    extract::State as Shared,
     http::{HeaderMap, HeaderValue, Uri, header},
     response::{IntoResponse, Response},
 };
 use flate2::{Compression, write::GzEncoder};
 
-use crate::{Api, status::ApiError};
+use crate::{Api, request::Shared, status::ApiError};
 
 // `FILES`: names below `dist`, and what is in them.
 include!(concat!(env!("OUT_DIR"), "/console_files.rs"));

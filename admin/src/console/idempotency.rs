@@ -1,7 +1,8 @@
 //! `Idempotency-Key`: a request that is sent twice, perhaps to two members, changes once.
 //!
 //! The commands of such a request have ids that follow from the key, and the state keeps the answers of the last ten
-//! minutes by these ids. So whichever member hears the request again finds the first answer in the log.
+//! minutes by these ids. So whichever member hears the request again finds the first answer in the log. An id begins
+//! with a hash of the key and one of the body, which shows when a key comes again with another body.
 
 use std::sync::{
     Arc,
@@ -17,12 +18,20 @@ use axum::{
 use ring::hmac;
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use state_machine::{RequestId, State};
+use state_machine::{RequestId, State, codes};
 
-use crate::{Api, Random, auth::Caller, status::ApiError};
+use crate::{
+    Api, Random,
+    auth::Caller,
+    request::{POLICY_BODY_BYTES_MAX, read},
+    status::ApiError,
+};
 
 const HEADER: &str = "idempotency-key";
 const LENGTH_MAX: usize = 64;
+/// The 128 bits of an id: 56 of the key, 32 of the body, 40 of the command.
+const BODY_SHIFT: u32 = 40;
+const KEY_SHIFT: u32 = 72;
 
 /// The key of one request.
 #[derive(Clone, Debug)]
@@ -32,16 +41,15 @@ pub struct IdempotencyKey(Arc<Inner>);
 struct Inner {
     /// Of who asks, for what, under which key.
     hash: [u8; 32],
+    body_hash: u32,
     /// How many commands were proposed.
     commands: AtomicU64,
-    /// How many blocks of randomness were used.
-    blocks: AtomicU64,
 }
 
 impl IdempotencyKey {
     /// The key in the request's header, if it changes something.
-    fn of(request: &Request, caller: &Caller) -> Result<Option<IdempotencyKey>, ApiError> {
-        let Some(key) = request.headers().get(HEADER) else { return Ok(None) };
+    async fn of(api: &Api, request: &mut Request, caller: &Caller) -> Result<Option<IdempotencyKey>, ApiError> {
+        let Some(key) = request.headers().get(HEADER).cloned() else { return Ok(None) };
         if matches!(*request.method(), Method::GET | Method::HEAD) {
             return Ok(None);
         }
@@ -53,15 +61,35 @@ impl IdempotencyKey {
             let text = format!("Idempotency-Key has 1 to {LENGTH_MAX} letters, digits and hyphens");
             return Err(ApiError::invalid(text));
         };
+        let body = read(std::mem::take(request.body_mut()), POLICY_BODY_BYTES_MAX).await?;
+        let body_hash = u32::from_be_bytes(*Sha256::digest(&body).first_chunk().expect("32 bytes have a first 4"));
+        *request.body_mut() = body.into();
         let target = request.uri().path_and_query().map_or("", |target| target.as_str());
-        let mut hash = Sha256::new();
+        // With a secret, so that nobody can search for a key whose ids collide with another caller's.
+        let mut hash = Sha256::new().chain_update(api.options.token_key);
         // Members may see the same caller under different addresses.
         for part in [caller.name().as_bytes(), request.method().as_str().as_bytes(), target.as_bytes(), key] {
             hash.update((part.len() as u64).to_be_bytes());
             hash.update(part);
         }
-        let inner = Inner { hash: hash.finalize().into(), commands: AtomicU64::new(0), blocks: AtomicU64::new(0) };
-        Ok(Some(IdempotencyKey(Arc::new(inner))))
+        let inner = Inner { hash: hash.finalize().into(), body_hash, commands: AtomicU64::new(0) };
+        let key = IdempotencyKey(Arc::new(inner));
+        let state = api.confirm_soon().await.unwrap_or_else(|| api.backend.latest());
+        if key.had_another_body(&state) {
+            let why = "this Idempotency-Key was used with another body, and nothing was changed";
+            return Err(ApiError::unprocessable(&codes::REQUEST_KEY_REUSED, why));
+        }
+        Ok(Some(key))
+    }
+
+    /// The lowest id of this key.
+    fn first_id(&self) -> u128 {
+        u128::from_be_bytes(*self.0.hash.first_chunk().expect("32 bytes have a first 16")) >> KEY_SHIFT << KEY_SHIFT
+    }
+
+    fn had_another_body(&self, state: &State) -> bool {
+        let ids = RequestId(self.first_id())..=RequestId(self.first_id() | ((1 << KEY_SHIFT) - 1));
+        state.answered_requests(ids).any(|id| (id.0 >> BODY_SHIFT) as u32 != self.0.body_hash)
     }
 
     /// The id of the next command that the request proposes.
@@ -76,7 +104,8 @@ impl IdempotencyKey {
     /// The id of a command that does not depend on the order of commands.
     pub fn named(&self, name: &str) -> RequestId {
         let hash = Sha256::new().chain_update(self.0.hash).chain_update(name).finalize();
-        RequestId(u128::from_be_bytes(hash[..16].try_into().expect("32 bytes")))
+        let command = u128::from_be_bytes(hash[..16].try_into().expect("32 bytes")) >> (128 - BODY_SHIFT);
+        RequestId(self.first_id() | u128::from(self.0.body_hash) << BODY_SHIFT | command)
     }
 
     /// Whether the first command of this request was applied already.
@@ -86,12 +115,14 @@ impl IdempotencyKey {
 
     /// Randomness that is the same when the request is repeated, so that both answers show the same new secret. Only
     /// members can compute it.
-    pub fn random(&self, token_key: &[u8; 32]) -> Random {
+    pub fn random(&self, token_key: &[u8; 32], name: &str) -> Random {
         let (key, inner) = (hmac::Key::new(hmac::HMAC_SHA256, token_key), self.0.clone());
+        let (name, blocks) = (name.to_owned(), AtomicU64::new(0));
         Arc::new(move |bytes: &mut [u8]| {
             for chunk in bytes.chunks_mut(32) {
-                let block = inner.blocks.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-                let made = hmac::sign(&key, &[b"hsraft repeated request 1".as_slice(), &inner.hash, &block].concat());
+                let block = blocks.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+                let parts = [b"hsraft repeated request 2".as_slice(), &inner.hash, &block, name.as_bytes()];
+                let made = hmac::sign(&key, &parts.concat());
                 chunk.copy_from_slice(&made.as_ref()[..chunk.len()]);
             }
         })
@@ -100,7 +131,7 @@ impl IdempotencyKey {
 
 /// Has a request answered for a caller who is known.
 pub async fn run(api: &Api, caller: Caller, mut request: Request, next: Next) -> Response {
-    let key = match IdempotencyKey::of(&request, &caller) {
+    let key = match IdempotencyKey::of(api, &mut request, &caller).await {
         Ok(key) => key,
         Err(error) => return error.into_response(),
     };

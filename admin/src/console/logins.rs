@@ -3,12 +3,19 @@
 use std::collections::BTreeSet;
 
 use api::types::moment;
-use axum::{Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use serde::Serialize;
+use sha2::{Digest, Sha256};
 use state_machine::{Login, LoginResult, State, Timestamp};
 
 use super::Named;
-use crate::{Api, request::Query, status::ApiError};
+use crate::{
+    Api,
+    access::Scope,
+    auth::Caller,
+    request::{Query, Shared},
+    status::ApiError,
+};
 
 /// Reply around logins.
 #[derive(Debug, Serialize)]
@@ -41,12 +48,20 @@ pub(super) fn waiting(state: &State) -> impl Iterator<Item = &Login> {
 }
 
 /// `GET /cluster/logins`: newest first.
-pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<WaitingLogins>, ApiError> {
+pub(crate) async fn list(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    query: Query,
+) -> Result<Reply<WaitingLogins>, ApiError> {
     let state = api.read(&query).await?;
     let mut logins: Vec<&Login> = waiting(&state).collect();
     logins.sort_by_key(|login| std::cmp::Reverse(login.created_at));
     let view = |login: &Login| WaitingLogin {
-        id: login.id.to_string(),
+        // Whoever has the id can sign in for the machine and so become its owner.
+        id: match caller.rights.write.has(Scope::Devices) {
+            true => login.id.to_string(),
+            false => format!("hidden-{}", hex::encode(&Sha256::digest(&login.id.0)[..6])),
+        },
         hostname: login.hostname.clone(),
         os: login.hostinfo.os.clone(),
         client_version: login.hostinfo.ipn_version.clone(),

@@ -1,9 +1,6 @@
 //! `/api/v1/cluster/nodes/{id}`: all that is known of one node.
 
-use axum::{
-    Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Json as Reply, extract::Path};
 use serde::Serialize;
 use serde_json::Value;
 use state_machine::{Node, RegisterMethod, State};
@@ -11,7 +8,7 @@ use state_machine::{Node, RegisterMethod, State};
 use super::nodes::NodeRow;
 use crate::{
     Api,
-    request::Query,
+    request::{Query, Shared},
     status::ApiError,
     v1::{nodes, warnings},
 };

@@ -10,7 +10,7 @@ use std::{
 };
 
 use api::types::moment;
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::Json as Reply;
 use ipnet::IpNet;
 use serde::Serialize;
 use state_machine::{Node, NodeId, PreAuthKeyId, State, Timestamp, UserId};
@@ -18,8 +18,7 @@ use state_machine::{Node, NodeId, PreAuthKeyId, State, Timestamp, UserId};
 use super::Named;
 use crate::{
     Api,
-    auth::Caller,
-    request::{Query, number},
+    request::{Query, Shared, number},
     status::ApiError,
     v1::{users, warnings},
 };
@@ -53,6 +52,8 @@ pub(crate) struct NodeRow {
     expired: bool,
     ephemeral: bool,
     unapproved: bool,
+    /// Its user is suspended.
+    suspended: bool,
     offered_routes: BTreeSet<IpNet>,
     approved_routes: BTreeSet<IpNet>,
     served_routes: BTreeSet<IpNet>,
@@ -82,6 +83,7 @@ impl NodeRow {
             expired,
             ephemeral: node.ephemeral,
             unapproved: node.unapproved,
+            suspended: node.suspended,
             offered_routes: node.hostinfo.routable_ips.clone(),
             approved_routes: node.approved_routes.clone(),
             served_routes: if expired { BTreeSet::new() } else { primary.chain(exit).collect() },
@@ -154,8 +156,6 @@ fn is_in(state: &State, node: &Node, now: Timestamp) -> [bool; STATES.len()] {
 
 /// What a node must have, apart from its state.
 struct Filter {
-    /// Set for callers who may see the nodes of one user only.
-    own: Option<UserId>,
     /// In small letters.
     words: Vec<String>,
     ids: Option<BTreeSet<NodeId>>,
@@ -166,7 +166,7 @@ struct Filter {
 }
 
 impl Filter {
-    fn of(state: &State, query: &Query, own: Option<UserId>) -> Result<Filter, ApiError> {
+    fn of(state: &State, query: &Query) -> Result<Filter, ApiError> {
         let id = |text: &str| number("node", text).map(NodeId);
         let ids = query.get("ids").map(|text| text.split(',').map(id).collect::<Result<_, _>>()).transpose()?;
         let user = |text: &str| match text.parse() {
@@ -174,7 +174,6 @@ impl Filter {
             Err(_) => users::find(state, text).map(|user| user.id),
         };
         Ok(Filter {
-            own,
             words: query.get("search").unwrap_or_default().to_lowercase().split_whitespace().map(Into::into).collect(),
             ids,
             user: query.get("user").map(user).transpose()?,
@@ -186,10 +185,6 @@ impl Filter {
                 .transpose()?
                 .map(PreAuthKeyId),
         })
-    }
-
-    fn may_see(&self, node: &Node) -> bool {
-        self.own.is_none() || (!node.is_tagged() && node.user == self.own)
     }
 
     fn fits(&self, state: &State, node: &Node, text: &mut String) -> bool {
@@ -273,17 +268,13 @@ fn sort_key<'a>(state: &'a State, node: &'a Node, sort: &str) -> SortKey<'a> {
 }
 
 /// `GET /cluster/nodes`.
-pub(crate) async fn list(
-    Shared(api): Shared<Api>,
-    Extension(caller): Extension<Caller>,
-    query: Query,
-) -> Result<Reply<NodePage>, ApiError> {
+pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<NodePage>, ApiError> {
     let state = api.read(&query).await?;
-    page(&state, &query, caller.own, api.now()).map(Reply)
+    page(&state, &query, api.now()).map(Reply)
 }
 
-fn page(state: &State, query: &Query, own: Option<UserId>, now: Timestamp) -> Result<NodePage, ApiError> {
-    let filter = Filter::of(state, query, own)?;
+fn page(state: &State, query: &Query, now: Timestamp) -> Result<NodePage, ApiError> {
+    let filter = Filter::of(state, query)?;
     let wanted = query.get("state").map(|text| one_of("state", text, &STATES)).transpose()?;
     let sort = SORTS[query.get("sort").map(|text| one_of("sort", text, &SORTS)).transpose()?.unwrap_or_default()];
     let is_descending = match query.get("order") {
@@ -297,7 +288,7 @@ fn page(state: &State, query: &Query, own: Option<UserId>, now: Timestamp) -> Re
 
     let (mut all, mut counts, mut text) = (0, [0; STATES.len()], String::new());
     let mut found: Vec<(SortKey, &Node)> = Vec::new();
-    let seen = || state.nodes().values().filter(|node| filter.may_see(node));
+    let seen = || state.nodes().values();
     for node in seen().filter(|node| filter.fits(state, node, &mut text)) {
         let states = is_in(state, node, now);
         all += 1;

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use axum::{Json as Reply, extract::State as Shared};
+use axum::Json as Reply;
 use ipnet::IpNet;
 use serde::Serialize;
 use state_machine::{Node, State};
 
 use super::Named;
-use crate::{Api, request::Query, status::ApiError};
+use crate::{
+    Api,
+    request::{Query, Shared},
+    status::ApiError,
+};
 
 /// Reply around routes.
 #[derive(Debug, Serialize)]

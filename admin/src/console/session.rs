@@ -9,10 +9,14 @@ use std::{
     time::Duration,
 };
 
-use api::{key_format::API, types::moment, version};
+use api::{
+    key_format::API,
+    types::{Managed, moment},
+    version,
+};
 use axum::{
     Json as Reply,
-    extract::{ConnectInfo, Request, State as Shared},
+    extract::{ConnectInfo, Request},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -20,13 +24,16 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use state_machine::{ApiKey, ApiKeyRole, Command, MemberState, State, Timestamp, codes};
+use state_machine::{ApiKey, ApiKeyRole, Command, MemberState, Role, SignInRules, State, Timestamp, codes};
 
 use super::Named;
 use crate::{
     Api, QUORUM_TIMEOUT,
+    access::Rights,
     auth::{self, AuthError},
+    request::Shared,
     status::ApiError,
+    v1::users,
 };
 
 /// What a session's text starts with.
@@ -35,8 +42,6 @@ const TOKEN: &str = "hscs-";
 const TOKEN_BYTES_MAX: usize = 4_096;
 /// A working day. The page renews it as long as it is open and its API key holds.
 pub const LIFE: Duration = Duration::from_secs(12 * 3600);
-/// What stands before the name in the description of a key that a sign-in at the login provider made.
-pub const PERSON: &str = "oidc ";
 
 const PATH: &str = "/api/v1/cluster/session";
 const COOKIE: &str = "hsraft_console";
@@ -57,10 +62,12 @@ struct Session {
     token: String,
     #[serde(with = "moment")]
     expires_at: Option<Timestamp>,
+    /// `admin`, `network_admin`, `it_admin`, `delegated_admin`, `read_only` or `user`.
     role: &'static str,
+    rights: SessionRights,
     /// Who is signed in, for people.
     name: String,
-    /// The user whose objects the session is restricted to.
+    /// The user for whom the session acts.
     user: Option<Named>,
     #[serde(with = "moment")]
     now: Option<Timestamp>,
@@ -71,6 +78,19 @@ struct Session {
     members: Vec<MemberUrl>,
 }
 
+/// What a session may do, so that pages offer no more.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct SessionRights {
+    role: Role,
+    /// Scopes for all objects.
+    read: Vec<&'static str>,
+    write: Vec<&'static str>,
+    /// It may rename, delete and expire the nodes of its user, and create pre-auth keys for that user.
+    self_service: bool,
+    manages: Option<Managed>,
+}
+
 /// Where browsers reach a member.
 #[derive(Serialize)]
 struct MemberUrl {
@@ -78,14 +98,9 @@ struct MemberUrl {
     url: String,
 }
 
-/// Who signed in at the login provider, if that made the key. Other keys have a description only with scopes.
-pub fn person_of(key: &ApiKey) -> Option<&str> {
-    key.description.strip_prefix(PERSON).filter(|_| key.scopes.is_empty())
-}
-
 /// Who acts with a key, as the audit log has it.
 pub fn caller_name(key: &ApiKey, from: Option<IpAddr>) -> String {
-    let name = person_of(key).map_or_else(|| format!("api key {}", key.prefix), |person| format!("oidc {person}"));
+    let name = key.person().map_or_else(|| format!("api key {}", key.prefix), |person| format!("oidc {person}"));
     match from {
         Some(from) => format!("{name} from {}", from.to_canonical()),
         None => name,
@@ -124,11 +139,11 @@ pub(super) async fn close(Shared(api): Shared<Api>, request: Request) -> Respons
     let text = auth::bearer(request.headers()).unwrap_or_default();
     if is_session(text)
         && let Ok((key, caller)) = auth::authenticate(&api, text, from, PATH).await
-        && person_of(&key).is_some()
+        && key.person().is_some()
     {
-        // Without a quorum the cookie has to go all the same.
-        let expired = api.propose(&caller, Command::ExpireApiKey { prefix: key.prefix });
-        if !matches!(tokio::time::timeout(QUORUM_TIMEOUT, expired).await, Ok(Ok(_))) {
+        // Every role may end its own session. Without a quorum the cookie has to go all the same.
+        let expired = api.backend.propose(&caller.by, Command::ExpireApiKey { prefix: key.prefix });
+        if !matches!(tokio::time::timeout(QUORUM_TIMEOUT, expired).await, Ok(Ok(Ok(_)))) {
             tracing::warn!(by = caller.by, "cannot end a session; it holds until its API key expires");
         }
     }
@@ -142,26 +157,46 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> Response {
         Ok(_) => return ApiError::forbidden("an OAuth client cannot sign in; use an API key").into_response(),
         Err(AuthError::InvalidKey) => return signed_out(api),
         Err(AuthError::RateLimited(wait)) => return auth::too_many(wait),
-        Err(AuthError::Forbidden(why)) => return ApiError::forbidden(why).into_response(),
+        Err(AuthError::Forbidden(error)) => return error.into_response(),
     };
     let (state, now) = (api.backend.latest(), api.now());
     // The first use of a key of another server has just stored its hash.
     let key = state.api_key_by_prefix(&key.prefix).map_or(key, |key| (**key).clone());
+    let Some(rights) = Rights::of_valid_key(&state, &key, now) else { return signed_out(api) };
+    let user = key.user.and_then(|id| state.user(id));
+    let role = match key.role {
+        ApiKeyRole::Admin => Role::Admin,
+        ApiKeyRole::NetworkAdmin => Role::NetworkAdmin,
+        ApiKeyRole::ItAdmin => Role::ItAdmin,
+        ApiKeyRole::ReadOnly => Role::Auditor,
+        ApiKeyRole::User => Role::Member,
+        ApiKeyRole::Personal => user.map(|user| user.role).unwrap_or_default(),
+    };
     let end = now.after(LIFE);
     let end = key.expiration.map_or(end, |expiration| expiration.min(end));
     let token = token(&api.options.token_key, &key, end);
     let active = state.members().values().filter(|member| member.state == MemberState::Active);
     let session = Session {
         expires_at: Some(end),
-        role: match key.role {
-            ApiKeyRole::Admin => "admin",
-            ApiKeyRole::ReadOnly => "read_only",
-            ApiKeyRole::User => "user",
+        role: match role {
+            Role::Owner | Role::Admin => "admin",
+            Role::NetworkAdmin => "network_admin",
+            Role::ItAdmin => "it_admin",
+            Role::DelegatedAdmin => "delegated_admin",
+            Role::Auditor => "read_only",
+            Role::Member => "user",
         },
-        name: person_of(&key).map_or_else(|| format!("{API}{}", key.prefix), Into::into),
+        rights: SessionRights {
+            role,
+            read: rights.read.names(),
+            write: rights.write.names(),
+            self_service: rights.own.is_some(),
+            manages: user.and_then(|user| users::view(user).manages).filter(|_| rights.delegation.is_some()),
+        },
+        name: key.person().map_or_else(|| format!("{API}{}", key.prefix), Into::into),
         key_prefix: format!("{API}{}", key.prefix),
         provider_url: provider_url(api),
-        user: key.user.and_then(|id| state.user(id)).map(|user| Named::user(user)),
+        user: user.map(|user| Named::user(user)),
         now: Some(now),
         server_url: state.settings().server_url.clone(),
         version: version::this().hsraft,
@@ -175,10 +210,18 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> Response {
     (headers, Reply(session)).into_response()
 }
 
+/// Whether anybody can sign in through the login provider. `by_file` counts until the cluster has its own rules.
+pub fn has_people(state: &State, by_file: bool) -> bool {
+    let by_rules = |rules: &SignInRules| rules.roles().iter().any(|(_, people)| !people.is_empty());
+    state.settings().oidc.as_ref().map_or(by_file, by_rules)
+        || state.users().values().any(|user| !user.role.is_member() && !user.provider_id.is_empty())
+}
+
 /// Under the shared name: the provider sends people back there, and the cookies have to be of that host.
 fn provider_url(api: &Api) -> Option<String> {
     let state = api.backend.latest();
-    api.options.console_provider.then(|| format!("{}/oidc/console", state.settings().server_url.trim_end_matches('/')))
+    has_people(&state, api.options.console_provider?)
+        .then(|| format!("{}/oidc/console", state.settings().server_url.trim_end_matches('/')))
 }
 
 /// JSON, unlike the answers of other paths, which consoles of Headscale compare with one word.

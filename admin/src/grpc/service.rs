@@ -4,10 +4,7 @@ use api::{
     Empty,
     types::{self, WithWarnings},
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -17,7 +14,7 @@ use super::{
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query},
+    request::{Json, Query, Shared},
     v1::{api_keys, health, logins, nodes, policy, pre_auth_keys, users},
 };
 
@@ -27,16 +24,12 @@ pub struct Service(pub Api);
 type Answer<T> = Result<Response<T>, Status>;
 
 impl Service {
-    fn api(&self) -> Shared<Api> {
-        Shared(self.0.clone())
+    /// The API as the caller may read it, the caller, and the message.
+    fn open<T>(&self, request: Request<T>) -> Result<(Shared<Api>, Extension<Caller>, T), Status> {
+        let caller = request.extensions().get::<Caller>().cloned();
+        let caller = caller.ok_or_else(|| Status::internal("a call came in without its caller"))?;
+        Ok((Shared(self.0.seen_by(&caller)), Extension(caller), request.into_inner()))
     }
-}
-
-/// Who calls and what for.
-fn open<T>(request: Request<T>) -> Result<(Extension<Caller>, T), Status> {
-    let caller = request.extensions().get::<Caller>().cloned();
-    let caller = caller.ok_or_else(|| Status::internal("a call came in without its caller"))?;
-    Ok((Extension(caller), request.into_inner()))
 }
 
 /// REST's paths hold texts.
@@ -60,34 +53,34 @@ fn node(reply: types::OneNode) -> Option<proto::Node> {
 #[tonic::async_trait]
 impl HeadscaleService for Service {
     async fn create_user(&self, request: Request<proto::CreateUserRequest>) -> Answer<proto::CreateUserResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = users::CreateUserRequest {
             name: call.name,
             display_name: call.display_name,
             email: call.email,
             picture_url: call.picture_url,
         };
-        let Reply(reply) = users::create(self.api(), caller, Json(body)).await?;
+        let Reply(WithWarnings { reply, .. }) = users::create(api, caller, Json(body)).await?;
         Ok(Response::new(proto::CreateUserResponse { user: user(reply) }))
     }
 
     async fn rename_user(&self, request: Request<proto::RenameUserRequest>) -> Answer<proto::RenameUserResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let Reply(WithWarnings { reply, .. }) =
-            users::rename(self.api(), caller, Path((call.old_id.to_string(), call.new_name))).await?;
+            users::rename(api, caller, Path((call.old_id.to_string(), call.new_name))).await?;
         Ok(Response::new(proto::RenameUserResponse { user: user(reply) }))
     }
 
     async fn delete_user(&self, request: Request<proto::DeleteUserRequest>) -> Answer<proto::DeleteUserResponse> {
-        let (caller, call) = open(request)?;
-        let Reply(_) = users::delete(self.api(), caller, path(call.id)).await?;
+        let (api, caller, call) = self.open(request)?;
+        let Reply(_) = users::delete(api, caller, path(call.id)).await?;
         Ok(Response::new(proto::DeleteUserResponse {}))
     }
 
     async fn list_users(&self, request: Request<proto::ListUsersRequest>) -> Answer<proto::ListUsersResponse> {
-        let (_, call) = open(request)?;
+        let (api, _, call) = self.open(request)?;
         let query = Query::of([("id", text(call.id).as_str()), ("name", &call.name), ("email", &call.email)]);
-        let Reply(reply) = users::list(self.api(), query).await?;
+        let Reply(reply) = users::list(api, query).await?;
         Ok(Response::new(proto::ListUsersResponse { users: reply.users.into_iter().map(Into::into).collect() }))
     }
 
@@ -95,15 +88,16 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::CreatePreAuthKeyRequest>,
     ) -> Answer<proto::CreatePreAuthKeyResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = pre_auth_keys::CreatePreAuthKeyRequest {
             user: text(call.user),
             reusable: call.reusable,
             ephemeral: call.ephemeral,
             expiration: read_moment(call.expiration),
             acl_tags: call.acl_tags,
+            ..pre_auth_keys::CreatePreAuthKeyRequest::default()
         };
-        let Reply(reply) = pre_auth_keys::create(self.api(), caller, Json(body)).await?;
+        let Reply(reply) = pre_auth_keys::create(api, caller, Json(body)).await?;
         Ok(Response::new(proto::CreatePreAuthKeyResponse { pre_auth_key: Some(reply.pre_auth_key.into()) }))
     }
 
@@ -111,9 +105,9 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::ExpirePreAuthKeyRequest>,
     ) -> Answer<proto::ExpirePreAuthKeyResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let which = pre_auth_keys::SelectPreAuthKeyRequest { id: call.id.to_string(), key: String::new() };
-        let Reply(Empty {}) = pre_auth_keys::expire(self.api(), caller, Query::default(), Json(which)).await?;
+        let Reply(Empty {}) = pre_auth_keys::expire(api, caller, Query::default(), Json(which)).await?;
         Ok(Response::new(proto::ExpirePreAuthKeyResponse {}))
     }
 
@@ -121,17 +115,18 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::DeletePreAuthKeyRequest>,
     ) -> Answer<proto::DeletePreAuthKeyResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let which = pre_auth_keys::SelectPreAuthKeyRequest { id: call.id.to_string(), key: String::new() };
-        let Reply(Empty {}) = pre_auth_keys::delete(self.api(), caller, Query::default(), Json(which)).await?;
+        let Reply(Empty {}) = pre_auth_keys::delete(api, caller, Query::default(), Json(which)).await?;
         Ok(Response::new(proto::DeletePreAuthKeyResponse {}))
     }
 
     async fn list_pre_auth_keys(
         &self,
-        _: Request<proto::ListPreAuthKeysRequest>,
+        request: Request<proto::ListPreAuthKeysRequest>,
     ) -> Answer<proto::ListPreAuthKeysResponse> {
-        let Reply(reply) = pre_auth_keys::list(self.api(), Query::default()).await?;
+        let (api, ..) = self.open(request)?;
+        let Reply(reply) = pre_auth_keys::list(api, Query::default()).await?;
         let pre_auth_keys = reply.pre_auth_keys.into_iter().map(Into::into).collect();
         Ok(Response::new(proto::ListPreAuthKeysResponse { pre_auth_keys }))
     }
@@ -140,23 +135,22 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::DebugCreateNodeRequest>,
     ) -> Answer<proto::DebugCreateNodeResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = logins::DebugNodeRequest { user: call.user, key: call.key, name: call.name, routes: call.routes };
-        let Reply(reply) = logins::create_debug_node(self.api(), caller, Json(body)).await?;
+        let Reply(reply) = logins::create_debug_node(api, caller, Json(body)).await?;
         Ok(Response::new(proto::DebugCreateNodeResponse { node: node(reply) }))
     }
 
     async fn get_node(&self, request: Request<proto::GetNodeRequest>) -> Answer<proto::GetNodeResponse> {
-        let (_, call) = open(request)?;
-        let Reply(reply) = nodes::one(self.api(), path(call.node_id), Query::default()).await?;
+        let (api, _, call) = self.open(request)?;
+        let Reply(reply) = nodes::one(api, path(call.node_id), Query::default()).await?;
         Ok(Response::new(proto::GetNodeResponse { node: node(reply) }))
     }
 
     async fn set_tags(&self, request: Request<proto::SetTagsRequest>) -> Answer<proto::SetTagsResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = nodes::SetTagsRequest { tags: call.tags.into_iter().collect() };
-        let Reply(WithWarnings { reply, .. }) =
-            nodes::set_tags(self.api(), caller, path(call.node_id), Json(body)).await?;
+        let Reply(WithWarnings { reply, .. }) = nodes::set_tags(api, caller, path(call.node_id), Json(body)).await?;
         Ok(Response::new(proto::SetTagsResponse { node: node(reply) }))
     }
 
@@ -164,41 +158,40 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::SetApprovedRoutesRequest>,
     ) -> Answer<proto::SetApprovedRoutesResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = nodes::ApproveRoutesRequest { routes: call.routes };
-        let Reply(reply) = nodes::approve_routes(self.api(), caller, path(call.node_id), Json(body)).await?;
+        let Reply(reply) = nodes::approve_routes(api, caller, path(call.node_id), Json(body)).await?;
         Ok(Response::new(proto::SetApprovedRoutesResponse { node: node(reply) }))
     }
 
     async fn register_node(&self, request: Request<proto::RegisterNodeRequest>) -> Answer<proto::RegisterNodeResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = logins::LoginRequest { user: call.user, key: call.key, ..logins::LoginRequest::default() };
-        let Reply(reply) = logins::register_by_key(self.api(), caller, Query::default(), Json(body)).await?;
+        let Reply(reply) = logins::register_by_key(api, caller, Query::default(), Json(body)).await?;
         Ok(Response::new(proto::RegisterNodeResponse { node: node(reply) }))
     }
 
     async fn delete_node(&self, request: Request<proto::DeleteNodeRequest>) -> Answer<proto::DeleteNodeResponse> {
-        let (caller, call) = open(request)?;
-        let Reply(_) = nodes::delete(self.api(), caller, path(call.node_id)).await?;
+        let (api, caller, call) = self.open(request)?;
+        let Reply(_) = nodes::delete(api, caller, path(call.node_id)).await?;
         Ok(Response::new(proto::DeleteNodeResponse {}))
     }
 
     async fn expire_node(&self, request: Request<proto::ExpireNodeRequest>) -> Answer<proto::ExpireNodeResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = nodes::ExpireNodeRequest { expiry: read_moment(call.expiry), disable_expiry: call.disable_expiry };
-        let reply = nodes::expire(self.api(), caller, path(call.node_id), Query::default(), Json(body)).await?;
+        let reply = nodes::expire(api, caller, path(call.node_id), Query::default(), Json(body)).await?;
         Ok(Response::new(proto::ExpireNodeResponse { node: node(reply.0) }))
     }
 
     async fn rename_node(&self, request: Request<proto::RenameNodeRequest>) -> Answer<proto::RenameNodeResponse> {
-        let (caller, call) = open(request)?;
-        let Reply(reply) = nodes::rename(self.api(), caller, Path((call.node_id.to_string(), call.new_name))).await?;
+        let (api, caller, call) = self.open(request)?;
+        let Reply(reply) = nodes::rename(api, caller, Path((call.node_id.to_string(), call.new_name))).await?;
         Ok(Response::new(proto::RenameNodeResponse { node: node(reply) }))
     }
 
     async fn list_nodes(&self, request: Request<proto::ListNodesRequest>) -> Answer<proto::ListNodesResponse> {
-        let (_, call) = open(request)?;
-        let Shared(api) = self.api();
+        let (api, _, call) = self.open(request)?;
         let nodes = nodes::list_all(&api, &Query::of([("user", &call.user)])).await?;
         Ok(Response::new(proto::ListNodesResponse { nodes: nodes.into_iter().map(Into::into).collect() }))
     }
@@ -207,30 +200,30 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::BackfillNodeIPsRequest>,
     ) -> Answer<proto::BackfillNodeIPsResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let confirmed = if call.confirmed { "true" } else { "false" };
-        let Reply(reply) = nodes::backfill(self.api(), caller, Query::of([("confirmed", confirmed)])).await?;
+        let Reply(reply) = nodes::backfill(api, caller, Query::of([("confirmed", confirmed)])).await?;
         Ok(Response::new(proto::BackfillNodeIPsResponse { changes: reply.changes }))
     }
 
     async fn auth_register(&self, request: Request<proto::AuthRegisterRequest>) -> Answer<proto::AuthRegisterResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = logins::LoginRequest { user: call.user, auth_id: call.auth_id, ..logins::LoginRequest::default() };
-        let Reply(reply) = logins::register(self.api(), caller, Json(body)).await?;
+        let Reply(reply) = logins::register(api, caller, Json(body)).await?;
         Ok(Response::new(proto::AuthRegisterResponse { node: node(reply) }))
     }
 
     async fn auth_approve(&self, request: Request<proto::AuthApproveRequest>) -> Answer<proto::AuthApproveResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = logins::LoginRequest { auth_id: call.auth_id, ..logins::LoginRequest::default() };
-        let Reply(Empty {}) = logins::approve(self.api(), caller, Json(body)).await?;
+        let Reply(Empty {}) = logins::approve(api, caller, Json(body)).await?;
         Ok(Response::new(proto::AuthApproveResponse {}))
     }
 
     async fn auth_reject(&self, request: Request<proto::AuthRejectRequest>) -> Answer<proto::AuthRejectResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = logins::LoginRequest { auth_id: call.auth_id, ..logins::LoginRequest::default() };
-        let Reply(Empty {}) = logins::reject(self.api(), caller, Json(body)).await?;
+        let Reply(Empty {}) = logins::reject(api, caller, Json(body)).await?;
         Ok(Response::new(proto::AuthRejectResponse {}))
     }
 
@@ -238,12 +231,12 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::CreateApiKeyRequest>,
     ) -> Answer<proto::CreateApiKeyResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let body = api_keys::CreateApiKeyRequest {
             expiration: read_moment(call.expiration),
             ..api_keys::CreateApiKeyRequest::default()
         };
-        let Reply(reply) = api_keys::create(self.api(), caller, Json(body)).await?;
+        let Reply(reply) = api_keys::create(api, caller, Json(body)).await?;
         Ok(Response::new(proto::CreateApiKeyResponse { api_key: reply.api_key }))
     }
 
@@ -251,14 +244,15 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::ExpireApiKeyRequest>,
     ) -> Answer<proto::ExpireApiKeyResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let which = api_keys::SelectApiKeyRequest { prefix: call.prefix, id: text(call.id) };
-        let Reply(Empty {}) = api_keys::expire(self.api(), caller, Json(which)).await?;
+        let Reply(_) = api_keys::expire(api, caller, Json(which)).await?;
         Ok(Response::new(proto::ExpireApiKeyResponse {}))
     }
 
-    async fn list_api_keys(&self, _: Request<proto::ListApiKeysRequest>) -> Answer<proto::ListApiKeysResponse> {
-        let Reply(reply) = api_keys::list(self.api(), Query::default()).await?;
+    async fn list_api_keys(&self, request: Request<proto::ListApiKeysRequest>) -> Answer<proto::ListApiKeysResponse> {
+        let (api, ..) = self.open(request)?;
+        let Reply(reply) = api_keys::list(api, Query::default()).await?;
         Ok(Response::new(proto::ListApiKeysResponse { api_keys: reply.api_keys.into_iter().map(Into::into).collect() }))
     }
 
@@ -266,32 +260,34 @@ impl HeadscaleService for Service {
         &self,
         request: Request<proto::DeleteApiKeyRequest>,
     ) -> Answer<proto::DeleteApiKeyResponse> {
-        let (Extension(caller), call) = open(request)?;
+        let (api, Extension(caller), call) = self.open(request)?;
         let which = api_keys::SelectApiKeyRequest { prefix: call.prefix, id: text(call.id) };
-        let Reply(Empty {}) = api_keys::remove(&self.0, &caller, &which).await?;
+        let Reply(_) = api_keys::remove(&api, &caller, &which).await?;
         Ok(Response::new(proto::DeleteApiKeyResponse {}))
     }
 
-    async fn get_policy(&self, _: Request<proto::GetPolicyRequest>) -> Answer<proto::GetPolicyResponse> {
-        let Reply(reply) = policy::latest(self.api(), Query::default()).await?;
+    async fn get_policy(&self, request: Request<proto::GetPolicyRequest>) -> Answer<proto::GetPolicyResponse> {
+        let (api, ..) = self.open(request)?;
+        let Reply(reply) = policy::latest(api, Query::default()).await?;
         Ok(Response::new(proto::GetPolicyResponse { policy: reply.policy, updated_at: moment(reply.updated_at) }))
     }
 
     async fn set_policy(&self, request: Request<proto::SetPolicyRequest>) -> Answer<proto::SetPolicyResponse> {
-        let (caller, call) = open(request)?;
+        let (api, caller, call) = self.open(request)?;
         let Reply(WithWarnings { reply, .. }) =
-            policy::set(self.api(), caller, Json(policy::SetPolicyRequest { policy: call.policy })).await?;
+            policy::set(api, caller, Json(policy::SetPolicyRequest { policy: call.policy })).await?;
         Ok(Response::new(proto::SetPolicyResponse { policy: reply.policy, updated_at: moment(reply.updated_at) }))
     }
 
     async fn check_policy(&self, request: Request<proto::CheckPolicyRequest>) -> Answer<proto::CheckPolicyResponse> {
-        let (_, call) = open(request)?;
-        let Reply(_) = policy::check(self.api(), Json(policy::SetPolicyRequest { policy: call.policy })).await?;
+        let (api, _, call) = self.open(request)?;
+        let Reply(_) = policy::check(api, Json(policy::SetPolicyRequest { policy: call.policy })).await?;
         Ok(Response::new(proto::CheckPolicyResponse {}))
     }
 
-    async fn health(&self, _: Request<proto::HealthRequest>) -> Answer<proto::HealthResponse> {
-        let Reply(reply) = health::database(self.api()).await;
+    async fn health(&self, request: Request<proto::HealthRequest>) -> Answer<proto::HealthResponse> {
+        let (api, ..) = self.open(request)?;
+        let Reply(reply) = health::database(api).await;
         Ok(Response::new(proto::HealthResponse { database_connectivity: reply.database_connectivity }))
     }
 }

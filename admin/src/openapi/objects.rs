@@ -13,6 +13,8 @@ const USER: Fields = &[
     ("providerId", "string"),
     ("provider", "string"),
     ("profilePicUrl", "string"),
+    ("role", "string"),
+    ("suspended", "boolean"),
 ];
 
 const PRE_AUTH_KEY: Fields = &[
@@ -25,6 +27,8 @@ const PRE_AUTH_KEY: Fields = &[
     ("expiration", "moment"),
     ("createdAt", "moment"),
     ("aclTags", "string[]"),
+    ("description", "string"),
+    ("preauthorized", "boolean"),
 ];
 
 const API_KEY: Fields =
@@ -117,7 +121,7 @@ mod tests {
         let written = [
             ("User", serde_json::to_value(types::User::default()).unwrap(), vec![]),
             ("PreAuthKey", serde_json::to_value(types::PreAuthKey::default()).unwrap(), vec![]),
-            ("ApiKey", serde_json::to_value(types::ApiKey::default()).unwrap(), vec!["role"]),
+            ("ApiKey", serde_json::to_value(types::ApiKey::default()).unwrap(), vec!["role", "description"]),
             (
                 "Node",
                 serde_json::to_value(types::Node::default()).unwrap(),

@@ -5,47 +5,45 @@ use std::time::Duration;
 use api::{
     Empty,
     key_format::{self, API},
-    types::{self, ApiKey, ApiKeys, OneApiKey},
+    types::{self, ApiKey, ApiKeys, OneApiKey, WithWarnings},
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use serde::Deserialize;
-use state_machine::{ApiKeyId, ApiKeyRole, Command, Outcome, State, Timestamp};
+use state_machine::{ApiKeyId, ApiKeyRole, Command, State, Timestamp};
 
 use super::users;
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query, number},
+    cluster::users::{program_keys, still_valid},
+    new_keys,
+    request::{Json, Query, Shared, StrictJson, number},
     status::ApiError,
 };
 
 /// Default lifetime of a key: 90 days, as in Headscale's command line.
 const LIFE: Duration = Duration::from_secs(90 * 24 * 3600);
 
-fn view(key: &state_machine::ApiKey) -> ApiKey {
+fn view(state: &State, key: &state_machine::ApiKey) -> ApiKey {
     ApiKey {
         id: key.id.0,
         prefix: format!("{API}{}", key.prefix),
         expiration: key.expiration,
         created_at: Some(key.created_at),
         last_seen: key.last_seen,
-        role: match key.role {
-            ApiKeyRole::Admin => "admin",
-            ApiKeyRole::ReadOnly => "read_only",
-            ApiKeyRole::User => "user",
-        }
-        .into(),
-        person: crate::session::person_of(key).map(Into::into),
+        role: if key.scopes.is_empty() { key.role.name() } else { "oauth_client" }.into(),
+        person: key.person().map(Into::into),
+        user: key.user.and_then(|id| state.user(id)).map(|user| user.name.clone()),
+        scopes: key.scopes.iter().cloned().collect(),
+        description: key.description.clone(),
+        created_by: new_keys::creator(state, &key.creator),
     }
 }
 
 /// `GET /apikey`.
 pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ApiKeys>, ApiError> {
     let state = api.read(&query).await?;
-    Ok(Reply(ApiKeys { api_keys: state.api_keys().values().map(|key| view(key)).collect() }))
+    Ok(Reply(ApiKeys { api_keys: state.api_keys().values().map(|key| view(&state, key)).collect() }))
 }
 
 /// What a new key may do and how long.
@@ -54,50 +52,42 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
 pub(crate) struct CreateApiKeyRequest {
     #[serde(deserialize_with = "types::moment::deserialize")]
     pub expiration: Option<Timestamp>,
-    /// Ours: `admin` (also when empty), `read_only` or `user`.
+    /// Ours: `admin` (also when empty), `network_admin`, `it_admin`, `read_only`, `user` or `personal`.
     pub role: String,
-    /// Whose things a key of role `user` may see and change: a name or an id.
+    /// For whom a key of role `user` or `personal` acts: a name or an id.
     #[serde(deserialize_with = "types::name::deserialize")]
     pub user: String,
+    /// Ours.
+    pub description: String,
 }
 
 /// `POST /apikey`. The answer is the only place where the whole key appears.
 pub(crate) async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Json(request): Json<CreateApiKeyRequest>,
+    Json(request): StrictJson<CreateApiKeyRequest>,
 ) -> Result<Reply<OneApiKey>, ApiError> {
-    let role = match request.role.as_str() {
-        "" | "admin" => ApiKeyRole::Admin,
-        "read_only" | "read-only" => ApiKeyRole::ReadOnly,
-        "user" => ApiKeyRole::User,
-        other => return Err(ApiError::invalid(format!("role is {other:?}; it can be admin, read_only or user"))),
-    };
-    let user = match (role, request.user.trim()) {
-        (ApiKeyRole::User, "") => {
-            return Err(ApiError::invalid("a key of role user needs a user: give a name or an id"));
+    let name = if request.role.is_empty() { "admin".to_owned() } else { request.role.replace('-', "_") };
+    let name = if name == "auditor" { "read_only" } else { &name };
+    let role = ApiKeyRole::ALL.into_iter().find(|role| role.name() == name).ok_or_else(|| {
+        let names = ApiKeyRole::ALL.map(ApiKeyRole::name).join(", ");
+        ApiError::invalid(format!("role is {:?}; it can be {names}", request.role))
+    })?;
+    let user = match (role.has_user(), request.user.trim()) {
+        (true, "") => {
+            return Err(ApiError::invalid(format!("a key of role {name} needs a user: give a name or an id")));
         }
-        (ApiKeyRole::User, text) => Some(users::find(&*api.current().await?, text)?.id),
-        (_, "") => None,
-        _ => return Err(ApiError::invalid("only a key of role user can have a user")),
+        (true, text) => Some(users::find(&*api.current().await?, text)?.id),
+        (false, "") => None,
+        (false, _) => return Err(ApiError::invalid("only a key of role user or personal can have a user")),
     };
     let expiration = request.expiration.unwrap_or_else(|| api.now().after(LIFE));
     if expiration <= api.now() {
         return Err(ApiError::invalid("the expiration is in the past"));
     }
-    let fresh = key_format::generate(API, &*api.random(&caller));
-    let key = state_machine::ApiKey {
-        prefix: fresh.prefix,
-        secret_sha256: fresh.secret_sha256,
-        role,
-        user,
-        expiration: Some(expiration),
-        ..state_machine::ApiKey::default()
-    };
-    match api.propose(&caller, Command::CreateApiKey { key }).await? {
-        Outcome::ApiKey(_) => Ok(Reply(OneApiKey { api_key: fresh.text })),
-        other => Err(super::unexpected_outcome(other)),
-    }
+    let (expiration, description) = (Some(expiration), request.description);
+    let key = state_machine::ApiKey { role, user, expiration, description, ..state_machine::ApiKey::default() };
+    Ok(Reply(OneApiKey { api_key: new_keys::create_api_key(&api, &caller, key).await?.text }))
 }
 
 /// Which key is meant: by prefix in any of its forms, or by id; not both.
@@ -114,10 +104,10 @@ pub(crate) async fn expire(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Json(which): Json<SelectApiKeyRequest>,
-) -> Result<Reply<Empty>, ApiError> {
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let prefix = find(&*api.current().await?, &which.prefix, &which.id)?;
-    api.propose(&caller, Command::ExpireApiKey { prefix }).await?;
-    Ok(Reply(Empty {}))
+    api.propose(&caller, Command::ExpireApiKey { prefix: prefix.clone() }).await?;
+    Ok(Reply(with_descendants(&api.latest(), &prefix)))
 }
 
 /// `DELETE /apikey/{prefix}?id=`; the prefix `-` means none.
@@ -126,17 +116,27 @@ pub(crate) async fn delete(
     Extension(caller): Extension<Caller>,
     Path(prefix): Path<String>,
     query: Query,
-) -> Result<Reply<Empty>, ApiError> {
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let id = query.get("id").unwrap_or_default();
     let prefix = if prefix == "-" || !id.is_empty() { "" } else { prefix.as_str() };
     remove(&api, &caller, &SelectApiKeyRequest { prefix: prefix.to_owned(), id: id.to_owned() }).await
 }
 
 /// Deletes the key that is meant.
-pub(crate) async fn remove(api: &Api, caller: &Caller, which: &SelectApiKeyRequest) -> Result<Reply<Empty>, ApiError> {
+pub(crate) async fn remove(
+    api: &Api,
+    caller: &Caller,
+    which: &SelectApiKeyRequest,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let prefix = find(&*api.current().await?, &which.prefix, &which.id)?;
-    api.propose(caller, Command::DeleteApiKey { prefix }).await?;
-    Ok(Reply(Empty {}))
+    api.propose(caller, Command::DeleteApiKey { prefix: prefix.clone() }).await?;
+    Ok(Reply(with_descendants(&api.latest(), &prefix)))
+}
+
+/// Names the keys that were created with one that has ended.
+fn with_descendants(state: &State, prefix: &str) -> WithWarnings<Empty> {
+    let keys = program_keys(state, |creator, _| creator.name.rsplit(' ').next() == Some(prefix));
+    WithWarnings { reply: Empty {}, warnings: still_valid(&keys, "this key") }
 }
 
 fn find(state: &State, prefix: &str, id: &str) -> Result<String, ApiError> {

@@ -5,12 +5,11 @@ use std::time::Duration;
 use api::types::Health;
 use axum::{
     Json as Reply,
-    extract::State as Shared,
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
 
-use crate::Api;
+use crate::{Api, request::Shared};
 
 /// Health checks give up sooner than callers do.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -10,7 +10,7 @@ use api::{
 };
 use axum::{
     Extension, Json as Reply, Router,
-    extract::{Path, Request, State as Shared},
+    extract::{Path, Request},
     http::{HeaderValue, header::HeaderName},
     middleware::{self, Next},
     response::Response,
@@ -23,29 +23,32 @@ use state_machine::{Command, NodeId, State};
 use super::{logins, nodes, users};
 use crate::{
     Api,
-    access::Permission::{Read, ReadOwnNode, Write, WriteOwnNode},
+    access::{
+        Scope::{Devices, Routes},
+        read, write,
+    },
     auth::Caller,
-    request::{Json, Query, number},
+    request::{Json, Query, Shared, StrictJson, number},
     route::{Route, routes},
     status::ApiError,
 };
 
 /// Paths that Headscale has removed.
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/machine" => machines, Read;
-    POST "/machine/register" => register, Write;
-    GET "/machine/{id}" => machine, ReadOwnNode;
-    DELETE "/machine/{id}" => nodes::delete, WriteOwnNode;
-    POST "/machine/{id}/tags" => tags, Write;
-    POST "/machine/{id}/expire" => expire, WriteOwnNode;
-    POST "/machine/{id}/rename/{name}" => rename, WriteOwnNode;
-    POST "/machine/{id}/user" => give, Write;
-    GET "/machine/{id}/routes" => routes_of, ReadOwnNode;
-    GET "/node/{id}/routes" => routes_of, ReadOwnNode;
-    GET "/routes" => all_routes, Read;
-    POST "/routes/{id}/enable" => enable, Write;
-    POST "/routes/{id}/disable" => disable, Write;
-    DELETE "/routes/{id}" => forget, Write;
+    GET "/machine" => machines, read(Devices).delegated();
+    POST "/machine/register" => register, write(Devices).delegated();
+    GET "/machine/{id}" => machine, read(Devices).own();
+    DELETE "/machine/{id}" => nodes::delete, write(Devices).own();
+    POST "/machine/{id}/tags" => tags, write(Devices).delegated();
+    POST "/machine/{id}/expire" => expire, write(Devices).own();
+    POST "/machine/{id}/rename/{name}" => rename, write(Devices).own();
+    POST "/machine/{id}/user" => give, write(Devices).delegated();
+    GET "/machine/{id}/routes" => routes_of, read(Routes).own();
+    GET "/node/{id}/routes" => routes_of, read(Routes).own();
+    GET "/routes" => all_routes, read(Routes);
+    POST "/routes/{id}/enable" => enable, write(Routes);
+    POST "/routes/{id}/disable" => disable, write(Routes);
+    DELETE "/routes/{id}" => forget, write(Routes);
 };
 
 pub(crate) fn router() -> Router<Api> {
@@ -96,7 +99,7 @@ async fn tags(
     shared: Shared<Api>,
     caller: Extension<Caller>,
     id: Path<String>,
-    request: Json<nodes::SetTagsRequest>,
+    request: StrictJson<nodes::SetTagsRequest>,
 ) -> OneMachine {
     nodes::set_tags(shared, caller, id, request).await.map(|Reply(output)| renamed(Reply(output.reply)))
 }

@@ -5,7 +5,7 @@ use api::{
     key_format::{LOGIN, LOGIN_LEN},
     types::{self, Node, OneNode},
 };
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use serde::Deserialize;
 use state_machine::{
     ClientRegistration, Command, Hostinfo, Login, LoginId, LoginResult, NodeId, Outcome, RegisterMethod, State,
@@ -17,7 +17,7 @@ use crate::{
     Api,
     auth::Caller,
     cluster::ssh_checks,
-    request::{Json, Query},
+    request::{Json, Query, Shared},
     status::ApiError,
 };
 
@@ -146,7 +146,7 @@ async fn finish(api: &Api, caller: &Caller, key: &str, user: &str) -> Result<Rep
         Outcome::Registered(node) | Outcome::Node(node) => node,
         other => return Err(super::unexpected_outcome(other)),
     };
-    nodes::reply(&api.backend.latest(), node)
+    nodes::reply(&api.latest(), node)
 }
 
 /// Finds a pending login by its id with or without `hskey-authreq-`, the whole URL, or the machine's or node's key as

@@ -8,12 +8,7 @@ use api::{
     Empty,
     types::{self, Changes, Node, OneNode, RegisterMethod, WithWarnings},
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-    http::HeaderMap,
-    response::Response,
-};
+use axum::{Extension, Json as Reply, extract::Path, http::HeaderMap, response::Response};
 use ipnet::IpNet;
 use serde::Deserialize;
 use state_machine::{Command, NodeId, State, Timestamp};
@@ -23,7 +18,7 @@ use crate::{
     Api,
     auth::Caller,
     policy_warnings::new_policy_warnings,
-    request::{Json, Query},
+    request::{Json, Query, Shared, StrictJson},
     status::ApiError,
 };
 
@@ -136,7 +131,7 @@ pub(crate) async fn delete(
     let before = api.current().await?;
     let node = find(&before, &id)?.id;
     api.propose(&caller, Command::DeleteNode { node }).await?;
-    Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.backend.latest()) }))
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.latest()) }))
 }
 
 /// The tags that shall be, all of them.
@@ -151,7 +146,7 @@ pub(crate) async fn set_tags(
     shared: Shared<Api>,
     caller: Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<SetTagsRequest>,
+    Json(request): StrictJson<SetTagsRequest>,
 ) -> Result<Reply<WithWarnings<OneNode>>, ApiError> {
     if request.tags.is_empty() {
         let state = shared.current().await?;
@@ -166,7 +161,7 @@ pub(crate) async fn set_tags(
     }
     let (before, api) = (shared.current().await?, shared.0.clone());
     let Reply(reply) = change(shared, caller, &id, |node| Command::SetNodeTags { node, tags: request.tags }).await?;
-    Ok(Reply(WithWarnings { reply, warnings: new_policy_warnings(&before, &api.backend.latest()) }))
+    Ok(Reply(WithWarnings { reply, warnings: new_policy_warnings(&before, &api.latest()) }))
 }
 
 /// The routes that shall be approved, all of them.
@@ -181,7 +176,7 @@ pub(crate) async fn approve_routes(
     shared: Shared<Api>,
     caller: Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<ApproveRoutesRequest>,
+    Json(request): StrictJson<ApproveRoutesRequest>,
 ) -> Result<Reply<OneNode>, ApiError> {
     let routes = parse_routes(&request.routes)?;
     change(shared, caller, &id, |node| Command::ApproveRoutes { node, routes }).await
@@ -285,7 +280,7 @@ pub(crate) async fn backfill(
     }
     let before = api.current().await?;
     api.propose(&caller, Command::BackfillAddresses { seed: api.seed() }).await?;
-    Ok(Reply(Changes { changes: address_changes(&before, &api.backend.latest()) }))
+    Ok(Reply(Changes { changes: address_changes(&before, &api.latest()) }))
 }
 
 fn address_changes(before: &State, after: &State) -> Vec<String> {
@@ -316,7 +311,7 @@ async fn change(
 ) -> Result<Reply<OneNode>, ApiError> {
     let node = find(&*api.current().await?, id)?.id;
     api.propose(&caller, command(node)).await?;
-    reply(&api.backend.latest(), node)
+    reply(&api.latest(), node)
 }
 
 #[cfg(test)]

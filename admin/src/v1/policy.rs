@@ -5,7 +5,7 @@ use api::{
     Empty,
     types::{Policy, PolicyHistory, PolicyVersion, WithWarnings},
 };
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use serde::Deserialize;
 use state_machine::{Command, State};
 
@@ -13,7 +13,7 @@ use crate::{
     Api,
     auth::Caller,
     policy_warnings::policy_warnings,
-    request::{Json, PolicyJson, Query},
+    request::{Json, PolicyJson, Query, Shared},
     status::ApiError,
 };
 
@@ -114,7 +114,7 @@ pub(crate) fn refuse_in_file_mode(api: &Api) -> Result<(), ApiError> {
 
 /// What [`set`] shows.
 pub(crate) fn in_force(api: &Api, warnings: Vec<String>) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
-    let state = api.backend.latest();
+    let state = api.latest();
     let version = state.policy().ok_or_else(ApiError::no_policy)?;
     let reply = Policy { policy: version.text.to_string(), updated_at: Some(version.set_at) };
     Ok(Reply(WithWarnings { reply, warnings }))

@@ -7,19 +7,20 @@ use api::{
 };
 use axum::{
     Extension, Json as Reply,
-    extract::State as Shared,
     http::{HeaderMap, header},
     response::{IntoResponse, Response},
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use state_machine::{Command, Outcome, PreAuthKeyId, State, Timestamp};
+use state_machine::{Command, Feature, ObjectKind, PreAuthKeyId, Refusal, State, Timestamp};
 
 use super::users;
 use crate::{
     Api,
+    access::Scope,
     auth::Caller,
-    request::{Json, Query, number},
+    new_keys,
+    request::{Json, Query, Shared, StrictJson, number},
     status::ApiError,
 };
 
@@ -35,6 +36,9 @@ pub(crate) fn view(state: &State, key: &state_machine::PreAuthKey) -> PreAuthKey
         expiration: key.expiration,
         created_at: Some(key.created_at),
         acl_tags: key.tags.iter().cloned().collect(),
+        description: key.description.clone(),
+        preauthorized: key.approves(),
+        created_by: new_keys::creator(state, &key.creator),
     }
 }
 
@@ -58,52 +62,58 @@ pub(crate) struct CreatePreAuthKeyRequest {
     /// Absent: never expires.
     #[serde(deserialize_with = "types::moment::deserialize")]
     pub expiration: Option<Timestamp>,
+    #[serde(alias = "acl_tags")]
     pub acl_tags: Vec<String>,
+    /// Ours.
+    pub description: String,
+    /// Ours: whether its nodes need no approval. Absent: as far as the caller may approve them.
+    pub preauthorized: Option<bool>,
 }
 
 /// `POST /preauthkey`. The answer is the only place where the whole key appears.
 pub(crate) async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Json(request): Json<CreatePreAuthKeyRequest>,
+    Json(request): StrictJson<CreatePreAuthKeyRequest>,
 ) -> Result<Reply<OnePreAuthKey>, ApiError> {
     let state = api.current().await?;
     let user = match request.user.as_str() {
         "" | "0" => None,
-        text => Some(users::find(&state, text)?.id),
+        text => Some(users::find(&state, text).map_err(|error| hide_user(&caller, error))?.id),
     };
-    if let Some(own) = caller.own
-        && (user != Some(own) || !request.acl_tags.is_empty())
-    {
-        return Err(ApiError::forbidden(
-            "this API key can create pre-auth keys for its own user only, and none with \
-                                        tags",
-        ));
-    }
     if user.is_none() && request.acl_tags.is_empty() {
         return Err(ApiError::invalid("a pre-auth key needs a user or at least one tag: --user ID or --tags tag:name"));
     }
     if request.expiration.is_some_and(|expiration| expiration <= api.now()) {
         return Err(ApiError::invalid("the expiration is in the past"));
     }
-    let fresh = key_format::generate(AUTH, &*api.random(&caller));
+    if request.preauthorized == Some(false) && !state.has(Feature::KeyCreators) {
+        return Err(ApiError::invalid("preauthorized: false is obeyed only after hsraft upgrade finalize"));
+    }
+    if request.preauthorized == Some(true) && user == caller.rights.own && !caller.rights.write.has(Scope::AuthKeys) {
+        return Err(ApiError::forbidden("preauthorized: only an administrator's key approves nodes"));
+    }
     let key = state_machine::PreAuthKey {
-        prefix: fresh.prefix,
-        secret_sha256: fresh.secret_sha256,
         user,
         reusable: request.reusable,
         ephemeral: request.ephemeral,
         tags: request.acl_tags.into_iter().collect(),
         expiration: request.expiration,
+        description: request.description,
+        not_preauthorized: request.preauthorized == Some(false),
         ..state_machine::PreAuthKey::default()
     };
-    match api.propose(&caller, Command::CreatePreAuthKey { key }).await? {
-        Outcome::PreAuthKey(id) => {
-            let state = api.backend.latest();
-            let key = state.pre_auth_keys().get(&id).ok_or_else(|| missing(id))?;
-            Ok(Reply(OnePreAuthKey { pre_auth_key: PreAuthKey { key: fresh.text, ..view(&state, key) } }))
-        }
-        other => Err(super::unexpected_outcome(other)),
+    let fresh = new_keys::create_pre_auth_key(&api, &caller, key).await?;
+    let state = api.latest();
+    let key = state.pre_auth_key_by_prefix(&fresh.prefix).ok_or_else(new_keys::deleted)?;
+    Ok(Reply(OnePreAuthKey { pre_auth_key: PreAuthKey { key: fresh.text, ..view(&state, key) } }))
+}
+
+/// The same answer whether the user exists or not.
+fn hide_user(caller: &Caller, error: ApiError) -> ApiError {
+    match caller.rights.is_limited() {
+        true => ApiError::forbidden("this API key can create pre-auth keys only for its own user, or those it manages"),
+        false => error,
     }
 }
 
@@ -123,7 +133,7 @@ pub(crate) async fn create_rest(
     api: Shared<Api>,
     caller: Extension<Caller>,
     headers: HeaderMap,
-    request: Json<CreatePreAuthKeyRequest>,
+    request: StrictJson<CreatePreAuthKeyRequest>,
 ) -> Result<Response, ApiError> {
     let is_old = is_old_console(&headers, &request.0.user);
     let reply = create(api, caller, request).await?;
@@ -162,7 +172,7 @@ pub(crate) async fn expire(
     query: Query,
     Json(which): Json<SelectPreAuthKeyRequest>,
 ) -> Result<Reply<Empty>, ApiError> {
-    let id = find(&*api.current().await?, &caller, &which, &query)?;
+    let id = find(&*api.current().await?, &which, &query)?;
     api.propose(&caller, Command::ExpirePreAuthKey { id }).await?;
     Ok(Reply(Empty {}))
 }
@@ -174,24 +184,16 @@ pub(crate) async fn delete(
     query: Query,
     Json(which): Json<SelectPreAuthKeyRequest>,
 ) -> Result<Reply<Empty>, ApiError> {
-    let id = find(&*api.current().await?, &caller, &which, &query)?;
+    let id = find(&*api.current().await?, &which, &query)?;
     api.propose(&caller, Command::DeletePreAuthKey { id }).await?;
     Ok(Reply(Empty {}))
 }
 
-/// The key that is meant. To a user's API key, keys of others do not exist.
-fn find(
-    state: &State,
-    caller: &Caller,
-    which: &SelectPreAuthKeyRequest,
-    query: &Query,
-) -> Result<PreAuthKeyId, ApiError> {
+/// To a caller with limited rights, keys of others do not exist.
+fn find(state: &State, which: &SelectPreAuthKeyRequest, query: &Query) -> Result<PreAuthKeyId, ApiError> {
     let id = named(state, which, query)?;
-    let strange = |own| state.pre_auth_key(id).is_none_or(|key| key.user != Some(own) || !key.tags.is_empty());
-    match caller.own.is_some_and(strange) {
-        true => Err(ApiError::not_found(format!("pre-auth key {id} not found"))),
-        false => Ok(id),
-    }
+    let missing = || Refusal::NotFound { what: ObjectKind::PreAuthKey, name: id.to_string() };
+    Ok(state.pre_auth_key(id).ok_or_else(missing)?.id)
 }
 
 fn named(state: &State, which: &SelectPreAuthKeyRequest, query: &Query) -> Result<PreAuthKeyId, ApiError> {
@@ -205,10 +207,6 @@ fn named(state: &State, which: &SelectPreAuthKeyRequest, query: &Query) -> Resul
         "" => Err(ApiError::invalid("which key? give its id; see: hsraft preauthkeys list")),
         text => number("pre-auth key", text).map(PreAuthKeyId),
     }
-}
-
-fn missing(id: PreAuthKeyId) -> ApiError {
-    ApiError::not_found(format!("pre-auth key {id} was deleted in the meantime"))
 }
 
 #[cfg(test)]

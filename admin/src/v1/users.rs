@@ -4,20 +4,18 @@ use std::sync::Arc;
 
 use api::{
     Empty,
-    types::{OneUser, User, Users, WithWarnings},
+    types::{Managed, OneUser, User, Users, WithWarnings},
 };
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path};
 use serde::Deserialize;
-use state_machine::{Command, Outcome, State, UserId, codes};
+use state_machine::{Command, Outcome, Role, State, UserId, codes};
 
 use crate::{
     Api,
     auth::Caller,
+    cluster::users::{program_keys, still_valid},
     policy_warnings::new_policy_warnings,
-    request::{Json, Query},
+    request::{Json, Query, Shared},
     status::ApiError,
 };
 
@@ -38,6 +36,13 @@ pub(crate) fn view(user: &state_machine::User) -> User {
         // Headscale leaves it empty for users made by hand.
         provider: if user.provider_id.is_empty() { String::new() } else { user.provider.clone() },
         profile_pic_url: user.profile_pic_url.clone(),
+        role: user.role,
+        role_from_provider: user.role_from_provider,
+        manages: (user.role == Role::DelegatedAdmin).then(|| Managed {
+            users: user.delegation.users.iter().map(ToString::to_string).collect(),
+            tags: user.delegation.tags.iter().cloned().collect(),
+        }),
+        suspended: user.suspended,
     }
 }
 
@@ -53,7 +58,11 @@ pub(crate) fn find<'a>(state: &'a State, text: &str) -> Result<&'a state_machine
         return Ok(user);
     }
     let is_called = |user: &&Arc<state_machine::User>| !text.is_empty() && (user.name == text || user.email == text);
-    let found: Vec<&Arc<state_machine::User>> = state.users().values().filter(is_called).collect();
+    let mut found: Vec<&Arc<state_machine::User>> = state.users().values().filter(is_called).collect();
+    // As the policy compares names; the exact spelling still tells apart users from before that was checked.
+    if found.is_empty() {
+        found.extend(state.users_called(text));
+    }
     match found[..] {
         [user] => Ok(user),
         [] => Err(ApiError::not_found(format!("user not found: {text:?}; see: hsraft users list"))),
@@ -98,7 +107,7 @@ pub(crate) async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Json(request): Json<CreateUserRequest>,
-) -> Result<Reply<OneUser>, ApiError> {
+) -> Result<Reply<WithWarnings<OneUser>>, ApiError> {
     if !request.picture_url.is_empty() && url::Url::parse(&request.picture_url).is_err() {
         return Err(ApiError::invalid(format!("invalid picture URL: {:?}", request.picture_url)));
     }
@@ -108,10 +117,16 @@ pub(crate) async fn create(
         email: request.email,
         profile_pic_url: request.picture_url,
     };
-    match api.propose(&caller, command).await? {
-        Outcome::User(id) => reply(&api.backend.latest(), id),
-        other => Err(super::unexpected_outcome(other)),
-    }
+    let id = match api.propose(&caller, command).await? {
+        Outcome::User(id) => id,
+        other => return Err(super::unexpected_outcome(other)),
+    };
+    let state = api.latest();
+    let Reply(reply) = reply(&state, id)?;
+    let older = state.users_called(&reply.user.email).find(|older| older.id < id);
+    let warning =
+        older.map(|older| format!("{} has this mail address too; in the policy it means that user", older.name));
+    Ok(Reply(WithWarnings { reply, warnings: warning.into_iter().collect() }))
 }
 
 /// `POST /user/{id}/rename/{name}`.
@@ -123,7 +138,7 @@ pub(crate) async fn rename(
     let before = api.current().await?;
     let user = find(&before, &id)?.id;
     api.propose(&caller, Command::RenameUser { user, name }).await?;
-    let after = api.backend.latest();
+    let after = api.latest();
     let Reply(reply) = reply(&after, user)?;
     Ok(Reply(WithWarnings { reply, warnings: new_policy_warnings(&before, &after) }))
 }
@@ -137,10 +152,16 @@ pub(crate) async fn delete(
     let before = api.current().await?;
     let user = find(&before, &id)?.id;
     api.propose(&caller, Command::DeleteUser { user }).await?;
-    Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.backend.latest()) }))
+    let after = api.latest();
+    let mut warnings = new_policy_warnings(&before, &after);
+    warnings.extend(still_valid(&program_keys(&after, |creator, _| creator.user == Some(user)), "this user"));
+    if before.user(user).is_some_and(|user| !user.provider_id.is_empty()) {
+        warnings.push("this person can sign in again as a new user; hsraft users suspend keeps a person out".into());
+    }
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings }))
 }
 
-fn reply(state: &State, id: UserId) -> Result<Reply<OneUser>, ApiError> {
+pub(crate) fn reply(state: &State, id: UserId) -> Result<Reply<OneUser>, ApiError> {
     let user = state.user(id).ok_or_else(|| ApiError::not_found(format!("user {id} was deleted in the meantime")))?;
     Ok(Reply(OneUser { user: view(user) }))
 }

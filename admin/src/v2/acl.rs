@@ -2,7 +2,6 @@
 
 use axum::{
     Extension,
-    extract::State as Shared,
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -14,7 +13,7 @@ use state_machine::{Command, ObjectKind, Refusal, State};
 use crate::{
     Api,
     auth::Caller,
-    request::{Query, Text},
+    request::{Query, Shared, Text},
     status::ApiError,
     v1::policy::{judge, refuse_in_file_mode},
 };
@@ -89,7 +88,7 @@ pub async fn set(
     api.propose(&caller, command).await?;
     let as_hujson = says(&headers, header::ACCEPT)
         || (!headers.contains_key(header::ACCEPT) && says(&headers, header::CONTENT_TYPE));
-    written(&api.backend.latest(), as_hujson)
+    written(&api.latest(), as_hujson)
 }
 
 /// `POST acl/validate`: a policy, or a list of tests for the one in force. An answer without `message` is a yes.

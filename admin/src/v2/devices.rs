@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use axum::{
     Extension, Json as Reply,
-    extract::{Path, RawQuery, State as Shared},
+    extract::{Path, RawQuery},
     response::Response,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use state_machine::{Command, Node, NodeId, State};
 
-use super::{done, scope::Grant, users::login_name};
+use super::{done, users::login_name};
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query},
+    request::{Json, Query, Shared, StrictJson},
     status::ApiError,
     v1::nodes,
 };
@@ -208,7 +208,7 @@ pub async fn authorize(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<AuthorizeDeviceRequest>,
+    Json(request): StrictJson<AuthorizeDeviceRequest>,
 ) -> Result<Response, ApiError> {
     let approved = request.authorized;
     // A provider says at every apply what is so already.
@@ -272,9 +272,8 @@ pub struct SetDeviceTagsRequest {
 pub async fn set_tags(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Extension(grant): Extension<Grant>,
     Path(id): Path<String>,
-    Json(request): Json<SetDeviceTagsRequest>,
+    Json(request): StrictJson<SetDeviceTagsRequest>,
 ) -> Result<Response, ApiError> {
     let tags = request.tags.unwrap_or_default();
     let state = api.current().await?;
@@ -286,9 +285,6 @@ pub async fn set_tags(
         // A provider says so when `tailscale_device_tags` is destroyed. A tagged node has no user to return to, so it
         // keeps its tags, as in Headscale.
         return Ok(done());
-    }
-    if !grant.tags.is_empty() && !tags.is_subset(&grant.tags) {
-        return Err(ApiError::forbidden("this client can assign its own tags only"));
     }
     change(&api, &caller, &id, |node| Command::SetNodeTags { node, tags }).await
 }
@@ -305,7 +301,7 @@ pub async fn set_key(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<SetDeviceKeyRequest>,
+    Json(request): StrictJson<SetDeviceKeyRequest>,
 ) -> Result<Response, ApiError> {
     let state = api.current().await?;
     if nodes::find(&state, &id)?.expiry.is_none() == request.key_expiry_disabled {
@@ -352,11 +348,11 @@ pub async fn set_routes(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<SetDeviceRoutesRequest>,
+    Json(request): StrictJson<SetDeviceRoutesRequest>,
 ) -> Result<Reply<Value>, ApiError> {
     let routes = nodes::parse_routes(&request.routes.unwrap_or_default())?;
     change(&api, &caller, &id, |node| Command::ApproveRoutes { node, routes }).await?;
-    let state = api.backend.latest();
+    let state = api.latest();
     Ok(Reply(reported(nodes::find(&state, &id)?)))
 }
 

@@ -9,7 +9,6 @@ use std::{
 
 use axum::{
     Extension, Json as Reply,
-    extract::State as Shared,
     http::{HeaderMap, header::USER_AGENT},
 };
 use serde::{Deserialize, Serialize};
@@ -19,7 +18,7 @@ use state_machine::{Command, Refusal, Settings};
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query, RequiredJson},
+    request::{Json, Query, RequiredJson, Shared},
     status::ApiError,
 };
 
@@ -52,7 +51,7 @@ pub(super) async fn change(
             }
         }
     }
-    Ok((**api.backend.latest().settings()).clone())
+    Ok((**api.latest().settings()).clone())
 }
 
 /// Keeps the exit node setting of the servers that remain.

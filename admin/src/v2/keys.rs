@@ -2,24 +2,21 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use api::key_format::{self, API, AUTH};
-use axum::{
-    Extension, Json as Reply,
-    extract::{Path, State as Shared},
-    response::Response,
-};
+use api::{key_format::API, types::KeyCreator};
+use axum::{Extension, Json as Reply, extract::Path, response::Response};
 use serde::{Deserialize, Serialize};
-use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Outcome, PreAuthKey, State, Timestamp};
+use state_machine::{ApiKey, ApiKeyRole, Command, Feature, PreAuthKey, State, Timestamp};
 
 use super::{
     done,
     oauth::{CLIENT, CLIENTS_OWN},
-    scope::{self, Grant},
 };
 use crate::{
     Api,
+    access::{Scope, Scopes, write},
     auth::Caller,
-    request::{Json, Query},
+    new_keys,
+    request::{Json, Query, Shared, StrictJson},
     status::ApiError,
 };
 
@@ -55,24 +52,27 @@ pub struct Key {
     tags: BTreeSet<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
     user_id: String,
+    /// Not at Tailscale.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created_by: Option<KeyCreator>,
 }
 
 /// What a key for nodes does.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Capabilities {
     devices: Devices,
 }
 
 /// Below `devices`.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(default)]
 struct Devices {
     create: Create,
 }
 
 /// Below `create`.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(default)]
 struct Create {
     reusable: bool,
@@ -98,11 +98,11 @@ fn life_secs(span: Duration) -> u64 {
 /// Longer than a change takes.
 const MOMENT_MS: u64 = 10_000;
 
-fn of_auth(key: &PreAuthKey, now: Timestamp) -> Key {
+fn of_auth(state: &State, key: &PreAuthKey, now: Timestamp) -> Key {
     let create = Create {
         reusable: key.reusable,
         ephemeral: key.ephemeral,
-        preauthorized: !key.not_preauthorized,
+        preauthorized: !key.not_preauthorized && !key.self_service,
         tags: key.tags.clone(),
     };
     Key {
@@ -116,11 +116,12 @@ fn of_auth(key: &PreAuthKey, now: Timestamp) -> Key {
         capabilities: Some(Capabilities { devices: Devices { create } }),
         tags: key.tags.clone(),
         user_id: key.user.map(|user| user.to_string()).unwrap_or_default(),
+        created_by: new_keys::creator(state, &key.creator),
         ..Key::default()
     }
 }
 
-fn of_api(key: &ApiKey, now: Timestamp) -> Key {
+fn of_api(state: &State, key: &ApiKey, now: Timestamp) -> Key {
     Key {
         id: key.prefix.clone(),
         key_type: if key.scopes.is_empty() { "api" } else { "client" },
@@ -131,6 +132,7 @@ fn of_api(key: &ApiKey, now: Timestamp) -> Key {
         scopes: key.scopes.clone(),
         tags: key.tags.clone(),
         user_id: key.user.map(|user| user.to_string()).unwrap_or_default(),
+        created_by: new_keys::creator(state, &key.creator),
         ..Key::default()
     }
 }
@@ -139,18 +141,19 @@ fn is_over(expiration: Option<Timestamp>, now: Timestamp) -> bool {
     expiration.is_some_and(|expiration| expiration <= now)
 }
 
-/// What is needed to see or change a key of this kind.
-fn needs(key_type: &str) -> &'static str {
-    match key_type {
-        "auth" => "auth_keys",
-        "client" => "oauth_keys",
-        _ => "api_access_tokens",
-    }
+/// The state of a caller with limited rights has only its keys.
+fn may_see(caller: &Caller, key: &Key) -> bool {
+    let scope = match key.key_type {
+        "auth" => Scope::AuthKeys,
+        "client" => Scope::OauthClients,
+        _ => Scope::ApiKeys,
+    };
+    caller.rights.is_limited() || caller.rights.read.has(scope)
 }
 
 fn find(state: &State, id: &str, now: Timestamp) -> Option<Key> {
-    let auth = state.pre_auth_key_by_prefix(id).map(|key| of_auth(key, now));
-    auth.or_else(|| state.api_key_by_prefix(id).map(|key| of_api(key, now)))
+    let auth = state.pre_auth_key_by_prefix(id).map(|key| of_auth(state, key, now));
+    auth.or_else(|| state.api_key_by_prefix(id).map(|key| of_api(state, key, now)))
 }
 
 fn missing(id: &str) -> ApiError {
@@ -166,40 +169,36 @@ pub struct Keys {
 /// `GET keys`; `?all=true`: also those that are over.
 pub async fn list(
     Shared(api): Shared<Api>,
-    Extension(grant): Extension<Grant>,
+    Extension(caller): Extension<Caller>,
     query: Query,
 ) -> Result<Reply<Keys>, ApiError> {
     let (state, now) = (api.read(&query).await?, api.now());
-    let auth = state.pre_auth_keys().values().map(|key| of_auth(key, now));
-    let keys = auth.chain(state.api_keys().values().map(|key| of_api(key, now)));
-    let shown = |key: &Key| grant.allows(needs(key.key_type), false) && (query.is_true("all") || !key.invalid);
+    let auth = state.pre_auth_keys().values().map(|key| of_auth(&state, key, now));
+    let keys = auth.chain(state.api_keys().values().map(|key| of_api(&state, key, now)));
+    let shown = |key: &Key| may_see(&caller, key) && (query.is_true("all") || !key.invalid);
     Ok(Reply(Keys { keys: keys.filter(shown).collect() }))
 }
 
 /// `GET keys/{id}`.
 pub async fn one(
     Shared(api): Shared<Api>,
-    Extension(grant): Extension<Grant>,
+    Extension(caller): Extension<Caller>,
     Path((_, id)): Path<(String, String)>,
     query: Query,
 ) -> Result<Reply<Key>, ApiError> {
     let key = find(&*api.read(&query).await?, &id, api.now());
-    key.filter(|key| grant.allows(needs(key.key_type), false)).map(Reply).ok_or_else(|| missing(&id))
+    key.filter(|key| may_see(&caller, key)).map(Reply).ok_or_else(|| missing(&id))
 }
 
 /// `DELETE keys/{id}`.
 pub async fn delete(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Extension(grant): Extension<Grant>,
     Path((_, id)): Path<(String, String)>,
 ) -> Result<Response, ApiError> {
     let state = api.current().await?;
-    let key = find(&state, &id, api.now()).filter(|key| grant.allows(needs(key.key_type), false));
-    let key = key.ok_or_else(|| missing(&id))?;
-    if !grant.allows(needs(key.key_type), true) {
-        return Err(ApiError::forbidden(format!("this needs the scope {}", needs(key.key_type))));
-    }
+    let key = find(&state, &id, api.now()).filter(|key| may_see(&caller, key));
+    key.ok_or_else(|| missing(&id))?;
     let command = match state.pre_auth_key_by_prefix(&id) {
         Some(key) => Command::DeletePreAuthKey { id: key.id },
         None => Command::DeleteApiKey { prefix: id },
@@ -212,17 +211,17 @@ pub async fn delete(
 pub async fn change(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Extension(grant): Extension<Grant>,
     Path((_, id)): Path<(String, String)>,
-    Json(request): Json<CreateKeyRequest>,
+    Json(request): StrictJson<CreateKeyRequest>,
 ) -> Result<Reply<Key>, ApiError> {
-    let known = find(&*api.current().await?, &id, api.now()).filter(|key| grant.allows(needs(key.key_type), false));
+    let known = find(&*api.current().await?, &id, api.now()).filter(|key| may_see(&caller, key));
     if known.ok_or_else(|| missing(&id))?.key_type != "client" {
         return Err(ApiError::invalid(format!(
             "only OAuth clients can be changed: create another key, then delete {id}"
         )));
     }
-    let ApiKey { role, scopes, tags, description, .. } = requested_client(&grant, request)?;
+    refuse_if(request.expiry_seconds != 0, "expirySeconds", "the expiry of a client cannot be changed")?;
+    let ApiKey { role, scopes, tags, description, .. } = requested_client(&caller, request)?;
     api.propose(&caller, Command::UpdateApiKey { prefix: id.clone(), role, scopes, tags, description }).await?;
     shown(&api, &id, String::new())
 }
@@ -246,82 +245,68 @@ pub struct CreateKeyRequest {
 pub async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Extension(grant): Extension<Grant>,
-    Json(request): Json<CreateKeyRequest>,
+    Json(request): StrictJson<CreateKeyRequest>,
 ) -> Result<Reply<Key>, ApiError> {
     match request.key_type.as_str() {
-        "" | "auth" => create_auth(&api, &caller, &grant, request).await,
-        "client" => create_client(&api, &caller, &grant, request).await,
+        "" | "auth" => create_auth(&api, &caller, request).await,
+        "client" => create_client(&api, &caller, request).await,
         "federated" => Err(ApiError::not_implemented("federated identities are not supported; create a client")),
         other => Err(ApiError::invalid(format!("keyType is {other:?}; it can be auth or client"))),
     }
 }
 
-/// The requested tags, or those of the client; never more than the client has.
-fn tags(grant: &Grant, wished: BTreeSet<String>) -> Result<BTreeSet<String>, ApiError> {
-    let tags = if wished.is_empty() { grant.tags.clone() } else { wished };
-    if grant.tags.is_empty() || tags.is_subset(&grant.tags) {
-        return Ok(tags);
-    }
-    let beyond: Vec<&str> = tags.difference(&grant.tags).map(String::as_str).collect();
-    Err(ApiError::invalid(format!("requested tags [{}] are invalid or not permitted", beyond.join(", "))))
+/// The requested tags, or those of the client that calls.
+fn tags(caller: &Caller, requested: BTreeSet<String>) -> BTreeSet<String> {
+    if requested.is_empty() { caller.rights.client_tags.clone().unwrap_or_default() } else { requested }
 }
 
-fn forbid_unless(grant: &Grant, scope: &str) -> Result<(), ApiError> {
-    match grant.allows(scope, true) {
-        true => Ok(()),
-        false => Err(ApiError::forbidden(format!("this needs the scope {scope}"))),
-    }
+/// A field that belongs to the other kind of key would be ignored.
+fn refuse_if(is_given: bool, field: &str, why: &str) -> Result<(), ApiError> {
+    if is_given { Err(ApiError::invalid(format!("{field}: {why}"))) } else { Ok(()) }
 }
 
-async fn create_auth(
-    api: &Api,
-    caller: &Caller,
-    grant: &Grant,
-    request: CreateKeyRequest,
-) -> Result<Reply<Key>, ApiError> {
-    forbid_unless(grant, needs("auth"))?;
+/// None for 0, which programs send when they mean no value.
+fn expiration(api: &Api, secs: i64) -> Result<Option<Timestamp>, ApiError> {
+    let secs = u64::try_from(secs).map_err(|_| ApiError::invalid("expirySeconds is below 0"))?;
+    Ok((secs > 0).then(|| api.now().after(Duration::from_secs(secs))))
+}
+
+async fn create_auth(api: &Api, caller: &Caller, request: CreateKeyRequest) -> Result<Reply<Key>, ApiError> {
+    caller.rights.admit(write(Scope::AuthKeys).delegated())?;
     let create = request.capabilities.devices.create;
-    let tags = tags(grant, create.tags)?;
+    refuse_if(!request.scopes.is_empty(), "scopes", "an auth key has none; for an OAuth client set keyType to client")?;
+    let has_other_tags = !request.tags.is_empty() && request.tags != create.tags;
+    refuse_if(has_other_tags, "tags", "those of an auth key belong in capabilities.devices.create.tags")?;
+    let tags = tags(caller, create.tags);
     if tags.is_empty() {
         return Err(ApiError::invalid(
             "tailnet-owned auth key must have tags set: OAuth clients and API keys have no user; for a key of a user: \
              hsraft preauthkeys create --user NAME",
         ));
     }
-    let secs = match request.expiry_seconds {
-        0 => LIFE_SECS,
-        secs => u64::try_from(secs).map_err(|_| ApiError::invalid("expirySeconds is below 0"))?,
-    };
-    let fresh = key_format::generate(AUTH, &*api.random(caller));
     let key = PreAuthKey {
-        prefix: fresh.prefix.clone(),
-        secret_sha256: fresh.secret_sha256,
         reusable: create.reusable,
         ephemeral: create.ephemeral,
         not_preauthorized: !create.preauthorized && api.backend.latest().has(Feature::KeysWithoutPreauthorization),
         tags,
-        expiration: Some(api.now().after(Duration::from_secs(secs))),
+        expiration: expiration(api, request.expiry_seconds)?.or(Some(api.now().after(Duration::from_secs(LIFE_SECS)))),
         description: request.description,
         ..PreAuthKey::default()
     };
-    match api.propose(caller, Command::CreatePreAuthKey { key }).await? {
-        Outcome::PreAuthKey(_) => shown(api, &fresh.prefix, fresh.text),
-        other => Err(crate::v1::unexpected_outcome(other)),
-    }
+    let fresh = new_keys::create_pre_auth_key(api, caller, key).await?;
+    shown(api, &fresh.prefix, fresh.text)
 }
 
-/// A client without its secret; it never has more than the caller.
-fn requested_client(grant: &Grant, request: CreateKeyRequest) -> Result<ApiKey, ApiError> {
-    forbid_unless(grant, needs("client"))?;
-    let scopes = request.scopes.iter().map(|name| scope::known(name)).collect::<Result<BTreeSet<String>, _>>()?;
+/// A client without its secret.
+fn requested_client(caller: &Caller, request: CreateKeyRequest) -> Result<ApiKey, ApiError> {
+    caller.rights.admit(write(Scope::OauthClients))?;
+    refuse_if(request.capabilities != Capabilities::default(), "capabilities", "a client has scopes and tags instead")?;
+    let scopes = request.scopes.iter().map(|name| Ok(Scopes::parse(name)?.0));
+    let scopes = scopes.collect::<Result<BTreeSet<String>, ApiError>>()?;
     if scopes.is_empty() {
         return Err(ApiError::invalid("scopes is empty; a client without scopes has no access"));
     }
-    if let Some(beyond) = scopes.iter().find(|scope| !grant.covers(scope)) {
-        return Err(ApiError::forbidden(format!("you do not have the scope {beyond}, so you cannot grant it")));
-    }
-    let tags = tags(grant, request.tags)?;
+    let tags = tags(caller, request.tags);
     if tags.is_empty() && ["auth_keys", "devices:core"].iter().any(|name| scopes.contains(*name)) {
         return Err(ApiError::invalid(
             "scopes auth_keys and devices:core need at least one tag, which keys created by the client get",
@@ -332,31 +317,20 @@ fn requested_client(grant: &Grant, request: CreateKeyRequest) -> Result<ApiKey, 
     Ok(ApiKey { role, scopes, tags, description: request.description, ..ApiKey::default() })
 }
 
-async fn create_client(
-    api: &Api,
-    caller: &Caller,
-    grant: &Grant,
-    request: CreateKeyRequest,
-) -> Result<Reply<Key>, ApiError> {
-    let key = requested_client(grant, request)?;
-    let fresh = key_format::generate(API, &*api.random(caller));
-    let key = ApiKey { prefix: fresh.prefix.clone(), secret_sha256: fresh.secret_sha256, ..key };
+async fn create_client(api: &Api, caller: &Caller, request: CreateKeyRequest) -> Result<Reply<Key>, ApiError> {
+    let key = ApiKey { expiration: expiration(api, request.expiry_seconds)?, ..requested_client(caller, request)? };
     let makes_keys = key.scopes.iter().any(|scope| ["all", "auth_keys"].contains(&scope.as_str()));
-    match api.propose(caller, Command::CreateApiKey { key }).await? {
-        Outcome::ApiKey(_) => {
-            let Reply(mut key) = shown(api, &fresh.prefix, fresh.text.replacen(API, CLIENT, 1))?;
-            if makes_keys {
-                let server = api.backend.latest().settings().server_url.trim_end_matches('/').to_owned();
-                key.auth_key = format!("{}?baseURL={server}", fresh.text.replacen(API, CLIENTS_OWN, 1));
-            }
-            Ok(Reply(key))
-        }
-        other => Err(crate::v1::unexpected_outcome(other)),
+    let fresh = new_keys::create_api_key(api, caller, key).await?;
+    let Reply(mut key) = shown(api, &fresh.prefix, fresh.text.replacen(API, CLIENT, 1))?;
+    if makes_keys {
+        let server = api.backend.latest().settings().server_url.trim_end_matches('/').to_owned();
+        key.auth_key = format!("{}?baseURL={server}", fresh.text.replacen(API, CLIENTS_OWN, 1));
     }
+    Ok(Reply(key))
 }
 
 fn shown(api: &Api, id: &str, text: String) -> Result<Reply<Key>, ApiError> {
-    let key = find(&api.backend.latest(), id, api.now()).ok_or_else(|| missing(id))?;
+    let key = find(&api.latest(), id, api.now()).ok_or_else(|| missing(id))?;
     Ok(Reply(Key { key: text, ..key }))
 }
 

@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 use api::key_format;
 use axum::{
     Json as Reply,
-    extract::{ConnectInfo, Request, State as Shared},
+    extract::{ConnectInfo, Request},
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -19,11 +19,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use state_machine::{ApiKey, Timestamp};
 
-use super::scope::{self, Grant};
 use crate::{
     Api,
+    access::{Rights, Scopes},
     auth::{self, AuthError, Caller},
-    request::Text,
+    request::{Shared, Text},
     status::ApiError,
 };
 
@@ -35,6 +35,8 @@ pub const CLIENT: &str = "hskey-client-";
 
 /// The same for Tailscale's clients, which take it for an auth key and fetch a key with it (`feature/oauthkey`).
 pub const CLIENTS_OWN: &str = "tskey-client-";
+
+pub const NOT_FOR_MEMBERS: &str = "this API key is restricted to the objects of its user and cannot use /api/v2";
 
 /// How long a token is good: an hour, as Tailscale's.
 const LIFE: Duration = Duration::from_secs(3600);
@@ -72,9 +74,9 @@ pub(super) async fn token(Shared(api): Shared<Api>, headers: HeaderMap, request:
                                                                         supported",
         );
     }
-    let (id, secret) = scope::basic(&headers).unwrap_or_else(|| (form("client_id"), form("client_secret")));
+    let (id, secret) = auth::basic(&headers).unwrap_or_else(|| (form("client_id"), form("client_secret")));
     let text = as_key(&secret);
-    let (key, _) = match auth::authenticate(&api, &text, from, "/api/v2/oauth/token").await {
+    let (key, caller) = match auth::authenticate(&api, &text, from, "/api/v2/oauth/token").await {
         Ok(found) => found,
         Err(AuthError::RateLimited(wait)) => return auth::too_many(wait),
         Err(_) => return oauth_error(StatusCode::UNAUTHORIZED, "invalid_client", "unknown client, or wrong secret"),
@@ -86,16 +88,17 @@ pub(super) async fn token(Shared(api): Shared<Api>, headers: HeaderMap, request:
     }
     // The first proof of a key of another server has just been written down.
     let key = api.backend.latest().api_key_by_prefix(&key.prefix).map_or(key, |key| (**key).clone());
-    let grant = match Grant::of(&key) {
-        Ok(grant) => grant,
-        Err(why) => return oauth_error(StatusCode::BAD_REQUEST, "unauthorized_client", why),
-    };
+    let rights = caller.rights;
+    if rights.is_limited() {
+        let why = "this API key is restricted to some objects, and a token cannot be; use the key itself";
+        return oauth_error(StatusCode::BAD_REQUEST, "unauthorized_client", why);
+    }
     let wanted = form("scope");
     let wanted: Result<BTreeSet<String>, ApiError> =
-        wanted.split([' ', ',']).filter(|name| !name.is_empty()).map(scope::known).collect();
+        wanted.split([' ', ',']).filter(|name| !name.is_empty()).map(|name| Ok(Scopes::parse(name)?.0)).collect();
     let scopes = match wanted {
-        Ok(wanted) if wanted.is_empty() => grant.scopes.clone(),
-        Ok(wanted) => match wanted.iter().find(|scope| !grant.covers(scope)) {
+        Ok(wanted) if wanted.is_empty() => scopes_of(&key, &rights),
+        Ok(wanted) => match wanted.iter().find(|scope| !rights.covers(&Rights::of_scopes([*scope]))) {
             Some(beyond) => {
                 return oauth_error(
                     StatusCode::BAD_REQUEST,
@@ -119,6 +122,15 @@ pub(super) async fn token(Shared(api): Shared<Api>, headers: HeaderMap, request:
         "scope": scope,
     });
     ([(header::CACHE_CONTROL, "no-store")], Reply(body)).into_response()
+}
+
+/// All that a key may do, as scopes.
+fn scopes_of(key: &ApiKey, rights: &Rights) -> BTreeSet<String> {
+    match (key.scopes.is_empty(), rights.is_admin()) {
+        (false, _) => key.scopes.clone(),
+        (true, true) => ["all".to_owned()].into(),
+        (true, false) => rights.write.names().into_iter().chain(["all:read"]).map(str::to_owned).collect(),
+    }
 }
 
 /// RFC 6749, 5.2, and what programs for Tailscale's API read besides.
@@ -152,21 +164,15 @@ fn hmac_key(api: &Api) -> hmac::Key {
 }
 
 /// Who calls with a token, and what they may.
-pub(super) async fn prove(
-    api: &Api,
-    text: &str,
-    from: Option<IpAddr>,
-    path: &str,
-) -> Result<(Caller, Grant), AuthError> {
+pub(crate) async fn prove(api: &Api, text: &str, from: Option<IpAddr>, path: &str) -> Result<Caller, AuthError> {
     let Some((key, claims)) = read(api, text, from).await else { return Err(auth::record_failure(api, from, path)) };
-    let grant = Grant::of(&key).map_err(AuthError::Forbidden)?;
+    let rights = Rights::of_valid_key(&api.backend.latest(), &key, api.now()).ok_or(AuthError::InvalidKey)?;
     let by = match from {
         Some(from) => format!("oauth client {} from {}", key.prefix, from.to_canonical()),
         None => format!("oauth client {}", key.prefix),
     };
     // A client never has more than its key, whatever the token says.
-    let scopes = claims.s.into_iter().filter(|scope| grant.covers(scope)).collect();
-    Ok((Caller { by, own: None, request: None }, Grant { scopes, ..grant }))
+    Ok(Caller::with_key(by, &key, rights.limited_to(&Rights::of_scopes(&claims.s))))
 }
 
 async fn read(api: &Api, text: &str, from: Option<IpAddr>) -> Option<(ApiKey, Claims)> {

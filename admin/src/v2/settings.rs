@@ -1,6 +1,6 @@
 //! Settings of the tailnet, as far as a cluster has them.
 
-use axum::{Extension, Json as Reply, extract::State as Shared};
+use axum::{Extension, Json as Reply};
 use serde_json::{Map, Value, json};
 use state_machine::Settings;
 
@@ -8,7 +8,7 @@ use super::dns::change as change_settings;
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query},
+    request::{Json, Query, Shared},
     status::ApiError,
 };
 
@@ -82,7 +82,7 @@ pub async fn change(
     };
     let settings = match days.is_some() || approval.is_some() || updates.is_some() {
         true => change_settings(&api, &caller, edit).await?,
-        false => (**api.backend.latest().settings()).clone(),
+        false => (**api.latest().settings()).clone(),
     };
     Ok(Reply(view(&settings)))
 }

@@ -1,13 +1,18 @@
 //! Users.
 
-use axum::{
-    Json as Reply,
-    extract::{Path, State as Shared},
-};
+use axum::{Extension, Json as Reply, extract::Path, response::Response};
 use serde::Serialize;
 use state_machine::State;
 
-use crate::{Api, request::Query, status::ApiError, v1};
+use super::done;
+use crate::{
+    Api,
+    auth::Caller,
+    cluster::users::{self as access, SetRoleRequest, SuspendRequest},
+    request::{Json, Query, Shared, StrictJson},
+    status::ApiError,
+    v1,
+};
 
 /// A user who owns nodes.
 #[derive(Debug, Serialize)]
@@ -21,7 +26,6 @@ pub struct User {
     created: String,
     /// There are no shared users here.
     r#type: &'static str,
-    /// API keys decide who is an administrator, not users.
     role: &'static str,
     status: &'static str,
     device_count: u64,
@@ -51,8 +55,12 @@ fn view(state: &State, user: &state_machine::User) -> User {
         tailnet_id: state.cluster_id().to_owned(),
         created: user.created_at.to_string(),
         r#type: "member",
-        role: "member",
-        status: if online { "active" } else { "idle" },
+        role: user.role.name(),
+        status: match (user.suspended, online) {
+            (true, _) => "suspended",
+            (false, true) => "active",
+            (false, false) => "idle",
+        },
         device_count: count,
         last_seen: last_seen.map(|at| at.to_string()),
         currently_connected: online,
@@ -68,11 +76,9 @@ pub struct Users {
 /// `GET users?type=&role=`.
 pub async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<Users>, ApiError> {
     let state = api.read(&query).await?;
-    let fits = |name: &str| query.get(name).is_none_or(|wanted| matches!(wanted, "member" | "all"));
-    if !(fits("type") && fits("role")) {
-        return Ok(Reply(Users { users: Vec::new() }));
-    }
-    Ok(Reply(Users { users: state.users().values().map(|user| view(&state, user)).collect() }))
+    let fits = |name: &str, has: &str| query.get(name).is_none_or(|wanted| wanted == has || wanted == "all");
+    let users = state.users().values().filter(|user| fits("type", "member") && fits("role", user.role.name()));
+    Ok(Reply(Users { users: users.map(|user| view(&state, user)).collect() }))
 }
 
 /// `GET users/{id}`.
@@ -80,4 +86,24 @@ pub async fn one(Shared(api): Shared<Api>, Path(id): Path<String>, query: Query)
     let state = api.read(&query).await?;
     let user = v1::users::find(&state, &id)?;
     Ok(Reply(view(&state, user)))
+}
+
+/// `POST users/{id}/role`.
+pub async fn set_role(
+    api: Shared<Api>,
+    caller: Extension<Caller>,
+    id: Path<String>,
+    request: StrictJson<SetRoleRequest>,
+) -> Result<Response, ApiError> {
+    access::set_role(api, caller, id, request).await.map(|_| done())
+}
+
+/// `POST users/{id}/suspend`.
+pub async fn suspend(api: Shared<Api>, caller: Extension<Caller>, id: Path<String>) -> Result<Response, ApiError> {
+    access::suspend(api, caller, id, Json(SuspendRequest::default())).await.map(|_| done())
+}
+
+/// `POST users/{id}/restore`.
+pub async fn restore(api: Shared<Api>, caller: Extension<Caller>, id: Path<String>) -> Result<Response, ApiError> {
+    access::restore(api, caller, id).await.map(|_| done())
 }

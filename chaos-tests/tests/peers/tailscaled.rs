@@ -59,6 +59,43 @@ async fn two_daemons_obey_the_policy() {
     assert!(!one.is_greeted(&address, first, Duration::from_secs(3)).await, "a port that is no longer allowed lives");
 }
 
+/// A guest does not get the rules for `autogroup:admin`. A suspension takes all access, also if the leader dies next.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn role_and_suspension_decide_about_access() {
+    let Some(TailscalePrograms { daemon, cli }) = isolate("role_and_suspension_decide_about_access") else { return };
+    let mut cluster = start(3).await;
+    let port = greeter(&cluster).await;
+    set_policy(&cluster, r#"{"acls": [{"action": "accept", "src": ["autogroup:admin"], "dst": ["*:*"]}]}"#).await;
+    let leader = cluster.leader().await.unwrap();
+    let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let server = Daemon::log_in(&cluster, &daemon, &cli, "server", one).await;
+    let key = cluster.ask_by_command(one, &["preauthkeys", "create", "--user", "guest"]).await.unwrap();
+    let url = format!("http://{}", cluster.members[other].address());
+    let guest = Daemon::log_in_at(&daemon, &cli, "laptop", &url, key.trim(), &[]).await;
+    let address = server.address().await;
+    let becomes = async |is_open: bool| {
+        let deadline = Instant::now() + Duration::from_secs(90);
+        while guest.is_greeted(&address, port, Duration::from_secs(3)).await != is_open {
+            assert!(Instant::now() < deadline, "the port does not become open: {is_open}");
+        }
+    };
+    assert!(!guest.is_greeted(&address, port, Duration::from_secs(3)).await, "a guest is an administrator");
+    cluster.ask_by_command(one, &["users", "set-role", "guest", "admin"]).await.unwrap();
+    becomes(true).await;
+
+    cluster.ask_by_command(leader, &["users", "suspend", "guest"]).await.unwrap();
+    cluster.kill(leader).await.unwrap();
+    let killed = Instant::now();
+    while server.until_it_works(&["status"]).await.contains("laptop") {
+        assert!(killed.elapsed() < Duration::from_secs(60), "the node stays in its peer's map");
+    }
+    println!("tailscaled: a suspended user's node is gone {:?} after the leader was killed", killed.elapsed());
+    assert!(!guest.is_greeted(&address, port, Duration::from_secs(3)).await, "a suspended user has access");
+
+    cluster.ask(one, http::Method::POST, "/api/v1/cluster/users/guest/restore", None).await.unwrap();
+    becomes(true).await;
+}
+
 /// SSH check mode: the connection is held until somebody approves it at another member; the next one is not held.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shell_waits_for_a_person() {

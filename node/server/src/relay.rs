@@ -142,7 +142,10 @@ impl PreparedRelay {
         let verify = self.options.verify_clients;
         let admission = {
             let cluster = cluster.clone();
-            move |key: &NodeKey| !verify || cluster.latest().node_by_key(key).is_some()
+            move |key: &NodeKey| {
+                let state = cluster.latest();
+                !verify || state.node_by_key(key).is_some_and(|node| !node.suspended && !state.is_expired(node.id))
+            }
         };
         let relay = derp::Relay::start(options, Arc::new(admission), world);
         if let Some(listener) = self.listener {
@@ -171,13 +174,13 @@ impl PreparedRelay {
     }
 }
 
-/// Lets the relay ask again whenever nodes have come or gone.
+/// Lets the relay ask again whenever nodes have changed or expired.
 async fn recheck(cluster: Cluster, relay: derp::Relay) {
     let mut states = cluster.watch();
     let mut known = states.borrow_and_update().clone();
     while states.changed().await.is_ok() {
         let latest = states.borrow_and_update().clone();
-        if !latest.nodes().ptr_eq(known.nodes()) {
+        if !latest.nodes().ptr_eq(known.nodes()) || !latest.expired().ptr_eq(known.expired()) {
             relay.recheck();
             tokio::time::sleep(RECHECK_GAP).await;
         }

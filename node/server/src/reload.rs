@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use state_machine::{Command, CommandResult, Outcome};
+use state_machine::{Command, CommandResult, Feature, Outcome};
 
 use crate::{Server, listen, options::Options, tasks};
 
@@ -52,12 +52,17 @@ impl Server {
         let (cluster, by) = (self.cluster(), &self.options.name);
         let propose = async |command| cluster.propose(by, command).await.map(|applied| applied.answer);
 
-        let state = cluster.latest();
+        let state = cluster.confirm().await.unwrap_or_else(|_| cluster.latest());
         // What older members could not hold waits, and holds up nothing else.
         let level = state.feature_level();
-        let agreed = || self.agreed_settings.lock().expect("no panic while locked");
-        let merged = agreed().merge(state.settings(), &new.settings);
-        for kept in tasks::differences(&merged, &new.settings) {
+        let mut file = tasks::shared_settings(new);
+        self.settings_file.replace(file.clone());
+        let mut merged = self.settings_file.merged(&state);
+        if !state.has(Feature::SharedSignInRules) && file.oidc == tasks::shared_settings(&self.options).oidc {
+            // This member follows the rules that it was started with.
+            (merged.oidc, file.oidc) = (None, None);
+        }
+        for kept in tasks::differences(&merged, &file) {
             report
                 .refused
                 .push(format!("{kept} (changed elsewhere, not in this file; copy the cluster's value into it)"));
@@ -72,10 +77,13 @@ impl Server {
             for difference in tasks::differences(state.settings(), &settings) {
                 tracing::info!(difference, "taking a setting from the file");
             }
-            let command = Command::ApplySettings { settings };
+            let command =
+                Command::ReplaceSettings { seen: Box::new((**state.settings()).clone()), settings: Box::new(settings) };
             report.heard(format_args!("settings: {}", keys.join(", ")), propose(command).await);
         }
-        agreed().settle(cluster.latest().settings());
+        if !self.settings_file.settle(by).await {
+            report.refused.push("storing what the file says (no quorum; reload again)".to_owned());
+        }
         if let Some(text) = &new.policy {
             self.policy_file.send_replace(Some(text.as_str().into()));
         }

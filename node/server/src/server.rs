@@ -51,7 +51,7 @@ pub struct Server {
     limits: ServerLimits,
     /// What the policy file said when it was last read.
     pub(crate) policy_file: watch::Sender<Option<Arc<str>>>,
-    pub(crate) agreed_settings: std::sync::Mutex<tasks::AgreedSettings>,
+    pub(crate) settings_file: tasks::SettingsFile,
     /// As it was started.
     pub(crate) options: Options,
     pub(crate) world: World,
@@ -87,7 +87,7 @@ impl Server {
         options.service_manager.set_status("waiting for the cluster's state from another member");
         let noise_private = noise_key(&cluster).await?;
         cluster.metrics().register(&registry)?;
-        warn_about_settings_drift(&cluster, &options.settings);
+        warn_about_settings_drift(&cluster, &tasks::shared_settings(&options));
 
         let (tasks, closing) = (TaskTracker::new(), ShutdownSignals::default());
         let parts = ServerParts { options, world, cluster, metrics, registry, tasks, closing };
@@ -124,10 +124,13 @@ impl Server {
             metrics_addr = addresses.metrics.map(tracing::field::display),
             "serving"
         );
+        let settings_file = tasks::SettingsFile::new(&cluster, tasks::shared_settings(&options));
+        let stored = settings_file.clone().store_at_start(options.name.clone());
+        tasks.spawn(closing.stop.clone().run_until_cancelled_owned(stored));
         // The secrets in it have been used.
         let options = Options { noise_private: None, start: MemberStart::Continue, ..options };
         Ok(Server {
-            agreed_settings: tasks::AgreedSettings::new(cluster.latest().settings(), &options.settings).into(),
+            settings_file,
             cluster,
             control,
             relay,
@@ -373,10 +376,12 @@ async fn noise_key(cluster: &Cluster) -> Result<Zeroizing<[u8; 32]>, StartError>
 fn warn_about_settings_drift(cluster: &Cluster, file: &Settings) {
     let state = cluster.latest();
     if state.is_founded() {
-        for difference in tasks::differences(state.settings(), file) {
+        // Until the cluster has rules for sign-ins, the file's count.
+        let file = Settings { oidc: state.settings().oidc.as_ref().and(file.oidc.clone()), ..file.clone() };
+        for difference in tasks::differences(state.settings(), &file) {
             tracing::warn!(
                 difference,
-                "the configuration file differs from the cluster's settings; send SIGHUP to apply the file"
+                "the configuration file differs from the cluster's settings; send SIGHUP to apply edits of the file"
             );
         }
     }

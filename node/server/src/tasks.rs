@@ -35,7 +35,7 @@ use crate::{
 };
 
 pub use derp_map::regions_for;
-pub use settings_drift::{AgreedSettings, differences, differing_keys};
+pub use settings_drift::{SettingsFile, differences, differing_keys, shared_settings};
 
 /// After a proposal that failed: nobody leads, or the leader has just changed.
 const RETRY: Duration = Duration::from_millis(500);

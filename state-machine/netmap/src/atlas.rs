@@ -203,7 +203,11 @@ impl Atlas {
 
     /// The class of a viewer, and whether IPv4 is hidden from it.
     pub(crate) fn viewer_of(&self, viewer: &RenderedNode) -> Viewer<'_> {
-        Viewer { class: viewer.facts.class, only_ipv6: viewer.facts.hides_ipv4, compiled: self.compiled_policy() }
+        Viewer {
+            class: viewer.facts.viewer_class(),
+            only_ipv6: viewer.facts.hides_ipv4,
+            compiled: self.compiled_policy(),
+        }
     }
 
     /// The profile of the viewer's own user, as the viewer sees it.
@@ -215,8 +219,10 @@ impl Atlas {
     }
 
     /// Writes the packet filters of a viewer.
-    pub(crate) fn write_filters(&self, frame: &mut FrameBuilder, viewer: NodeId) {
-        filter::write_filters(frame, &self.compiled_policy().filter(viewer.0), &self.0.sources);
+    pub(crate) fn write_filters(&self, frame: &mut FrameBuilder, viewer: &RenderedNode) {
+        // No node has the id 0.
+        let id = if viewer.facts.expired { 0 } else { viewer.row.id.0 };
+        filter::write_filters(frame, &self.compiled_policy().filter(id), &self.0.sources);
     }
 
     /// The SSH rules of a class.
@@ -371,7 +377,7 @@ fn same_policy(old: &State, new: &State) -> bool {
 
 /// Nodes whose entries in maps may have changed.
 fn moved(old: &State, new: &State) -> BTreeSet<NodeId> {
-    if old.settings().base_domain != new.settings().base_domain {
+    if old.settings().base_domain != new.settings().base_domain || old.feature_level() != new.feature_level() {
         return old.nodes().keys().chain(new.nodes().keys()).copied().collect();
     }
     let mut moved: BTreeSet<NodeId> = changed_keys(old.nodes(), new.nodes()).collect();
@@ -383,11 +389,8 @@ fn moved(old: &State, new: &State) -> BTreeSet<NodeId> {
             DiffItem::Update { old: (_, old), new: (_, new) } => moved.extend([*old, *new]),
         }
     }
-    for item in old.users().diff(new.users()) {
-        // A changed user affects only the profile.
-        if let DiffItem::Add(user, _) | DiffItem::Remove(user, _) = item {
-            moved.extend(old.nodes_of_user(*user).chain(new.nodes_of_user(*user)).map(|node| node.id));
-        }
+    for user in changed_keys(old.users(), new.users()) {
+        moved.extend(old.nodes_of_user(user).chain(new.nodes_of_user(user)).map(|node| node.id));
     }
     moved
 }

@@ -17,9 +17,9 @@ pub fn is_served(version: u16) -> bool {
     version >= MINIMUM
 }
 
-/// The capabilities of every node: to be shown as an administrator's, to use SSH and, where it is enabled, Taildrop.
-pub(crate) fn of_self(settings: &Settings) -> CapMap {
-    let mut capabilities = default_set(settings.auto_update, settings.taildrop);
+/// The capabilities of a node: to use SSH and, where it is enabled, Taildrop. `is_admin`: clients link to the console.
+pub(crate) fn of_self(settings: &Settings, is_admin: bool) -> CapMap {
+    let mut capabilities = default_set(settings.auto_update, settings.taildrop, is_admin);
     // There is no Funnel. With the capability, clients ask this server how to enable it and show its answer.
     capabilities.insert("https://tailscale.com/cap/tailnet-lock".to_owned(), vec![]);
     // Clients require it before they serve HTTPS (`tailcfg.go, CapabilityHTTPS`).
@@ -34,9 +34,8 @@ pub(crate) fn of_self(settings: &Settings) -> CapMap {
 
 /// The same without a State. `auto_update` is the default for new clients. A client keeps the first value that it gets,
 /// so nothing is sent while nobody has decided.
-pub(crate) fn default_set(auto_update: impl Into<Option<bool>>, taildrop: bool) -> CapMap {
+pub(crate) fn default_set(auto_update: impl Into<Option<bool>>, taildrop: bool, is_admin: bool) -> CapMap {
     let mut capabilities = CapMap::from([
-        ("https://tailscale.com/cap/is-admin".to_owned(), vec![]),
         ("https://tailscale.com/cap/ssh".to_owned(), vec![]),
         // Without it the SSH server of a node drops what `acceptEnv` allows.
         ("ssh-env-vars".to_owned(), vec![]),
@@ -44,6 +43,9 @@ pub(crate) fn default_set(auto_update: impl Into<Option<bool>>, taildrop: bool) 
     if let Some(auto_update) = auto_update.into() {
         let value = json(if auto_update { "true" } else { "false" });
         capabilities.insert("default-auto-update".to_owned(), vec![value]);
+    }
+    if is_admin {
+        capabilities.insert("https://tailscale.com/cap/is-admin".to_owned(), vec![]);
     }
     if taildrop {
         capabilities.insert("https://tailscale.com/cap/file-sharing".to_owned(), vec![]);

@@ -82,6 +82,16 @@ fn messages(atlas: &Atlas, viewer: &RenderedNode) -> Messages {
         };
         messages.insert("policy-not-understood", message);
     }
+    if node.suspended {
+        let message = DisplayMessage {
+            title: "Your account is suspended".to_owned(),
+            text: "This machine has no peers until an administrator restores the account.".to_owned(),
+            severity: Severity::High,
+            impacts_connectivity: true,
+        };
+        messages.insert("user-suspended", message);
+        return messages;
+    }
     if node.unapproved {
         let message = DisplayMessage {
             title: "This machine waits for approval".to_owned(),

@@ -17,7 +17,7 @@ use crate::{
     Atlas, MapFrame, SharedChunk,
     atlas::{AtlasInner, changed_keys},
     capability, client_messages, dial_plan, map,
-    node::{self, EncodedPeer, NodeDifference, PeerView, RenderedNode},
+    node::{self, EncodedPeer, NodeDifference, NodeInfo, PeerView, RenderedNode},
     wire::{FrameBuilder, FrameTime, SharedBytes, to_bytes},
 };
 
@@ -70,7 +70,7 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
     }
     // The filter contains the addresses of the viewer.
     if shared.filters_moved || (old.row.ipv4, old.row.ipv6) != (new.row.ipv4, new.row.ipv6) {
-        latest.write_filters(&mut frame, viewer);
+        latest.write_filters(&mut frame, new);
     }
     let pages = &latest.inner().pages;
     if (shared.derp_map_moved || !Arc::ptr_eq(old, new))
@@ -155,8 +155,10 @@ impl AtlasComparison<'_> {
         // Clients keep this setting until their process ends; it cannot be taken back.
         shared.debug = new.pages.debug.clone().filter(|_| old.pages.debug != new.pages.debug);
         shared.capabilities_moved = capability::differ(old.state.settings(), new.state.settings());
-        let (meanings, classes) =
-            ([known.compiled_policy(), latest.compiled_policy()], self.viewers.map(|viewer| viewer.facts.class));
+        let (meanings, classes) = (
+            [known.compiled_policy(), latest.compiled_policy()],
+            self.viewers.map(|viewer| viewer.facts.viewer_class()),
+        );
         if !meanings[0].same(meanings[1]) || classes[0] != classes[1] {
             shared.filters_moved = meanings[0].template(classes[0]) != meanings[1].template(classes[1]);
             shared.ssh_policy = (meanings[0].ssh_of_class(classes[0]) != meanings[1].ssh_of_class(classes[1]))
@@ -171,13 +173,14 @@ impl AtlasComparison<'_> {
         let (old, new) = (known.inner(), latest.inner());
         let [before, after] = self.atlases.map(Atlas::compiled_policy);
         let [was, is] = self.viewers.map(|viewer| &viewer.facts);
-        let same_class = before.same_numbers(after) && was.class == is.class;
+        let [class_before, class_now] = [was, is].map(NodeInfo::viewer_class);
+        let same_class = before.same_numbers(after) && class_before == class_now;
         let mut ids: BTreeSet<NodeId> = changed_keys(&old.nodes, &new.nodes).collect();
         if was.hides_ipv4 != is.hides_ipv4 {
             ids.extend(new.nodes.keys());
-        } else if !same_class && !before.classes_seen_by(was.class).eq(after.classes_seen_by(is.class)) {
+        } else if !same_class && !before.classes_seen_by(class_before).eq(after.classes_seen_by(class_now)) {
             // A peer that did not change has the same class id in both atlases.
-            let differs = |class: u32| before.class_sees(was.class, class) != after.class_sees(is.class, class);
+            let differs = |class: u32| before.class_sees(class_before, class) != after.class_sees(class_now, class);
             ids.extend(new.nodes.iter().filter(|(_, peer)| differs(peer.facts.class)).map(|(id, _)| *id));
         }
         if !Arc::ptr_eq(&old.routing, &new.routing) || !same_class {
@@ -303,7 +306,7 @@ impl DeltaCache {
         let slot = {
             let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
             let viewers = [old, new];
-            let key = (known.revision(), viewers.map(|viewer| (viewer.facts.class, viewer.facts.hides_ipv4)));
+            let key = (known.revision(), viewers.map(|viewer| (viewer.facts.viewer_class(), viewer.facts.hides_ipv4)));
             match made.get(&key) {
                 Some(entry) if known.is(&entry.from) => entry.shared.clone(),
                 _ => {

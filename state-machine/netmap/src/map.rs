@@ -29,12 +29,12 @@ pub fn full_map_frame(atlas: &Atlas, viewer: NodeId, moment: &FrameTime) -> Opti
         frame.page("Domain", domain);
     }
     frame.page("CollectServices", b"false");
-    atlas.write_filters(&mut frame, viewer);
+    atlas.write_filters(&mut frame, rendered);
     owners.remove(&rendered.own_user());
     let own_profile = atlas.own_profile(rendered);
     let profiles = owners.iter().filter_map(|owner| inner.profiles.get(owner)).chain(&own_profile);
     frame.list("UserProfiles", profiles.map(|profile| &**profile));
-    frame.page("SSHPolicy", &atlas.ssh_policy(rendered.facts.class));
+    frame.page("SSHPolicy", &atlas.ssh_policy(rendered.facts.viewer_class()));
     frame.page("ControlDialPlan", dial_plan::dial_plan_of(&pages.dial_plans, viewer));
     if let Some(debug) = &pages.debug {
         frame.page("Debug", debug);

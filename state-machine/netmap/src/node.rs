@@ -5,10 +5,10 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use ::policy::{Capabilities, CompiledPolicy, is_exit_route};
+use ::policy::{Capabilities, CompiledPolicy, UserRole, is_exit_route};
 use ipnet::IpNet;
 use serde_json::value::RawValue;
-use state_machine::{Node, NodeId, Presence, State, Timestamp};
+use state_machine::{Feature, Node, NodeId, Presence, State, Timestamp};
 use tailcfg::{CapMap, MachineKey, NodeKey, PeerChange};
 
 use crate::{
@@ -51,6 +51,8 @@ pub(crate) struct NodeInfo {
     pub attributes: Arc<Capabilities>,
     /// Whether the policy hides its IPv4 address.
     pub hides_ipv4: bool,
+    /// Whether its user is an owner or an administrator. Before users had roles, every node was told so.
+    pub is_admin: bool,
 }
 
 /// How a viewer sees the node.
@@ -149,7 +151,7 @@ impl RenderedNode {
 
     /// The node as it sees itself.
     pub(crate) fn self_json(&self, state: &State) -> SharedBytes {
-        let mut capabilities = capability::of_self(state.settings());
+        let mut capabilities = capability::of_self(state.settings(), self.facts.is_admin);
         node_routes::add_attributes(&mut capabilities, &self.facts.attributes);
         node_routes::remove_unserved(&mut capabilities);
         let addresses = addresses(&self.row, self.facts.hides_ipv4);
@@ -179,7 +181,8 @@ impl RenderedNode {
         self.unpatchable_differs(new)
             || self.row.node_key != new.row.node_key
             || self.row.expiry != new.row.expiry
-            || self.row.unapproved != new.row.unapproved
+            || self.row.is_excluded() != new.row.is_excluded()
+            || self.facts.is_admin != new.facts.is_admin
             || self.facts.routes != new.facts.routes
             || self.facts.primary_routes != new.facts.primary_routes
             || self.facts.attributes != new.facts.attributes
@@ -249,6 +252,7 @@ impl NodeInfo {
         let primary = |route: &&IpNet| !is_exit_route(route) && state.primaries().get(*route) == Some(&row.id);
         let class = compiled.class_of(row.id.0).unwrap_or(u32::MAX);
         let attributes = compiled.attributes_of_class(class);
+        let user = row.user.filter(|_| !row.is_tagged()).and_then(|user| state.user(user));
         NodeInfo {
             name: node_fqdn(state, row),
             owner: profiles::owner(state, row),
@@ -260,7 +264,14 @@ impl NodeInfo {
             class,
             hides_ipv4: node_routes::hides_ipv4(row.ipv6.is_some(), &attributes),
             attributes,
+            is_admin: !state.has(Feature::UserRoles)
+                || user.is_some_and(|user| user.role.in_policy() >= UserRole::Admin),
         }
+    }
+
+    /// The class by which it sees others. A node with an expired key learns nothing about the tailnet.
+    pub(crate) fn viewer_class(&self) -> u32 {
+        if self.expired { u32::MAX } else { self.class }
     }
 }
 
@@ -278,6 +289,7 @@ pub(crate) fn unknown_node(machine_key: MachineKey, node_key: NodeKey, now: Time
         class: u32::MAX,
         attributes: Arc::default(),
         hides_ipv4: false,
+        is_admin: false,
     };
     let hostinfo = object("");
     let node = node(&row, &facts, &hostinfo, Vec::new(), NodeRoutes::default(), CapMap::new());
@@ -339,7 +351,7 @@ fn node<'a>(
         primary_routes: view.primary_routes,
         last_seen: facts.last_seen.map(time),
         online: facts.online,
-        machine_authorized: !row.unapproved,
+        machine_authorized: !row.is_excluded(),
         cap_map,
         expired: facts.expired,
     }

@@ -76,7 +76,14 @@ fn primaries(state: &State) -> imbl::OrdMap<ipnet::IpNet, u64> {
 
 /// Users for which the policy may have changed.
 fn changed_users(old: &State, new: &State) -> BTreeSet<UserId> {
+    if old.feature_level() != new.feature_level() {
+        return old.users().keys().chain(new.users().keys()).copied().collect();
+    }
     let mut changed: BTreeSet<UserId> = changed_keys(old.users(), new.users()).collect();
+    // A name means the oldest user who has it.
+    let rows = changed.iter().flat_map(|id| old.user(*id).into_iter().chain(new.user(*id)));
+    let names: BTreeSet<String> = rows.flat_map(|user| user.name_keys()).collect();
+    changed.extend(names.iter().flat_map(|name| new.users_called(name)).map(|user| user.id));
     if old.founder() != new.founder() {
         changed.extend([old.founder(), new.founder()].into_iter().flatten());
     }

@@ -8,6 +8,7 @@ use ::policy::{CompiledPolicy, Policy, PolicyError, PolicyNode, PolicyUser, Tail
 use ipnet::IpNet;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use state_machine::Role;
 
 use crate::{
     capability, filter,
@@ -48,6 +49,9 @@ struct ScenarioUser {
     name: String,
     #[serde(default)]
     email: String,
+    /// If no user has one, the first is the owner and all others are administrators.
+    #[serde(default)]
+    role: Option<Role>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -75,6 +79,10 @@ pub fn preview(scenario: &Scenario) -> Result<Map<String, Value>, PolicyError> {
 }
 
 impl Scenario {
+    fn states_roles(&self) -> bool {
+        self.users.iter().any(|user| user.role.is_some())
+    }
+
     /// The tailnet, and node name → id.
     fn tailnet(&self, policy: &Policy) -> (Tailnet, BTreeMap<String, u64>) {
         let ordered = self.creation_order.iter().filter(|name| self.nodes.contains_key(*name));
@@ -83,7 +91,11 @@ impl Scenario {
         let mut tailnet = Tailnet::default();
         let first = self.users.iter().map(|user| user.id).min();
         for user in &self.users {
-            let role = if Some(user.id) == first { UserRole::Owner } else { UserRole::Admin };
+            let role = match self.states_roles() {
+                true => user.role.unwrap_or_default().in_policy(),
+                false if Some(user.id) == first => UserRole::Owner,
+                false => UserRole::Admin,
+            };
             let row = PolicyUser {
                 id: user.id,
                 name: user.name.clone(),
@@ -92,6 +104,9 @@ impl Scenario {
                 ..PolicyUser::default()
             };
             tailnet.users.insert(user.id, row.into());
+        }
+        if self.states_roles() {
+            tailnet.resolve_shared_names();
         }
         for (name, node) in &self.nodes {
             let id = ids[name];
@@ -133,7 +148,9 @@ fn preview_node(scenario: &Scenario, compiled: &CompiledPolicy, ids: &BTreeMap<S
     let attributes = compiled.attributes(id);
     let filters = parsed(&filter::page(&compiled.filter(id)));
     let ssh_policy = parsed(&ssh::page(&compiled.ssh(id)));
-    let mut capabilities = capability::default_set(scenario.tailnet.settings.devices_auto_updates_on, true);
+    let user = node.user.and_then(|user| compiled.tailnet().users.get(&user));
+    let is_admin = !scenario.states_roles() || user.is_some_and(|user| user.role >= UserRole::Admin);
+    let mut capabilities = capability::default_set(scenario.tailnet.settings.devices_auto_updates_on, true, is_admin);
     node_routes::add_attributes(&mut capabilities, &attributes);
     let only_ipv6 = node_routes::hides_ipv4(node.ipv6.is_some(), &attributes);
     let own = NodeRoutes::of_self(

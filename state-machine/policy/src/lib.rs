@@ -45,4 +45,4 @@ pub use language::{
     references::{UnmatchedKind, UnmatchedName},
 };
 pub use policy::{ParsedPolicy, Policy};
-pub use tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route};
+pub use tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route, name_key, name_keys};

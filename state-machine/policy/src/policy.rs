@@ -16,7 +16,7 @@ use crate::{
         ssh::is_several_people,
     },
     subjects,
-    tailnet::{PolicyNode, PolicyUser, Tailnet, is_exit_route},
+    tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route, name_key},
 };
 
 /// A valid policy. Cheap to clone.
@@ -121,6 +121,19 @@ impl Policy {
     /// Names in the text that match nobody in this tailnet, in the order of the text.
     pub fn absent(&self, tailnet: &Tailnet) -> Vec<UnmatchedName> {
         references::unmatched_names(&self.document.mentions, &self.text, tailnet)
+    }
+
+    /// The names of users in the text, as [`name_key`] returns them.
+    pub fn user_names(&self) -> impl Iterator<Item = String> {
+        self.document.mentions.iter().filter_map(|mention| match &mention.alias {
+            Alias::User(name) => Some(name_key(name)),
+            _ => None,
+        })
+    }
+
+    /// Whether the text contains the autogroup of this role.
+    pub fn names_role(&self, role: UserRole) -> bool {
+        self.document.mentions.iter().any(|mention| mention.alias == Alias::Role(role))
     }
 
     /// Runs `tests` and `sshTests`. They are about users and tags; nodes need not exist.

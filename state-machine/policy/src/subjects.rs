@@ -120,7 +120,7 @@ impl PolicySubject {
 /// Whether an alias matches a user.
 pub(crate) fn means_user(names: &DefinedNames, alias: &Alias, user: &PolicyUser) -> bool {
     match alias {
-        Alias::User(name) => user.called().any(|called| called.to_lowercase() == name.to_lowercase()),
+        Alias::User(name) => user.is_called(name),
         Alias::Domain(domain) => user.domain().is_some_and(|own| own.to_lowercase() == domain.to_lowercase()),
         Alias::Group(group) => {
             names.groups.get(group).into_iter().flatten().any(|member| means_user(names, member, user))

@@ -1,6 +1,7 @@
 //! The tailnet for which a policy is compiled: users and nodes.
 
 use std::{
+    collections::BTreeSet,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
     sync::Arc,
 };
@@ -29,20 +30,37 @@ pub struct PolicyUser {
     /// The identity at a login provider; empty for users made by hand.
     pub provider_id: String,
     /// The user's groups at the login provider.
-    pub groups: std::collections::BTreeSet<String>,
+    pub groups: BTreeSet<String>,
     pub role: UserRole,
+    /// Its names that an older user has too, as [`name_key`] returns them. In a policy they mean that user.
+    pub taken_names: BTreeSet<String>,
+}
+
+/// Two names or mail addresses of users are equal when this is.
+pub fn name_key(name: &str) -> String {
+    name.to_lowercase()
+}
+
+/// The names of a user, as [`name_key`] returns them.
+///
+/// A mail address is verified by the login provider. A name from the provider that only looks like one is not, and is
+/// ignored. An administrator may use such a name for a user created by hand.
+pub fn name_keys(name: &str, email: &str, provider_id: &str) -> BTreeSet<String> {
+    let name = Some(name).filter(|name| provider_id.is_empty() || !name.contains('@'));
+    [Some(email), Some(provider_id), name].into_iter().flatten().filter(|name| !name.is_empty()).map(name_key).collect()
 }
 
 impl PolicyUser {
-    /// The names that policies may use for the user.
-    ///
-    /// A mail address is verified by the login provider. A name from the provider that only looks like one is not, and
-    /// is ignored. An administrator may use such a name for a user created by hand.
-    pub(crate) fn called(&self) -> impl Iterator<Item = &str> {
-        let by_hand = self.provider_id.is_empty();
-        let name = Some(self.name.as_str()).filter(|name| by_hand || !name.contains('@'));
-        let email = Some(self.email.as_str()).filter(|email| Some(*email) != name);
-        [email, Some(self.provider_id.as_str()), name].into_iter().flatten().filter(|called| !called.is_empty())
+    /// The names that mean the user in a policy, as [`name_key`] returns them.
+    pub fn called(&self) -> impl Iterator<Item = String> {
+        let names = name_keys(&self.name, &self.email, &self.provider_id);
+        names.into_iter().filter(|name| !self.taken_names.contains(name))
+    }
+
+    /// Whether this name means the user.
+    pub(crate) fn is_called(&self, name: &str) -> bool {
+        let name = name_key(name);
+        self.called().any(|own| own == name)
     }
 
     /// The domain of the mail address.
@@ -94,6 +112,16 @@ pub(crate) fn is_tailnet(address: &IpAddr) -> bool {
 }
 
 impl Tailnet {
+    /// Leaves each name to the oldest user who has it.
+    pub fn resolve_shared_names(&mut self) {
+        let mut seen = BTreeSet::new();
+        for (id, user) in self.users.clone() {
+            let mut taken_names = name_keys(&user.name, &user.email, &user.provider_id);
+            taken_names.retain(|name| !seen.insert(name.clone()));
+            self.users.insert(id, Arc::new(PolicyUser { taken_names, ..(*user).clone() }));
+        }
+    }
+
     /// The node with this address.
     pub fn node_at(&self, address: IpAddr) -> Option<&Arc<PolicyNode>> {
         self.nodes.values().find(|node| node.addresses().any(|own| own == address))

@@ -58,13 +58,13 @@ impl State {
                 "a scope is a few words in small letters, such as devices:core:read",
             ));
         }
-        if (key.role == ApiKeyRole::User) != key.user.is_some() {
+        if key.role.has_user() != key.user.is_some() {
             return Err(invalid(ObjectKind::ApiKey, "a key of role user names a user, and no other key does"));
         }
         if let Some(user) = key.user {
             self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?;
         }
-        Ok(())
+        self.check_not_suspended(key.user)
     }
 
     pub(super) fn expire_api_key(&mut self, prefix: &str) -> CommandResult {

@@ -12,6 +12,7 @@ use std::{fmt, sync::Arc};
 use imbl::{OrdMap, ordmap::DiffItem};
 
 use crate::{
+    Feature,
     command::{Command, LogEntry},
     model::*,
     state::{State, Tables},
@@ -44,7 +45,13 @@ impl State {
                 | Command::LearnApiKey { .. }
                 | Command::LearnPreAuthKey { .. }
         );
-        (!by_itself).then(|| self.tables.clone())
+        // A host name changes the node's DNS name, and the policy may approve advertised routes.
+        let has_consequences = match command {
+            Command::Report { reports } => reports.iter().any(|it| it.hostinfo.is_some() || it.hostname.is_some()),
+            Command::BeginLogin { .. } => true,
+            _ => false,
+        };
+        (!by_itself || (has_consequences && self.has(Feature::AuditedReports))).then(|| self.tables.clone())
     }
 
     /// Logs the changes of an entry, if there are any.

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 6;
+pub const FEATURE_LEVEL: u32 = 7;
 
 /// The lowest level: no released program has founded a cluster below it.
 pub const BASE_LEVEL: u32 = 5;
@@ -65,6 +65,22 @@ pub enum Feature {
     ApiKeyUpdates,
     /// The hash of the state leaves out stored answers.
     HashOmitsAnswers,
+    /// Users have a role and can be suspended; the policy's autogroups follow the role.
+    UserRoles,
+    /// Keys record their creator, and only a key that an administrator preauthorized approves a node.
+    KeyCreators,
+    /// A name means at most one user, whatever its case.
+    UniqueUserNames,
+    /// A login gives the tags of its key, or those of its user, never both or those of another owner.
+    TagsFromOneSource,
+    /// The rules for sign-ins are settings of the cluster.
+    SharedSignInRules,
+    /// The cluster stores what each member's configuration file last said.
+    FileSettings,
+    /// The audit log also has what reports of nodes cause.
+    AuditedReports,
+    /// The policy does not approve a route again that an administrator has withdrawn.
+    WithdrawnRoutes,
 }
 
 impl Feature {
@@ -89,6 +105,14 @@ impl Feature {
             | Feature::NodeNotes
             | Feature::ApiKeyUpdates
             | Feature::HashOmitsAnswers => 6,
+            Feature::UserRoles
+            | Feature::KeyCreators
+            | Feature::UniqueUserNames
+            | Feature::TagsFromOneSource
+            | Feature::SharedSignInRules
+            | Feature::FileSettings
+            | Feature::AuditedReports
+            | Feature::WithdrawnRoutes => 7,
         }
     }
 }
@@ -99,17 +123,28 @@ impl Command {
     /// The match has no wildcard, so that a new command does not compile until its level is decided.
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub fn feature_level(&self) -> u32 {
-        let level_if = |is_used: bool, feature: Feature| if is_used { feature.level() } else { 0 };
         match self {
             Command::SetNodeNote { .. } => Feature::NodeNotes.level(),
             Command::UpdateApiKey { .. } => Feature::ApiKeyUpdates.level(),
+            Command::SetUserRole { .. }
+            | Command::SuspendUser { .. }
+            | Command::RestoreUser { .. }
+            | Command::RefreshUser { .. }
+            | Command::DenyUser { .. } => Feature::UserRoles.level(),
+            Command::RecordFileSettings { .. } => Feature::FileSettings.level(),
 
             // A field of a later level: an older program would ignore it, or could not read the entry.
-            Command::CreatePreAuthKey { key } => level_if(key.not_preauthorized, Feature::KeysWithoutPreauthorization),
-            Command::Import { batch } => level_if(
-                batch.pre_auth_keys.iter().any(|key| key.not_preauthorized),
-                Feature::KeysWithoutPreauthorization,
-            ),
+            Command::CreatePreAuthKey { key } => level_of_pre_auth_key(key),
+            Command::CreateApiKey { key } => level_of_api_key(key),
+            Command::ProveSignIn { identity, .. } => {
+                level_if(!identity.role.is_member() || identity.email_verified, Feature::UserRoles)
+            }
+            Command::Import { batch } => {
+                let users = batch.users.iter().map(level_of_user);
+                let keys = batch.pre_auth_keys.iter().map(level_of_pre_auth_key);
+                let keys = keys.chain(batch.api_keys.iter().map(level_of_api_key));
+                users.chain(keys).chain(batch.nodes.iter().map(level_of_node)).max().unwrap_or(0)
+            }
             Command::Report { reports } => level_if(
                 reports.iter().any(|report| report.debug_flags.is_some() || report.health.is_some()),
                 Feature::ClientDiagnostics,
@@ -149,7 +184,6 @@ impl Command {
             | Command::SetUserRanges { .. }
             | Command::ExpirePreAuthKey { .. }
             | Command::DeletePreAuthKey { .. }
-            | Command::CreateApiKey { .. }
             | Command::ExpireApiKey { .. }
             | Command::DeleteApiKey { .. }
             | Command::TouchApiKey { .. }
@@ -179,7 +213,6 @@ impl Command {
             | Command::DeleteWebhook { .. }
             | Command::WebhookTold { .. }
             | Command::BeginSignIn { .. }
-            | Command::ProveSignIn { .. }
             | Command::FinishSignIn { .. }
             | Command::BeginSshCheck { .. }
             | Command::ApproveSshCheck { .. }
@@ -190,6 +223,31 @@ impl Command {
             | Command::Elapse => 0,
         }
     }
+}
+
+fn level_if(is_used: bool, feature: Feature) -> u32 {
+    if is_used { feature.level() } else { 0 }
+}
+
+fn level_of_user(user: &User) -> u32 {
+    let has_role = !user.role.is_member() || user.role_from_provider || !user.delegation.is_empty();
+    level_if(has_role || user.suspended, Feature::UserRoles).max(level_if(user.renamed, Feature::UniqueUserNames))
+}
+
+fn level_of_node(node: &Node) -> u32 {
+    level_if(node.suspended, Feature::UserRoles)
+        .max(level_if(!node.claimed_tags.is_empty(), Feature::TagsFromOneSource))
+        .max(level_if(!node.withdrawn_routes.is_empty(), Feature::WithdrawnRoutes))
+}
+
+fn level_of_pre_auth_key(key: &PreAuthKey) -> u32 {
+    level_if(key.not_preauthorized, Feature::KeysWithoutPreauthorization)
+        .max(level_if(key.creator.is_some() || key.self_service, Feature::KeyCreators))
+}
+
+fn level_of_api_key(key: &ApiKey) -> u32 {
+    let is_first_role = matches!(key.role, ApiKeyRole::Admin | ApiKeyRole::ReadOnly | ApiKeyRole::User);
+    level_if(!is_first_role, Feature::UserRoles).max(level_if(key.creator.is_some(), Feature::KeyCreators))
 }
 
 /// The lowest level at which a value keeps all its fields; 0 if it does at every level.
@@ -224,10 +282,21 @@ impl State {
         if let Some(has) = active.map(|member| member.feature_level).min().filter(|lowest| *lowest < level) {
             return Err(Refusal::ProgramTooOld { has, needs: level });
         }
+        self.enter_level(level);
+        Ok(Outcome::Done)
+    }
+
+    pub(crate) fn enter_level(&mut self, level: u32) {
+        let had_roles = self.has(Feature::UserRoles);
         self.cluster_mut().feature_level = level;
+        if !had_roles
+            && self.has(Feature::UserRoles)
+            && let Some(founder) = self.founder().and_then(|id| self.user(id)).cloned()
+        {
+            self.put_user(User { role: Role::Owner, ..(*founder).clone() });
+        }
         // With `Feature::ExpiredRoutersOffline` a node with an expired key serves no route.
         let served: Vec<_> = self.primaries().keys().copied().collect();
         self.elect(served);
-        Ok(Outcome::Done)
     }
 }

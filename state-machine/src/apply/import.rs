@@ -57,6 +57,7 @@ impl State {
         check_text(ObjectKind::User, "email", &user.email, 255)?;
         check_text(ObjectKind::User, "identity", &user.provider_id, 1_024)?;
         check_text(ObjectKind::User, "picture", &user.profile_pic_url, 2_048)?;
+        self.check_role(user.role, &user.delegation)?;
         if self.user_by_name(&user.name).is_some() {
             return Err(Refusal::Taken { what: ObjectKind::User, name: user.name });
         }

@@ -97,9 +97,7 @@ impl State {
         let login = self.open_login(id)?;
         let person = self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?;
         let tags = login.hostinfo.request_tags.clone();
-        if !tags.is_empty() && (names::check_tags(&tags).is_err() || !self.may_bring_tags(person, &tags)) {
-            return Err(Refusal::TagsNotPermitted { tags: tags.into_iter().collect() });
-        }
+        self.check_not_suspended(Some(user))?;
         let client = ClientRegistration {
             machine_key: login.machine_key,
             node_key: login.node_key,
@@ -112,8 +110,15 @@ impl State {
             expiry: login.expiry,
             seed,
         };
+        let known = self.node_this_login_renews(&client, user);
+        let tagged = known.as_ref().ok().and_then(Option::as_deref).filter(|_| self.has(Feature::TagsFromOneSource));
+        if names::check_tags(&tags).is_err() || !tags.iter().all(|tag| self.may_log_in_with_tag(person, tag, tagged)) {
+            return Err(Refusal::TagsNotPermitted { tags: tags.into_iter().collect() });
+        }
         let owner = NodeAssignment {
             user: Some(user),
+            approved: method != RegisterMethod::Oidc,
+            claimed_tags: self.claimed_tags(Some(user), &tags, tagged),
             tags,
             method,
             pre_auth_key: None,
@@ -121,7 +126,7 @@ impl State {
             granted: expiry.filter(|granted| *granted > self.now()),
             requested_expiry: login.expiry,
         };
-        let node = match self.node_this_login_renews(&client, user)? {
+        let node = match known? {
             Some(node) => self.renew(&node, &client, owner),
             None => self.enter(&client, owner)?,
         };

@@ -91,7 +91,8 @@ impl State {
         if tags.is_empty() && node.user.is_none() {
             return Err(invalid(ObjectKind::Tag, format!("node {id} has no owner and must keep at least one tag")));
         }
-        let tagged = self.with_approvals(Node { tags, ..node.clone() });
+        let claimed_tags = node.claimed_tags.intersection(&tags).cloned().collect();
+        let tagged = self.with_approvals(Node { tags, claimed_tags, ..node.clone() });
         self.replace_node(&node, tagged)
     }
 

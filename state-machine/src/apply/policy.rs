@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ::policy::PolicyEdition;
+use ipnet::IpNet;
 
 use crate::{
     model::*,
@@ -73,16 +74,11 @@ impl State {
         if self.has(Feature::SecondPolicyEdition) { PolicyEdition::Second } else { PolicyEdition::First }
     }
 
-    /// Adds the routes that the policy approves automatically. Routes stay approved.
+    /// Adds the routes that the policy approves automatically. Routes stay approved, or withdrawn.
     pub(super) fn with_approvals(&self, mut node: Node) -> Node {
-        let Some(policy) = self.policy_in_force() else { return node };
-        let user = node.user.filter(|_| !node.is_tagged()).and_then(|user| self.user(user));
-        let user = user.map(|user| self.inventory_user(user));
-        let facts = self.inventory_node(&node);
-        let mut more: BTreeSet<_> = node.hostinfo.routable_ips.iter().map(ipnet::IpNet::trunc).collect();
-        more.retain(|route| {
-            !node.approved_routes.contains(route) && policy.auto_approves(&facts, user.as_ref(), route)
-        });
+        let advertised = node.hostinfo.routable_ips.iter().map(IpNet::trunc);
+        let open = advertised.filter(|route| !node.approved_routes.contains(route));
+        let mut more = self.approved_by_policy(&node, open.filter(|route| !node.withdrawn_routes.contains(route)));
         if more.iter().any(primaries::is_exit_route) {
             // An exit node always serves both families.
             more.insert("0.0.0.0/0".parse().expect("a prefix"));
@@ -90,6 +86,16 @@ impl State {
         }
         node.approved_routes.extend(more);
         node
+    }
+
+    /// Those of the routes that `autoApprovers` approves for the node.
+    pub(super) fn approved_by_policy(&self, node: &Node, routes: impl Iterator<Item = IpNet>) -> BTreeSet<IpNet> {
+        let mut routes = routes.peekable();
+        let Some(policy) = self.policy_in_force().filter(|_| routes.peek().is_some()) else { return BTreeSet::new() };
+        let user = node.user.filter(|_| !node.is_tagged()).and_then(|user| self.user(user));
+        let user = user.map(|user| self.inventory_user(user));
+        let facts = self.inventory_node(node);
+        routes.filter(|route| policy.auto_approves(&facts, user.as_ref(), route)).collect()
     }
 
     /// Whether a user may register a node with these tags (`tagOwners`).

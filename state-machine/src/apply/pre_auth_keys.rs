@@ -19,6 +19,7 @@ impl State {
         } else if key.tags.is_empty() {
             return Err(invalid(ObjectKind::PreAuthKey, "a key needs a user, tags, or both"));
         }
+        self.check_not_suspended(key.user)?;
         if self.pre_auth_key_by_prefix(&key.prefix).is_some() {
             return Err(Refusal::Taken { what: ObjectKind::PreAuthKey, name: key.prefix });
         }
@@ -70,6 +71,7 @@ impl State {
         if key.used && !key.reusable && !mutants::is_active("key-used-twice") {
             return Err(Refusal::KeyUsed);
         }
+        self.check_not_suspended(key.user)?;
         Ok((**key).clone())
     }
 }

@@ -46,14 +46,17 @@ impl State {
             true => self.whose(&key, requested, node.as_deref())?,
             false => owner_below_level_6(&key, requested, node.as_deref())?,
         };
+        let claimed_tags = self.claimed_tags(user, &tags, node.as_deref());
         let owner = NodeAssignment {
             user,
             tags,
             method: RegisterMethod::AuthKey,
             pre_auth_key: Some(key.id),
             ephemeral: key.ephemeral || client.ephemeral,
-            granted: None,
+            granted: self.expiry_by_key(&key),
             requested_expiry: client.expiry,
+            approved: key.approves(),
+            claimed_tags,
         };
         let id = match node {
             Some(node) => self.renew(&node, &client, owner),
@@ -63,6 +66,13 @@ impl State {
             self.put_pre_auth_key(PreAuthKey { used: true, ..key });
         }
         Ok(Outcome::Registered(id))
+    }
+
+    /// With a key that users created for themselves, `node.expiry` counts from its creation: otherwise it would renew
+    /// their nodes without the login provider.
+    fn expiry_by_key(&self, key: &PreAuthKey) -> Option<Timestamp> {
+        let secs = self.settings().node_expiry_secs;
+        (key.self_service && secs > 0).then(|| key.created_at.after(Duration::from_secs(secs)))
     }
 
     /// The node with the client's node key; refused if that belongs to another machine.
@@ -102,20 +112,45 @@ impl State {
         (other_key || self.asks_for_new_tags(node, asked)) && self.whose(&key, asked, Some(node)).is_ok()
     }
 
-    /// The owner of a node that registers with a key: the key's tags, or its user. A client may ask for tags if the key
-    /// has them or its user owns them. With a key without tags a node of the same user keeps its tags.
+    /// Whether the user owns the tag now, or an administrator has put it on this node of the user.
+    pub(super) fn may_log_in_with_tag(&self, user: &User, tag: &String, node: Option<&Node>) -> bool {
+        let alone = BTreeSet::from([tag.clone()]);
+        is_assigned(Some(user.id), tag, node)
+            || (names::check_tags(&alone).is_ok() && self.may_bring_tags(user, &alone))
+    }
+
+    /// [`Node::claimed_tags`] after a login.
+    pub(super) fn claimed_tags(
+        &self,
+        user: Option<UserId>,
+        tags: &BTreeSet<String>,
+        node: Option<&Node>,
+    ) -> BTreeSet<String> {
+        let is_recorded = user.is_some() && self.has(Feature::TagsFromOneSource);
+        tags.iter().filter(|tag| is_recorded && !is_assigned(user, tag, node)).cloned().collect()
+    }
+
+    /// The owner of a node that registers with a key: the key's tags, or its user, whose node keeps the tags that it may
+    /// have. At level 6 a client could also ask for any tag of the key's user, or of the node.
     fn whose(&self, key: &PreAuthKey, requested: &BTreeSet<String>, node: Option<&Node>) -> Result<NodeOwner, Refusal> {
         let person = key.user.and_then(|user| self.user(user));
+        if self.has(Feature::TagsFromOneSource) {
+            let Some(person) = person.filter(|_| key.tags.is_empty()) else {
+                return permit(requested, |tag| key.tags.contains(tag)).map(|()| (None, key.tags.clone()));
+            };
+            let may_have = |tag: &String| self.may_log_in_with_tag(person, tag, node);
+            permit(requested, may_have)?;
+            let own = node.filter(|node| node.user == key.user).into_iter().flat_map(|node| &node.tags);
+            let tags = own.filter(|tag| may_have(tag)).chain(requested).cloned().collect();
+            names::check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+            return Ok((key.user, tags));
+        }
         let has = |tag: &String| key.tags.is_empty() && node.is_some_and(|node| node.tags.contains(tag));
         let owns = |tag: &String| {
             let tag = BTreeSet::from([tag.clone()]);
             names::check_tags(&tag).is_ok() && person.is_some_and(|person| self.may_bring_tags(person, &tag))
         };
-        let strange = requested.iter().filter(|tag| !(key.tags.contains(*tag) || has(tag) || owns(tag)));
-        let strange: Vec<String> = strange.cloned().collect();
-        if !strange.is_empty() {
-            return Err(Refusal::TagsNotPermitted { tags: strange });
-        }
+        permit(requested, |tag| key.tags.contains(tag) || has(tag) || owns(tag))?;
         let mut tags: BTreeSet<String> = key.tags.union(requested).cloned().collect();
         let user = key.user.filter(|_| key.tags.is_empty());
         if let Some(node) = node.filter(|node| user.is_some() && node.user == user) {
@@ -190,7 +225,8 @@ impl State {
             hostname: client.hostname.clone(),
             given_name,
             expiry: self.expiry_for(&owner),
-            unapproved: self.needs_approval(owner.method),
+            unapproved: self.needs_approval(&owner),
+            claimed_tags: owner.claimed_tags,
             user: owner.user,
             tags: owner.tags,
             register_method: owner.method,
@@ -205,9 +241,12 @@ impl State {
         Ok(id)
     }
 
-    /// An existing node registers again: it keeps id, addresses, name and routes.
+    /// An existing node registers again: it keeps id, addresses and name.
     pub(super) fn renew(&mut self, node: &Node, client: &ClientRegistration, owner: NodeAssignment) -> NodeId {
         let expiry = self.expiry_for(&owner);
+        // What an administrator approved for one owner does not pass to a user who logs in on the same machine.
+        let changes_hands = self.has(Feature::TagsFromOneSource) && owner.user.is_some() && owner.user != node.user;
+        let waits = (node.unapproved && !owner.approved) || (changes_hands && self.needs_approval(&owner));
         let mut next = Node {
             node_key: client.node_key,
             nl_key: client.nl_key,
@@ -217,10 +256,13 @@ impl State {
             pre_auth_key: owner.pre_auth_key,
             ephemeral: owner.ephemeral,
             expiry,
-            // A login by an administrator also approves the node.
-            unapproved: node.unapproved && owner.method == RegisterMethod::Oidc,
+            unapproved: waits,
+            claimed_tags: owner.claimed_tags,
             ..node.clone()
         };
+        if changes_hands {
+            next.approved_routes.clear();
+        }
         self.copy_client_fields(&mut next, client);
         self.put_node(self.with_approvals(next));
         self.mark_seen_if_ephemeral(node.id);
@@ -270,10 +312,8 @@ impl State {
         }
     }
 
-    /// Whether a new node must be approved. Only logins by a provider need that: keys and manual registrations come
-    /// from an administrator.
-    fn needs_approval(&self, method: RegisterMethod) -> bool {
-        self.settings().node_approval && method == RegisterMethod::Oidc
+    fn needs_approval(&self, owner: &NodeAssignment) -> bool {
+        self.settings().node_approval && !owner.approved
     }
 
     /// Tagged nodes never expire. Others expire as the provider or the settings say, or earlier if the client asks.
@@ -287,6 +327,17 @@ impl State {
         let requested_expiry = owner.requested_expiry.filter(|requested_expiry| *requested_expiry > now);
         [rule, requested_expiry].into_iter().flatten().min()
     }
+}
+
+/// Whether an administrator has put the tag on this node of the user.
+fn is_assigned(user: Option<UserId>, tag: &String, node: Option<&Node>) -> bool {
+    node.is_some_and(|node| node.user == user && node.tags.contains(tag) && !node.claimed_tags.contains(tag))
+}
+
+/// Refuses the requested tags that are not allowed.
+fn permit(requested: &BTreeSet<String>, is_allowed: impl Fn(&String) -> bool) -> Result<(), Refusal> {
+    let tags: Vec<String> = requested.iter().filter(|tag| !is_allowed(tag)).cloned().collect();
+    if tags.is_empty() { Ok(()) } else { Err(Refusal::TagsNotPermitted { tags }) }
 }
 
 /// A user and tags. With tags, the user is the one who registered the node.
@@ -318,6 +369,9 @@ pub(super) struct NodeAssignment {
     pub granted: Option<Timestamp>,
     /// The expiry that the client asks for; it can only be earlier.
     pub requested_expiry: Option<Timestamp>,
+    /// An administrator registers the node, or has preauthorized its key.
+    pub approved: bool,
+    pub claimed_tags: BTreeSet<String>,
 }
 
 pub(super) fn check_client(client: &ClientRegistration) -> Result<(), Refusal> {

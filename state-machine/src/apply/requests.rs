@@ -1,6 +1,6 @@
 //! Repeated requests are applied once: their answers are stored as long as a proposer may retry.
 
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 use crate::{
     model::*,
@@ -18,6 +18,11 @@ impl State {
     /// The stored answer to a request.
     pub fn answer_to(&self, id: RequestId) -> Option<&CommandResult> {
         self.tables.requests.get(&id).map(|remembered| &remembered.answer)
+    }
+
+    /// The requests in a range of ids whose answers are stored.
+    pub fn answered_requests(&self, ids: RangeInclusive<RequestId>) -> impl Iterator<Item = RequestId> {
+        self.tables.requests.range(ids).map(|(id, _)| *id)
     }
 
     pub(super) fn remember(&mut self, id: RequestId, answer: &CommandResult) {

@@ -11,7 +11,7 @@ use crate::{
     state::State,
 };
 
-use super::invalid;
+use super::{feature_levels::Feature, invalid};
 
 const ROUTES_MAX: usize = 1_024;
 
@@ -33,7 +33,18 @@ impl State {
             approved.insert("0.0.0.0/0".parse().expect("a prefix"));
             approved.insert("::/0".parse().expect("a prefix"));
         }
-        self.replace_node(&node.clone(), Node { approved_routes: approved, ..node })
+        let withdrawn_routes = self.withdrawn_routes(&node, &approved);
+        self.replace_node(&node.clone(), Node { approved_routes: approved, withdrawn_routes, ..node })
+    }
+
+    /// The routes that are taken away, now or earlier, and that the policy would approve again.
+    fn withdrawn_routes(&self, node: &Node, approved: &BTreeSet<IpNet>) -> BTreeSet<IpNet> {
+        if !self.has(Feature::WithdrawnRoutes) {
+            return BTreeSet::new();
+        }
+        let earlier = node.approved_routes.iter().chain(&node.withdrawn_routes);
+        let removed = earlier.filter(|route| !approved.contains(route)).copied();
+        self.approved_by_policy(node, removed).into_iter().take(2 * ROUTES_MAX).collect()
     }
 }
 

@@ -1,5 +1,7 @@
 //! Settings that all members share.
 
+use std::collections::BTreeMap;
+
 use crate::{
     allocate,
     model::*,
@@ -8,7 +10,7 @@ use crate::{
     state::State,
 };
 
-use super::{check_text, invalid};
+use super::{check_text, invalid, not_found};
 
 /// So that the longest node name, a dot and the domain are a valid DNS name (RFC 1035: 253 visible bytes).
 const BASE_DOMAIN_BYTES_MAX: usize = 253 - names::LABEL_BYTES_MAX - 1;
@@ -22,6 +24,18 @@ impl State {
             return Err(Refusal::Changed { what: ObjectKind::Settings });
         }
         self.apply_settings(settings)
+    }
+
+    pub(super) fn record_file_settings(&mut self, id: MemberId, file_hashes: BTreeMap<String, u64>) -> CommandResult {
+        let member = self.member(id).cloned().ok_or_else(|| not_found(ObjectKind::Member, id))?;
+        if file_hashes.len() > LIST_MAX {
+            return Err(invalid(ObjectKind::Settings, format!("a file has at most {LIST_MAX} settings")));
+        }
+        if member.file_hashes == file_hashes {
+            return Ok(Outcome::Unchanged);
+        }
+        self.put_member(Member { file_hashes, ..(*member).clone() });
+        Ok(Outcome::Done)
     }
 
     pub(super) fn apply_settings(&mut self, settings: Settings) -> CommandResult {
@@ -88,6 +102,12 @@ pub(super) fn check_settings(settings: &Settings) -> Result<(), Refusal> {
     let records = settings.extra_records.iter().map(|record| &record.name);
     for text in settings.nameservers.iter().chain(&settings.search_domains).chain(split).chain(beside).chain(records) {
         check_text(ObjectKind::Settings, "dns entry", text, 512)?;
+    }
+    if let Some(rules) = &settings.oidc {
+        let allowed = [&rules.allowed_domains, &rules.allowed_groups, &rules.allowed_users].into_iter().flatten();
+        for text in allowed.chain(rules.roles().into_iter().flat_map(|(_, people)| people)) {
+            check_text(ObjectKind::Settings, "oidc entry", text, 512)?;
+        }
     }
     for version in [&settings.latest_client, &settings.secure_client] {
         check_text(ObjectKind::Settings, "auto_update version", version, 64)?;

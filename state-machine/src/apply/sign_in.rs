@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use crate::{
     model::*,
-    names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     state::State,
 };
 
-use super::{check_text, invalid, not_found, users};
+use super::{check_text, invalid, not_found, people::check_identity};
 
 /// The time for the whole sign-in.
 const SIGN_IN_LIFETIME: Duration = Duration::from_secs(15 * 60);
@@ -19,8 +18,6 @@ const SIGN_IN_LIFETIME: Duration = Duration::from_secs(15 * 60);
 const SIGN_INS_MAX: usize = 4_096;
 /// Browser tabs that one person may have open for a login; the oldest sign-in is dropped.
 const SIGN_INS_PER_SUBJECT_MAX: usize = 8;
-/// The groups of one user at the provider.
-const GROUPS_MAX: usize = 512;
 
 impl State {
     pub(super) fn begin_sign_in(&mut self, id: String, subject: SignInSubject, provider: String) -> CommandResult {
@@ -67,6 +64,7 @@ impl State {
         }
         self.subject_waits_until(&row.subject)?;
         check_identity(&identity)?;
+        self.check_person_not_suspended(&identity)?;
         if let SignInSubject::SshCheck(check) = &row.subject {
             self.check_owner_of_source(check, &identity)?;
         }
@@ -89,6 +87,7 @@ impl State {
         if *expected != confirm_sha256 {
             return Err(Refusal::LoginOver);
         }
+        self.check_person_not_suspended(identity)?;
         // User and node are changed together or not at all.
         let mut next = self.clone();
         let outcome = match (&row.subject, accept) {
@@ -110,56 +109,6 @@ impl State {
         next.put_sign_in(SignIn { progress: SignInProgress::Over, ..row });
         *self = next;
         Ok(outcome)
-    }
-
-    /// Creates or updates the user of this identity.
-    fn put_person(&mut self, identity: &OidcIdentity) -> UserId {
-        let known = self.user_by_provider_id(&identity.provider_id).cloned();
-        let (id, created_at) = match &known {
-            Some(user) => (user.id, user.created_at),
-            None => (self.next_user_id(), self.now()),
-        };
-        let user = User {
-            id,
-            name: self.name_of_person(identity, known.as_deref()),
-            display_name: identity.display_name.clone(),
-            email: identity.email.clone(),
-            provider: "oidc".into(),
-            provider_id: identity.provider_id.clone(),
-            profile_pic_url: identity.profile_pic_url.clone(),
-            groups: identity.groups.clone(),
-            created_at,
-            ranges: known.as_ref().map(|user| user.ranges.clone()).unwrap_or_default(),
-        };
-        if known.as_deref() != Some(&user) {
-            self.put_user(user);
-        }
-        id
-    }
-
-    /// Uses `preferred_username` if it is valid and free. Otherwise an existing user keeps the name; a new one is
-    /// called by the mail address, its first part, or `user`, with a number if that is taken. Users are only identified
-    /// by the id from the provider, never by a name.
-    fn name_of_person(&self, identity: &OidcIdentity, known: Option<&User>) -> String {
-        let good = |name: &str| names::check_user_name(name).is_ok();
-        let free = |name: &str| self.user_by_name(name).is_none_or(|user| Some(user.id) == known.map(|user| user.id));
-        if good(&identity.name) && free(&identity.name) {
-            return identity.name.clone();
-        }
-        if let Some(known) = known {
-            return known.name.clone();
-        }
-        let local = identity.email.split('@').next().unwrap_or_default();
-        let requested = [identity.email.as_str(), identity.name.as_str(), local, "user"];
-        let requested: Vec<&str> = requested.into_iter().filter(|requested_expiry| good(requested_expiry)).collect();
-        if let Some(requested_expiry) = requested.iter().find(|requested_expiry| free(requested_expiry)) {
-            return (*requested_expiry).to_owned();
-        }
-        let base = requested.iter().find(|requested_expiry| !requested_expiry.contains('@')).copied().unwrap_or("user");
-        let base = &base[..base.len().min(50)];
-        let mut numbers = 2u64..;
-        let name = numbers.by_ref().map(|number| format!("{base}-{number}")).find(|name| free(name));
-        name.expect("numbers do not run out before users do")
     }
 
     /// Whoever approves an SSH connection must own the node that it comes from (as in Headscale).
@@ -211,23 +160,4 @@ impl State {
 fn display_name(identity: &OidcIdentity) -> &str {
     let names = [&identity.email, &identity.name, &identity.provider_id];
     names.into_iter().find(|name| !name.is_empty()).map_or("somebody", String::as_str)
-}
-
-fn check_identity(identity: &OidcIdentity) -> Result<(), Refusal> {
-    if identity.provider_id.is_empty() {
-        return Err(invalid(ObjectKind::SignIn, "the provider gave no subject"));
-    }
-    let texts = [
-        ("subject", &identity.provider_id, 2_048),
-        ("name", &identity.name, 255),
-        ("display name", &identity.display_name, 255),
-        ("email", &identity.email, 255),
-    ];
-    texts.into_iter().try_for_each(|(field, text, max)| check_text(ObjectKind::SignIn, field, text, max))?;
-    users::check_picture(&identity.profile_pic_url)?;
-    if identity.groups.len() > GROUPS_MAX {
-        let why = format!("the provider names {} groups, at most {GROUPS_MAX} are kept", identity.groups.len());
-        return Err(invalid(ObjectKind::SignIn, why));
-    }
-    identity.groups.iter().try_for_each(|group| check_text(ObjectKind::SignIn, "name of a group", group, 255))
 }

@@ -63,6 +63,7 @@ impl State {
         if self.is_expired(node.id) {
             return refuse("the node's key has expired; log in again: tailscale up");
         }
+        self.check_not_suspended(node.user.filter(|_| node.suspended))?;
         if node.unapproved {
             return refuse("the node waits for an approval: hsraft nodes approve");
         }

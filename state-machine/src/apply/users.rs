@@ -7,7 +7,7 @@ use crate::{
     state::State,
 };
 
-use super::{check_text, invalid, not_found};
+use super::{check_text, feature_levels::Feature, invalid, not_found};
 
 /// Clients know this id as "tagged-devices"; no user may have it.
 pub(super) const TAGGED_DEVICES: u64 = 2_147_455_555;
@@ -20,7 +20,7 @@ impl State {
         email: String,
         profile_pic_url: String,
     ) -> CommandResult {
-        self.check_user_name(&name)?;
+        self.check_user_name(&name, None)?;
         check_text(ObjectKind::User, "display name", &display_name, 255)?;
         check_text(ObjectKind::User, "email", &email, 255)?;
         check_picture(&profile_pic_url)?;
@@ -32,11 +32,9 @@ impl State {
             display_name,
             email,
             provider: "cli".into(),
-            provider_id: String::new(),
             profile_pic_url,
-            groups: std::collections::BTreeSet::new(),
             created_at: self.now(),
-            ranges: std::collections::BTreeSet::new(),
+            ..User::default()
         });
         Ok(Outcome::User(id))
     }
@@ -46,14 +44,15 @@ impl State {
         if user.name == name {
             return Ok(Outcome::Unchanged);
         }
-        self.check_user_name(&name)?;
-        self.put_user(User { name, ..(*user).clone() });
+        self.check_user_name(&name, Some(id))?;
+        let renamed = self.has(Feature::UniqueUserNames) && !user.provider_id.is_empty();
+        self.put_user(User { name, renamed, ..(*user).clone() });
         Ok(Outcome::User(id))
     }
 
     /// Also deletes the user's keys. Tagged nodes stay, and forget who registered them.
     pub(super) fn delete_user(&mut self, id: UserId) -> CommandResult {
-        self.user(id).ok_or_else(|| not_found(ObjectKind::User, id))?;
+        let user = self.known_user(id)?;
         let owned = self.nodes_of_user(id).filter(|node| !node.is_tagged()).count() as u64;
         if owned > 0 {
             return Err(Refusal::UserHasNodes { nodes: owned });
@@ -72,6 +71,14 @@ impl State {
         for key in keys {
             self.drop_api_key(key);
         }
+        if self.has(Feature::UserRoles) {
+            self.end_sessions(&user);
+        }
+        let managers = self.users().values().filter(|manager| manager.delegation.users.contains(&id));
+        for mut manager in managers.map(|manager| (**manager).clone()).collect::<Vec<_>>() {
+            manager.delegation.users.remove(&id);
+            self.put_user(manager);
+        }
         self.drop_user(id);
         Ok(Outcome::Done)
     }
@@ -85,12 +92,18 @@ impl State {
         UserId(facts.last_user)
     }
 
-    fn check_user_name(&self, name: &str) -> Result<(), Refusal> {
+    fn check_user_name(&self, name: &str, of: Option<UserId>) -> Result<(), Refusal> {
         names::check_user_name(name).map_err(|why| invalid(ObjectKind::User, why))?;
-        match self.user_by_name(name) {
-            Some(_) => Err(Refusal::Taken { what: ObjectKind::User, name: name.to_owned() }),
-            None => Ok(()),
+        match self.is_user_name_free(name, of) {
+            true => Ok(()),
+            false => Err(Refusal::Taken { what: ObjectKind::User, name: name.to_owned() }),
         }
+    }
+
+    /// Whether no other user than `of` has this name.
+    pub(super) fn is_user_name_free(&self, name: &str, of: Option<UserId>) -> bool {
+        let namesakes = self.users_called(name).filter(|_| self.has(Feature::UniqueUserNames));
+        self.user_by_name(name).into_iter().chain(namesakes).all(|user| Some(user.id) == of)
     }
 }
 

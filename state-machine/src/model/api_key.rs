@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ids::{ApiKeyId, UserId},
+    role::Creator,
     time::Timestamp,
 };
 
@@ -19,7 +20,7 @@ pub struct ApiKey {
     /// The bcrypt hash of an imported key (`$2b$10$…`). Until its first use `secret_sha256` is zero.
     pub bcrypt: Option<String>,
     pub role: ApiKeyRole,
-    /// The user whose objects the key may see and change, if its role is [`ApiKeyRole::User`].
+    /// The user for whom the key acts, if its role [has one](ApiKeyRole::has_user).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<UserId>,
     /// The scopes of an OAuth client, such as `devices:core:read`; empty: everything that its role allows.
@@ -35,6 +36,23 @@ pub struct ApiKey {
     pub created_at: Timestamp,
     /// Updated at most once an hour.
     pub last_seen: Option<Timestamp>,
+    /// Absent for sessions, imported keys, and keys from before feature level 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creator: Option<Creator>,
+}
+
+impl ApiKey {
+    /// What stands before the person's name in the description of a session's key.
+    pub const SESSION: &str = "oidc ";
+
+    /// Who signed in at the login provider, if that created the key.
+    pub fn person(&self) -> Option<&str> {
+        self.description.strip_prefix(ApiKey::SESSION).filter(|_| self.scopes.is_empty() && self.creator.is_none())
+    }
+
+    pub fn is_expired(&self, now: Timestamp) -> bool {
+        self.expiration.is_some_and(|expiration| expiration <= now)
+    }
 }
 
 /// The permissions of an API key.
@@ -46,4 +64,36 @@ pub enum ApiKeyRole {
     ReadOnly,
     /// Only the nodes and pre-auth keys of one user.
     User,
+    NetworkAdmin,
+    ItAdmin,
+    /// Whatever the role of its user allows at the time of a request.
+    Personal,
+}
+
+impl ApiKeyRole {
+    pub const ALL: [ApiKeyRole; 6] = [
+        ApiKeyRole::Admin,
+        ApiKeyRole::NetworkAdmin,
+        ApiKeyRole::ItAdmin,
+        ApiKeyRole::ReadOnly,
+        ApiKeyRole::User,
+        ApiKeyRole::Personal,
+    ];
+
+    /// As the API writes it.
+    pub fn name(self) -> &'static str {
+        match self {
+            ApiKeyRole::Admin => "admin",
+            ApiKeyRole::ReadOnly => "read_only",
+            ApiKeyRole::User => "user",
+            ApiKeyRole::NetworkAdmin => "network_admin",
+            ApiKeyRole::ItAdmin => "it_admin",
+            ApiKeyRole::Personal => "personal",
+        }
+    }
+
+    /// Whether a key of this role belongs to a user.
+    pub fn has_user(self) -> bool {
+        matches!(self, ApiKeyRole::User | ApiKeyRole::Personal)
+    }
 }

@@ -1,4 +1,4 @@
-use std::net::IpAddr;
+use std::{collections::BTreeMap, net::IpAddr};
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,10 @@ pub struct Member {
     /// Addresses for clients beside DNS, in order of preference: candidates of the dial plan.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<IpAddr>,
+    /// What its configuration file last said, as a hash for each shared setting. Tells an edit of the file from a change
+    /// that was made elsewhere.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub file_hashes: BTreeMap<String, u64>,
 }
 
 /// A default is not written, so that older rows keep their bytes.

@@ -10,6 +10,7 @@ mod member;
 mod node;
 mod policy;
 mod pre_auth_key;
+mod role;
 mod settings;
 mod sign_in;
 mod ssh_check;
@@ -31,8 +32,9 @@ pub use member::{JoinToken, Member, MemberRole, MemberState, RelayInfo, SealedSe
 pub use node::{Endpoint, Hostinfo, Node, Presence, RegisterMethod, Session};
 pub use policy::PolicyVersion;
 pub use pre_auth_key::PreAuthKey;
+pub use role::{Creator, Delegation, Role};
 pub use settings::{AUDIT_ROWS_DEFAULT, AddressAllocation, DnsRecord, NodeCertificateMode, Settings};
-pub use sign_in::{OidcIdentity, SignIn, SignInProgress, SignInSubject};
+pub use sign_in::{OidcIdentity, SignIn, SignInProgress, SignInRules, SignInSubject};
 pub use ssh_check::{SshCheck, SshCheckResult};
 pub use text_record::TextRecord;
 pub use time::Timestamp;

@@ -54,6 +54,15 @@ pub struct Node {
     /// Whether it waits for approval: then it has no peers and serves no routes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unapproved: bool,
+    /// Whether it belongs to a suspended user; kept up to date by `tables.rs`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub suspended: bool,
+    /// Those of its tags that it got because its user owned them. An administrator or a key gave the others.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub claimed_tags: BTreeSet<String>,
+    /// Routes that an administrator withdrew although the policy approves them. They stay withdrawn.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub withdrawn_routes: BTreeSet<IpNet>,
     /// Problems that the client finds on its machine, in its spelling: `warn-ip-forwarding-off`
     /// (`MapRequest.DebugFlags`).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
@@ -61,7 +70,7 @@ pub struct Node {
     /// Health warnings of the client when it was last asked: a short name and a sentence.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub health: BTreeMap<String, String>,
-    /// Free text from administrators and the owner; not part of maps.
+    /// Free text from administrators; neither maps nor the owner get it.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub note: String,
 }
@@ -70,6 +79,11 @@ impl Node {
     /// Whether the node has tags.
     pub fn is_tagged(&self) -> bool {
         !self.tags.is_empty()
+    }
+
+    /// Whether it has no peers and serves no routes: it waits for approval, or its user is suspended.
+    pub fn is_excluded(&self) -> bool {
+        self.unapproved || self.suspended
     }
 
     /// Whether the node key has expired at `now`.
@@ -88,9 +102,9 @@ impl Node {
         fields.any(|field| field.to_lowercase().contains(&text))
     }
 
-    /// Routes that are advertised and approved; none for a node that waits for approval.
+    /// Routes that are advertised and approved; none for an excluded node.
     pub fn enabled_routes(&self) -> impl Iterator<Item = IpNet> + '_ {
-        let approved = |route: &IpNet| !self.unapproved && self.approved_routes.contains(route);
+        let approved = |route: &IpNet| !self.is_excluded() && self.approved_routes.contains(route);
         self.hostinfo.routable_ips.iter().copied().filter(approved)
     }
 }

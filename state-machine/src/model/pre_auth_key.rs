@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ids::{PreAuthKeyId, UserId},
+    role::Creator,
     time::Timestamp,
 };
 
@@ -28,10 +29,27 @@ pub struct PreAuthKey {
     /// The description.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// It was requested over API v2 without `preauthorized`. Only shown again there: Terraform replaces a key that
-    /// differs from its request.
+    /// It was requested over API v2 without `preauthorized`; see [`PreAuthKey::approves`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub not_preauthorized: bool,
     pub expiration: Option<Timestamp>,
     pub created_at: Timestamp,
+    /// Absent for imported keys, and keys from before feature level 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub creator: Option<Creator>,
+    /// Its user created it without an administrator's rights.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub self_service: bool,
+}
+
+impl PreAuthKey {
+    /// Whether its nodes need no approval. Every key from before feature level 7 keeps that right.
+    pub fn approves(&self) -> bool {
+        self.creator.is_none() || !(self.not_preauthorized || self.self_service)
+    }
+
+    /// Whether another node can register with it.
+    pub fn is_usable(&self, now: Timestamp) -> bool {
+        (self.reusable || !self.used) && self.expiration.is_none_or(|expiration| expiration > now)
+    }
 }

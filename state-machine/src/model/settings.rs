@@ -6,6 +6,8 @@ use std::{
 use ipnet::{Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 
+use super::sign_in::SignInRules;
+
 /// Settings that all members share. Set by `ApplySettings`, because configuration files may differ between members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -72,6 +74,9 @@ pub struct Settings {
     /// of `split_dns` under the suffix.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub with_exit_node: BTreeMap<String, BTreeSet<String>>,
+    /// Absent until a member with a login provider has stored its rules; until then each member follows its file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oidc: Option<SignInRules>,
 }
 
 impl Settings {
@@ -84,6 +89,9 @@ impl Settings {
         }
         if level < crate::Feature::ExitNodeResolvers.level() {
             settings.with_exit_node.clear();
+        }
+        if level < crate::Feature::SharedSignInRules.level() {
+            settings.oidc = None;
         }
         settings
     }
@@ -131,6 +139,7 @@ impl Default for Settings {
             latest_client: String::new(),
             secure_client: String::new(),
             with_exit_node: BTreeMap::new(),
+            oidc: None,
         }
     }
 }

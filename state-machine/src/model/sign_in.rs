@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ids::LoginId, time::Timestamp};
+use super::{ids::LoginId, role::Role, time::Timestamp};
 
 /// A sign-in in a browser, from the redirect to the login provider to the confirmation. A row, so that each step can be
 /// served by another member.
@@ -66,4 +66,49 @@ pub struct OidcIdentity {
     pub groups: BTreeSet<String>,
     /// The expiry of the token, if the node's key shall expire with it.
     pub expiry: Option<Timestamp>,
+    /// The role that `oidc.console` gives.
+    #[serde(skip_serializing_if = "Role::is_member")]
+    pub role: Role,
+    /// The provider has verified the mail address; `oidc.email_verified_required: false` also admits others.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub email_verified: bool,
+}
+
+/// Who may sign in at the login provider, and with which role: the settings of these names below `oidc`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SignInRules {
+    /// Empty lists allow everybody.
+    pub allowed_domains: Vec<String>,
+    pub allowed_groups: Vec<String>,
+    pub allowed_users: Vec<String>,
+    pub email_verified_required: bool,
+    /// Mail addresses and `oidc:<group>`.
+    #[serde(rename = "console.owner")]
+    pub owner: Vec<String>,
+    #[serde(rename = "console.admin")]
+    pub admin: Vec<String>,
+    #[serde(rename = "console.network_admin")]
+    pub network_admin: Vec<String>,
+    #[serde(rename = "console.it_admin")]
+    pub it_admin: Vec<String>,
+    #[serde(rename = "console.read_only")]
+    pub auditor: Vec<String>,
+    /// Members who may use the console; also `*`.
+    #[serde(rename = "console.user")]
+    pub member: Vec<String>,
+}
+
+impl SignInRules {
+    /// Who gets each role. The first list that names a person counts.
+    pub fn roles(&self) -> [(Role, &[String]); 6] {
+        [
+            (Role::Owner, &self.owner),
+            (Role::Admin, &self.admin),
+            (Role::NetworkAdmin, &self.network_admin),
+            (Role::ItAdmin, &self.it_admin),
+            (Role::Auditor, &self.auditor),
+            (Role::Member, &self.member),
+        ]
+    }
 }

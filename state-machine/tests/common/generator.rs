@@ -81,6 +81,28 @@ impl Generator {
         (Revision(self.revision), entry)
     }
 
+    /// Roles, suspension, and answers of a login provider.
+    fn access(&mut self, state: &State) -> Command {
+        let (user, role) = (self.user(state), self.rng.pick(&Role::ALL));
+        let identity = OidcIdentity {
+            provider_id: format!("https://idp.example.com/{}", self.rng.below(3)),
+            name: format!("User{}", self.rng.below(8)),
+            role,
+            ..OidcIdentity::default()
+        };
+        match self.rng.below(7) {
+            0 => {
+                let users = (role == Role::DelegatedAdmin).then(|| self.user(state)).into_iter().collect();
+                Command::SetUserRole { user, role, delegation: Delegation { users, ..Delegation::default() } }
+            }
+            1..=2 => Command::SuspendUser { user },
+            3 => Command::RestoreUser { user },
+            4 => Command::RefreshUser { identity },
+            5 => Command::DenyUser { identity },
+            _ => Command::RecordFileSettings { member: self.member(state), hashes: [("a".into(), user.0)].into() },
+        }
+    }
+
     fn command(&mut self, state: &State) -> Command {
         if !state.is_founded() {
             return self.found();
@@ -181,7 +203,8 @@ impl Generator {
     /// Addresses, approval, webhooks and TXT records.
     fn beyond(&mut self, state: &State) -> Command {
         let id = format!("{:08x}", self.rng.below(3));
-        match self.rng.below(12) {
+        match self.rng.below(16) {
+            12..=15 => self.access(state),
             8..=11 => self.text_record(state),
             0..=1 => {
                 let ranges = ["100.64.0.8/29", "100.64.0.16/28", "10.0.0.0/8", "fd7a:115c:a1e0::10/124"];

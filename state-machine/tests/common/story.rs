@@ -197,6 +197,13 @@ impl Story {
                 Command::SetUserRanges { user: self.user(words)?, ranges: words.list("are")?.into_iter().collect() }
             }
             "rename-user" => Command::RenameUser { user: self.user(words)?, name: words.text("to") },
+            "role" => Command::SetUserRole {
+                user: self.user(words)?,
+                role: words.first()?.parse()?,
+                delegation: Delegation::default(),
+            },
+            "suspend" => Command::SuspendUser { user: self.user(words)? },
+            "restore" => Command::RestoreUser { user: self.user(words)? },
             "delete-user" => Command::DeleteUser { user: self.user(words)? },
 
             "key" => Command::CreatePreAuthKey {
@@ -208,6 +215,8 @@ impl Story {
                     ephemeral: words.flag("ephemeral"),
                     tags: words.list("tags")?.into_iter().collect(),
                     expiration: self.moment(words, "expires")?,
+                    self_service: words.flag("own"),
+                    creator: words.flag("own").then(Creator::default),
                     ..PreAuthKey::default()
                 },
             },
@@ -221,6 +230,15 @@ impl Story {
                     scopes: words.list("scopes")?.into_iter().collect(),
                     tags: words.list("tags")?.into_iter().collect(),
                     description: words.text("called"),
+                    ..ApiKey::default()
+                },
+            },
+            "session" => Command::CreateApiKey {
+                key: ApiKey {
+                    prefix: words.first()?.into(),
+                    role: ApiKeyRole::Personal,
+                    user: Some(self.user(words)?),
+                    description: format!("{}somebody", ApiKey::SESSION),
                     ..ApiKey::default()
                 },
             },
@@ -333,20 +351,11 @@ impl Story {
             },
             "prove" => Command::ProveSignIn {
                 id: hash_text(words.first()?),
-                identity: OidcIdentity {
-                    provider_id: words
-                        .get("sub")
-                        .map(|sub| format!("https://idp.example.com/{sub}"))
-                        .unwrap_or_default(),
-                    name: words.text("name"),
-                    display_name: words.text("display"),
-                    email: words.text("email"),
-                    profile_pic_url: words.text("picture"),
-                    groups: words.list("groups")?.into_iter().collect(),
-                    expiry: self.moment(words, "expires")?,
-                },
+                identity: self.identity(words)?,
                 confirm_sha256: hash(&words.text("word")),
             },
+            "refresh" => Command::RefreshUser { identity: self.identity(words)? },
+            "deny" => Command::DenyUser { identity: self.identity(words)? },
             "yes" | "no" => Command::FinishSignIn {
                 id: hash_text(words.first()?),
                 confirm_sha256: hash(&words.text("word")),
@@ -367,6 +376,20 @@ impl Story {
             // `starts=0`: admitted but never started.
             incarnation: words.number("starts")?.unwrap_or(1),
             ..Member::default()
+        })
+    }
+
+    fn identity(&self, words: &Words) -> Result<OidcIdentity, String> {
+        Ok(OidcIdentity {
+            provider_id: words.get("sub").map(|sub| format!("https://idp.example.com/{sub}")).unwrap_or_default(),
+            name: words.text("name"),
+            display_name: words.text("display"),
+            email: words.text("email"),
+            profile_pic_url: words.text("picture"),
+            groups: words.list("groups")?.into_iter().collect(),
+            expiry: self.moment(words, "expires")?,
+            role: words.list("role")?.pop().unwrap_or_default(),
+            email_verified: words.flag("verified"),
         })
     }
 
@@ -473,6 +496,17 @@ impl Story {
                 let groups: Vec<&str> = user.groups.iter().map(String::as_str).collect();
                 format!("{} {} <{}> {} {}", user.id, user.name, user.email, user.provider_id, groups.join(","))
             })),
+            // As the policy sees them.
+            "roles" => lines.extend(state.users().values().map(|row| {
+                let user = state.inventory_user(row);
+                let names: Vec<String> = user.called().filter(|name| !name.contains("://")).collect();
+                format!("{} {} as {:?}: {}", row.id, row.role, user.role, names.join(" "))
+            })),
+            "sessions" => {
+                lines.extend(state.api_keys().values().map(|key| {
+                    format!("{} {}", key.prefix, if key.is_expired(state.now()) { "ended" } else { "open" })
+                }))
+            }
             "sign-ins" => lines.extend(state.sign_ins().values().map(|row| {
                 let progress = match &row.progress {
                     SignInProgress::Away => "away".to_owned(),
@@ -605,6 +639,9 @@ impl Story {
         }
         if node.unapproved {
             line += " waits";
+        }
+        if node.suspended {
+            line += " suspended";
         }
         if node.ephemeral {
             line += " ephemeral";

@@ -2,11 +2,11 @@
 
 use std::{net::IpAddr, path::Path, sync::Arc};
 
-use ::policy::{Policy, PolicyError, PolicyNode, PolicyUser, Tailnet, UnmatchedKind, UserRole};
+use ::policy::{Policy, PolicyError, PolicyNode, PolicyUser, Tailnet, UnmatchedKind};
 use api::types;
 use ipnet::IpNet;
 use serde::{Deserialize, de::DeserializeOwned};
-use state_machine::codes;
+use state_machine::{Role, codes};
 
 use super::{CheckArgs, Output, Problem, read};
 
@@ -55,6 +55,7 @@ struct UserRow {
     email: String,
     #[serde(alias = "providerId")]
     provider_id: String,
+    role: Role,
 }
 
 /// A row of `nodes list -o json`.
@@ -75,11 +76,11 @@ struct NodeRow {
 
 fn tailnet(users: Vec<UserRow>, nodes: Vec<NodeRow>) -> Tailnet {
     let mut tailnet = Tailnet::default();
-    let first = users.iter().map(|user| user.id).min();
-    for UserRow { id, name, email, provider_id } in users {
-        let role = if Some(id) == first { UserRole::Owner } else { UserRole::Admin };
+    for UserRow { id, name, email, provider_id, role } in users {
+        let role = role.in_policy();
         tailnet.users.insert(id, Arc::new(PolicyUser { id, name, email, provider_id, role, ..PolicyUser::default() }));
     }
+    tailnet.resolve_shared_names();
     for mut row in nodes {
         row.tags.sort();
         let user = row.user.filter(|_| row.tags.is_empty()).map(|user| user.id);

@@ -4,6 +4,7 @@
 //! random text (`state`); nonce, proof key and the browser's own cookie are derived from it with a key all members have,
 //! and the row is found by its hash. So the log alone is of no use to anybody, and a forged text finds nothing.
 
+mod admission;
 mod console;
 mod cookies;
 
@@ -37,7 +38,6 @@ use tokio::time::Instant;
 use super::{
     pages::{self, Language},
     provider::{AuthRequest, Claims, Provider, ProviderError},
-    rules,
 };
 use crate::{control::Control, keys};
 use cookies::{cookie, cookie_name, set_cookie};
@@ -137,7 +137,20 @@ struct SignInFailure {
     detail: String,
 }
 
+impl From<SignInError> for SignInFailure {
+    fn from(error: SignInError) -> SignInFailure {
+        match error {
+            SignInError::Refused(why) => SignInFailure::new(why.code(), StatusCode::FORBIDDEN, &why.to_string()),
+            SignInError::NoQuorum => SignInFailure::no_quorum(),
+        }
+    }
+}
+
 impl SignInFailure {
+    fn no_quorum() -> SignInFailure {
+        SignInFailure::new(&codes::NO_QUORUM, StatusCode::SERVICE_UNAVAILABLE, "")
+    }
+
     fn new(code: &'static ErrorCode, status: StatusCode, detail: &str) -> SignInFailure {
         SignInFailure { code, status, detail: detail.to_owned() }
     }
@@ -366,11 +379,11 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
     if row.provider != provider.name() {
         return message(&codes::SIGN_IN_SETUP, StatusCode::INTERNAL_SERVER_ERROR, "");
     }
-    let claims = match admitted_claims(provider, &texts, query).await {
-        Ok(claims) => claims,
+    let admitted = async { admission::admit(&handler, provider, &claims(provider, &texts, query).await?).await };
+    let identity = match admitted.await {
+        Ok(admitted) => admitted.identity,
         Err(failure) => return failure.page(&row.subject, language),
     };
-    let identity = rules::identity(&provider.options, &claims);
     let word = keys::random_text(&handler.control.entropy, TEXT_LENGTH);
     let confirm_sha256 = Sha256::digest(&word).into();
     let command = Command::ProveSignIn { id: id.clone(), identity: identity.clone(), confirm_sha256 };
@@ -380,12 +393,8 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
     ask_page(&handler.control.cluster.latest(), row, &identity, &word, texts.secure, language)
 }
 
-/// Who the provider says has come back, if the configuration lets them in.
-async fn admitted_claims(
-    provider: &Arc<Provider>,
-    texts: &SignInSecrets<'_>,
-    query: &str,
-) -> Result<Claims, SignInFailure> {
+/// Who the provider says has come back.
+async fn claims(provider: &Arc<Provider>, texts: &SignInSecrets<'_>, query: &str) -> Result<Claims, SignInFailure> {
     if let Some(error) = param(query, "error") {
         let more = param(query, "error_description").unwrap_or_default();
         tracing::info!(error, more, "the login provider denied the sign-in");
@@ -409,15 +418,6 @@ async fn admitted_claims(
             return Err(SignInFailure::new(&codes::SIGN_IN_NOT_PROVED, StatusCode::FORBIDDEN, &why));
         }
     };
-    if let Err(no) = rules::admit(&provider.options, &claims) {
-        tracing::info!(
-            subject = claims.subject,
-            email = claims.email,
-            why = no.text(),
-            "sign-in denied by the configuration"
-        );
-        return Err(SignInFailure::new(&codes::SIGN_IN_REFUSED, StatusCode::UNAUTHORIZED, no.text()));
-    }
     Ok(claims)
 }
 

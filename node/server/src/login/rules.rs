@@ -1,9 +1,9 @@
 //! Authorization of verified users, and which of their claims are stored. Pure; the same rules as Headscale 0.29.
 
-use state_machine::{ApiKeyRole, OidcIdentity};
+use state_machine::{OidcIdentity, Role, SignInRules};
 
 use super::provider::Claims;
-use crate::options::{ConsoleRoles, OidcOptions};
+use crate::options::OidcOptions;
 
 /// Why a user is not allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +28,25 @@ impl SignInDenied {
     }
 }
 
+/// The rules of one member's file.
+pub fn of_file(options: &OidcOptions) -> SignInRules {
+    let console = options.console.clone();
+    SignInRules {
+        allowed_domains: options.allowed_domains.clone(),
+        allowed_groups: options.allowed_groups.clone(),
+        allowed_users: options.allowed_users.clone(),
+        email_verified_required: options.email_verified_required,
+        owner: console.owner,
+        admin: console.admin,
+        network_admin: console.network_admin,
+        it_admin: console.it_admin,
+        auditor: console.read_only,
+        member: console.user,
+    }
+}
+
 /// Groups first, then whether the address counts, its domain, the address.
-pub fn admit(rules: &OidcOptions, claims: &Claims) -> Result<(), SignInDenied> {
+pub fn admit(rules: &SignInRules, claims: &Claims) -> Result<(), SignInDenied> {
     let groups = &rules.allowed_groups;
     if !groups.is_empty() && !claims.groups.iter().any(|group| groups.contains(group)) {
         return Err(SignInDenied::Group);
@@ -51,7 +68,7 @@ pub fn admit(rules: &OidcOptions, claims: &Claims) -> Result<(), SignInDenied> {
 }
 
 /// What the cluster keeps. Texts are cut where the state machine would refuse them: a long name is nobody's fault.
-pub fn identity(rules: &OidcOptions, claims: &Claims) -> OidcIdentity {
+pub fn identity(options: &OidcOptions, rules: &SignInRules, claims: &Claims) -> OidcIdentity {
     let believed = claims.email_verified || !rules.email_verified_required;
     let picture = url::Url::parse(&claims.picture).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let picture = picture.map(String::from).filter(|url| url.len() <= 2_048).unwrap_or_default();
@@ -63,19 +80,19 @@ pub fn identity(rules: &OidcOptions, claims: &Claims) -> OidcIdentity {
         email: if believed && claims.email.len() <= 255 { claims.email.clone() } else { String::new() },
         profile_pic_url: picture,
         groups: groups.filter(|group| !group.chars().any(char::is_control)).take(512).cloned().collect(),
-        expiry: rules.use_expiry_from_token.then_some(claims.expires),
+        expiry: options.use_expiry_from_token.then_some(claims.expires),
+        role: console_role(rules, claims).unwrap_or_default(),
+        email_verified: claims.email_verified,
     }
 }
 
 /// The highest role that names the person. At many providers anybody can type any unverified address.
-pub fn console_role(roles: &ConsoleRoles, claims: &Claims) -> Option<ApiKeyRole> {
+pub fn console_role(rules: &SignInRules, claims: &Claims) -> Option<Role> {
     let fits = |entry: &String| match entry.strip_prefix("oidc:") {
         Some(group) => claims.groups.iter().any(|own| own == group),
         None => entry == "*" || (claims.email_verified && *entry == claims.email),
     };
-    let lists =
-        [(ApiKeyRole::Admin, &roles.admin), (ApiKeyRole::ReadOnly, &roles.read_only), (ApiKeyRole::User, &roles.user)];
-    lists.into_iter().find(|(_, list)| list.iter().any(fits)).map(|(role, _)| role)
+    rules.roles().into_iter().find(|(_, list)| list.iter().any(fits)).map(|(role, _)| role)
 }
 
 /// A name that the person cannot choose, short enough for the description of an API key.
@@ -153,6 +170,10 @@ mod tests {
         }
     }
 
+    fn identity(options: &OidcOptions, claims: &Claims) -> OidcIdentity {
+        super::identity(options, &of_file(options), claims)
+    }
+
     fn ann() -> Claims {
         Claims {
             issuer: "https://idp.example.com".into(),
@@ -202,26 +223,26 @@ mod tests {
             ),
         ];
         for (rules, claims, expected) in table {
-            assert_eq!(admit(&rules, &claims), expected, "{rules:?} {claims:?}");
+            assert_eq!(admit(&of_file(&rules), &claims), expected, "{rules:?} {claims:?}");
         }
     }
 
     #[test]
     fn the_highest_role_holds_and_an_unverified_address_gives_none() {
-        let roles = ConsoleRoles {
+        let roles = SignInRules {
             admin: vec!["ann@example.com".into()],
-            read_only: vec!["oidc:/dev".into()],
-            ..ConsoleRoles::default()
+            auditor: vec!["oidc:/dev".into()],
+            ..SignInRules::default()
         };
         let unverified = Claims { email_verified: false, ..ann() };
         let unauthenticated_from =
             Claims { email: "oidc:/dev".into(), groups: vec!["ann@example.com".into()], ..ann() };
-        assert_eq!(console_role(&roles, &ann()), Some(ApiKeyRole::Admin));
-        assert_eq!(console_role(&roles, &unverified), Some(ApiKeyRole::ReadOnly));
+        assert_eq!(console_role(&roles, &ann()), Some(Role::Admin));
+        assert_eq!(console_role(&roles, &unverified), Some(Role::Auditor));
         assert_eq!(console_role(&roles, &unauthenticated_from), None);
         assert_eq!(
-            console_role(&ConsoleRoles { user: vec!["*".into()], ..roles }, &unauthenticated_from),
-            Some(ApiKeyRole::User)
+            console_role(&SignInRules { member: vec!["*".into()], ..roles }, &unauthenticated_from),
+            Some(Role::Member)
         );
         assert_eq!([audit_name(&ann()), audit_name(&unverified)], ["ann@example.com", "https://idp.example.com/1"]);
     }

@@ -1,12 +1,44 @@
-//! Does a member's file still say what the cluster was told?
+//! A member's file and the cluster's settings.
 //!
 //! The file founds a cluster; afterwards the state counts. A file that differs changes nothing by itself: three members
-//! with three files would take turns. The difference is told at start, and taken over on request (SIGHUP).
+//! with three files would take turns. Only an edit counts, found by comparing the file with what it last said, which the
+//! cluster stores. Edits are taken over on request (SIGHUP), and those of the rules for sign-ins also at a start.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+};
 
-use serde_json::Value;
-use state_machine::Settings;
+use raft::Cluster;
+use serde_json::{Map, Value};
+use sha2::{Digest, Sha256};
+use state_machine::{Command, Feature, Settings, State};
+
+use crate::{login::rules, options::Options};
+
+/// What stands before the names of the rules for sign-ins.
+const OIDC: &str = "oidc.";
+/// What `/api/v2` changes.
+const SET_BY_API: [&str; 9] = [
+    "auto_update",
+    "magic_dns",
+    "nameservers",
+    "node_approval",
+    "node_expiry_secs",
+    "override_local_dns",
+    "search_domains",
+    "split_dns",
+    "with_exit_node",
+];
+
+type Fields = BTreeMap<String, Value>;
+/// For each setting that has a value, a hash of it.
+type Hashes = BTreeMap<String, u64>;
+
+/// The shared settings of a file.
+pub fn shared_settings(options: &Options) -> Settings {
+    Settings { oidc: options.oidc.as_ref().map(rules::of_file), ..options.settings.clone() }
+}
 
 /// What differs, one line a key: `base_domain: the cluster has "a", the file has "b"`.
 pub fn differences(cluster: &Settings, file: &Settings) -> Vec<String> {
@@ -21,64 +53,173 @@ pub fn differing_keys(cluster: &Settings, file: &Settings) -> Vec<String> {
     pairs(cluster, file).into_keys().collect()
 }
 
-/// The values on which a member's file and the cluster last agreed. They tell an edit of this file from a change that
-/// was made elsewhere, which a reload must not undo.
-pub struct AgreedSettings {
-    /// The file as it was last read.
-    file: Settings,
-    /// Its keys whose values the cluster never had.
-    pending: BTreeSet<String>,
+/// This member's file. Cheap to clone.
+#[derive(Clone)]
+pub struct SettingsFile {
+    cluster: Cluster,
+    /// As it was last read, and what it last said, for as long as the cluster has not stored that.
+    known: Arc<Mutex<(Settings, Hashes)>>,
 }
 
-impl AgreedSettings {
-    pub fn new(cluster: &Settings, file: &Settings) -> AgreedSettings {
-        AgreedSettings { file: file.clone(), pending: pairs(cluster, file).into_keys().collect() }
+impl SettingsFile {
+    pub fn new(cluster: &Cluster, file: Settings) -> SettingsFile {
+        let said = assumed(cluster.latest().settings(), &file);
+        SettingsFile { cluster: cluster.clone(), known: Arc::new(Mutex::new((file, said))) }
     }
 
-    /// The settings of the file, but the cluster's where only those have changed.
-    pub fn merge(&mut self, cluster: &Settings, file: &Settings) -> Settings {
-        self.pending.extend(differing_keys(&self.file, file));
-        self.file = file.clone();
-        let (Ok(Value::Object(mut merged)), Ok(current)) = (serde_json::to_value(file), serde_json::to_value(cluster))
-        else {
-            return file.clone();
-        };
-        for key in differing_keys(cluster, file).into_iter().filter(|key| !self.pending.contains(key)) {
-            match current.get(&key) {
-                Some(value) => merged.insert(key, value.clone()),
-                None => merged.remove(&key),
-            };
+    /// The file was read again.
+    pub fn replace(&self, file: Settings) {
+        self.known.lock().expect("no panic while locked").0 = file;
+    }
+
+    fn read(&self, state: &State) -> (Settings, Hashes) {
+        let (file, said) = self.known.lock().expect("no panic while locked").clone();
+        let stored = state.member(self.cluster.me()).map(|member| member.file_hashes.clone());
+        (file, stored.filter(|hashes| !hashes.is_empty()).unwrap_or(said))
+    }
+
+    /// The cluster's settings with the edits of the file.
+    pub fn merged(&self, state: &State) -> Settings {
+        let (file, said) = self.read(state);
+        merge(state.settings(), &file, &said)
+    }
+
+    /// Notes the edits that the cluster has taken over. False if that could not be stored.
+    pub async fn settle(&self, by: &str) -> bool {
+        let state = self.cluster.latest();
+        let (file, mut hashes) = self.read(&state);
+        settle(state.settings(), &file, &mut hashes);
+        self.known.lock().expect("no panic while locked").1.clone_from(&hashes);
+        let member = self.cluster.me();
+        let is_stored = state.member(member).is_none_or(|row| row.file_hashes == hashes);
+        is_stored
+            || !state.has(Feature::FileSettings)
+            || self.cluster.propose(by, Command::RecordFileSettings { member, hashes }).await.is_ok()
+    }
+
+    /// Stores edited rules for sign-ins, and what the file says, as soon as the cluster can hold them.
+    pub async fn store_at_start(self, by: String) {
+        if self.cluster.watch().wait_for(|state| state.has(Feature::FileSettings)).await.is_err() {
+            return;
         }
-        serde_json::from_value(Value::Object(merged)).expect("every field comes from valid settings")
+        while !(self.store_sign_in_rules(&by).await && self.settle(&by).await) {
+            tokio::time::sleep(super::RETRY).await;
+        }
     }
 
-    /// Notes what the cluster has taken over.
-    pub fn settle(&mut self, cluster: &Settings) {
-        let differing = pairs(cluster, &self.file);
-        self.pending.retain(|key| differing.contains_key(key));
+    /// False if it must be tried again.
+    async fn store_sign_in_rules(&self, by: &str) -> bool {
+        let Ok(state) = self.cluster.confirm().await else { return false };
+        let seen = (**state.settings()).clone();
+        let settings = Settings { oidc: self.merged(&state).oidc, ..seen.clone() };
+        if settings == seen {
+            return true;
+        }
+        let keys = differing_keys(&seen, &settings).join(", ");
+        let command = Command::ReplaceSettings { seen: Box::new(seen), settings: Box::new(settings) };
+        match self.cluster.propose(by, command).await.map(|applied| applied.answer) {
+            Ok(Ok(_)) => tracing::info!(keys, "the cluster has taken the rules for sign-ins from this member's file"),
+            Err(_) | Ok(Err(state_machine::Refusal::Changed { .. })) => return false,
+            Ok(Err(refusal)) => tracing::error!(%refusal, "the cluster refuses the rules for sign-ins of this file"),
+        }
+        true
     }
 }
 
-fn pairs(cluster: &Settings, file: &Settings) -> BTreeMap<String, (Value, Value)> {
-    let (Ok(Value::Object(cluster)), Ok(Value::Object(file))) =
-        (serde_json::to_value(cluster), serde_json::to_value(file))
-    else {
-        return BTreeMap::new();
+/// What a file is taken to have said when nothing is known of it. A difference counts as an edit, except where the API
+/// or another member's rules for sign-ins may be its cause.
+fn assumed(cluster: &Settings, file: &Settings) -> Hashes {
+    let mut said = hashes(&fields(file));
+    for (key, (in_cluster, _)) in pairs(cluster, file) {
+        if !SET_BY_API.contains(&key.as_str()) && !key.starts_with(OIDC) {
+            set(&mut said, key, hash(&in_cluster));
+        }
+    }
+    // A restriction that only this file has is not lost, whichever member stores its rules first.
+    said.retain(|key, _| !key.starts_with("oidc.allowed_") && key != "oidc.email_verified_required");
+    said
+}
+
+fn merge(cluster: &Settings, file: &Settings, said: &Hashes) -> Settings {
+    let mut merged = fields(cluster);
+    for (key, (in_cluster, in_file)) in pairs(cluster, file) {
+        let is_edited = match (key.starts_with(OIDC), said.get(&key)) {
+            (true, _) if cluster.oidc.is_none() => true,
+            (true, None) => in_cluster == Value::Array(Vec::new()) || in_cluster == false,
+            (_, said) => said.copied() != hash(&in_file),
+        };
+        if is_edited {
+            set(&mut merged, key, Some(in_file).filter(|value| !value.is_null()));
+        }
+    }
+    let (mut outer, mut oidc) = (Map::new(), Map::new());
+    for (key, value) in merged {
+        match key.strip_prefix(OIDC) {
+            Some(rule) => oidc.insert(rule.to_owned(), value),
+            None => outer.insert(key, value),
+        };
+    }
+    if !oidc.is_empty() {
+        outer.insert("oidc".into(), oidc.into());
+    }
+    serde_json::from_value(outer.into()).expect("every field comes from valid settings")
+}
+
+/// Everything in the file has been said, except the edits that the cluster does not have.
+fn settle(cluster: &Settings, file: &Settings, said: &mut Hashes) {
+    let pending = pairs(cluster, &merge(cluster, file, said));
+    let now = hashes(&fields(file));
+    let keys: BTreeSet<String> = said.keys().chain(now.keys()).cloned().collect();
+    for key in keys.into_iter().filter(|key| !pending.contains_key(key)) {
+        let hash = now.get(&key).copied();
+        set(said, key, hash);
+    }
+}
+
+fn set<T>(map: &mut BTreeMap<String, T>, key: String, value: Option<T>) {
+    match value {
+        Some(value) => map.insert(key, value),
+        None => map.remove(&key),
     };
+}
+
+fn hash(value: &Value) -> Option<u64> {
+    let digest = Sha256::digest(value.to_string());
+    // Of constant length on the wire, so that simulations repeat.
+    (!value.is_null()).then(|| u64::from_be_bytes(*digest.first_chunk().expect("32 bytes have a first 8")) | 1 << 63)
+}
+
+fn hashes(fields: &Fields) -> Hashes {
+    fields.iter().filter_map(|(key, value)| Some((key.clone(), hash(value)?))).collect()
+}
+
+/// Each rule for sign-ins is a setting of its own.
+fn fields(settings: &Settings) -> Fields {
+    let Ok(Value::Object(mut outer)) = serde_json::to_value(settings) else { return Fields::new() };
+    let oidc = outer.remove("oidc").and_then(|rules| rules.as_object().cloned()).unwrap_or_default();
+    outer.into_iter().chain(oidc.into_iter().map(|(rule, value)| (format!("{OIDC}{rule}"), value))).collect()
+}
+
+/// A file without a login provider says nothing about sign-ins.
+fn pairs(cluster: &Settings, file: &Settings) -> BTreeMap<String, (Value, Value)> {
+    let has_provider = file.oidc.is_some();
+    let (cluster, file) = (fields(cluster), fields(file));
     // What is as usual may not be written at all, on either side.
-    let keys: BTreeSet<&String> = cluster.keys().chain(file.keys()).collect();
-    let of = |settings: &serde_json::Map<String, Value>, key: &str| settings.get(key).cloned().unwrap_or(Value::Null);
-    keys.into_iter()
-        .filter_map(|key| {
-            let (here, there) = (of(&cluster, key), of(&file, key));
-            (here != there).then_some((key.clone(), (here, there)))
-        })
-        .collect()
+    let keys = cluster.keys().chain(file.keys()).filter(|key| has_provider || !key.starts_with(OIDC));
+    let of = |fields: &Fields, key: &str| fields.get(key).cloned().unwrap_or(Value::Null);
+    let pairs = keys.map(|key| (key.clone(), (of(&cluster, key), of(&file, key))));
+    pairs.filter(|(_, (here, there))| here != there).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use state_machine::SignInRules;
+
     use super::*;
+
+    fn with(domain: &str, audit_rows: u64) -> Settings {
+        Settings { base_domain: domain.to_owned(), audit_rows, ..Settings::default() }
+    }
 
     #[test]
     fn only_differences_are_told() {
@@ -94,9 +235,7 @@ mod tests {
 
     #[test]
     fn an_untouched_file_undoes_nothing() {
-        let with =
-            |domain: &str, audit_rows| Settings { base_domain: domain.to_owned(), audit_rows, ..Settings::default() };
-        let mut agreed = AgreedSettings::new(&with("a", 200), &with("a", 200));
+        let mut said = assumed(&with("a", 200), &with("a", 200));
         // The cluster, the file at a reload, and what comes of them.
         for (cluster, file, merged) in [
             (with("b", 200), with("a", 200), with("b", 200)),
@@ -104,15 +243,46 @@ mod tests {
             (with("b", 400), with("a", 300), with("b", 400)),
             (with("b", 400), with("c", 300), with("c", 400)),
         ] {
-            assert_eq!(agreed.merge(&cluster, &file), merged);
-            agreed.settle(&merged);
+            assert_eq!(merge(&cluster, &file, &said), merged);
+            settle(&merged, &file, &mut said);
         }
         // Edited before the start; and again after a reload that failed.
         let (cluster, file) = (with("a", 200), with("b", 200));
-        let mut agreed = AgreedSettings::new(&cluster, &file);
+        let mut said = assumed(&cluster, &file);
         for _ in 0..2 {
-            assert_eq!(agreed.merge(&cluster, &file), file);
-            agreed.settle(&cluster);
+            assert_eq!(merge(&cluster, &file, &said), file);
+            settle(&cluster, &file, &mut said);
+        }
+    }
+
+    #[test]
+    fn first_start_keeps_what_the_api_may_have_set() {
+        let file = Settings::default();
+        let nameservers = vec!["192.0.2.53".to_owned()];
+        let cluster = Settings { node_approval: true, node_expiry_secs: 86_400, nameservers, ..file.clone() };
+        assert_eq!(merge(&cluster, &file, &assumed(&cluster, &file)), cluster);
+    }
+
+    #[test]
+    fn restriction_of_any_member_survives_the_upgrade_until_an_edit_removes_it() {
+        let allowing = |groups: &[&str]| {
+            let allowed_groups = groups.iter().map(|group| (*group).to_owned()).collect();
+            Settings { oidc: Some(SignInRules { allowed_groups, ..SignInRules::default() }), ..Settings::default() }
+        };
+        let (strict, open, without_provider) = (allowing(&["staff"]), allowing(&[]), Settings::default());
+        for files in [[&strict, &open, &without_provider], [&without_provider, &open, &strict]] {
+            let mut cluster = Settings::default();
+            let said = files.map(|file| {
+                let mut said = assumed(&Settings::default(), file);
+                cluster = merge(&cluster, file, &said);
+                settle(&cluster, file, &mut said);
+                said
+            });
+            assert_eq!(cluster, strict);
+            for (file, said) in files.into_iter().zip(&said) {
+                assert_eq!(merge(&cluster, file, said), strict, "a restart changes nothing");
+                assert_eq!(merge(&cluster, &open, said) == open, *file == strict, "only an edit removes it");
+            }
         }
     }
 }

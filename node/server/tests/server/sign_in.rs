@@ -9,7 +9,7 @@ use node::{
     options::{JoinTokenSecret, MemberStart, OidcClientSecret, OidcOptions, Pkce},
 };
 use serde_json::{Value, json};
-use state_machine::MemberRole;
+use state_machine::{Command, MemberRole, State};
 use tokio_util::sync::CancellationToken;
 
 use crate::common::{Machine, Member, within};
@@ -417,4 +417,67 @@ async fn a_member_starts_without_its_provider_unless_told_not_to() {
     let error = node::Server::start(options, world::real::world()).await.err().expect("it must not start");
     assert_eq!(error.code().to_string(), "HSR-3034", "{error}");
     end(vec![member]).await;
+}
+
+/// A whole sign-in to the console.
+async fn console(mock: &MockProvider, member: &Member, user: MockUser) -> Answer {
+    mock.queue(user);
+    let (back, cookie) = there(mock, member, "/oidc/console").await;
+    get(member, &back, &cookie).await
+}
+
+/// The role of the session in a cookie; none: it has ended.
+async fn role_of(member: &Member, cookie: &str) -> Option<String> {
+    within(member.server.cluster().confirm()).await.unwrap();
+    let answer = get(member, "/api/v1/cluster/session", cookie).await;
+    let session: Value = serde_json::from_str(&answer.body).unwrap();
+    session["rights"]["role"].as_str().map(str::to_owned)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_member_follows_the_clusters_rules_and_every_answer_counts() {
+    let (mock, stop) = provider().await;
+    let mut strict = OidcOptions { allowed_groups: vec!["/dev".into()], ..oidc(&mock) };
+    (strict.console.admin, strict.console.read_only) = (vec!["oidc:/ops".into()], vec!["oidc:/dev".into()]);
+    let first = Member::start_with(|options| options.oidc = Some(strict)).await;
+    let cluster = first.server.cluster().clone();
+    within(cluster.watch().wait_for(|state| state.settings().oidc.is_some())).await.unwrap();
+    let token = cluster.create_join_token(Duration::from_secs(60), "", MemberRole::Voter, "test").await.unwrap();
+    let addresses = vec![cluster.latest().member(cluster.me()).unwrap().peer_address.clone()];
+    // Its file has neither the restriction nor the roles.
+    let lax = Member::start_with(|options| {
+        (options.name, options.oidc) = ("hs2".into(), Some(oidc(&mock)));
+        options.start = MemberStart::Join { addresses, token: JoinTokenSecret(token), replaces: String::new() };
+    })
+    .await;
+    let has_settled = |state: &Arc<State>| state.members().values().all(|member| !member.file_hashes.is_empty());
+    within(lax.server.cluster().watch().wait_for(has_settled)).await.unwrap();
+    let in_groups =
+        |groups: &[&str]| MockUser { groups: groups.iter().map(|group| (*group).into()).collect(), ..ann() };
+    assert_eq!(console(&mock, &lax, in_groups(&[])).await.status, 401);
+
+    let cookie = console(&mock, &lax, in_groups(&["/dev", "/ops"])).await.cookie();
+    assert_eq!(role_of(&first, &cookie).await.as_deref(), Some("admin"));
+    let user = cluster.latest().user_by_name("ann").unwrap().id;
+    let laptop = Machine::new(1, "laptop");
+    laptop.enter(&mut laptop.dial(&first).await, &first.auth_key_of(user, true).await).await;
+    // The open session follows the next answer.
+    assert_eq!(console(&mock, &first, in_groups(&["/dev"])).await.status, 302);
+    assert_eq!(role_of(&lax, &cookie).await.as_deref(), Some("auditor"));
+
+    first.done(Command::SuspendUser { user }).await;
+    assert_eq!(role_of(&lax, &cookie).await, None);
+    let refused = console(&mock, &lax, ann()).await;
+    assert!(refused.status == 403 && refused.body.contains("HSR-1030"), "{refused:?}");
+    first.done(Command::RestoreUser { user }).await;
+
+    let cookie = console(&mock, &lax, ann()).await.cookie();
+    assert_eq!(role_of(&first, &cookie).await.as_deref(), Some("auditor"));
+    assert_eq!(console(&mock, &lax, in_groups(&["/alumni"])).await.status, 401);
+    assert_eq!(role_of(&first, &cookie).await, None);
+    let state = cluster.latest();
+    assert!(state.nodes().keys().all(|node| state.is_expired(*node)) && state.nodes().len() == 1);
+    assert_eq!(state.user(user).unwrap().groups, ["/alumni".to_owned()].into());
+    stop.cancel();
+    end(vec![lax, first]).await;
 }

@@ -179,7 +179,7 @@ impl Tailnet {
         };
         let row = self.state.node(node).unwrap().clone();
         let fresh = self.fresh();
-        match self.roll(34) {
+        match self.roll(37) {
             0 => {
                 let command = Command::CreateUser {
                     name: [format!("u{}", fresh % 4), format!("user{fresh}")][self.roll(2) as usize].clone(),
@@ -286,6 +286,12 @@ impl Tailnet {
                 }
                 let _ = self.apply(Command::ApplySettings { settings });
             }
+            34 => {
+                let role = [Role::Owner, Role::Admin, Role::Auditor, Role::Member][self.roll(4) as usize];
+                let _ = self.apply(Command::SetUserRole { user, role, delegation: Delegation::default() });
+            }
+            35 => _ = self.apply(Command::SuspendUser { user }),
+            36 => _ = self.apply(Command::RestoreUser { user }),
             33 => {
                 let approved = self.roll(3) > 0;
                 let _ = self.apply(Command::SetNodeApproval { node, approved });

@@ -19,7 +19,7 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
     let eye = tailnet.nodes.get(&viewer.0);
 
     let own = state.node(viewer).unwrap();
-    assert_eq!(own.unapproved, eye.is_none());
+    assert_eq!(own.unapproved || is_suspended(state, own), eye.is_none());
     let offered = eye.map(|eye| eye.routes.clone()).unwrap_or_default();
     let mut node = node(state, own, &offered, &primaries(state, viewer));
     if own.is_expired(state.now()) {
@@ -30,9 +30,13 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         object.remove(own);
     }
     let mut caps = json!({
-        "https://tailscale.com/cap/is-admin": [], "https://tailscale.com/cap/ssh": [], "ssh-env-vars": [],
+        "https://tailscale.com/cap/ssh": [], "ssh-env-vars": [],
         "https://tailscale.com/cap/tailnet-lock": [],
     });
+    let user = own.user.filter(|_| own.tags.is_empty()).map(|user| state.user(user).unwrap());
+    if state.feature_level() < 7 || user.is_some_and(|user| matches!(user.role, Role::Owner | Role::Admin)) {
+        caps["https://tailscale.com/cap/is-admin"] = json!([]);
+    }
     if let Some(update) = state.settings().auto_update {
         caps["default-auto-update"] = json!([update]);
     }
@@ -57,6 +61,8 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         profiles.insert(id, json!({"ID": id, "LoginName": name, "DisplayName": own.given_name}));
     }
 
+    // A node with an expired key learns nothing.
+    let eye = eye.filter(|_| !own.is_expired(state.now()));
     // A node that waits for approval sees no peers, and no peer sees it.
     let sees = |other: &&Arc<Node>| match (eye, tailnet.nodes.get(&other.id.0)) {
         (Some(eye), Some(other)) => naive.sees(eye, other),
@@ -78,7 +84,7 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         "Node": node,
         "Peers": peers,
         "UserProfiles": profiles.into_values().collect::<Vec<_>>(),
-        "Messages": messages(own),
+        "Messages": messages(state, own),
         "PacketFilters": {"base": eye.map(|eye| naive.filter(eye)).unwrap_or_default()},
         "Pages": pages(state, own, eye.map(|eye| naive.ssh(eye)).unwrap_or_default()),
     })
@@ -124,7 +130,10 @@ pub fn translated(mut picture: Value) -> Value {
 }
 
 /// The titles of the health messages; policies are valid here.
-fn messages(own: &Node) -> Vec<&'static str> {
+fn messages(state: &State, own: &Node) -> Vec<&'static str> {
+    if is_suspended(state, own) {
+        return vec!["Your account is suspended"];
+    }
     if own.unapproved {
         return vec!["This machine waits for approval"];
     }
@@ -137,6 +146,10 @@ fn messages(own: &Node) -> Vec<&'static str> {
     actual.into_iter().filter(|(holds, _)| *holds).map(|(_, title)| title).collect()
 }
 
+fn is_suspended(state: &State, node: &Node) -> bool {
+    node.tags.is_empty() && node.user.is_some_and(|user| state.user(user).unwrap().suspended)
+}
+
 /// The tailnet of a State, computed again.
 fn tailnet(state: &State) -> policy::Tailnet {
     let mut tailnet = policy::Tailnet::default();
@@ -147,11 +160,15 @@ fn tailnet(state: &State) -> policy::Tailnet {
             email: row.email.clone(),
             provider_id: row.provider_id.clone(),
             groups: row.groups.clone(),
-            role: policy::UserRole::Admin,
+            role: state.role_in_policy(row),
+            taken_names: BTreeSet::new(),
         };
         tailnet.users.insert(id.0, user.into());
     }
-    for (id, row) in state.nodes().iter().filter(|(_, row)| !row.unapproved) {
+    if state.feature_level() >= 7 {
+        tailnet.resolve_shared_names();
+    }
+    for (id, row) in state.nodes().iter().filter(|(_, row)| !row.unapproved && !is_suspended(state, row)) {
         let routes: BTreeSet<IpNet> = row.hostinfo.routable_ips.intersection(&row.approved_routes).copied().collect();
         let node = policy::PolicyNode {
             id: id.0,

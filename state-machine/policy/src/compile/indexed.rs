@@ -303,7 +303,7 @@ impl AliasIndex {
     fn of_user(&self, user: &PolicyUser) -> BitSet {
         let mut bits: BitSet = self.member.iter().copied().collect();
         for called in user.called() {
-            self.users.get(&called.to_lowercase()).into_iter().flatten().for_each(|word| bits.insert(*word));
+            self.users.get(&called).into_iter().flatten().for_each(|word| bits.insert(*word));
         }
         if let Some(domain) = user.domain() {
             self.domains.get(&domain.to_lowercase()).into_iter().flatten().for_each(|word| bits.insert(*word));

@@ -8,8 +8,8 @@ use std::{
     net::IpAddr,
 };
 
-use super::alias::{AddressSet, Alias};
-use crate::tailnet::{Tailnet, is_tailnet};
+use super::alias::{AddressSet, Alias, UserRole};
+use crate::tailnet::{Tailnet, is_tailnet, name_key};
 
 /// A name and its position.
 #[derive(Clone, Debug)]
@@ -40,6 +40,10 @@ pub enum UnmatchedKind {
     Tag,
     /// An address of the tailnet that no node has.
     Address,
+    /// A role that no user has.
+    Role,
+    /// A name that several users have. It matches only the oldest.
+    SharedName,
 }
 
 impl Reference {
@@ -51,7 +55,7 @@ impl Reference {
     /// Whether a name can match nobody.
     pub fn can_be_unmatched(alias: &Alias) -> bool {
         match alias {
-            Alias::User(_) | Alias::Domain(_) | Alias::OidcGroup(_) | Alias::Tag(_) => true,
+            Alias::User(_) | Alias::Domain(_) | Alias::OidcGroup(_) | Alias::Tag(_) | Alias::Role(_) => true,
             Alias::Nets(nets) => address_of(nets).is_some(),
             _ => false,
         }
@@ -98,6 +102,8 @@ pub(crate) fn unmatched_names(mentions: &[Reference], text: &str, tailnet: &Tail
 struct KnownNames<'a> {
     /// In lower case, as users are compared.
     users: BTreeSet<String>,
+    shared: BTreeSet<&'a String>,
+    highest_role: UserRole,
     domains: BTreeSet<String>,
     directories: BTreeSet<&'a str>,
     tags: BTreeSet<&'a str>,
@@ -108,7 +114,9 @@ impl KnownNames<'_> {
     fn of(tailnet: &Tailnet) -> KnownNames<'_> {
         let (users, nodes) = (|| tailnet.users.values(), || tailnet.nodes.values());
         KnownNames {
-            users: users().flat_map(|user| user.called()).map(str::to_lowercase).collect(),
+            users: users().flat_map(|user| user.called()).collect(),
+            shared: users().flat_map(|user| &user.taken_names).collect(),
+            highest_role: users().map(|user| user.role).max().unwrap_or_default(),
             domains: users().filter_map(|user| user.domain()).map(str::to_lowercase).collect(),
             directories: users().flat_map(|user| &user.groups).map(String::as_str).collect(),
             tags: nodes().flat_map(|node| &node.tags).map(String::as_str).collect(),
@@ -118,7 +126,9 @@ impl KnownNames<'_> {
 
     fn unmatched_kind(&self, alias: &Alias) -> Option<UnmatchedKind> {
         let (kind, is_known) = match alias {
-            Alias::User(name) => (UnmatchedKind::User, self.users.contains(&name.to_lowercase())),
+            Alias::User(name) if self.shared.contains(&name_key(name)) => (UnmatchedKind::SharedName, false),
+            Alias::User(name) => (UnmatchedKind::User, self.users.contains(&name_key(name))),
+            Alias::Role(role) => (UnmatchedKind::Role, self.highest_role >= *role),
             Alias::Domain(domain) => (UnmatchedKind::Domain, self.domains.contains(&domain.to_lowercase())),
             Alias::OidcGroup(group) => (UnmatchedKind::Directory, self.directories.contains(group.as_str())),
             Alias::Tag(tag) => (UnmatchedKind::Tag, self.tags.contains(tag.as_str())),
@@ -141,13 +151,19 @@ impl fmt::Display for UnmatchedName {
         if self.lines.len() > LINES_SHOWN {
             lines.push(format!("and {} more", self.lines.len() - LINES_SHOWN));
         }
+        let lines = lines.join(", ");
         let what = match self.kind {
+            UnmatchedKind::SharedName => {
+                let what = "is the name or mail address of several users, and means only the oldest of them";
+                return write!(f, "{word} {lines}: {} {what}; see: hsraft users list", self.name);
+            }
+            UnmatchedKind::Role => "no user has this role (hsraft users set-role)",
             UnmatchedKind::User => "no user has this name or mail address",
             UnmatchedKind::Domain => "no user has a mail address there",
             UnmatchedKind::Directory => "no user who signed in is in this group",
             UnmatchedKind::Tag => "no node has this tag",
             UnmatchedKind::Address => "no node has this address",
         };
-        write!(f, "{word} {}: {} means nobody: {what}", lines.join(", "), self.name)
+        write!(f, "{word} {lines}: {} means nobody: {what}", self.name)
     }
 }

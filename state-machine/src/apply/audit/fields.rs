@@ -49,6 +49,10 @@ impl AuditFields for User {
             ("provider_id", text(&self.provider_id)),
             ("groups", list(&self.groups)),
             ("ranges", list(&self.ranges)),
+            ("role", shown(Some(self.role).filter(|role| !role.is_member()))),
+            ("manages_users", list(&self.delegation.users)),
+            ("manages_tags", list(&self.delegation.tags)),
+            ("suspended", flag(self.suspended)),
         ]
     }
 }
@@ -97,21 +101,18 @@ impl AuditFields for PreAuthKey {
             ("tags", list(&self.tags)),
             ("description", text(&self.description)),
             ("expires", shown(self.expiration)),
+            ("created_by_user", shown(self.creator.as_ref().and_then(|creator| creator.user))),
         ]
     }
 }
 
 impl AuditFields for ApiKey {
     fn facts(&self) -> FieldList {
-        let role = match self.role {
-            ApiKeyRole::Admin => "admin",
-            ApiKeyRole::ReadOnly => "read-only",
-            ApiKeyRole::User => "user",
-        };
         vec![
             ("prefix", text(&self.prefix)),
-            ("role", text(role)),
+            ("role", text(&self.role.name().replace('_', "-"))),
             ("user", shown(self.user)),
+            ("created_by_user", shown(self.creator.as_ref().and_then(|creator| creator.user))),
             ("scopes", list(&self.scopes)),
             ("tags", list(&self.tags)),
             ("description", text(&self.description)),
@@ -231,6 +232,7 @@ impl AuditFields for Settings {
                 false => format!("{suffix}: {server}"),
             })
         });
+        let roles = self.oidc.iter().flat_map(SignInRules::roles);
         let allocation = match self.allocation {
             AddressAllocation::Sequential => "sequential",
             AddressAllocation::Random => "random",
@@ -267,6 +269,14 @@ impl AuditFields for Settings {
             ("latest_client", text(&self.latest_client)),
             ("secure_client", text(&self.secure_client)),
             ("with_exit_node", list(beside)),
+            ("oidc_allowed_domains", list(self.oidc.iter().flat_map(|rules| &rules.allowed_domains))),
+            ("oidc_allowed_groups", list(self.oidc.iter().flat_map(|rules| &rules.allowed_groups))),
+            ("oidc_allowed_users", list(self.oidc.iter().flat_map(|rules| &rules.allowed_users))),
+            ("oidc_email_verified_required", flag(self.oidc.iter().any(|rules| rules.email_verified_required))),
+            (
+                "oidc_roles",
+                list(roles.flat_map(|(role, people)| people.iter().map(move |who| format!("{role}: {who}")))),
+            ),
         ]
     }
 }

@@ -10,11 +10,14 @@ use admin::session;
 use api::key_format;
 use axum::{extract::State as Shared, response::Response};
 use http::{HeaderMap, HeaderValue, StatusCode};
-use state_machine::{ApiKey, ApiKeyRole, Command, State, Timestamp, codes};
+use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Role, State, Timestamp, codes};
 use tokio::time::Instant;
 
 use super::{
-    SignInError, SignInFailure, SignInHandler, SignInSecrets, TEXT_LENGTH, admitted_claims, cookies::COOKIE_SECS,
+    SignInFailure, SignInHandler, SignInSecrets, TEXT_LENGTH,
+    admission::{self, Admitted},
+    claims,
+    cookies::COOKIE_SECS,
     is_text, redirect,
 };
 use crate::{
@@ -34,7 +37,9 @@ const SESSIONS_MAX: usize = 16;
 /// `GET /oidc/console`: redirects to the provider.
 pub(super) async fn begin(Shared(handler): Shared<Arc<SignInHandler>>, headers: HeaderMap) -> Response {
     let language = Language::of(&headers);
-    let Some(provider) = handler.provider.as_ref().filter(|provider| !provider.options.console.is_empty()) else {
+    let state = handler.control.cluster.latest();
+    let is_offered = |provider: &&Arc<Provider>| session::has_people(&state, !provider.options.console.is_empty());
+    let Some(provider) = handler.provider.as_ref().filter(is_offered) else {
         let detail = "this member gives nobody a role in oidc.console";
         return failure_page(&SignInFailure::new(&codes::SIGN_IN_SETUP, StatusCode::NOT_FOUND, detail), language);
     };
@@ -83,13 +88,10 @@ impl ConsoleCallback<'_> {
             return Err(SignInFailure::new(&codes::SIGN_IN_TOO_MANY, StatusCode::TOO_MANY_REQUESTS, ""));
         }
         handler.throttle.failed(self.from, Instant::now());
-        let claims = admitted_claims(self.provider, self.texts, query).await?;
-        let key = self.key_for(&claims).await?;
+        let claims = claims(self.provider, self.texts, query).await?;
+        let key = self.key_for(&claims, admission::admit(handler, self.provider, &claims).await?).await?;
         let by = session::caller_name(&key, self.from);
-        handler.propose(&by, Command::CreateApiKey { key: key.clone() }).await.map_err(|error| match error {
-            SignInError::Refused(why) => SignInFailure::new(why.code(), StatusCode::FORBIDDEN, &why.to_string()),
-            SignInError::NoQuorum => SignInFailure::new(&codes::NO_QUORUM, StatusCode::SERVICE_UNAVAILABLE, ""),
-        })?;
+        handler.propose(&by, Command::CreateApiKey { key: key.clone() }).await?;
         let state = handler.control.cluster.latest();
         for prefix in spent_keys(&state, &key) {
             // What is left is found by the next sign-in.
@@ -100,37 +102,46 @@ impl ConsoleCallback<'_> {
         Ok(session::cookie_for(&handler.control.token_key, &state, &key, handler.now()))
     }
 
-    async fn key_for(&self, claims: &Claims) -> Result<ApiKey, SignInFailure> {
-        let (handler, options) = (self.handler, &self.provider.options);
+    async fn key_for(&self, claims: &Claims, admitted: Admitted) -> Result<ApiKey, SignInFailure> {
+        let (handler, Admitted { identity, console_role }) = (self.handler, admitted);
         let refused = |english: &'static str, chinese: &'static str| {
             tracing::info!(subject = claims.subject, email = claims.email, why = english, "console sign-in denied");
             SignInFailure::new(&codes::SIGN_IN_REFUSED, StatusCode::FORBIDDEN, self.language.choose(english, chinese))
         };
-        let Some(role) = rules::console_role(&options.console, claims) else {
+        let find_user = || handler.control.cluster.latest().user_by_provider_id(&identity.provider_id).cloned();
+        let Some(role) = find_user().map(|user| user.role).filter(|role| !role.is_member()).or(console_role) else {
             return Err(refused(
                 "you have no role: oidc.console names neither a verified mail address nor a group of yours",
                 "您没有控制台角色：oidc.console 未列出您已验证的邮箱或所属的组",
             ));
         };
-        let mut user = None;
-        if role == ApiKeyRole::User {
-            let id = rules::identity(options, claims).provider_id;
-            let state = handler.state_with(|state| state.user_by_provider_id(&id).is_some()).await;
-            user = state.user_by_provider_id(&id).map(|user| user.id);
-            if user.is_none() {
-                return Err(refused(
-                    "you are not a user of this network yet; log in a first machine with tailscale up",
-                    "您还不是此网络的用户；请先用 tailscale up 登录第一台设备",
-                ));
-            }
+        let has_roles = handler.control.cluster.latest().has(Feature::UserRoles);
+        if find_user().is_none() && role.is_member() {
+            return Err(refused(
+                "you are not a user of this network yet; log in a first machine with tailscale up",
+                "您还不是此网络的用户；请先用 tailscale up 登录第一台设备",
+            ));
         }
+        // A session belongs to a user, so that it follows the role and ends with a suspension.
+        if find_user().is_none() && has_roles {
+            let by = format!("{}{}", ApiKey::SESSION, rules::audit_name(claims));
+            handler.propose(&by, Command::RefreshUser { identity: identity.clone() }).await?;
+        }
+        let role = match role {
+            _ if has_roles => ApiKeyRole::Personal,
+            Role::Owner | Role::Admin => ApiKeyRole::Admin,
+            Role::Member => ApiKeyRole::User,
+            // Until the upgrade is finalized, keys have no role between these.
+            Role::NetworkAdmin | Role::ItAdmin | Role::DelegatedAdmin | Role::Auditor => ApiKeyRole::ReadOnly,
+        };
+        let user = find_user().map(|user| user.id).filter(|_| role.has_user());
         let fresh = key_format::generate(key_format::API, &|bytes: &mut [u8]| handler.control.entropy.fill(bytes));
         Ok(ApiKey {
             prefix: fresh.prefix,
             secret_sha256: fresh.secret_sha256,
             role,
             user,
-            description: format!("{}{}", session::PERSON, rules::audit_name(claims)),
+            description: format!("{}{}", ApiKey::SESSION, rules::audit_name(claims)),
             expiration: Some(handler.now().after(session::LIFE)),
             ..ApiKey::default()
         })
@@ -139,7 +150,7 @@ impl ConsoleCallback<'_> {
 
 /// Prefixes of the keys of sessions that have ended, or that are too many for the person of `new`.
 fn spent_keys(state: &State, new: &ApiKey) -> Vec<String> {
-    let sessions = state.api_keys().values().filter(|key| session::person_of(key).is_some());
+    let sessions = state.api_keys().values().filter(|key| key.person().is_some());
     let (ended, open): (Vec<_>, Vec<_>) =
         sessions.partition(|key| key.expiration.is_some_and(|end| end <= state.now()));
     let surplus = open.into_iter().rev().filter(|key| key.description == new.description).skip(SESSIONS_MAX);

@@ -1,0 +1,97 @@
+use std::{collections::BTreeSet, fmt, str::FromStr};
+
+use serde::{Deserialize, Serialize};
+
+use super::ids::UserId;
+
+/// The role of a user. `admin/src/access/rights.rs` says what each may do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Role {
+    Owner,
+    Admin,
+    NetworkAdmin,
+    ItAdmin,
+    /// An administrator of the users and tags in a [`Delegation`].
+    DelegatedAdmin,
+    Auditor,
+    #[default]
+    Member,
+}
+
+impl Role {
+    pub const ALL: [Role; 7] = [
+        Role::Owner,
+        Role::Admin,
+        Role::NetworkAdmin,
+        Role::ItAdmin,
+        Role::DelegatedAdmin,
+        Role::Auditor,
+        Role::Member,
+    ];
+
+    /// As commands and the API write it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Role::Owner => "owner",
+            Role::Admin => "admin",
+            Role::NetworkAdmin => "network-admin",
+            Role::ItAdmin => "it-admin",
+            Role::DelegatedAdmin => "delegated-admin",
+            Role::Auditor => "auditor",
+            Role::Member => "member",
+        }
+    }
+
+    pub fn is_member(&self) -> bool {
+        *self == Role::Member
+    }
+
+    /// What it means in a policy.
+    pub fn in_policy(self) -> policy::UserRole {
+        match self {
+            Role::Owner => policy::UserRole::Owner,
+            Role::Admin => policy::UserRole::Admin,
+            _ => policy::UserRole::Member,
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for Role {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Role, String> {
+        let found = Role::ALL.into_iter().find(|role| role.name() == text.replace('_', "-"));
+        found.ok_or_else(|| format!("role is {text:?}; it can be {}", Role::ALL.map(Role::name).join(", ")))
+    }
+}
+
+/// What a delegated administrator manages.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Delegation {
+    pub users: BTreeSet<UserId>,
+    pub tags: BTreeSet<String>,
+}
+
+impl Delegation {
+    pub fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.tags.is_empty()
+    }
+}
+
+/// Who created a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Creator {
+    /// The caller, as in the audit log: `cli`, `api key <prefix>`, `oidc <person>`.
+    pub name: String,
+    /// The person behind it, also through other keys that the person created.
+    pub user: Option<UserId>,
+}

@@ -1,0 +1,49 @@
+//! Who loses access when the cluster is raised to this program's feature level.
+
+use std::collections::BTreeSet;
+
+use policy::{Policy, UserRole};
+
+use crate::{FEATURE_LEVEL, model::*, state::State};
+
+/// Access that ends with the upgrade.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UpgradeLoss {
+    /// The user leaves `autogroup:admin`.
+    Admin { user: UserId },
+    /// The policy contains a name that an older user has too.
+    Name { user: UserId, name: String, oldest: UserId },
+    /// A key with tags no longer gives the other tags that its user owns.
+    KeyTags { key: PreAuthKeyId, tags: Vec<String> },
+}
+
+impl State {
+    /// Found by comparing what the policy makes of each user now and at [`FEATURE_LEVEL`].
+    pub fn upgrade_losses(&self, policy: &Policy) -> Vec<UpgradeLoss> {
+        if self.feature_level() >= FEATURE_LEVEL {
+            return Vec::new();
+        }
+        let mut after = self.clone();
+        after.enter_level(FEATURE_LEVEL);
+        let (names_admins, names) = (policy.names_role(UserRole::Admin), policy.user_names().collect::<BTreeSet<_>>());
+        let mut losses = Vec::new();
+        for (row, later) in self.users().values().zip(after.users().values()) {
+            let (was, will_be) = (self.inventory_user(row), after.inventory_user(later));
+            if names_admins && was.role >= UserRole::Admin && will_be.role < UserRole::Admin {
+                losses.push(UpgradeLoss::Admin { user: row.id });
+            }
+            for name in will_be.taken_names.difference(&was.taken_names).filter(|name| names.contains(*name)) {
+                let oldest = after.users_called(name).next().map_or(row.id, |user| user.id);
+                losses.push(UpgradeLoss::Name { user: row.id, name: name.clone(), oldest });
+            }
+            for key in self.pre_auth_keys_of(row.id).filter(|key| !key.tags.is_empty() && key.is_usable(self.now())) {
+                let owned = policy.tags().filter(|tag| !key.tags.contains(*tag) && policy.may_own_tag(&was, tag));
+                let tags: Vec<String> = owned.map(str::to_owned).collect();
+                if !tags.is_empty() && self.has(crate::Feature::KeyDecidesOwner) {
+                    losses.push(UpgradeLoss::KeyTags { key: key.id, tags });
+                }
+            }
+        }
+        losses
+    }
+}
