@@ -254,6 +254,24 @@ async fn the_sample_configuration_can_be_used() {
     assert_eq!(String::from_utf8_lossy(&output.stdout), "the configuration is valid\n");
 }
 
+#[tokio::test]
+async fn deeply_nested_yaml_is_refused_by_every_command() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("deep.yaml"), "[".repeat(100_000)).unwrap();
+    fs::write(folder.path().join("derp.yaml"), format!("{BASE}derp: {{paths: [deep.yaml]}}\n")).unwrap();
+    for line in [
+        "configtest --config deep.yaml",
+        "configtest --config derp.yaml",
+        "policy convert --file deep.yaml",
+        "config migrate deep.yaml",
+        "users list --config deep.yaml",
+    ] {
+        let output = Command::new(PROGRAM).args(line.split(' ')).current_dir(&folder).output().await.unwrap();
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && printed.contains("nested more than 64 levels"), "{line}: {printed}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn largest_policy_is_accepted_although_its_json_is_longer() {
     let config = format!("{BASE}dns: {{magic_dns: false}}\npolicy: {{mode: database}}\n");

@@ -7,6 +7,7 @@
 //! | `client.rs` | HTTP over the local member's socket, or to a remote member |
 //! | `problem.rs` | why a command failed, and its exit code |
 //! | `key_format.rs`, `version.rs` | keys as text; the version of this program |
+//! | `yaml.rs` | parsing YAML within limits |
 //! | `files.rs`, `systemd.rs` | files of the command line; how this machine's member is started |
 
 pub mod certificates;
@@ -20,6 +21,7 @@ pub mod systemd;
 pub mod transfer;
 pub mod types;
 pub mod version;
+pub mod yaml;
 
 use std::time::Duration;
 

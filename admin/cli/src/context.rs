@@ -162,7 +162,7 @@ pub fn config(named: Option<&Path>) -> Result<(Value, PathBuf), Problem> {
             Problem::of(&codes::FILE_UNREADABLE, format!("cannot read {}: {error}", file.display()))
         })?;
         if let Some(text) = text {
-            let value = serde_yaml_ng::from_str(&text).map_err(|error| {
+            let value = api::yaml::parse(&text).map_err(|error| {
                 Problem::of(&codes::CONFIG_NOT_YAML, format!("{} is not YAML: {error}", file.display()))
             })?;
             return Ok((value, file.parent().unwrap_or(Path::new("")).to_path_buf()));

@@ -21,11 +21,12 @@ pub fn convert(text: &str) -> Result<Converted, String> {
     let mut notes = Vec::new();
     let text = match policy::hujson::standardize(text) {
         Ok(_) => text.to_owned(),
-        Err(error) => match serde_yaml_ng::from_str::<Value>(text) {
+        Err(error) => match api::yaml::parse::<Value>(text) {
             Ok(value @ Value::Object(_)) => {
                 notes.push("it was YAML; comments are not kept".to_owned());
                 serde_json::to_string_pretty(&value).map_err(|error| error.to_string())? + "\n"
             }
+            Err(limit) if limit.is_over_limit() => return Err(limit.to_string()),
             _ => return Err(format!("{error}, and it is not YAML either")),
         },
     };

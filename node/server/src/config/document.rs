@@ -94,17 +94,14 @@ impl Document {
     /// Reads `text`; `file` is how problems name it.
     pub fn read(text: &str, file: &str, env: &BTreeMap<String, String>) -> Document {
         let mut document = Document { file: file.to_owned(), ..Document::default() };
-        match serde_yaml_ng::from_str::<Value>(text) {
+        match api::yaml::parse::<Value>(text) {
             Ok(Value::Mapping(mapping)) => {
                 let lines = key_lines(text);
                 document.take("", &mapping, &lines);
             }
             Ok(Value::Null) => {}
             Ok(_) => document.error_at(None, "the file must be a YAML mapping of keys and values"),
-            Err(error) => {
-                let line = error.location().map(|location| location.line());
-                document.error_at(line, &format!("not valid YAML: {error}"));
-            }
+            Err(error) => document.error_at(error.line(), &format!("not valid YAML: {error}")),
         }
         document.overlay(env);
         document
@@ -341,7 +338,7 @@ impl Document {
                 Vec::new()
             }
             _ => {
-                let default = keys::key(key).literal().and_then(|text| serde_yaml_ng::from_str::<Value>(text).ok());
+                let default = keys::key(key).literal().and_then(|text| api::yaml::parse::<Value>(text).ok());
                 default.and_then(|list| values::string_list(&list)).unwrap_or_default()
             }
         };

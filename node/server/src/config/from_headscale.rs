@@ -121,9 +121,9 @@ fn translated(
     read: Read<'_>,
 ) -> Result<MigrationPlan, String> {
     // Written anew, every section stands on lines of its own, which is what migrating wants.
-    let value: Value = serde_yaml_ng::from_str(text).map_err(|error| format!("not valid YAML: {error}"))?;
+    let value: Value = api::yaml::parse(text).map_err(|error| format!("not valid YAML: {error}"))?;
     let migrated = migrate::migrate(&write(&value)?)?;
-    let mut source: Value = serde_yaml_ng::from_str(&migrated.text).map_err(|error| error.to_string())?;
+    let mut source: Value = api::yaml::parse(&migrated.text).map_err(|error| error.to_string())?;
     overlay(&mut source, env);
 
     let mut plan = MigrationPlan { folder: folder.to_owned(), changes: migrated.changes, ..MigrationPlan::default() };

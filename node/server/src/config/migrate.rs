@@ -20,7 +20,7 @@ pub struct MigratedConfig {
 
 /// The file in today's keys. Refused when it is not YAML, or when a section that must change is written in braces.
 pub fn migrate(text: &str) -> Result<MigratedConfig, String> {
-    let value = match serde_yaml_ng::from_str::<Value>(text).map_err(|error| format!("not valid YAML: {error}"))? {
+    let value = match api::yaml::parse::<Value>(text).map_err(|error| format!("not valid YAML: {error}"))? {
         Value::Null => Value::Mapping(Default::default()),
         value @ Value::Mapping(_) => value,
         _ => return Err("the file must be a YAML mapping of keys and values".to_owned()),
@@ -79,7 +79,7 @@ pub fn migrate(text: &str) -> Result<MigratedConfig, String> {
         text.push('\n');
     }
     // Whatever went wrong with the lines must not reach a server.
-    serde_yaml_ng::from_str::<Value>(&text).map_err(|error| format!("cannot edit the file line by line: {error}"))?;
+    api::yaml::parse::<Value>(&text).map_err(|error| format!("cannot edit the file line by line: {error}"))?;
     Ok(MigratedConfig { text, changes })
 }
 

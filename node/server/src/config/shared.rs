@@ -13,7 +13,7 @@ use super::{
 
 /// A file that is the same everywhere goes as it is; in others lines change or go, and comments stay.
 pub fn shared_part(text: &str) -> String {
-    let Ok(mut value) = serde_yaml_ng::from_str::<Value>(text) else { return text.to_owned() };
+    let Ok(mut value) = api::yaml::parse::<Value>(text) else { return text.to_owned() };
     let mut changes = Vec::new();
     strip("", &mut value, &mut changes);
     match changes.is_empty() {
@@ -24,7 +24,7 @@ pub fn shared_part(text: &str) -> String {
 
 /// Flow style and lists have lines that an edit does not know: then the file is written anew, without its comments.
 fn edited_or_anew(edited: String, value: &Value) -> String {
-    match serde_yaml_ng::from_str::<Value>(&edited).is_ok_and(|read| read == *value) {
+    match api::yaml::parse::<Value>(&edited).is_ok_and(|read| read == *value) {
         true => edited,
         false => serde_yaml_ng::to_string(value).unwrap_or_default(),
     }
@@ -80,7 +80,7 @@ fn port_at_one_address(text: &str) -> Option<u16> {
 
 /// The same file, with these keys of sections set.
 pub fn with(text: &str, keys: &[(&str, &str)]) -> String {
-    let mut whole = serde_yaml_ng::from_str::<Value>(text).unwrap_or_default();
+    let mut whole = api::yaml::parse::<Value>(text).unwrap_or_default();
     let mut edited = text.to_owned();
     for (path, configured) in keys {
         let (section, leaf) = path.split_once('.').expect("keys of ours lie in a section");
@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(with(text, &keys[..1]), "# of all\nserver_url: x\ncluster:\n  name: hs2\n");
         let section = "server_url: x\ncluster:\n  # kept\n  timing: wan\n";
         assert_eq!(with(section, &keys[..1]), "server_url: x\ncluster:\n  name: hs2\n  # kept\n  timing: wan\n");
-        let anew = serde_yaml_ng::from_str::<Value>(&with(section, &keys)).unwrap();
+        let anew = api::yaml::parse::<Value>(&with(section, &keys)).unwrap();
         assert_eq!(anew["cluster"]["peer_advertise_addr"], "[fd00::2]:7443");
     }
 }

@@ -132,7 +132,7 @@ pub fn records(value: &Value) -> Result<(Vec<DnsRecord>, Vec<String>), String> {
 /// Tailscale's (`{"Regions": {"900": {"RegionID": 900, …}}}`): letters count as small ones, JSON is YAML.
 pub fn derp_map(text: &str) -> Result<DerpRegionMap, String> {
     super::spelling::check(text)?;
-    let value: Value = serde_yaml_ng::from_str(text).map_err(|error| error.to_string())?;
+    let value: Value = api::yaml::parse(text).map_err(|error| error.to_string())?;
     let map: RawMap = serde_yaml_ng::from_value(lowercase_keys(value)).map_err(|error| error.to_string())?;
     let scores = map.homeparams.unwrap_or_default().regionscore;
     if let Some(id) = map.regions.keys().find(|id| !(1..=65_535).contains(*id)) {
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn name_servers_are_texts_or_say_more() {
         let read = |text: &str| {
-            let list = resolvers(&serde_yaml_ng::from_str(text).unwrap())?;
+            let list = resolvers(&api::yaml::parse(text).unwrap())?;
             Some(list.into_iter().map(|one| (one.address, one.use_with_exit_node)).collect::<Vec<_>>())
         };
         let one = |address: &str, beside| (address.to_owned(), beside);
@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn lists_come_from_files_and_variables() {
-        let list: Value = serde_yaml_ng::from_str("[1.1.1.1, 'https://dns.example/x']").unwrap();
+        let list: Value = api::yaml::parse("[1.1.1.1, 'https://dns.example/x']").unwrap();
         assert_eq!(string_list(&list).unwrap(), ["1.1.1.1", "https://dns.example/x"]);
         assert_eq!(string_list(&Value::String("a b,c".to_owned())).unwrap(), ["a", "b", "c"]);
         assert_eq!(string_list(&Value::Bool(true)), None);
@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn only_addresses_are_answered() {
-        let value: Value = serde_yaml_ng::from_str(
+        let value: Value = api::yaml::parse(
             "[{name: a.x, type: A, value: 100.64.0.3}, {name: b.x, value: 'fd7a::1'}, {name: c.x, type: CNAME, value: d}]",
         )
         .unwrap();
@@ -332,7 +332,7 @@ mod tests {
         assert_eq!(records.len(), 2);
         assert_eq!(records[1].kind, "AAAA");
         assert_eq!(left_out, ["c.x (CNAME)"]);
-        let bad: Value = serde_yaml_ng::from_str("[{name: a.x, type: A, value: 'fd7a::1'}]").unwrap();
+        let bad: Value = api::yaml::parse("[{name: a.x, type: A, value: 'fd7a::1'}]").unwrap();
         assert!(super::records(&bad).is_err());
     }
 }
