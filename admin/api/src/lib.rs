@@ -7,6 +7,7 @@
 //! | `client.rs` | HTTP over the local member's socket, or to a remote member |
 //! | `problem.rs` | why a command failed, and its exit code |
 //! | `key_format.rs`, `version.rs` | keys as text; the version of this program |
+//! | `secrets.rs` | which settings and which prefixes are secret |
 //! | `yaml.rs` | parsing YAML within limits |
 //! | `files.rs`, `systemd.rs` | files of the command line; how this machine's member is started |
 
@@ -17,6 +18,7 @@ pub mod files;
 pub mod key_format;
 pub mod policy;
 pub mod problem;
+pub mod secrets;
 pub mod systemd;
 pub mod transfer;
 pub mod types;

@@ -296,7 +296,7 @@ fn backup_url(d: &mut Document, env: &BTreeMap<String, String>) -> Option<bucket
         ("cluster.backup_s3.endpoint", &mut way.endpoint),
         ("cluster.backup_s3.region", &mut way.region),
         ("cluster.backup_s3.access_key_id", &mut way.access_key_id),
-        ("cluster.backup_s3.secret_access_key", &mut *way.secret_access_key),
+        (api::secrets::S3_SECRET_ACCESS_KEY, &mut *way.secret_access_key),
         ("cluster.backup_s3.addressing", &mut way.addressing),
         ("cluster.backup_s3.checksum", &mut way.checksum),
         ("cluster.backup_s3.instance_role", &mut way.instance_role),

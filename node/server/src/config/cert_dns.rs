@@ -15,7 +15,7 @@ const SERVERS: &str = "cluster.cert_dns.name_servers";
 const SERVER: &str = "cluster.cert_dns.update_server";
 const ZONE: &str = "cluster.cert_dns.update_zone";
 const KEY_NAME: &str = "cluster.cert_dns.tsig_key_name";
-const SECRET: &str = "cluster.cert_dns.tsig_secret";
+const SECRET: &str = api::secrets::TSIG_SECRET;
 const SECRET_PATH: &str = "cluster.cert_dns.tsig_secret_path";
 /// RFC 8945, section 6: as long as the hash, or not much shorter.
 const SECRET_BYTES_MIN: usize = 16;

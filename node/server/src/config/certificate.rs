@@ -98,7 +98,7 @@ pub fn acme(
 /// `acme_eab_…`, as ZeroSSL and Google give them out.
 fn external_account(d: &mut Document) -> Option<ExternalAccount> {
     const ID: &str = "acme_eab_key_id";
-    const KEY: &str = "acme_eab_hmac_key";
+    const KEY: &str = api::secrets::ACME_EAB_HMAC_KEY;
     let (key_id, key) = match (d.text(ID), d.text(KEY)) {
         (None, None) => return None,
         (Some(id), Some(key)) => (id, key),

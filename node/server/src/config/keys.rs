@@ -1,5 +1,7 @@
 //! Every configuration key, declared once: parsing, defaults, what a reload cannot apply, what a joining member takes over,
-//! the sample file and the reference page follow from this table.
+//! the sample file and the reference page follow from this table. Keys with secret values are named in [`secrets`].
+
+use api::secrets;
 
 /// One key that is read.
 #[derive(Clone, Copy, Debug)]
@@ -166,7 +168,7 @@ pub const KEYS: &[Key] = &[
         "Contact address of the ACME account."),
     declare("acme_eab_key_id", Text, "",
         "Account at an authority that admits only its customers, such as ZeroSSL or Google. Needs acme_eab_hmac_key."),
-    declare("acme_eab_hmac_key", Text, "",
+    declare(secrets::ACME_EAB_HMAC_KEY, Text, "",
         "The key of that account in base64, as the authority shows it."),
     declare("tls_letsencrypt_hostname", Text, "",
         "Orders the client certificate for this name by ACME, once for all members. Without it, tls_cert_path or cluster.certificate_name this member serves plain HTTP.").sample("hs.example.com"),
@@ -212,7 +214,7 @@ pub const KEYS: &[Key] = &[
         "OpenID Connect provider for sign-ins; without it nodes are added with hsraft nodes register.").commented("https://idp.example.com"),
     declare("oidc.client_id", Text, "(required with oidc.issuer)",
         "Client id at the provider.").commented("hsraft"),
-    declare("oidc.client_secret", Text, "",
+    declare(secrets::OIDC_CLIENT_SECRET, Text, "",
         "Client secret."),
     declare("oidc.client_secret_path", File, "",
         "The same as a file; the path may name variables such as ${CREDENTIALS_DIRECTORY}.").commented("/etc/hsraft/oidc-secret"),
@@ -294,7 +296,7 @@ pub const KEYS: &[Key] = &[
         "S3 region.").commented("eu-central-1"),
     declare("cluster.backup_s3.access_key_id", Text, "(AWS_ACCESS_KEY_ID)",
         "S3 credentials, better from the environment."),
-    declare("cluster.backup_s3.secret_access_key", Text, "(AWS_SECRET_ACCESS_KEY)",
+    declare(secrets::S3_SECRET_ACCESS_KEY, Text, "(AWS_SECRET_ACCESS_KEY)",
         "S3 credentials, better from the environment."),
     declare("cluster.backup_s3.allow_http", Flag, "false",
         "Allows an endpoint without TLS."),
@@ -338,7 +340,7 @@ pub const KEYS: &[Key] = &[
         "update: the zone of dns.base_domain.").commented("ts.example.com"),
     declare("cluster.cert_dns.tsig_key_name", Text, "(required with update)",
         "update: name of the TSIG key (tsig-keygen -a hmac-sha256 NAME).").commented("hsraft"),
-    declare("cluster.cert_dns.tsig_secret", Text, "",
+    declare(secrets::TSIG_SECRET, Text, "",
         "update: the TSIG key in base64, at least 16 bytes."),
     declare("cluster.cert_dns.tsig_secret_path", File, "",
         "The same as a file.").commented("/etc/hsraft/tsig"),
@@ -404,7 +406,7 @@ pub const RETIRED: &[(&str, Retired)] = &[
     ("db_port", Renamed { to: "database.postgres.port", refused: false }),
     ("db_name", Renamed { to: "database.postgres.name", refused: false }),
     ("db_user", Renamed { to: "database.postgres.user", refused: false }),
-    ("db_pass", Renamed { to: "database.postgres.pass", refused: false }),
+    (secrets::OLD_POSTGRES_PASSWORD, Renamed { to: secrets::POSTGRES_PASSWORD, refused: false }),
     ("db_ssl", Renamed { to: "database.postgres.ssl", refused: false }),
     ("private_key_path", Removed { why: "the protocol it was for was removed; only noise.private_key_path is used", refused: false }),
     ("node_update_check_interval", Removed { why: "map updates are sent at once", refused: false }),
@@ -519,5 +521,25 @@ mod tests {
         assert!(matches!(find("database.sqlite.path"), Some(KnownKey::Retired(IgnoredTree(_)))));
         assert!(find("databases").is_none());
         assert!(is_section("dns") && is_section("derp.server") && !is_section("dnss"));
+    }
+
+    /// Keys of free text whose values anybody may see.
+    const PUBLIC_TEXTS: &str = "\
+        derp.server.region_code derp.server.region_name derp.server.ipv4 derp.server.ipv6 acme_email \
+        acme_eab_key_id tls_letsencrypt_hostname log.level dns.base_domain oidc.client_id oidc.username_claim \
+        oidc.groups_claim auto_update.latest_version auto_update.secure_version cluster.name \
+        cluster.peer_advertise_addr cluster.backup_s3.region cluster.backup_s3.access_key_id \
+        cluster.certificate_name cluster.cert_dns.update_server cluster.cert_dns.update_zone \
+        cluster.cert_dns.tsig_key_name cluster.derp_host_name";
+
+    #[test]
+    fn every_text_is_declared_secret_or_known_to_be_public() {
+        for key in KEYS {
+            let is_secret = secrets::SETTINGS.contains(&key.path);
+            let is_public = PUBLIC_TEXTS.split(' ').any(|path| path == key.path);
+            assert!(key.kind != Text || is_secret != is_public, "add {} to api::secrets or to PUBLIC_TEXTS", key.path);
+            // `true` and `false` are never masked.
+            assert!(key.kind == Flag || secrets::is_secret_name(key.path) == is_secret, "{}", key.path);
+        }
     }
 }

@@ -22,7 +22,7 @@ pub fn read(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>
     if client_id.is_empty() {
         d.wrong("oidc.client_id", "missing: the client id of this server at the login provider");
     }
-    let secret = d.secret("oidc.client_secret", "oidc.client_secret_path", env, open);
+    let secret = d.secret(api::secrets::OIDC_CLIENT_SECRET, "oidc.client_secret_path", env, open);
     Some(OidcOptions {
         client_secret: OidcClientSecret(secret.map(|(_, secret)| secret).unwrap_or_default()),
         scope: d.list("oidc.scope"),

@@ -22,7 +22,7 @@ use super::{
 };
 
 /// What a login's id starts with, as scripts around Headscale expect it.
-const LOGIN_TAG: &str = "hskey-authreq-";
+const LOGIN_TAG: &str = api::key_format::LOGIN;
 const LOGIN_ID_LENGTH: usize = 24;
 
 /// What to do about a registration.
@@ -202,7 +202,7 @@ fn came_by_key(state: &State, node: &Node, prefix: &str) -> bool {
 
 /// Clients trade such a secret for a key, when they know it for one; then it does not come here.
 fn is_client_secret(text: &str) -> bool {
-    ["hskey-client-", "tskey-client-"].iter().any(|kind| text.starts_with(kind))
+    [api::secrets::OAUTH_CLIENT, api::secrets::TAILSCALE_OAUTH_CLIENT].iter().any(|kind| text.starts_with(kind))
 }
 
 /// A pre-auth key as prefix and hash.
