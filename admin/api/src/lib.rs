@@ -8,6 +8,7 @@
 //! | `problem.rs` | why a command failed, and its exit code |
 //! | `key_format.rs`, `version.rs` | keys as text; the version of this program |
 //! | `secrets.rs` | which settings and which prefixes are secret |
+//! | `terminal.rs` | text of nodes and users without control characters |
 //! | `yaml.rs` | parsing YAML within limits |
 //! | `files.rs`, `systemd.rs` | files of the command line; how this machine's member is started |
 
@@ -20,6 +21,7 @@ pub mod policy;
 pub mod problem;
 pub mod secrets;
 pub mod systemd;
+pub mod terminal;
 pub mod transfer;
 pub mod types;
 pub mod version;

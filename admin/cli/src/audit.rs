@@ -63,7 +63,7 @@ pub async fn run(word: AuditCommand, ctx: &CommandContext) -> Result<(), Problem
                 let Some(last) = reply.rows.last() else { return Ok(()) };
                 after = number(last);
                 for line in &reply.rows {
-                    ctx.output.line(&text(line)?)?;
+                    ctx.output.write_exact(&(text(line)? + "\n"))?;
                 }
             }
         }
@@ -169,7 +169,7 @@ async fn tail(
         tokio::time::sleep(EVERY).await;
         let reply: AuditPage = ctx.client.get(&format!("/api/v1/cluster/audit?after={last}{filter}")).await?;
         for line in &reply.rows {
-            ctx.output.line(&cells(&record(line)).join("  "))?;
+            ctx.output.line(&api::terminal::clean_line(&cells(&record(line)).join("  ")))?;
         }
         last = reply.rows.last().map_or(reply.last.max(last), number).max(last);
     }

@@ -133,7 +133,7 @@ pub async fn members(args: MembersArgs, ctx: &CommandContext) -> Result<(), Prob
         };
         if args.watch && ctx.output.format == Format::Human && std::io::stdout().is_terminal() {
             // Clears the screen.
-            ctx.output.write("\x1b[2J\x1b[H")?;
+            ctx.output.write_exact("\x1b[2J\x1b[H")?;
         }
         ctx.output
             .show_native(&reply, || table(&reply.members, ctx.now).render() + &footer(&reply.summary, ctx.now))?;
@@ -304,9 +304,14 @@ pub fn page(status: &ClusterStatus, now: Timestamp) -> String {
     let summary = ClusterSummary { verdict: Some(status.verdict), advice: Vec::new(), ..status.summary.clone() };
     page += &footer(&summary, now);
     for reason in &status.reasons {
-        page += &format!("! {reason}\n");
+        page += &marked(reason);
     }
     page
+}
+
+/// A warning below the table. It may quote a node or a service outside the cluster.
+fn marked(warning: &str) -> String {
+    format!("! {}\n", api::terminal::clean_line(warning))
 }
 
 fn table(members: &[MemberInfo], now: Timestamp) -> Table {
@@ -384,14 +389,14 @@ fn backup_age(at: Timestamp, now: Timestamp) -> String {
 fn footer(summary: &ClusterSummary, now: Timestamp) -> String {
     let ClusterSummary { voters, quorum, can_lose, term, leader, .. } = summary;
     if summary.verdict == Some(ClusterVerdict::NoQuorum) {
-        let advice: String = summary.advice.iter().map(|line| format!("! {line}\n")).collect();
+        let advice: String = summary.advice.iter().map(|line| marked(line)).collect();
         return format!("quorum {quorum} of {voters} · lost\n{}{advice}", whose_view(summary));
     }
     let spare = can_lose.map_or_else(String::new, |spare| format!(" · tolerates {spare} more failures"));
     let leader = leader.as_deref().unwrap_or("nobody");
     let backup = summary.backup_at.map_or_else(String::new, |at| format!(" · backup {}", backup_age(at, now)));
     let message = summary.advice.iter().chain(&summary.warnings);
-    let message: String = message.map(|line| format!("! {line}\n")).collect();
+    let message: String = message.map(|line| marked(line)).collect();
     let since = match summary.leading_secs {
         0 => String::new(),
         secs => format!(" since {}", span(secs * 1000)),

@@ -383,7 +383,7 @@ fn show_warnings(warnings: &[String], output: &Output) {
     if !matches!(output.format, Format::Human) {
         return;
     }
-    warnings.iter().take(WARNINGS_MAX).for_each(|warning| output.notice(warning));
+    warnings.iter().take(WARNINGS_MAX).for_each(|warning| output.notice(&api::terminal::clean_line(warning)));
     if let Some(more) = warnings.len().checked_sub(WARNINGS_MAX).filter(|more| *more > 0) {
         output.notice(&format!("{more} more warnings: hsraft nodes list -o json | jq '.[] | .warnings'"));
     }

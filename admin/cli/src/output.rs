@@ -1,11 +1,16 @@
 //! Output of results: data to standard output, messages to standard error.
+//!
+//! Text for people loses its control characters here, because nodes and users choose parts of it. Data stays exact.
 
 use std::{
     io::{self, BufRead, Write},
     sync::{Arc, Mutex},
 };
 
-use api::problem::Problem;
+use api::{
+    problem::Problem,
+    terminal::{clean_line, clean_text},
+};
 use serde::Serialize;
 
 use state_machine::codes;
@@ -94,7 +99,7 @@ impl Output {
 
     /// Prints a warning about a finished command to standard error.
     pub fn warn(&self, warnings: &[String]) {
-        warnings.iter().for_each(|warning| self.notice(&format!("warning: {warning}")));
+        warnings.iter().for_each(|warning| self.notice(&format!("warning: {}", clean_line(warning))));
     }
 
     /// A list that comes in pages and shall read as one.
@@ -131,8 +136,13 @@ impl Output {
         self.write(&format!("{text}\n"))
     }
 
-    /// Any text on standard output.
+    /// Text for people on standard output.
     pub fn write(&self, text: &str) -> Result<(), Problem> {
+        self.write_exact(&clean_text(text))
+    }
+
+    /// Data, or escape sequences of our own, on standard output.
+    pub fn write_exact(&self, text: &str) -> Result<(), Problem> {
         if let Some(captured) = &self.captured {
             captured.lock().expect("tests do not panic here").push_str(text);
             return Ok(());
@@ -148,6 +158,10 @@ impl Output {
 
     /// A line for people on standard error; never part of the data.
     pub fn notice(&self, text: &str) {
+        self.notice_exact(&clean_text(text));
+    }
+
+    fn notice_exact(&self, text: &str) {
         match &self.captured {
             Some(captured) => captured.lock().expect("tests do not panic here").push_str(&format!("{text}\n")),
             // A failure to print is ignored.
@@ -158,16 +172,17 @@ impl Output {
     /// Prints an error in the selected format to standard error.
     pub fn problem(&self, problem: &Problem) {
         let text = problem.to_string();
-        let shown = match self.format {
-            Format::Human => format!("{}{}", self.language.error_prefix(), self.language.describe(problem)),
+        match self.format {
+            Format::Human => {
+                self.notice(&format!("{}{}", self.language.error_prefix(), self.language.describe(problem)))
+            }
             format => {
                 let code = problem.code();
                 let facts =
                     serde_json::json!({ "error": text, "code": code.to_string(), "why": code.why, "next": code.next });
-                render(&facts, format).unwrap_or(text).trim_end().to_owned()
+                self.notice_exact(render(&facts, format).unwrap_or(text).trim_end());
             }
-        };
-        self.notice(&shown);
+        }
     }
 
     /// Whether a person says yes. Only `y`, `yes` and `sure` do.
@@ -192,7 +207,7 @@ impl Output {
     }
 
     fn machine<T: Serialize>(&self, value: &T) -> Result<(), Problem> {
-        self.write(&render(value, self.format)?)
+        self.write_exact(&render(value, self.format)?)
     }
 }
 
@@ -229,7 +244,7 @@ impl Pages<'_> {
             }
         };
         self.begun = true;
-        output.write(&text)
+        output.write_exact(&text)
     }
 
     /// The list is whole.
@@ -285,6 +300,33 @@ mod tests {
                     assert_eq!(*actual.lock().unwrap(), *expected.lock().unwrap(), "{format:?} {shape:?} {count}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn control_characters_reach_programs_but_not_people() {
+        let name = "a\x1b[2J\u{9b}\u{202e}\nb";
+        let users = vec![User { name: name.into(), ..User::default() }];
+        let table = || {
+            let mut table = Table::new(["Name"]);
+            table.row([name.into()]);
+            table
+        };
+        let (output, text) = Output::captured(Format::Human);
+        output.pages().page(&users, table).unwrap();
+        output.warn(&[name.into()]);
+        output.show(&users, || format!("{name}\n")).unwrap();
+        output.notice(name);
+        assert_eq!(*text.lock().unwrap(), "Name\na?[2J?? b\nwarning: a?[2J?? b\na?[2J??\nb\na?[2J??\nb\n");
+        for format in [Format::Json, Format::JsonLine, Format::Yaml] {
+            let (output, text) = Output::captured(format);
+            output.show_native(&name, String::new).unwrap();
+            let text = text.lock().unwrap();
+            let read: String = match format {
+                Format::Yaml => api::yaml::parse(&text).unwrap(),
+                _ => serde_json::from_str(&text).unwrap(),
+            };
+            assert_eq!(read, name);
         }
     }
 }

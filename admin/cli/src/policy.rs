@@ -193,7 +193,7 @@ async fn carry_out(word: PolicyCommand, ctx: &CommandContext) -> Result<(), Prob
             let reply: PolicyText = ctx.client.get(&format!("/api/v1/policy{query}")).await?;
             // The original text in every format, so that it can be written to a file and set again.
             let line_break = if reply.policy.ends_with('\n') { "" } else { "\n" };
-            ctx.output.write(&format!("{}{line_break}", reply.policy))
+            ctx.output.write_exact(&format!("{}{line_break}", reply.policy))
         }
         PolicyCommand::Set { file, bypass } => {
             bypass.refuse()?;
@@ -253,7 +253,7 @@ pub fn convert(text: &str, write: Option<&Path>, output: &Output) -> Result<(), 
                 Problem::of(&codes::FILE_UNWRITABLE, format!("cannot write {}: {error}", file.display()))
             })?;
         }
-        None => output.write(&converted.text)?,
+        None => output.write_exact(&converted.text)?,
     }
     match ::policy::Policy::parse(&converted.text) {
         Ok(parsed) => {
@@ -315,7 +315,7 @@ fn why_text(answer: &AccessExplanation) -> String {
         };
         text += &format!("  {}{line}: {}{misses}\n", rule.rule, rule.shown);
     }
-    answer.notes.iter().for_each(|note| text += &format!("  note: {note}\n"));
+    answer.notes.iter().for_each(|note| text += &format!("  note: {}\n", api::terminal::clean_line(note)));
     text
 }
 

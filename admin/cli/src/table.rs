@@ -1,5 +1,6 @@
 //! Tables for people, in the look Headscale's users grep and awk: ` | ` between columns, one header row, no frame.
 
+use api::terminal::clean_line;
 use comfy_table::{CellAlignment, ColumnConstraint, Table as Frame, TableComponent, Width, presets};
 use state_machine::Timestamp;
 
@@ -27,9 +28,8 @@ impl Table {
     pub fn row<const N: usize>(&mut self, cells: [String; N]) {
         assert_eq!(N, self.header.len(), "every row fills every column");
         // A line break from a host name must not look like another row.
-        self.rows.push(
-            cells.into_iter().map(|cell| cell.replace(['\n', '\r', '\t'], " ").replace(NEXT_LINE, "\n")).collect(),
-        );
+        let clean = |cell: String| cell.split(NEXT_LINE).map(clean_line).collect::<Vec<_>>().join("\n");
+        self.rows.push(cells.into_iter().map(clean).collect());
     }
 
     /// The text, with a line break at its end.

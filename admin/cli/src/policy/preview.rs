@@ -23,7 +23,7 @@ pub fn preview(scenario: &str, output: &Output) -> Result<i32, Problem> {
         _ => serde_json::to_string_pretty(&answer).map_err(|error| error.to_string()),
     };
     let text = text.map_err(|why| Problem::of(&codes::OUTPUT_BROKEN, why))?;
-    output.write(&format!("{}\n", text.trim_end()))?;
+    output.write_exact(&format!("{}\n", text.trim_end()))?;
     Ok(code)
 }
 

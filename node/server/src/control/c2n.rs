@@ -116,7 +116,7 @@ fn health_from_wire(response: &[u8]) -> Option<BTreeMap<String, String>> {
 
 /// One line of text.
 fn line(text: &str, chars_max: usize) -> String {
-    text.split(|c: char| c.is_control())
+    text.split(api::terminal::is_control)
         .filter(|part| !part.is_empty())
         .collect::<Vec<_>>()
         .join(" ")

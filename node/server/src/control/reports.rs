@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use api::terminal::{clean_line, is_control};
 use raft::Cluster;
 use state_machine::{Command, Feature, Node, NodeReport};
 use tailcfg::MapRequest;
@@ -135,14 +136,16 @@ pub fn changed_fields(node: &Node, request: &MapRequest) -> Option<NodeReport> {
         if *hostinfo.raw != *node.hostinfo.raw {
             report.hostinfo = Some(hostinfo_from_wire(hostinfo));
         }
-        if !hostinfo.hostname.is_empty() && hostinfo.hostname != node.hostname {
+        let is_name = !hostinfo.hostname.is_empty() && !hostinfo.hostname.contains(is_control);
+        if is_name && hostinfo.hostname != node.hostname {
             report.hostname = Some(hostinfo.hostname.clone());
         }
         report.home_derp = hostinfo.preferred_derp.filter(|region| *region != node.home_derp);
     }
     // Others tell how a client was built.
     let is_warning = |flag: &&String| flag.starts_with("warn-") && flag.len() <= FLAG_BYTES_MAX;
-    let flags: BTreeSet<String> = request.debug_flags.iter().filter(is_warning).take(FLAGS_MAX).cloned().collect();
+    let flags: BTreeSet<String> =
+        request.debug_flags.iter().filter(is_warning).take(FLAGS_MAX).map(|flag| clean_line(flag)).collect();
     if flags != node.debug_flags {
         report.debug_flags = Some(flags);
     }
@@ -160,8 +163,8 @@ pub fn hostinfo_from_wire(hostinfo: &tailcfg::Hostinfo) -> state_machine::Hostin
         raw: hostinfo.raw.as_str().into(),
         routable_ips: hostinfo.routable_ips.clone(),
         request_tags: hostinfo.request_tags.clone(),
-        os: hostinfo.os.clone(),
-        ipn_version: hostinfo.ipn_version.clone(),
+        os: clean_line(&hostinfo.os),
+        ipn_version: clean_line(&hostinfo.ipn_version),
         ssh_server: hostinfo.ssh_server,
     }
 }
@@ -236,5 +239,15 @@ mod tests {
             None,
             "a stream's silence about the home region is no news"
         );
+    }
+
+    #[test]
+    fn control_characters_of_a_client_are_not_stored() {
+        let odd = request(r#","DebugFlags":["warn-\u001b[2J\nx"],"Hostinfo":{"Hostname":"a\u202eb","OS":"x\u0000"}"#);
+        let report = changed_fields(&node(), &odd).unwrap();
+        let (debug_flags, hostinfo) = (report.debug_flags.unwrap(), report.hostinfo.unwrap());
+        assert_eq!(debug_flags, BTreeSet::from(["warn-?[2J x".to_owned()]));
+        assert_eq!((report.hostname, hostinfo.os.as_str()), (None, "x?"));
+        assert_eq!(changed_fields(&Node { debug_flags, hostinfo, ..node() }, &odd), None);
     }
 }
