@@ -9,6 +9,8 @@ use crate::wire::{SharedBytes, to_bytes};
 /// clients replace the names with `$`.
 const CHECK: &str = "https://unused/machine/ssh/action/$SRC_NODE_ID/to/$DST_NODE_ID?local_user=$LOCAL_USER";
 
+const NO_RECORDER: &str = "# the policy demands that this session is recorded, and no session recorder exists\r\n";
+
 /// The first matching rule decides. Without rules SSH is denied.
 pub(crate) fn page(rules: &[SshRule]) -> SharedBytes {
     to_bytes(&SshPolicy { rules: rules.iter().map(rule).collect() })
@@ -32,6 +34,10 @@ fn rule(rule: &SshRule) -> tailcfg::SshRule {
 }
 
 fn action(rule: &SshRule) -> SshAction {
+    // Clients ignore the failure action of a rule without recorders (`ssh/tailssh`, `shouldRecord`).
+    if rule.enforce_recorder && rule.recorders.is_empty() {
+        return SshAction { reject: true, message: NO_RECORDER.to_owned(), ..SshAction::default() };
+    }
     let mut action = match rule.check {
         true => SshAction { hold_and_delegate: CHECK.to_owned(), ..SshAction::default() },
         false => SshAction {
@@ -43,9 +49,33 @@ fn action(rule: &SshRule) -> SshAction {
         },
     };
     action.recorders = rule.recorders.clone();
-    action.on_recording_failure = (rule.enforce_recorder && !rule.recorders.is_empty()).then(|| SshRecordingFailure {
+    action.on_recording_failure = rule.enforce_recorder.then(|| SshRecordingFailure {
         reject_session_with_message: "# no session recorder can be reached, and the policy demands one".to_owned(),
         terminate_session_with_message: "# the session recorder was lost, and the policy demands one".to_owned(),
     });
     action
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_enforced_recording_without_a_recorder_rejects() {
+        for check in [false, true] {
+            let enforced = SshRule {
+                principals: Vec::new(),
+                users: Default::default(),
+                check,
+                accept_env: Vec::new(),
+                recorders: Vec::new(),
+                enforce_recorder: true,
+            };
+            let rejection = SshAction { reject: true, message: NO_RECORDER.to_owned(), ..SshAction::default() };
+            assert_eq!([action(&enforced), accepted(&enforced)], [rejection.clone(), rejection]);
+            assert!(accepted(&SshRule { enforce_recorder: false, ..enforced.clone() }).accept);
+            let recorded = accepted(&SshRule { recorders: vec![([100, 64, 0, 9], 80).into()], ..enforced });
+            assert!(recorded.accept && recorded.on_recording_failure.is_some());
+        }
+    }
 }

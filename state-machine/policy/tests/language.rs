@@ -338,3 +338,49 @@ fn an_attribute_without_effect_gets_a_warning() {
     assert_eq!(warnings.len(), 1, "{warnings:?}");
     assert!(warnings[0].contains("\"funnel\" has no effect here"), "{warnings:?}");
 }
+
+#[test]
+fn sessions_that_cannot_be_recorded_get_a_warning() {
+    let warnings = |rules: &str, ssh: &str| {
+        let text = format!(
+            r#"{{"tagOwners": {{"tag:web": [], "tag:rec": []}}, {rules}
+                "ssh": [{{"action": "accept", "src": ["ann@"], "users": ["root"], {ssh}}}]}}"#
+        );
+        Policy::parse_as(PolicyEdition::First, &text).unwrap();
+        Policy::parse(&text).unwrap().warnings.iter().map(|warning| warning.message.clone()).collect::<String>()
+    };
+    assert!(warnings("", r#""dst": ["tag:web"], "enforceRecorder": true"#).contains("rejects every session"));
+    let enforced = r#""dst": ["tag:web"], "recorder": ["tag:rec"], "enforceRecorder": true"#;
+    let grant = |src: &str, dst: &str, ip: &str| {
+        format!(r#""grants": [{{"src": ["{src}"], "dst": ["{dst}"], "ip": ["{ip}"]}}],"#)
+    };
+    let acl = |dst: &str| format!(r#""acls": [{{"action": "accept", "src": ["tag:web"], "dst": ["{dst}"]}}],"#);
+    for rules in [
+        String::new(),
+        grant("tag:web", "tag:rec", "tcp:80"),
+        grant("*", "*", "*"),
+        grant("autogroup:tagged", "100.64.0.9", "80"),
+        acl("tag:rec:1-100"),
+    ] {
+        assert_eq!(warnings(&rules, enforced), "", "{rules}");
+    }
+    for rules in [
+        grant("ann@", "tag:rec", "*"),
+        grant("tag:web", "tag:rec", "udp:80"),
+        grant("tag:web", "10.0.0.0/8", "*"),
+        acl("tag:rec:443"),
+    ] {
+        assert_eq!(
+            warnings(&rules, enforced),
+            "no rule lets tag:web reach the recorder tag:rec, so its SSH sessions are rejected: add the grant \
+             {\"src\": [\"tag:web\"], \"dst\": [\"tag:rec\"], \"ip\": [\"tcp:80\"]}",
+            "{rules}"
+        );
+    }
+    let own = r#""dst": ["autogroup:self"], "recorder": ["tag:rec"]"#;
+    assert!(
+        warnings(&acl("tag:rec:80"), own)
+            .contains("lets ann@ reach the recorder tag:rec, so its SSH sessions are not recorded")
+    );
+    assert_eq!(warnings(&grant("autogroup:member", "tag:rec", "80"), own), "");
+}

@@ -140,7 +140,9 @@ fn rule(atlas: &Atlas, asked: &SshCheckRequest) -> Option<(CheckPeriod, SshRule)
     let addresses = [source.ipv4.map(Into::into), source.ipv6.map(Into::into)];
     let comes_from = |rule: &&SshRule| addresses.iter().flatten().any(|address| rule.principals.contains(address));
     let rules = compiled.ssh(asked.target.0);
-    rules.iter().find(|rule| rule.check && comes_from(rule)).map(|rule| (period, rule.clone()))
+    // A rule for other local users may ask for no recording.
+    let mut checks = rules.iter().filter(|rule| rule.check && rule.allows_login_as(&asked.local_user));
+    checks.find(comes_from).map(|rule| (period, rule.clone()))
 }
 
 async fn begin(control: &Arc<Control>, state: &State, asked: &SshCheckRequest) -> ControlResponse {

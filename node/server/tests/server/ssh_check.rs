@@ -82,6 +82,18 @@ async fn a_person_answers_at_another_member() {
     first.done(Command::RejectSshCheck { id, by: "ann".to_owned() }).await;
     assert_eq!(ask(&mut at_first, &path).await["reject"], true);
 
+    // The rule for this local user counts, and it demands a recorder that does not exist.
+    let rule = r#""action": "check", "src": ["autogroup:member"], "dst": ["autogroup:self"]"#;
+    let recorded = format!(
+        r#"{{"tagOwners": {{"tag:rec": []}}, "ssh": [{{{rule}, "users": ["ann"]}},
+            {{{rule}, "users": ["root"], "recorder": ["tag:rec"], "enforceRecorder": true}}]}}"#
+    );
+    first.done(Command::SetPolicy { text: recorded.into(), author: "test".to_owned() }).await;
+    let (path, id) = delegated(&ask(&mut at_first, question).await);
+    first.done(Command::ApproveSshCheck { id, by: "ann".to_owned() }).await;
+    let answer = ask(&mut at_first, &path).await;
+    assert!(answer["reject"] == true && answer["message"].as_str().unwrap().contains("recorder"), "{answer}");
+
     for bad in ["/machine/ssh/action/x/to/2", "/machine/ssh/action/1"] {
         assert_eq!(at_first.get(bad).await.0, StatusCode::BAD_REQUEST, "{bad}");
     }

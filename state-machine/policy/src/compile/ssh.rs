@@ -11,12 +11,12 @@ use super::{
     indexed::{IndexedDocument, IndexedSshRule},
 };
 use crate::{
-    language::document::{self, CheckPeriod, SshUser},
+    language::{
+        document::{self, CheckPeriod, SshUser},
+        recorders::RECORDER_PORT,
+    },
     tailnet::{PolicyNode, Tailnet},
 };
-
-/// Session recorders listen here (`ssh/tailssh`, `dialTo recorder`).
-const RECORDER_PORT: u16 = 80;
 
 /// An SSH rule of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +31,13 @@ pub struct SshRule {
     pub recorders: Vec<SocketAddr>,
     /// Whether a session ends when no recorder accepts it.
     pub enforce_recorder: bool,
+}
+
+impl SshRule {
+    /// Whether the rule is about logins as this local user.
+    pub fn allows_login_as(&self, user: &str) -> bool {
+        allows_login_as(&self.users, user)
+    }
 }
 
 /// Builds SSH rules.

@@ -8,6 +8,7 @@ pub(crate) mod ip_sets;
 pub(crate) mod names;
 pub(crate) mod ports;
 pub(crate) mod read;
+pub(crate) mod recorders;
 pub(crate) mod references;
 pub(crate) mod rules;
 pub(crate) mod ssh;

@@ -111,6 +111,7 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     for value in bounded(fields.take("ssh")?, "ssh")? {
         document.ssh.push(ssh::rule(reader, &known, value)?);
     }
+    super::recorders::warn(reader, &document);
     for value in bounded(fields.take("nodeAttrs")?, "nodeAttrs")? {
         document.node_attributes.push(node_attributes(reader, &known, value)?);
     }
