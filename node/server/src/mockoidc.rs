@@ -63,6 +63,26 @@ pub struct MockOidcOptions {
 /// returns takes the place of the whole token.
 pub type TokenTamper = Box<dyn Fn(&mut Value, &mut Value) -> Option<String> + Send + Sync>;
 
+/// How the provider departs from the usual; for tests of its clients.
+#[derive(Clone, Debug, Default)]
+pub struct MockBehaviour {
+    /// Refuses the client secret in the header `Authorization`, although the metadata offers that.
+    pub refuses_basic_auth: bool,
+    pub secret_has_expired: bool,
+    pub user_info: MockUserInfo,
+}
+
+/// What the userinfo endpoint does.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum MockUserInfo {
+    #[default]
+    Usual,
+    /// The metadata names none.
+    Absent,
+    /// Always this status and body.
+    Fixed(u16, &'static str),
+}
+
 /// A running provider.
 pub struct MockProvider {
     pub issuer: String,
@@ -75,6 +95,7 @@ pub struct MockProvider {
     codes: Mutex<BTreeMap<String, AuthorizationRequest>>,
     tokens: Mutex<BTreeMap<String, MockUser>>,
     twist: Mutex<Option<TokenTamper>>,
+    behaviour: Mutex<MockBehaviour>,
 }
 
 struct AuthorizationRequest {
@@ -101,6 +122,7 @@ pub async fn start(
         codes: Mutex::default(),
         tokens: Mutex::default(),
         twist: Mutex::default(),
+        behaviour: Mutex::default(),
         options,
         world,
     });
@@ -140,6 +162,15 @@ impl MockProvider {
     /// What is done to tokens from now on.
     pub fn twist(&self, twist: Option<TokenTamper>) {
         *self.twist.lock().expect("no panic while locked") = twist;
+    }
+
+    /// How the provider behaves from now on.
+    pub fn behave(&self, behaviour: MockBehaviour) {
+        *self.behaviour.lock().expect("no panic while locked") = behaviour;
+    }
+
+    fn behaviour(&self) -> MockBehaviour {
+        self.behaviour.lock().expect("no panic while locked").clone()
     }
 
     fn id_token(&self, asked: &AuthorizationRequest) -> String {
@@ -193,7 +224,7 @@ async fn discovery(State(mock): State<Arc<MockProvider>>) -> Json<Value> {
         "issuer": mock.issuer,
         "authorization_endpoint": at("authorize"),
         "token_endpoint": at("token"),
-        "userinfo_endpoint": at("userinfo"),
+        "userinfo_endpoint": (mock.behaviour().user_info != MockUserInfo::Absent).then(|| at("userinfo")),
         "jwks_uri": at(".well-known/jwks.json"),
         "response_types_supported": ["code"],
         "subject_types_supported": ["public"],
@@ -233,7 +264,13 @@ async fn authorize(State(mock): State<Arc<MockProvider>>, Query(asked): Query<BT
 async fn token(State(mock): State<Arc<MockProvider>>, headers: HeaderMap, body: String) -> Response {
     let form: BTreeMap<String, String> = url::form_urlencoded::parse(body.as_bytes()).into_owned().collect();
     let refuse = |error: &str| (StatusCode::BAD_REQUEST, Json(json!({ "error": error }))).into_response();
-    if !is_client(&mock, &headers, &form) {
+    let behaviour = mock.behaviour();
+    if behaviour.secret_has_expired {
+        let error = json!({ "error": "invalid_client", "error_description": "The client secret\r\nhas expired." });
+        return (StatusCode::UNAUTHORIZED, Json(error)).into_response();
+    }
+    if !is_client(&mock, &headers, &form) || behaviour.refuses_basic_auth && headers.contains_key(header::AUTHORIZATION)
+    {
         return refuse("invalid_client");
     }
     // A code is good once.
@@ -263,6 +300,9 @@ async fn token(State(mock): State<Arc<MockProvider>>, headers: HeaderMap, body: 
 }
 
 async fn userinfo(State(mock): State<Arc<MockProvider>>, headers: HeaderMap) -> Response {
+    if let MockUserInfo::Fixed(status, body) = mock.behaviour().user_info {
+        return (StatusCode::from_u16(status).unwrap_or_default(), body).into_response();
+    }
     let bearer = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "));
     let tokens = mock.tokens.lock().expect("no panic while locked");
     match bearer.and_then(|token| tokens.get(token)) {

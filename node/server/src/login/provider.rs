@@ -4,22 +4,25 @@
 //! at once. What it says is believed only when signed by a key it publishes, for us, now, and for this very question.
 
 mod dialects;
+mod http_client;
+#[cfg(test)]
+mod tests;
 
 use std::{
-    future::Future,
-    pin::Pin,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use bytes::Bytes;
 use chrono::DateTime;
 use openidconnect::{
-    AccessTokenHash, AsyncHttpClient, AuthType, AuthorizationCode, ClaimsVerificationError, Client, ClientId,
-    ClientSecret, DiscoveryError, EndpointMaybeSet, EndpointNotSet, EndpointSet, HttpRequest, HttpResponse, IdToken,
-    IdTokenFields, IdTokenVerifier, IssuerUrl, JsonWebKey, Nonce, OAuth2TokenResponse, PkceCodeVerifier, RedirectUrl,
-    RequestTokenError, StandardErrorResponse, StandardTokenResponse, UserInfoClaims,
+    AccessTokenHash, AuthType, AuthorizationCode, ClaimsVerificationError, Client, ClientId, ClientSecret,
+    DiscoveryError, EmptyAdditionalClaims, EndpointMaybeSet, EndpointNotSet, EndpointSet, IdToken, IdTokenFields,
+    IdTokenVerifier, IssuerUrl, JsonWebKey, Nonce, OAuth2TokenResponse, PkceCodeVerifier, RedirectUrl,
+    RequestTokenError, StandardErrorResponse, StandardTokenResponse, UserInfoClaims, UserInfoError,
     core::{
         CoreAuthDisplay, CoreAuthPrompt, CoreClientAuthMethod, CoreErrorResponseType, CoreGenderClaim, CoreJsonWebKey,
         CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm, CoreProviderMetadata, CoreRevocableToken,
@@ -35,14 +38,15 @@ use tokio::{
 };
 use world::World;
 
-use self::dialects::{ExtraClaims, SignedIdToken};
+use self::{
+    dialects::{RawClaims, SignedIdToken},
+    http_client::OidcHttp,
+};
 use crate::{
-    fetch::{self, FetchError},
+    fetch,
     options::{OidcOptions, Pkce},
 };
 
-/// Metadata, keys and tokens have a few kilobytes; somebody in a thousand groups has sixty.
-const ANSWER_BYTES_MAX: usize = 256 << 10;
 /// People at the provider at once; each holds a connection of ours for a second.
 const EXCHANGES_MAX: usize = 32;
 /// How long a page waits for a provider that has not been discovered yet.
@@ -51,13 +55,19 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const DISCOVER_EVERY: Duration = Duration::from_secs(3600);
 /// Between two discoveries, whoever asks for one.
 const DISCOVER_PAUSE: Duration = Duration::from_secs(10);
+/// A shorter client secret may be an ordinary word of an error message.
+const QUOTED_SECRET_BYTES_MIN: usize = 8;
 const AGAIN_FIRST: Duration = Duration::from_secs(1);
 const AGAIN_LAST: Duration = Duration::from_secs(60);
+
+/// Lines of `hsraft status`. They are separate because a provider that can be discovered may still fail every sign-in.
+const DISCOVERY: &str = "the login provider (oidc.issuer)";
+const SIGN_IN: &str = "sign-in at the login provider";
 
 /// Why a sign-in failed at the provider.
 #[derive(Debug, Error)]
 pub enum ProviderError {
-    /// Unreachable, too slow, or a malformed response.
+    /// Unreachable, too slow, or a malformed or incomplete response.
     #[error("cannot reach the login provider: {0}")]
     Unreachable(String),
     /// Access was denied, or the response is invalid.
@@ -90,9 +100,20 @@ struct DiscoveryFailure {
     wait: Duration,
 }
 
-type ProviderToken = IdToken<ExtraClaims, CoreGenderClaim, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm>;
+/// Why the token endpoint gave no tokens.
+enum TokenFailure {
+    /// It rejects this server's credentials.
+    Client(String),
+    /// It rejects this sign-in.
+    Code(String),
+    /// It is out of order.
+    Service(String),
+}
+
+type ProviderToken =
+    IdToken<EmptyAdditionalClaims, CoreGenderClaim, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm>;
 type Fields = IdTokenFields<
-    ExtraClaims,
+    EmptyAdditionalClaims,
     SignedIdToken,
     CoreGenderClaim,
     CoreJweContentEncryptionAlgorithm,
@@ -100,7 +121,7 @@ type Fields = IdTokenFields<
 >;
 type Tokens = StandardTokenResponse<Fields, CoreTokenType>;
 type OidcClient = Client<
-    ExtraClaims,
+    EmptyAdditionalClaims,
     CoreAuthDisplay,
     CoreGenderClaim,
     CoreJweContentEncryptionAlgorithm,
@@ -128,6 +149,10 @@ pub struct Provider {
     exchanges: Semaphore,
     /// One at a time asks for new keys; the others take what it found.
     refresh: Mutex<()>,
+    /// The provider takes this client's secret only in the way that its metadata does not suggest.
+    uses_other_auth_method: AtomicBool,
+    /// The userinfo endpoint has named somebody's groups.
+    has_groups_in_user_info: AtomicBool,
     /// Where failures are reported; the provider may be asked before there is a cluster.
     cluster: OnceLock<Cluster>,
 }
@@ -145,12 +170,14 @@ impl Provider {
     /// A provider that is not known yet: [`Provider::discover_for_ever`] gets to know it.
     pub fn new(options: OidcOptions, world: World) -> Provider {
         Provider {
-            outside: OidcHttp { world, authorities: options.authorities.clone(), adapt: std::convert::identity },
+            outside: OidcHttp::new(world, options.authorities.clone()),
             options,
             known: watch::Sender::new(Err("it has not been contacted yet".to_owned())),
             wanted: Notify::new(),
             exchanges: Semaphore::new(EXCHANGES_MAX),
             refresh: Mutex::default(),
+            uses_other_auth_method: AtomicBool::new(false),
+            has_groups_in_user_info: AtomicBool::new(false),
             cluster: OnceLock::new(),
         }
     }
@@ -167,13 +194,13 @@ impl Provider {
             let began = Instant::now();
             let next = match self.fetch_metadata().await {
                 Ok(()) => {
-                    self.report(None);
+                    self.report(DISCOVERY, None);
                     pause = AGAIN_FIRST;
                     DISCOVER_EVERY
                 }
                 Err(DiscoveryFailure { why, wait }) => {
                     tracing::warn!(issuer = self.options.issuer, why, "cannot reach the login provider");
-                    self.report(Some(&why));
+                    self.report(DISCOVERY, Some(&why));
                     tokio::time::sleep(wait.min(DISCOVER_EVERY)).await;
                     pause = (pause * 2).min(AGAIN_LAST);
                     pause
@@ -191,10 +218,16 @@ impl Provider {
         self.cluster.get_or_init(|| cluster);
     }
 
-    fn report(&self, failure: Option<&str>) {
+    fn report(&self, service: &'static str, failure: Option<&str>) {
         if let Some(cluster) = self.cluster.get() {
-            cluster.report_service("the login provider (oidc.issuer)", failure);
+            cluster.report_service(service, failure);
         }
+    }
+
+    /// A failure of the provider, after which the person may try again.
+    fn failed(&self, why: String) -> ProviderError {
+        self.report(SIGN_IN, Some(&why));
+        ProviderError::Unreachable(why)
     }
 
     /// Asks for metadata and keys once. What was known stays when this fails.
@@ -290,34 +323,12 @@ impl Provider {
         Ok(url)
     }
 
-    /// Trades a code for who it is.
+    /// Trades a code for who it is. The claims are complete: they replace what is stored about the person.
     pub async fn ask(&self, question: &AuthRequest<'_>, code: &str) -> Result<Claims, ProviderError> {
         let _slot = self.exchanges.try_acquire().map_err(|_| ProviderError::Busy)?;
         let mut metadata = self.metadata().await?;
         let mut client = self.client(&metadata, question.redirect)?;
-        let mut request = client
-            .exchange_code(AuthorizationCode::new(code.to_owned()))
-            .map_err(|_| ProviderError::Unreachable("it names no token endpoint".to_owned()))?;
-        if self.options.pkce != Pkce::Off {
-            request = request.set_pkce_verifier(PkceCodeVerifier::new(question.verifier.to_owned()));
-        }
-        let http = OidcHttp { adapt: dialects::token_response, ..self.outside.clone() };
-        let tokens = request.request_async(&http).await.map_err(|error| match error {
-            RequestTokenError::Request(error) => {
-                self.report(Some(&format!("its token endpoint: {error}")));
-                ProviderError::Unreachable(error.to_string())
-            }
-            RequestTokenError::ServerResponse(message) => ProviderError::NotProved(format!(
-                "the provider rejects the authorization code: {}",
-                message.error().as_ref()
-            )),
-            // The answer itself may hold tokens: not told.
-            RequestTokenError::Parse(..) => {
-                ProviderError::NotProved("the provider's token response is malformed".to_owned())
-            }
-            RequestTokenError::Other(why) => ProviderError::NotProved(why),
-        })?;
-        self.report(None);
+        let tokens = self.tokens(&client, &metadata, question, code).await?;
         let signed = tokens.extra_fields().extra_fields().signed_id_token.as_deref();
         let signed = signed.ok_or_else(|| ProviderError::NotProved("the response holds no ID token".to_owned()))?;
         let token: ProviderToken = dialects::id_token(signed)
@@ -350,31 +361,164 @@ impl Provider {
         let mut found = Claims {
             issuer: claims.issuer().as_str().to_owned(),
             subject: claims.subject().as_str().to_owned(),
-            username: text(claims.preferred_username().map(|name| name.as_str())),
             name: text(claims.name().and_then(|name| name.get(None)).map(|name| name.as_str())),
             email: text(claims.email().map(|email| email.as_str())),
             email_verified: claims.email_verified().unwrap_or(false),
             picture: text(claims.picture().and_then(|picture| picture.get(None)).map(|url| url.as_str())),
-            groups: claims.additional_claims().groups.clone().unwrap_or_default(),
             expires: Timestamp(u64::try_from(claims.expiration().timestamp_millis()).unwrap_or(0)),
+            ..Claims::default()
         };
-        self.look_closer(&client, &tokens, &mut found).await;
+        let in_token = RawClaims::of(signed.as_bytes());
+        let in_user_info = self.look_closer(&client, &tokens, &in_token, &mut found).await?;
+        let OidcOptions { username_claim, groups_claim, .. } = &self.options;
+        let sources = [in_user_info, in_token];
+        // An address that anybody can type must not become a name that the policy trusts.
+        if username_claim != "email" || found.email_verified || !self.options.email_verified_required {
+            found.username = sources.iter().find_map(|claims| claims.text(username_claim)).unwrap_or_default();
+        }
+        found.groups = match sources.iter().find_map(|claims| claims.groups(groups_claim)) {
+            Some(groups) => groups,
+            None if sources.iter().any(|claims| claims.leaves_out(groups_claim)) => {
+                return Err(self.failed(format!(
+                    "it leaves out the claim {groups_claim} of a person who has too many groups; let it send only the \
+                     groups that are assigned to this application"
+                )));
+            }
+            None => Vec::new(),
+        };
+        self.report(SIGN_IN, None);
         Ok(found)
     }
 
-    /// The userinfo endpoint knows more than the token at some providers. Without it the token will do.
-    async fn look_closer(&self, client: &OidcClient, tokens: &Tokens, found: &mut Claims) {
+    /// Providers advertise both ways to send the client secret and enforce one for each client, so both are tried.
+    async fn tokens(
+        &self,
+        client: &OidcClient,
+        metadata: &CoreProviderMetadata,
+        question: &AuthRequest<'_>,
+        code: &str,
+    ) -> Result<Tokens, ProviderError> {
+        let uses_other = self.uses_other_auth_method.load(Ordering::Relaxed);
+        let uses_basic = suggests_basic_auth(metadata) != uses_other;
+        let (first, second) = match uses_basic {
+            true => (AuthType::BasicAuth, AuthType::RequestBody),
+            false => (AuthType::RequestBody, AuthType::BasicAuth),
+        };
+        let mut result = self.exchange(client.clone().set_auth_type(first), question, code).await;
+        if let Err(TokenFailure::Client(before)) = &result
+            && !self.options.client_secret.0.is_empty()
+        {
+            result = match self.exchange(client.clone().set_auth_type(second), question, code).await {
+                Err(TokenFailure::Client(why)) if why != *before => {
+                    Err(TokenFailure::Client(format!("{before}; {why}")))
+                }
+                // The first attempt may have used up the code; the next sign-in then starts with the right method.
+                accepted @ (Ok(_) | Err(TokenFailure::Code(_))) => {
+                    self.uses_other_auth_method.store(!uses_other, Ordering::Relaxed);
+                    accepted
+                }
+                failed => failed,
+            };
+        }
+        result.map_err(|failure| match failure {
+            TokenFailure::Client(why) => {
+                let why =
+                    format!("the provider rejects oidc.client_id or oidc.client_secret, which may have expired: {why}");
+                self.report(SIGN_IN, Some(&why));
+                ProviderError::NotProved(why)
+            }
+            TokenFailure::Code(why) => {
+                ProviderError::NotProved(format!("the provider rejects the authorization code: {why}"))
+            }
+            TokenFailure::Service(why) => self.failed(format!("its token endpoint: {why}")),
+        })
+    }
+
+    async fn exchange(
+        &self,
+        client: OidcClient,
+        question: &AuthRequest<'_>,
+        code: &str,
+    ) -> Result<Tokens, TokenFailure> {
+        let mut request = client
+            .exchange_code(AuthorizationCode::new(code.to_owned()))
+            .map_err(|_| TokenFailure::Service("the metadata names none".to_owned()))?;
+        if self.options.pkce != Pkce::Off {
+            request = request.set_pkce_verifier(PkceCodeVerifier::new(question.verifier.to_owned()));
+        }
+        let http = self.outside.for_one_request(dialects::token_response);
+        let error = match request.request_async(&http).await {
+            Ok(tokens) => return Ok(tokens),
+            Err(error) => error,
+        };
+        let (status, _) = http.response();
+        let (name, why) = match &error {
+            RequestTokenError::ServerResponse(message) => (message.error().as_ref(), self.describe(message)),
+            RequestTokenError::Request(error) => ("", error.to_string()),
+            // The answer itself may hold tokens: not told.
+            RequestTokenError::Parse(..) => ("", format!("the response is malformed (status {status})")),
+            RequestTokenError::Other(why) => ("", why.clone()),
+        };
+        // RFC 6749, 5.2. Keycloak answers a wrong secret with `unauthorized_client`.
+        Err(match name {
+            "invalid_client" | "unauthorized_client" => TokenFailure::Client(why),
+            _ if status == 401 && name != "invalid_grant" => TokenFailure::Client(why),
+            "" | "server_error" | "temporarily_unavailable" => TokenFailure::Service(why),
+            _ if status == 429 || status >= 500 => TokenFailure::Service(why),
+            _ => TokenFailure::Code(why),
+        })
+    }
+
+    /// The provider's own words, which may quote the request.
+    fn describe(&self, error: &StandardErrorResponse<CoreErrorResponseType>) -> String {
+        let mut text = error.error().as_ref().to_owned();
+        if let Some(description) = error.error_description() {
+            text += &format!(" ({description})");
+        }
+        let secret = &self.options.client_secret.0;
+        if secret.len() >= QUOTED_SECRET_BYTES_MIN {
+            text = text.replace(secret, "…");
+        }
+        api::terminal::clean_line(&text).chars().take(300).collect()
+    }
+
+    /// The userinfo endpoint knows more than the token at some providers. Returns all its claims.
+    async fn look_closer(
+        &self,
+        client: &OidcClient,
+        tokens: &Tokens,
+        in_token: &RawClaims,
+        found: &mut Claims,
+    ) -> Result<RawClaims, ProviderError> {
         let subject = openidconnect::SubjectIdentifier::new(found.subject.clone());
-        let Ok(request) = client.user_info(tokens.access_token().clone(), Some(subject)) else { return };
-        let http = OidcHttp { adapt: dialects::user_info, ..self.outside.clone() };
-        let asked: Result<UserInfoClaims<ExtraClaims, CoreGenderClaim>, _> = request.request_async(&http).await;
+        let Ok(request) = client.user_info(tokens.access_token().clone(), Some(subject)) else {
+            // The provider has no such endpoint.
+            return Ok(RawClaims::default());
+        };
+        let http = self.outside.for_one_request(dialects::user_info);
+        let asked: Result<UserInfoClaims<EmptyAdditionalClaims, CoreGenderClaim>, _> =
+            request.request_async(&http).await;
+        let (status, body) = http.response();
         let info = match asked {
             Ok(info) => info,
             Err(error) => {
-                return tracing::warn!(
-                    why = chain(&error),
-                    "cannot read the userinfo endpoint; only the ID token's claims are used"
-                );
+                let (is_unusable, why) = match &error {
+                    UserInfoError::Request(error) => (false, error.to_string()),
+                    UserInfoError::Response(status, ..) if !status.is_success() => {
+                        (false, format!("the server answers {status}"))
+                    }
+                    // Another subject, or a signature that the library does not know.
+                    UserInfoError::ClaimsVerification(_) => (true, chain(&error)),
+                    _ => (false, "the response is malformed".to_owned()),
+                };
+                if (is_unusable || matches!(status, 400..=405 | 501)) && self.token_is_complete(in_token) {
+                    tracing::info!(
+                        why,
+                        "the userinfo endpoint is not usable by this client; the ID token's claims are used"
+                    );
+                    return Ok(RawClaims::default());
+                }
+                return Err(self.failed(format!("its userinfo endpoint: {why}")));
             }
         };
         let take = |into: &mut String, from: Option<&str>| {
@@ -382,7 +526,6 @@ impl Provider {
                 text.clone_into(into);
             }
         };
-        take(&mut found.username, info.preferred_username().map(|name| name.as_str()));
         take(&mut found.name, info.name().and_then(|name| name.get(None)).map(|name| name.as_str()));
         take(&mut found.picture, info.picture().and_then(|picture| picture.get(None)).map(|url| url.as_str()));
         if let Some(email) = info.email().map(|email| email.as_str().trim()).filter(|email| !email.is_empty()) {
@@ -391,9 +534,21 @@ impl Provider {
             email.clone_into(&mut found.email);
             found.email_verified = info.email_verified().unwrap_or(same && found.email_verified);
         }
-        if let Some(groups) = &info.additional_claims().groups {
-            found.groups.clone_from(groups);
-        }
+        let all = RawClaims::of(&body);
+        self.has_groups_in_user_info.fetch_or(all.groups(&self.options.groups_claim).is_some(), Ordering::Relaxed);
+        Ok(all)
+    }
+
+    /// Whether the ID token will do when the userinfo endpoint refuses this client: it names the person, and it has the
+    /// groups or nothing suggests that there are any.
+    fn token_is_complete(&self, token: &RawClaims) -> bool {
+        let options = &self.options;
+        let names_person = token.text(&options.username_claim).or_else(|| token.text("email")).is_some();
+        let expects_groups = self.has_groups_in_user_info.load(Ordering::Relaxed)
+            || !options.allowed_groups.is_empty()
+            || options.groups_claim != "groups"
+            || options.scope.iter().any(|scope| scope == "groups");
+        token.is_from_microsoft() || names_person && (token.groups(&options.groups_claim).is_some() || !expects_groups)
     }
 
     fn client(&self, metadata: &CoreProviderMetadata, redirect: &str) -> Result<OidcClient, ProviderError> {
@@ -404,13 +559,7 @@ impl Provider {
         })?;
         let client =
             Client::from_provider_metadata(metadata.clone(), ClientId::new(self.options.client_id.clone()), secret);
-        // RFC 6749 wants Basic understood by all; a provider that says otherwise is believed.
-        let basic = metadata.token_endpoint_auth_methods_supported().is_none_or(|methods| {
-            methods.contains(&CoreClientAuthMethod::ClientSecretBasic)
-                || !methods.contains(&CoreClientAuthMethod::ClientSecretPost)
-        });
-        let way = if basic { AuthType::BasicAuth } else { AuthType::RequestBody };
-        Ok(client.set_redirect_uri(redirect).set_auth_type(way))
+        Ok(client.set_redirect_uri(redirect))
     }
 
     fn verifier<'a>(&self, client: &'a OidcClient) -> IdTokenVerifier<'a, CoreJsonWebKey> {
@@ -424,6 +573,14 @@ impl Provider {
                 DateTime::from_timestamp_millis(now).unwrap_or(DateTime::<chrono::Utc>::MAX_UTC)
             })
     }
+}
+
+/// RFC 6749 wants Basic understood by all; a provider that says otherwise is believed.
+fn suggests_basic_auth(metadata: &CoreProviderMetadata) -> bool {
+    metadata.token_endpoint_auth_methods_supported().is_none_or(|methods| {
+        methods.contains(&CoreClientAuthMethod::ClientSecretBasic)
+            || !methods.contains(&CoreClientAuthMethod::ClientSecretPost)
+    })
 }
 
 /// Whether `signed`, from which `token` was read, has the signature of a published key: never none, never one with the
@@ -474,26 +631,4 @@ fn chain(error: &dyn std::error::Error) -> String {
         cause = error.source();
     }
     text.chars().filter(|c| !c.is_control()).take(300).collect()
-}
-
-/// HTTP client over the world's network, with limits.
-#[derive(Clone)]
-struct OidcHttp {
-    /// Rewrites a response before the library reads it.
-    adapt: fn(Vec<u8>) -> Vec<u8>,
-    world: World,
-    authorities: Option<std::path::PathBuf>,
-}
-
-impl<'c> AsyncHttpClient<'c> for OidcHttp {
-    type Error = FetchError;
-    type Future = Pin<Box<dyn Future<Output = Result<HttpResponse, FetchError>> + Send + 'c>>;
-
-    fn call(&'c self, request: HttpRequest) -> Self::Future {
-        Box::pin(async move {
-            let request = request.map(Bytes::from);
-            let answer = fetch::call_api(request, ANSWER_BYTES_MAX, self.authorities.as_deref(), &self.world).await?;
-            Ok(answer.map(|body| (self.adapt)(body.to_vec())))
-        })
-    }
 }

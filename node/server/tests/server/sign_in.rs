@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use node::{
-    mockoidc::{self, MockProvider, MockUser},
+    mockoidc::{self, MockBehaviour, MockProvider, MockUser, MockUserInfo},
     options::{JoinTokenSecret, MemberStart, OidcClientSecret, OidcOptions, Pkce},
 };
 use serde_json::{Value, json};
@@ -416,6 +416,44 @@ async fn a_member_starts_without_its_provider_unless_told_not_to() {
     options.oidc = Some(OidcOptions { issuer: "http://127.0.0.1:9/oidc".into(), ..oidc(&mock) });
     let error = node::Server::start(options, world::real::world()).await.err().expect("it must not start");
     assert_eq!(error.code().to_string(), "HSR-3034", "{error}");
+    end(vec![member]).await;
+}
+
+/// Waits until the member's lines of `hsraft status` about services are as wanted.
+async fn failures_become(member: &Member, are_wanted: impl Fn(&str) -> bool) {
+    let cluster = member.server.cluster();
+    let reported = || Some(cluster.cluster_health().members.remove(&cluster.me())?.report?.failing_services);
+    within(async {
+        while !reported().is_some_and(|failures| are_wanted(&failures.into_values().collect::<String>())) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failures_of_the_provider_change_nothing_and_show_in_the_status() {
+    let (mock, _stop) = provider().await;
+    let member = Member::start_with(|options| options.oidc = Some(oidc(&mock))).await;
+    let (_, path) = knock(&Machine::new(1, "laptop"), &member).await;
+    let attempt = async |behaviour| {
+        mock.behave(behaviour);
+        let (back, cookie) = there(&mock, &member, &path).await;
+        get(&member, &back, &cookie).await
+    };
+
+    let page = attempt(MockBehaviour { user_info: MockUserInfo::Fixed(503, ""), ..Default::default() }).await;
+    assert!(page.status == 503 && page.header("retry-after") == "30", "{page:?}");
+    failures_become(&member, |text| text.contains("userinfo endpoint: the server answers 503")).await;
+
+    let page = attempt(MockBehaviour { secret_has_expired: true, ..Default::default() }).await;
+    let description = "invalid_client (The client secret  has expired.)";
+    assert!(page.body.contains(description), "{page:?}");
+    failures_become(&member, |text| text.contains("oidc.client_secret") && text.contains(description)).await;
+    assert_eq!(member.server.cluster().latest().users().len(), 0);
+
+    assert_eq!(attempt(MockBehaviour::default()).await.status, 200);
+    failures_become(&member, str::is_empty).await;
     end(vec![member]).await;
 }
 

@@ -2,12 +2,12 @@
 //! even one that nobody reads, such as Casdoor's `"address": []`.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use openidconnect::{AdditionalClaims, ExtraTokenFields};
-use serde::{Deserialize, Deserializer, Serialize};
+use openidconnect::ExtraTokenFields;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 /// The ID token as it was sent.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct SignedIdToken {
     pub signed_id_token: Option<String>,
 }
@@ -19,21 +19,57 @@ impl std::fmt::Debug for SignedIdToken {
     }
 }
 
-/// Claims beyond the standard.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct ExtraClaims {
-    /// A list of texts, numbers or objects with a name, or one of them.
-    #[serde(default, deserialize_with = "one_or_many", skip_serializing_if = "Option::is_none")]
-    pub groups: Option<Vec<String>>,
-}
-impl AdditionalClaims for ExtraClaims {}
+/// All claims of an ID token or a userinfo response, for those that the configuration chooses.
+#[derive(Default)]
+pub struct RawClaims(Value);
 
-fn one_or_many<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
-    Ok(match Option::<Value>::deserialize(deserializer)? {
-        Some(Value::Array(groups)) => Some(groups.iter().filter_map(group_name).collect()),
-        Some(group) => group_name(&group).map(|name| vec![name]),
-        None => None,
-    })
+impl RawClaims {
+    /// Of JSON or a JWT that was verified.
+    pub fn of(sent: &[u8]) -> RawClaims {
+        let of_jwt = || {
+            serde_json::from_slice::<Value>(&URL_SAFE_NO_PAD.decode(sent.split(|byte| *byte == b'.').nth(1)?).ok()?)
+                .ok()
+        };
+        RawClaims(serde_json::from_slice(sent).ok().or_else(of_jwt).unwrap_or_default())
+    }
+
+    /// A text that is not empty.
+    pub fn text(&self, claim: &str) -> Option<String> {
+        Some(text(find(&self.0, claim)?)?.trim().to_owned()).filter(|text| !text.is_empty())
+    }
+
+    /// A list of texts, numbers or objects with a name, or one of them.
+    pub fn groups(&self, claim: &str) -> Option<Vec<String>> {
+        match find(&self.0, claim)? {
+            Value::Array(groups) => Some(groups.iter().filter_map(group_name).collect()),
+            // Zitadel's roles: each name has an object with the organizations that grant it.
+            Value::Object(roles) if roles.values().all(Value::is_object) => Some(roles.keys().cloned().collect()),
+            group => group_name(group).map(|name| vec![name]),
+        }
+    }
+
+    /// Whether the claim exists but is to be fetched elsewhere (OpenID Connect Core, 5.6.2), as Entra says of too many
+    /// groups.
+    pub fn leaves_out(&self, claim: &str) -> bool {
+        let names = &self.0["_claim_names"];
+        let is_named = |name: &str| names.get(name).is_some();
+        is_named(claim)
+            || claim.match_indices('.').any(|(dot, _)| is_named(&claim[..dot]))
+            || claim == "groups" && self.text("hasgroups").is_some_and(|flag| flag == "true")
+    }
+
+    /// AD FS and Entra put all claims into the ID token. Their userinfo endpoints never name groups, and refuse access
+    /// tokens that are for another API.
+    pub fn is_from_microsoft(&self) -> bool {
+        let is_ad_fs = self.text("iss").is_some_and(|issuer| issuer.trim_end_matches('/').ends_with("/adfs"));
+        is_ad_fs || self.0.get("tid").is_some() && self.0.get("ver").is_some()
+    }
+}
+
+/// A claim by its name or its dotted path. A name that has dots itself, such as a URL, wins at every level.
+fn find<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
+    let nested = || path.rmatch_indices('.').find_map(|(dot, _)| find(claims.get(&path[..dot])?, &path[dot + 1..]));
+    claims.get(path).filter(|value| !value.is_null()).or_else(nested)
 }
 
 /// Bridges to directories describe a group with several fields.
@@ -81,9 +117,9 @@ fn standard_claims(json: &[u8]) -> Option<String> {
             // Google documents both spellings.
             "iss" if value == "accounts.google.com" => "https://accounts.google.com".into(),
             "sub" if value.is_u64() => value.to_string().into(),
-            "iss" | "sub" | "aud" | "azp" | "nonce" | "at_hash" | "groups" => value,
+            "iss" | "sub" | "aud" | "azp" | "nonce" | "at_hash" => value,
             "exp" | "iat" => number(value),
-            "preferred_username" | "name" | "email" | "picture" => text(&value)?.into(),
+            "name" | "email" | "picture" => text(&value)?.into(),
             "email_verified" => {
                 text(&value).is_some_and(|flag| flag == "1" || flag.eq_ignore_ascii_case("true")).into()
             }
@@ -135,10 +171,29 @@ mod tests {
             (r#"{"groups": null}"#, None),
             (r#"{"groups": []}"#, Some(vec![])),
         ] {
-            let claims: ExtraClaims = serde_json::from_str(json).unwrap();
             let groups = groups.map(|groups| groups.into_iter().map(str::to_owned).collect::<Vec<_>>());
-            assert_eq!(claims.groups, groups, "{json}");
+            assert_eq!(RawClaims::of(json.as_bytes()).groups("groups"), groups, "{json}");
         }
+    }
+
+    #[test]
+    fn a_claim_is_found_by_its_name_or_its_path() {
+        let claims = RawClaims::of(
+            br#"{"realm_access": {"roles": ["a"]}, "https://x.test/groups": ["b"], "c.d": ["c"], "c": {"d": ["no"]},
+                "resource_access": {"hs.test": {"roles": ["d"]}}, "urn:zitadel:roles": {"e": {"17": "x.test"}}}"#,
+        );
+        let paths = [
+            "realm_access.roles",
+            "https://x.test/groups",
+            "c.d",
+            "resource_access.hs.test.roles",
+            "urn:zitadel:roles",
+        ];
+        assert_eq!(paths.map(|path| claims.groups(path).unwrap().concat()), ["a", "b", "c", "d", "e"]);
+        assert_eq!(
+            ["realm_access.role", "realm_access.roles.x", "", "."].map(|path| claims.groups(path)),
+            [const { None }; 4]
+        );
     }
 
     #[test]
@@ -198,38 +253,19 @@ mod tests {
     #[tokio::test]
     async fn people_sign_in_with_the_tokens_of_every_provider() {
         use crate::{
-            fetch,
-            login::provider::{AuthRequest, Provider},
-            mockoidc,
+            login::provider::tests::SignIn,
+            mockoidc::{MockBehaviour, MockUserInfo},
         };
-        let world = world::real::world();
-        // The userinfo endpoint knows nobody, so only the token counts.
-        let options = mockoidc::MockOidcOptions {
-            address: ([127, 0, 0, 1], 0).into(),
-            client_id: "hsraft".into(),
-            client_secret: "secret".into(),
-            access_ttl: std::time::Duration::from_secs(600),
-            users: Vec::new(),
-        };
-        let mock = mockoidc::start(options, world.clone(), Default::default()).await.unwrap();
-        let oidc = format!("oidc: {{issuer: '{}', client_id: hsraft, client_secret: secret}}", mock.issuer);
-        let file = format!("server_url: http://hs.test\ndns: {{magic_dns: false}}\n{oidc}");
-        let config = crate::config::from_text(&file, "c", "".as_ref(), &Default::default(), &|_| None).unwrap();
-        let provider = Provider::new(config.options.oidc.unwrap(), world.clone());
-        provider.discover().await.unwrap();
-        let question =
-            AuthRequest { redirect: "http://hs.test/back", state: "s", nonce: "n", verifier: &"v".repeat(43) };
+        let behaviour = MockBehaviour { user_info: MockUserInfo::Absent, ..MockBehaviour::default() };
+        let sign_in = SignIn::start(behaviour, "").await;
         for (name, json, expected) in PROVIDERS {
-            mock.twist(Some(Box::new(move |_, claims| {
+            sign_in.mock.twist(Some(Box::new(move |_, claims| {
                 let claims = claims.as_object_mut().unwrap();
                 claims.retain(|name, _| ["iss", "aud", "nonce", "iat", "exp"].contains(&name.as_str()));
                 claims.extend(serde_json::from_str::<Map<String, Value>>(json).unwrap());
                 None
             })));
-            let visit = fetch::get(&provider.address(&question).await.unwrap(), 999, None, &world).await;
-            let Err(fetch::FetchError::Redirect(back)) = visit else { panic!("{visit:?}") };
-            let code = back.split(['=', '&']).nth(1).unwrap();
-            let it = provider.ask(&question, code).await.unwrap_or_else(|error| panic!("{name}: {error}"));
+            let it = sign_in.ask().await.unwrap_or_else(|error| panic!("{name}: {error}"));
             let found = format!("{} {} {} {}", it.subject, it.email, it.email_verified, it.groups.join(","));
             assert_eq!(found, expected, "{name}");
         }

@@ -1,0 +1,138 @@
+//! Sign-ins at a mock provider that fails, or departs from the usual.
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::mockoidc::{self, MockBehaviour, MockProvider, MockUser, MockUserInfo};
+
+pub struct SignIn {
+    pub mock: Arc<MockProvider>,
+    provider: Provider,
+}
+
+impl SignIn {
+    /// `keys`: further keys of the section `oidc`.
+    pub async fn start(behaviour: MockBehaviour, keys: &str) -> SignIn {
+        let ann = MockUser {
+            subject: "1".into(),
+            email: "ann@example.com".into(),
+            email_verified: true,
+            preferred_username: "ann".into(),
+            groups: vec!["dev".into()],
+        };
+        let options = mockoidc::MockOidcOptions {
+            address: ([127, 0, 0, 1], 0).into(),
+            client_id: "hsraft".into(),
+            client_secret: "secret".into(),
+            access_ttl: Duration::from_secs(600),
+            users: vec![ann],
+        };
+        let mock = mockoidc::start(options, world::real::world(), Default::default()).await.unwrap();
+        mock.behave(behaviour);
+        let oidc = format!("oidc: {{issuer: '{}', client_id: hsraft, client_secret: secret, {keys}}}", mock.issuer);
+        let file = format!("server_url: http://hs.test\ndns: {{magic_dns: false}}\n{oidc}");
+        let config = crate::config::from_text(&file, "c", "".as_ref(), &Default::default(), &|_| None).unwrap();
+        let provider = Provider::new(config.options.oidc.unwrap(), world::real::world());
+        provider.discover().await.unwrap();
+        SignIn { mock, provider }
+    }
+
+    pub async fn ask(&self) -> Result<Claims, ProviderError> {
+        let question =
+            AuthRequest { redirect: "http://hs.test/back", state: "s", nonce: "n", verifier: &"v".repeat(43) };
+        let visit =
+            fetch::get(&self.provider.address(&question).await.unwrap(), 999, None, &world::real::world()).await;
+        let Err(fetch::FetchError::Redirect(back)) = visit else { panic!("{visit:?}") };
+        self.provider.ask(&question, back.split(['=', '&']).nth(1).unwrap()).await
+    }
+
+    /// Sets claims of the ID token; `null` counts as absent.
+    fn change_token(&self, changes: Value) {
+        self.mock.twist(Some(Box::new(move |_, claims| {
+            claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+            None
+        })));
+    }
+}
+
+fn user_info(status: u16, body: &'static str) -> MockBehaviour {
+    MockBehaviour { user_info: MockUserInfo::Fixed(status, body), ..MockBehaviour::default() }
+}
+
+#[tokio::test]
+async fn a_failed_userinfo_request_fails_the_sign_in() {
+    let sign_in = SignIn::start(MockBehaviour::default(), "").await;
+    sign_in.change_token(json!({ "groups": null }));
+    assert_eq!(sign_in.ask().await.unwrap().groups, ["dev"]);
+    for (status, body) in [
+        (503, ""),
+        (500, r#"{"error": "server_error"}"#),
+        (429, ""),
+        (401, ""),
+        (200, ""),
+        (200, "<html>"),
+        (200, "ok"),
+        (200, "{}"),
+        (200, r#"{"sub": "1", "groups": ["#),
+        (200, r#"{"sub": "2", "groups": ["admins"]}"#),
+    ] {
+        sign_in.mock.behave(user_info(status, body));
+        let result = sign_in.ask().await;
+        assert!(matches!(result, Err(ProviderError::Unreachable(_))), "{status} {body}: {result:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_complete_token_will_do_where_userinfo_refuses_the_client() {
+    let bare = json!({ "groups": null, "email": null, "preferred_username": null });
+    for (keys, changes, status, is_enough) in [
+        ("", json!({}), 401, true),
+        ("", json!({}), 503, false),
+        ("", json!({ "groups": null }), 403, true),
+        ("scope: [openid, groups]", json!({ "groups": null }), 403, false),
+        ("scope: [openid, groups]", json!({ "groups": null, "tid": "91", "ver": "2.0" }), 401, true),
+        ("", bare, 401, false),
+    ] {
+        let sign_in = SignIn::start(user_info(status, ""), keys).await;
+        sign_in.change_token(changes.clone());
+        assert_eq!(sign_in.ask().await.is_ok(), is_enough, "{keys} {changes} {status}");
+    }
+}
+
+#[tokio::test]
+async fn groups_that_the_provider_leaves_out_fail_the_sign_in() {
+    let sign_in = SignIn::start(user_info(200, r#"{"sub": "1"}"#), "").await;
+    for changes in
+        [json!({ "groups": null, "_claim_names": { "groups": "src1" } }), json!({ "groups": null, "hasgroups": true })]
+    {
+        sign_in.change_token(changes);
+        assert!(matches!(sign_in.ask().await, Err(ProviderError::Unreachable(why)) if why.contains("too many groups")));
+    }
+    sign_in.change_token(json!({ "groups": null, "_claim_names": { "address": "src1" } }));
+    assert!(sign_in.ask().await.unwrap().groups.is_empty());
+}
+
+#[tokio::test]
+async fn the_method_that_the_provider_enforces_is_found_and_remembered() {
+    let sign_in = SignIn::start(MockBehaviour { refuses_basic_auth: true, ..MockBehaviour::default() }, "").await;
+    for _ in 0..2 {
+        assert_eq!(sign_in.ask().await.unwrap().username, "ann");
+        assert!(sign_in.provider.uses_other_auth_method.load(Ordering::Relaxed));
+    }
+}
+
+#[tokio::test]
+async fn the_claims_for_name_and_groups_can_be_chosen() {
+    let keys = "username_claim: profile.login, groups_claim: realm_access.roles";
+    let sign_in = SignIn::start(MockBehaviour::default(), keys).await;
+    sign_in.change_token(json!({ "profile": { "login": "a.smith" }, "realm_access": { "roles": ["ops"] } }));
+    let claims = sign_in.ask().await.unwrap();
+    assert_eq!((claims.username.as_str(), claims.groups.concat().as_str()), ("a.smith", "ops"));
+    sign_in.mock.behave(user_info(200, r#"{"sub": "1", "realm_access": {"roles": ["newer"]}}"#));
+    assert_eq!(sign_in.ask().await.unwrap().groups, ["newer"]);
+
+    let sign_in = SignIn::start(user_info(200, r#"{"sub": "1"}"#), "username_claim: email").await;
+    assert_eq!(sign_in.ask().await.unwrap().username, "ann@example.com");
+    sign_in.change_token(json!({ "email_verified": false }));
+    assert_eq!(sign_in.ask().await.unwrap().username, "");
+}
