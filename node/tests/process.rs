@@ -255,6 +255,19 @@ async fn the_sample_configuration_can_be_used() {
 }
 
 #[tokio::test]
+async fn a_misspelled_restriction_fails_configtest() {
+    let folder = tempfile::tempdir().unwrap();
+    let oidc = "oidc: {issuer: 'https://127.0.0.1:9', client_id: hs, allowed_group: [dev]}";
+    fs::write(folder.path().join("c.yaml"), format!("{BASE}dns: {{magic_dns: false}}\n{oidc}\n")).unwrap();
+    for (line, succeeds) in [("configtest -c c.yaml", false), ("serve --migrate-only -c c.yaml", true)] {
+        let output = Command::new(PROGRAM).args(line.split(' ')).current_dir(&folder).output().await.unwrap();
+        let printed = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.success(), succeeds, "{printed}");
+        assert_eq!(printed.matches("did you mean oidc.allowed_groups?").count(), 1, "{printed}");
+    }
+}
+
+#[tokio::test]
 async fn deeply_nested_yaml_is_refused_by_every_command() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("deep.yaml"), "[".repeat(100_000)).unwrap();

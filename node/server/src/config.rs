@@ -59,6 +59,8 @@ pub struct Config {
     /// A bucket for backups, to be opened by whoever runs a real member.
     pub backup: Option<bucket::BucketConfig>,
     pub warnings: Vec<ConfigProblem>,
+    /// Those of the warnings that fail `configtest`: unknown keys below `oidc`. A member starts, and refuses sign-in.
+    pub misspelled: Vec<ConfigProblem>,
     /// Why no cluster can be created with this file; members of an existing cluster do not need it.
     pub not_for_founding: Option<FoundingProblem>,
     /// The part of the file that joining members take over: without the keys of this machine.
@@ -199,6 +201,7 @@ pub fn from_text_at(
             log,
             backup,
             warnings: document.warnings,
+            misspelled: document.misspelled.into_iter().map(|(_, problem)| problem).collect(),
             not_for_founding: None,
             shared,
             values: document.values,

@@ -53,6 +53,8 @@ pub struct Document {
     pub warnings: Vec<ConfigProblem>,
     /// Errors, which prevent the start.
     pub errors: Vec<ConfigProblem>,
+    /// The warnings about unknown keys and variables that may be meant to restrict sign-in, each with its name.
+    pub misspelled: Vec<(String, ConfigProblem)>,
 }
 
 /// What came of each key that was read, as a hash: there are secrets among them.
@@ -104,6 +106,7 @@ impl Document {
             Err(error) => document.error_at(error.line(), &format!("not valid YAML: {error}")),
         }
         document.overlay(env);
+        document.unknown_variables(env);
         document
     }
 
@@ -135,15 +138,41 @@ impl Document {
                 }
                 (None, Value::Mapping(below)) if keys::is_section(&path) => self.take(&path, below, lines),
                 (None, Value::Null) if keys::is_section(&path) => {}
-                (None, _) => {
-                    let hint = match keys::nearest(&path) {
-                        Some(key) => format!("; did you mean {key}?"),
-                        None => String::new(),
-                    };
-                    self.warn_at(line, &format!("unknown key {path}, ignored{hint}"));
-                }
+                (None, _) => self.unknown_key(path, line),
             }
         }
+    }
+
+    fn unknown_key(&mut self, path: String, line: Option<usize>) {
+        let nearest = keys::nearest(&path);
+        // A restriction with the wrong indentation lies outside the section.
+        if path.starts_with("oidc.") || nearest.is_some_and(|key| key.starts_with("oidc.allowed_")) {
+            let text = misspelled(&format!("key {path}"), nearest);
+            self.note_misspelled(path, ConfigProblem { place: self.file.clone(), line, text });
+        } else {
+            let hint = nearest.map(|key| format!("; did you mean {key}?")).unwrap_or_default();
+            self.warn_at(line, &format!("unknown key {path}, ignored{hint}"));
+        }
+    }
+
+    /// Only restrictions are looked for: Kubernetes sets variables such as `HEADSCALE_OIDC_PORT` for its services.
+    fn unknown_variables(&mut self, env: &BTreeMap<String, String>) {
+        for (name, prefix) in env.keys().flat_map(|name| ENV_PREFIXES.map(|prefix| (name, prefix))) {
+            let Some(key) = name.strip_prefix(prefix).and_then(|rest| rest.strip_prefix("OIDC_")) else { continue };
+            let path = format!("oidc.{}", key.to_lowercase());
+            if key.starts_with("ALLOW") && keys::find(&path).is_none() {
+                let nearest =
+                    keys::nearest(&path).map(|key| format!("{prefix}{}", key.to_uppercase().replace('.', "_")));
+                let (place, text) =
+                    (format!("environment variable {name}"), misspelled("variable", nearest.as_deref()));
+                self.note_misspelled(name.clone(), ConfigProblem { place, line: None, text });
+            }
+        }
+    }
+
+    fn note_misspelled(&mut self, name: String, problem: ConfigProblem) {
+        self.warnings.push(problem.clone());
+        self.misspelled.push((name, problem));
     }
 
     fn overlay(&mut self, env: &BTreeMap<String, String>) {
@@ -379,6 +408,11 @@ impl Document {
     fn warn_at(&mut self, line: Option<usize>, text: &str) {
         self.warnings.push(ConfigProblem { place: self.file.clone(), line, text: text.to_owned() });
     }
+}
+
+fn misspelled(what: &str, nearest: Option<&str>) -> String {
+    let advice = nearest.map_or("remove it".to_owned(), |key| format!("did you mean {key}?"));
+    format!("unknown {what}: it may be meant as a restriction, so sign-in with the login provider is refused; {advice}")
 }
 
 /// On which line each key of a block-style file stands, by dotted lower-case path. The first one wins.

@@ -412,6 +412,7 @@ pub const RETIRED: &[(&str, Retired)] = &[
     ("node_update_check_interval", Removed { why: "map updates are sent at once", refused: false }),
     ("dns.use_username_in_magic_dns", Removed { why: "names never contain the user", refused: true }),
     ("dns_config.use_username_in_magic_dns", Removed { why: "names never contain the user", refused: true }),
+    ("oidc.domain_map", Removed { why: "users are not derived from mail domains", refused: false }),
     ("oidc.strip_email_domain", Removed { why: "a user is named as the provider names them (preferred_username)", refused: true }),
     ("oidc.map_legacy_users", Removed { why: "users are known by the provider's own id, never by name", refused: true }),
     ("ip_prefixes", Renamed { to: "prefixes.v4 and prefixes.v6", refused: true }), // migrate.rs converts the list

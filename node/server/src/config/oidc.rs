@@ -40,7 +40,7 @@ pub fn read(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>
         },
         username_claim: d.text("oidc.username_claim").unwrap_or_default(),
         groups_claim: d.text("oidc.groups_claim").unwrap_or_default(),
-        misspelled: Vec::new(),
+        misspelled: d.misspelled.iter().map(|(name, _)| name.clone()).collect(),
         email_verified_required: d.flag("oidc.email_verified_required"),
         use_expiry_from_token: d.flag("oidc.use_expiry_from_token"),
         pkce: pkce(d),

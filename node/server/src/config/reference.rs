@@ -73,6 +73,9 @@ with values to copy.
 | apply a changed file | `systemctl reload hsraft` on each member; the log names the keys that need a restart |
 | convert a file of Headscale 0.22 to 0.28 | `hsraft config migrate FILE` |
 
+An unknown key is a warning. Below `oidc` it may be a misspelled restriction, so it is an error for `hsraft configtest`. A member
+still starts with it, refuses sign-in with the login provider, and names the key in `hsraft status` until it is restarted without it.
+
 A single value can come from the environment, which wins over the file: `HSRAFT_` or `HEADSCALE_`, then the key in capitals with
 underscores for dots, such as `HSRAFT_CLUSTER_NAME`. Lists are words separated by blanks or commas.
 

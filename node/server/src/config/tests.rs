@@ -377,3 +377,30 @@ fn named_files_are_read_as_saved_or_refused_with_cause_and_line() {
         assert!(refused.contains(message), "{refused}");
     }
 }
+
+#[test]
+fn unknown_keys_below_oidc_are_noted_and_do_not_stop_a_start() {
+    let file = |more: &str| format!("{ACME}oidc:\n  issuer: https://idp.example.com\n  client_id: hs\n{more}\n");
+    for (more, name, advice) in [
+        ("  allowed_group: [dev]", "oidc.allowed_group", "did you mean oidc.allowed_groups?"),
+        ("  console: {admins: [a@example.com]}", "oidc.console.admins", "did you mean oidc.console.admin?"),
+        ("  something_else_entirely:", "oidc.something_else_entirely", "remove it"),
+        ("allowed_users: [a@example.com]", "allowed_users", "did you mean oidc.allowed_users?"),
+    ] {
+        let config = read(&file(more)).unwrap();
+        let text = config.misspelled[0].to_string();
+        assert!(text.starts_with(&format!("c.yaml:8: unknown key {name}: ")) && text.ends_with(advice), "{text}");
+        assert_eq!(config.options.oidc.unwrap().misspelled, [name]);
+    }
+    for more in ["  domain_map: {'.*': a}", "  extra_params: {any: thing}", "unknown: 1"] {
+        assert!(read(&file(more)).unwrap().misspelled.is_empty(), "{more}");
+    }
+    assert!(problems(&file("  expiry: 1d")).contains("write node.expiry"));
+    assert_eq!(read(&format!("{ACME}oidc: {{isuer: https://idp.example.com}}")).unwrap().misspelled.len(), 1);
+
+    let names = ["HEADSCALE_OIDC_ALLOWED_GROUP", "HEADSCALE_OIDC_ALLOWED_USERS", "HEADSCALE_OIDC_PORT"];
+    let env = names.map(|name| (name.to_owned(), "x".to_owned())).into();
+    let config = from_text(&file(""), "c.yaml", Path::new("/"), &env, &|_| None).unwrap();
+    assert!(config.misspelled[0].text.ends_with("did you mean HEADSCALE_OIDC_ALLOWED_GROUPS?"));
+    assert_eq!(config.options.oidc.unwrap().misspelled, names[..1]);
+}

@@ -62,6 +62,7 @@ const AGAIN_LAST: Duration = Duration::from_secs(60);
 
 /// Lines of `hsraft status`. They are separate because a provider that can be discovered may still fail every sign-in.
 const DISCOVERY: &str = "the login provider (oidc.issuer)";
+const CONFIGURATION: &str = "the section oidc";
 const SIGN_IN: &str = "sign-in at the login provider";
 
 /// Why a sign-in failed at the provider.
@@ -216,6 +217,19 @@ impl Provider {
     /// From now on failures are lines of `hsraft status`.
     pub fn report_to(&self, cluster: Cluster) {
         self.cluster.get_or_init(|| cluster);
+        self.report(CONFIGURATION, self.misspelling().as_deref());
+    }
+
+    /// Why nobody signs in at this member, if so.
+    fn misspelling(&self) -> Option<String> {
+        let keys = &self.options.misspelled;
+        (!keys.is_empty()).then(|| {
+            format!(
+                "sign-in is switched off because the configuration has an unknown key that may be meant as a restriction \
+                 ({}); correct it (hsraft configtest) and restart the member",
+                keys.join(", ")
+            )
+        })
     }
 
     fn report(&self, service: &'static str, failure: Option<&str>) {
@@ -325,6 +339,10 @@ impl Provider {
 
     /// Trades a code for who it is. The claims are complete: they replace what is stored about the person.
     pub async fn ask(&self, question: &AuthRequest<'_>, code: &str) -> Result<Claims, ProviderError> {
+        // Not in `address`: the sign-in may have begun at another member.
+        if let Some(why) = self.misspelling() {
+            return Err(ProviderError::NotProved(why));
+        }
         let _slot = self.exchanges.try_acquire().map_err(|_| ProviderError::Busy)?;
         let mut metadata = self.metadata().await?;
         let mut client = self.client(&metadata, question.redirect)?;

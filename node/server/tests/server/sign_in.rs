@@ -457,6 +457,19 @@ async fn failures_of_the_provider_change_nothing_and_show_in_the_status() {
     end(vec![member]).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_with_a_misspelled_restriction_lets_nobody_sign_in() {
+    let (mock, _stop) = provider().await;
+    let misspelled = vec!["oidc.allowed_group".to_owned()];
+    let member = Member::start_with(|options| options.oidc = Some(OidcOptions { misspelled, ..oidc(&mock) })).await;
+    failures_become(&member, |text| text.contains("oidc.allowed_group")).await;
+    let (_, path) = knock(&Machine::new(1, "laptop"), &member).await;
+    let (back, cookie) = there(&mock, &member, &path).await;
+    let page = get(&member, &back, &cookie).await;
+    assert!(page.status == 403 && page.body.contains("oidc.allowed_group"), "{page:?}");
+    end(vec![member]).await;
+}
+
 /// A whole sign-in to the console.
 async fn console(mock: &MockProvider, member: &Member, user: MockUser) -> Answer {
     mock.queue(user);
