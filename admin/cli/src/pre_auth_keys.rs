@@ -98,6 +98,9 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
                 }
                 made => made?,
             };
+            if needs_approval && reply.pre_auth_key.created_by.is_none() {
+                ctx.output.warn(&["this member runs an older version, which ignores --needs-approval".to_owned()]);
+            }
             let key = &reply.pre_auth_key.key;
             ctx.output.show(&reply.pre_auth_key, || format!("{key}\n"))?;
             if ctx.output.format == Format::Human {

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// What the secret of a webhook starts with.
-const SECRET: &str = "hswhsec-";
+const SECRET: &str = api::secrets::WEBHOOK;
 
 /// Where to, and of what.
 #[derive(Default, Deserialize)]

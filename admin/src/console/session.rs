@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// What a session's text starts with.
-const TOKEN: &str = "hscs-";
+const TOKEN: &str = api::secrets::CONSOLE_SESSION;
 /// Longer texts are never valid.
 const TOKEN_BYTES_MAX: usize = 4_096;
 /// A working day. The page renews it as long as it is open and its API key holds.

@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
-use api::key_format;
+use api::{key_format, secrets};
 use axum::{
     Json as Reply,
     extract::{ConnectInfo, Request},
@@ -28,13 +28,13 @@ use crate::{
 };
 
 /// What a token starts with.
-pub const TOKEN: &str = "hskey-oauthtok-";
+pub const TOKEN: &str = secrets::OAUTH_TOKEN;
 
 /// What a client's secret starts with; the rest is as in an API key.
-pub const CLIENT: &str = "hskey-client-";
+pub const CLIENT: &str = secrets::OAUTH_CLIENT;
 
 /// The same for Tailscale's clients, which take it for an auth key and fetch a key with it (`feature/oauthkey`).
-pub const CLIENTS_OWN: &str = "tskey-client-";
+pub const CLIENTS_OWN: &str = secrets::TAILSCALE_OAUTH_CLIENT;
 
 pub const NOT_FOR_MEMBERS: &str = "this API key is restricted to the objects of its user and cannot use /api/v2";
 

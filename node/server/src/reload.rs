@@ -55,6 +55,9 @@ impl Server {
         let state = cluster.confirm().await.unwrap_or_else(|_| cluster.latest());
         // What older members could not hold waits, and holds up nothing else.
         let level = state.feature_level();
+        for key in new.oidc.iter().flat_map(|oidc| &oidc.misspelled) {
+            report.refused.push(format!("the rules below oidc ({key} is unknown; see: hsraft configtest)"));
+        }
         let mut file = tasks::shared_settings(new);
         self.settings_file.replace(file.clone());
         let mut merged = self.settings_file.merged(&state);

@@ -192,7 +192,7 @@ fn extra_records(document: &mut Document, read: ReadFile<'_>) -> Vec<state_machi
             return Vec::new();
         }
         (Some(value), None) => ("dns.extra_records", value),
-        (None, Some(text)) => match serde_yaml_ng::from_str(&text) {
+        (None, Some(text)) => match api::yaml::parse(&text) {
             Ok(value) => ("dns.extra_records_path", value),
             Err(error) => {
                 document.wrong("dns.extra_records_path", &format!("the file is not JSON: {error}"));

@@ -35,9 +35,10 @@ type Fields = BTreeMap<String, Value>;
 /// For each setting that has a value, a hash of it.
 type Hashes = BTreeMap<String, u64>;
 
-/// The shared settings of a file.
+/// The shared settings of a file. With an unknown key below `oidc` its rules may lack a restriction, and do not count.
 pub fn shared_settings(options: &Options) -> Settings {
-    Settings { oidc: options.oidc.as_ref().map(rules::of_file), ..options.settings.clone() }
+    let oidc = options.oidc.as_ref().filter(|oidc| oidc.misspelled.is_empty());
+    Settings { oidc: oidc.map(rules::of_file), ..options.settings.clone() }
 }
 
 /// What differs, one line a key: `base_domain: the cluster has "a", the file has "b"`.
@@ -170,7 +171,9 @@ fn settle(cluster: &Settings, file: &Settings, said: &mut Hashes) {
     let pending = pairs(cluster, &merge(cluster, file, said));
     let now = hashes(&fields(file));
     let keys: BTreeSet<String> = said.keys().chain(now.keys()).cloned().collect();
-    for key in keys.into_iter().filter(|key| !pending.contains_key(key)) {
+    for key in
+        keys.into_iter().filter(|key| !pending.contains_key(key) && (file.oidc.is_some() || !key.starts_with(OIDC)))
+    {
         let hash = now.get(&key).copied();
         set(said, key, hash);
     }
