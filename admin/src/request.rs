@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, convert::Infallible, ops::Deref};
 use axum::{
     body::Body,
     extract::{FromRequest, FromRequestParts, Request},
-    http::request::Parts,
+    http::{Method, request::Parts},
 };
 use http_body_util::{BodyExt, Limited};
 use serde::de::DeserializeOwned;
@@ -165,6 +165,10 @@ impl<S: Sync> FromRequestParts<S> for Query {
         let mut values = BTreeMap::new();
         for (name, value) in url::form_urlencoded::parse(text.as_bytes()) {
             values.entry(name.into_owned()).or_insert(value.into_owned());
+        }
+        // A member's lists are always its own, whichever user they ask for.
+        if parts.method == Method::GET && parts.extensions.get::<Caller>().is_some_and(|it| it.rights.is_member()) {
+            values.retain(|name, _| !matches!(name.as_str(), "user" | "id" | "name" | "email"));
         }
         Ok(Query(values))
     }

@@ -119,11 +119,11 @@ http:
 #   client_secret_path: /etc/hsraft/oidc-secret
 #   # Requested scopes.
 #   scope: [openid, profile, email]
-#   # Allowed domains of mail addresses; empty: all.
+#   # Allowed domains of mail addresses; empty: all. (shared)
 #   allowed_domains: [example.com]
-#   # Groups, one of which is required; empty: none.
+#   # Groups, one of which is required; empty: none. (shared)
 #   allowed_groups: []
-#   # Allowed mail addresses; empty: all.
+#   # Allowed mail addresses; empty: all. (shared)
 #   allowed_users: []
 
 logtail:

@@ -49,7 +49,7 @@ pub async fn admit(
         false => auth::authenticate(api, credential, from, path).await?.1,
     };
     let rights = &caller.rights;
-    let is_member = rights.own.is_some() && rights.is_limited() && rights.delegation.is_none();
+    let is_member = rights.is_member();
     let closed = match interface {
         Interface::RestV1 | Interface::Grpc if rights.client_tags.is_some() => {
             Some("this is the secret of an OAuth client, which only /api/v2 accepts")

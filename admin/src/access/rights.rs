@@ -101,6 +101,11 @@ impl Rights {
         self.read == Scopes::NONE
     }
 
+    /// Whether it has only the objects of its user.
+    pub fn is_member(&self) -> bool {
+        self.own.is_some() && self.is_limited() && self.delegation.is_none()
+    }
+
     /// Whether it may use a route at all.
     pub fn admit(&self, need: Permission) -> Result<(), ApiError> {
         let has = if need.writes { self.write } else { self.read };

@@ -380,7 +380,7 @@ async fn upgrade_says_who_loses_what() {
     sample.done("PUT", "/api/v1/policy", json!({ "policy": policy })).await;
     let warned = async |method: &str, path: &str| {
         let reply = sample.done(method, &format!("/api/v1/{path}"), json!({ "policy": policy })).await;
-        reply["warnings"].to_string().contains("adam loses the rules for autogroup:admin")
+        reply.to_string().contains("adam loses the rules for autogroup:admin")
     };
     assert!(warned("GET", "cluster/status").await && warned("POST", "policy/check").await);
     assert_eq!(

@@ -36,6 +36,8 @@ const FIRST_STATE_TIMEOUT: Duration = Duration::from_secs(600);
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// What stopping may take beyond [`ServerLimits::drain`].
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(7);
+/// How long a start waits for the cluster to store what the file says.
+const SETTINGS_TIMEOUT: Duration = Duration::from_secs(3);
 /// For telling the cluster which streams have ended.
 const TASKS_END_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -126,7 +128,11 @@ impl Server {
         );
         let settings_file = tasks::SettingsFile::new(&cluster, tasks::shared_settings(&options));
         let stored = settings_file.clone().store_at_start(options.name.clone());
-        tasks.spawn(closing.stop.clone().run_until_cancelled_owned(stored));
+        let stored = tasks.spawn(closing.stop.clone().run_until_cancelled_owned(stored));
+        if settings_file.is_new() {
+            // So that a start that has ended has applied an edited rule. Without a quorum the task goes on by itself.
+            drop(tokio::time::timeout(SETTINGS_TIMEOUT, stored).await);
+        }
         // The secrets in it have been used.
         let options = Options { noise_private: None, start: MemberStart::Continue, ..options };
         Ok(Server {

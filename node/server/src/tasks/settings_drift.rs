@@ -79,6 +79,13 @@ impl SettingsFile {
         (file, stored.filter(|hashes| !hashes.is_empty()).unwrap_or(said))
     }
 
+    /// Whether the cluster can store what the file says, and has something else.
+    pub fn is_new(&self) -> bool {
+        let state = self.cluster.latest();
+        let says = hashes(&fields(&self.read(&state).0));
+        state.has(Feature::FileSettings) && state.member(self.cluster.me()).is_none_or(|row| row.file_hashes != says)
+    }
+
     /// The cluster's settings with the edits of the file.
     pub fn merged(&self, state: &State) -> Settings {
         let (file, said) = self.read(state);

@@ -12,6 +12,7 @@ mod old_keys;
 mod one_member;
 mod policy_file;
 mod relay;
+mod settings_file;
 mod sign_in;
 mod small_questions;
 mod ssh_check;

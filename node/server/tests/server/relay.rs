@@ -2,6 +2,7 @@
 
 use node::options::EmbeddedRelayOptions;
 use serde_json::json;
+use state_machine::{Command, NodeId, Timestamp, UserId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::common::{Machine, Member, within};
@@ -105,5 +106,29 @@ async fn relay_clients_do_not_lock_their_address_out() {
     }
     assert!(member.get("/key?v=130").await.starts_with("HTTP/1.1 200 "));
     drop(clients);
+    within(member.server.drain()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn expired_and_suspended_nodes_are_disconnected() {
+    let member = Member::start_with(with_relay).await;
+    let key = derp::PrivateKey::generate(&member.world.entropy);
+    let laptop = Machine { node_key: key.public(), ..Machine::new(1, "laptop") };
+    laptop.enter(&mut laptop.dial(&member).await, &member.auth_key().await).await;
+    let connect = async || {
+        let stream = member.world.net.connect(&member.server.client_addr().to_string()).await.unwrap();
+        derp::client::DerpClient::connect(stream, &key, &Default::default(), &member.world.entropy).await
+    };
+    let (node, user) = (NodeId(1), UserId(1));
+    for (take, give) in [
+        (Command::SuspendUser { user }, Command::RestoreUser { user }),
+        (Command::SetNodeExpiry { node, expiry: Some(Timestamp(0)) }, Command::SetNodeExpiry { node, expiry: None }),
+    ] {
+        let mut client = connect().await.unwrap();
+        member.done(take).await;
+        within(async { while client.next().await.is_ok() {} }).await;
+        assert!(connect().await.is_err());
+        member.done(give).await;
+    }
     within(member.server.drain()).await;
 }

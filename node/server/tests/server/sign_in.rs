@@ -505,6 +505,8 @@ async fn every_member_follows_the_clusters_rules_and_every_answer_counts() {
     within(lax.server.cluster().watch().wait_for(has_settled)).await.unwrap();
     let in_groups =
         |groups: &[&str]| MockUser { groups: groups.iter().map(|group| (*group).into()).collect(), ..ann() };
+    // The provider begins with its configured user.
+    there(&mock, &lax, "/oidc/console").await;
     assert_eq!(console(&mock, &lax, in_groups(&[])).await.status, 401);
 
     let cookie = console(&mock, &lax, in_groups(&["/dev", "/ops"])).await.cookie();

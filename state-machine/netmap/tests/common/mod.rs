@@ -82,6 +82,9 @@ impl Tailnet {
     }
 
     pub fn key(&mut self, user: Option<UserId>, tags: &[&str], ephemeral: bool) -> String {
+        if let Some(user) = user.filter(|user| self.state.user(*user).is_some_and(|user| user.suspended)) {
+            self.must(Command::RestoreUser { user });
+        }
         self.counter += 1;
         let prefix = format!("key{:09}", self.counter);
         let tags = tags.iter().map(|tag| tag.to_string()).collect();

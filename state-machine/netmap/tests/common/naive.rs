@@ -215,7 +215,7 @@ fn node(state: &State, row: &Node, routes: &[IpNet], primary: &[IpNet]) -> Value
         "Hostinfo": shown,
         "Created": row.created_at.to_string(),
         "Online": presence.online,
-        "MachineAuthorized": !row.unapproved,
+        "MachineAuthorized": !row.unapproved && !is_suspended(state, row),
     });
     let mut set = |name: &str, value: Value| _ = node.as_object_mut().unwrap().insert(name.into(), value);
     if let Some(expiry) = row.expiry {
