@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { onMount, type Component } from 'svelte';
+  import { onMount, untrack, type Component } from 'svelte';
   import { lang } from './i18n/index.svelte';
   import Head from './parts/Head.svelte';
   import Notices from './parts/Notices.svelte';
@@ -15,6 +15,8 @@
   const KEEP_AFTER = 300;
   const t = $derived(lang.t);
   const page = $derived(router.route.section === 'machines' && router.route.id ? 'machine' : router.route.section);
+  const isOpen = $derived(session.may.open(page));
+  const hasStream = $derived(session.may.read('cluster'));
   let shown = $state.raw<{ key: string; View: Component } | null>(null);
   let isMissing = $state(false);
   let isStarted = false;
@@ -32,7 +34,14 @@
 
   $effect(() => {
     void router.route.id;
-    if (session.phase === 'in') void show(page);
+    if (session.phase !== 'in') return;
+    if (isOpen) void show(page);
+    else location.replace('#/machines');
+  });
+
+  $effect(() => {
+    void hasStream;
+    if (session.phase === 'in') untrack(() => cluster.follow());
   });
 
   $effect(() => {

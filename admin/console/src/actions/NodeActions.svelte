@@ -13,13 +13,19 @@
   /** What can be done with machines, one or many. */
   let { nodes, ondone = () => {} }: { nodes: Node[]; ondone?: (isGone: boolean) => void } = $props();
   const t = $derived(lang.t);
-  const isOwn = $derived(session.info?.role === 'user');
+  const may = $derived(session.may);
+  // The server refuses a whole request if one of its machines is out of reach.
+  const mayAdminister = $derived(nodes.every((node) => may.administerNode(node)));
+  const mayChange = $derived(nodes.every((node) => may.changeNode(node)));
+  const mayTag = $derived(mayAdminister && may.tags('devices:core')?.length !== 0);
+  const mayMove = $derived(mayAdminister && (may.write('devices:core') || may.manages?.users.length !== 0));
+  const mayExpire = $derived(mayAdminister || (mayChange && nodes.some((node) => !node.expired)));
   let open = $state<'' | 'tags' | 'owner' | 'key' | 'delete'>('');
 
   const routers = $derived(
     nodes.filter((node) => node.offeredRoutes.some((route) => !node.approvedRoutes.includes(route))),
   );
-  const waiting = $derived(nodes.filter((node) => node.unapproved));
+  const waiting = $derived(nodes.filter((node) => node.unapproved && may.administerNode(node)));
 
   function approveRoutes() {
     const line = (node: Node) => {
@@ -41,14 +47,14 @@
 </script>
 
 <div class="row" role="group" aria-label={t.common.actions}>
-  {#if waiting.length > 0 && !isOwn}<Deed kind="main" onclick={approve}>{t.actions.approve}</Deed>{/if}
-  {#if routers.length > 0 && !isOwn}<Deed onclick={approveRoutes}>{t.actions.approveRoutes}</Deed>{/if}
-  {#if !isOwn}
-    <Deed onclick={() => (open = 'tags')}>{t.actions.tags}</Deed>
-    <Deed onclick={() => (open = 'owner')}>{t.actions.owner}</Deed>
-  {/if}
-  <Deed onclick={() => (open = 'key')}>{t.actions.key}</Deed>
-  <Deed kind="danger" onclick={() => (open = 'delete')}>{t.common.delete}</Deed>
+  {#if waiting.length > 0}<Deed kind="main" onclick={approve}>{t.actions.approve}</Deed>{/if}
+  {#if routers.length > 0 && may.write('devices:routes')}<Deed onclick={approveRoutes}>
+      {t.actions.approveRoutes}
+    </Deed>{/if}
+  {#if mayTag}<Deed onclick={() => (open = 'tags')}>{t.actions.tags}</Deed>{/if}
+  {#if mayMove}<Deed onclick={() => (open = 'owner')}>{t.actions.owner}</Deed>{/if}
+  {#if mayExpire}<Deed onclick={() => (open = 'key')}>{t.actions.key}</Deed>{/if}
+  {#if mayChange}<Deed kind="danger" onclick={() => (open = 'delete')}>{t.common.delete}</Deed>{/if}
 </div>
 
 {#if open === 'tags'}

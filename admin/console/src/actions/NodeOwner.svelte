@@ -7,6 +7,7 @@
   import Loading from '../parts/Loading.svelte';
   import { allUsers, changeNodes, counted } from '../state/nodes';
   import { resource } from '../state/resource.svelte';
+  import { session } from '../state/session.svelte';
   import { commands } from '../text/commands';
 
   let { nodes: given, onclose }: { nodes: Node[]; onclose: () => void } = $props();
@@ -15,7 +16,10 @@
   const users = resource(allUsers, ['user']);
   let user = $state(nodes[0]?.user?.id ?? '');
   const untagged = nodes.filter((node) => node.tags.length === 0);
-  const name = $derived(users.value?.find((one) => one.id === user)?.name ?? '');
+  const owners = $derived(
+    (users.value ?? []).filter((one) => !one.suspended && session.may.actFor('devices:core', one)),
+  );
+  const name = $derived(owners.find((one) => one.id === user)?.name ?? '');
   const line = $derived(
     commands(
       untagged.map(({ id }) => id),
@@ -27,7 +31,7 @@
 <FormDialog
   title={t.actions.ownerTitle(counted(nodes))}
   submit={t.common.save}
-  isReady={user !== '' && untagged.length > 0}
+  isReady={name !== '' && untagged.length > 0}
   action={() => changeNodes(untagged, { user }, (count) => t.actions.ownerDone(count, name), line)}
   {onclose}
   command={line}
@@ -35,15 +39,13 @@
   {#if untagged.length < nodes.length}<p class="soft">{t.actions.ownerTagged}</p>{/if}
   {#if untagged.length > 0}
     <Loading of={users}>
-      {#snippet children(all)}
-        <Field label={t.machines.owner}>
-          <select bind:value={user}>
-            {#each all as one (one.id)}<option value={one.id}>
-                {one.name}{one.displayName ? ` (${one.displayName})` : ''}
-              </option>{/each}
-          </select>
-        </Field>
-      {/snippet}
+      <Field label={t.machines.owner}>
+        <select bind:value={user}>
+          {#each owners as one (one.id)}<option value={one.id}>
+              {one.name}{one.displayName ? ` (${one.displayName})` : ''}
+            </option>{/each}
+        </select>
+      </Field>
     </Loading>
   {/if}
 </FormDialog>

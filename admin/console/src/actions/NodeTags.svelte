@@ -6,9 +6,9 @@
   import FormDialog from '../parts/FormDialog.svelte';
   import TagInput from '../parts/TagInput.svelte';
   import { NODES, changeNodes, counted } from '../state/nodes';
-  import { client } from '../state/session.svelte';
+  import { client, session } from '../state/session.svelte';
   import { commands } from '../text/commands';
-  import { isTag, wrongTag } from '../text/tags';
+  import { tagProblem } from '../text/tags';
 
   let { nodes: given, onclose }: { nodes: Node[]; onclose: () => void } = $props();
   // What was selected when the form was opened, whatever the list does meanwhile.
@@ -18,6 +18,7 @@
   let add = $state<string[]>([]);
   let remove = $state<string[]>([]);
   let known = $state<string[]>([]);
+  const allowed = session.may.tags('devices:core');
   let input: TagInput;
 
   void client.get<NodePage>(`${NODES}?limit=1&facets=true`).then(
@@ -48,10 +49,10 @@
     <TagInput
       bind:this={input}
       bind:values={add}
-      known={known.filter((tag) => !present.includes(tag) || nodes.length > 1)}
+      known={(allowed ?? known).filter((tag) => !present.includes(tag) || nodes.length > 1)}
       label={t.actions.tagsAdd}
       placeholder="tag:web"
-      check={(word) => (isTag(word) ? '' : wrongTag(t, word))}
+      check={(word) => tagProblem(t, word, allowed)}
     />
   </Field>
   {#if present.length > 0}
@@ -61,7 +62,7 @@
         <label class="tick"><input type="checkbox" value={tag} bind:group={remove} /><bdi>{tag}</bdi></label>
       {/each}
     </fieldset>
-  {:else if known.length === 0}
+  {:else if (allowed ?? known).length === 0}
     <p class="soft">{t.actions.tagsNone}</p>
   {/if}
 </FormDialog>

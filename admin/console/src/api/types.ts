@@ -8,15 +8,35 @@ export interface Endpoint {
   url: string;
 }
 
-export type Role = 'admin' | 'read_only' | 'user';
+export type Role = 'owner' | 'admin' | 'network-admin' | 'it-admin' | 'delegated-admin' | 'auditor' | 'member';
+
+export type KeyRole = 'admin' | 'network_admin' | 'it_admin' | 'read_only' | 'user' | 'personal' | 'oauth_client';
+
+/** What a delegated administrator manages; users by id. */
+export interface Managed {
+  users: string[];
+  tags: string[];
+}
+
+export interface SessionRights {
+  role: Role;
+  /** Scopes, for all objects. */
+  read: string[];
+  write: string[];
+  /** It manages the machines and pre-auth keys of its user. */
+  selfService: boolean;
+  manages: Managed | null;
+}
 
 export interface Session {
   token: string;
   expiresAt: string;
-  role: Role;
+  role: 'admin' | 'network_admin' | 'it_admin' | 'delegated_admin' | 'read_only' | 'user';
+  /** Older members send none. */
+  rights?: SessionRights;
   /** Who is signed in: an API key's prefix or a person's name. */
   name: string;
-  /** Whose machines a session of role `user` may see. */
+  /** The user for whom it acts. */
   user: UserName | null;
   now: string;
   serverUrl: string;
@@ -37,6 +57,19 @@ export interface User extends UserName {
   displayName: string;
   email: string;
   provider: string;
+  /** Older members send none of these four. */
+  role?: Role;
+  roleFromProvider?: boolean;
+  manages?: Managed;
+  suspended?: boolean;
+}
+
+export interface SuspendedUser {
+  /** Keys that the user created and that do not depend on the user. */
+  programKeys: { kind: string; id: string; prefix: string; description: string; expired: boolean }[];
+  /** Names of tagged machines that the user added. */
+  taggedNodes: string[];
+  warnings?: string[];
 }
 
 export interface Node {
@@ -57,6 +90,8 @@ export interface Node {
   ephemeral: boolean;
   /** It waits for an administrator. */
   unapproved: boolean;
+  /** Its user is suspended. */
+  suspended?: boolean;
   offeredRoutes: string[];
   approvedRoutes: string[];
   /** Routes that lead through this machine now. */
@@ -155,6 +190,12 @@ export interface SshCheck {
   createdAt: Moment;
 }
 
+export interface KeyCreator {
+  /** As in the log. */
+  name: string;
+  user: string | null;
+}
+
 export interface PreAuthKey {
   id: string;
   user: UserName | null;
@@ -166,6 +207,10 @@ export interface PreAuthKey {
   expiration: Moment;
   createdAt: Moment;
   aclTags: string[];
+  description?: string;
+  /** False: its machines wait for approval, where the settings ask for that. */
+  preauthorized?: boolean;
+  createdBy?: KeyCreator;
 }
 
 export interface ApiKey {
@@ -176,7 +221,13 @@ export interface ApiKey {
   expiration: Moment;
   createdAt: Moment;
   lastSeen: Moment;
-  role: Role;
+  role: KeyRole;
+  /** The name of the user for whom it acts. */
+  user?: string;
+  /** Of an OAuth client. */
+  scopes?: string[];
+  description?: string;
+  createdBy?: KeyCreator;
 }
 
 export interface Route {

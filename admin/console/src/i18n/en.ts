@@ -76,9 +76,6 @@ export const en = {
     shortcuts: 'Keyboard shortcuts',
     signOut: 'Sign out',
     signedInAs: (name: string) => `Signed in as ${name}`,
-    roleAdmin: 'administrator',
-    roleReadOnly: 'read only',
-    roleUser: 'own machines only',
     skip: 'Skip to content',
     waiting: (count: number) => `${count} waiting`,
     live: 'live',
@@ -105,7 +102,6 @@ export const en = {
     startMissing: (names: string) =>
       `Check these members and the network to them, and start those that are stopped: ${names}. Connected machines keep working.`,
     tryingMembers: 'All members are being tried; this page reconnects by itself.',
-    readOnly: 'Your key is read only',
     reasons: 'Needs attention',
     notes: 'Recommendations',
     silent: (name: string, span: string) => `${name} has not responded for ${span}`,
@@ -164,6 +160,7 @@ export const en = {
     empty: 'No machines yet',
     emptyNext: 'Create a key, run one command on the machine, and it appears here.',
     keys: 'Arrow keys move, space selects, Enter opens',
+    suspended: 'User suspended',
   },
 
   actions: {
@@ -200,6 +197,8 @@ export const en = {
     renamed: (before: string, after: string) => `${before} is now ${after}`,
     undone: 'Undone',
     partly: (done: number, refused: number) => `${s(done, 'machine')} changed, ${refused} refused`,
+    tagsOnly: (tags: string) => `You can use only these tags: ${tags}`,
+    keySooner: 'You can only shorten the expiry, and cannot undo that. To extend it, log in again on the machine.',
   },
 
   machine: {
@@ -246,6 +245,7 @@ export const en = {
     warnings: 'The client reports',
     waits: 'This machine awaits approval. Until then other machines do not see it.',
     expired: 'The key has expired: the machine has to log in again.',
+    suspended: 'Its user is suspended: the machine has no access until the user is restored.',
   },
 
   add: {
@@ -311,6 +311,32 @@ export const en = {
     nothingWaits: 'Nothing is waiting.',
     unknownMachine: 'Unnamed machine',
     again: 'known machine',
+    longest: 'As long as allowed',
+    needsApproval: 'Needs approval, if machine approval is on in the settings',
+    ownKeys: 'You can have 20 valid keys, each for at most 90 days. They do not skip machine approval.',
+    approveByOthers: 'Its routes await approval by an administrator.',
+    notForUser: (name: string) => `You cannot add machines for ${name}: the user is suspended or beyond your role.`,
+  },
+
+  roles: {
+    names: {
+      owner: 'Owner',
+      admin: 'Administrator',
+      'network-admin': 'Network admin',
+      'it-admin': 'IT admin',
+      'delegated-admin': 'Delegated admin',
+      auditor: 'Auditor',
+      member: 'Member',
+    },
+    texts: {
+      owner: 'Everything, including appointing and removing owners.',
+      admin: 'Everything except appointing and removing owners.',
+      'network-admin': 'Changes the policy, DNS and routes; sees everything.',
+      'it-admin': 'Manages users, machines and keys; sees everything.',
+      'delegated-admin': 'Manages machines and pre-auth keys of chosen users and tags, and suspends these users.',
+      auditor: 'Sees everything and changes nothing.',
+      member: 'Manages only their own machines and pre-auth keys.',
+    },
   },
 
   users: {
@@ -335,12 +361,49 @@ export const en = {
     emptyNext: 'Users own machines. They are created automatically at their first login with the login provider.',
     search: 'Search users',
     nothing: 'No user matches',
+    role: 'Role…',
+    roleTitle: (name: string) => `Role of ${name}`,
+    roleDone: (name: string, role: string) => `${name} now has the role ${role}`,
+    roleOwn: 'This is your own role. You may not be able to change it back.',
+    roleOfProvider:
+      'The role comes from the login provider. A role set here replaces it; Member lasts only until the next sign-in.',
+    fromProvider: 'from the login provider',
+    managedUsers: 'Managed users',
+    managedTags: 'Managed tags',
+    notMember: (name: string) => `${name} is not another user with the role Member`,
+    suspended: 'suspended',
+    suspend: 'Suspend…',
+    suspendTitle: (name: string) => `Suspend ${name}?`,
+    suspendText:
+      'The user’s machines lose all access at once. Sessions end, and the user’s own keys and sign-in are refused.',
+    suspendKeeps:
+      'Nothing is deleted, and the user can be restored. Tagged machines and keys created for programs keep working; they are listed next.',
+    suspendForGood: 'Your role cannot restore this user; an administrator can.',
+    suspendOwn: 'This is you: you will be signed out, and somebody else has to restore you.',
+    suspendSubmit: 'Suspend',
+    suspendDone: (name: string) => `${name} is suspended`,
+    programKeys: 'Keys created for programs',
+    programKeysText:
+      'The user may still have copies. Expiring them stops the programs that use them, and restoring the user does not undo it.',
+    keyKinds: { 'API key': 'API key', 'OAuth client': 'OAuth client', 'pre-auth key': 'Pre-auth key' } as Record<
+      string,
+      string
+    >,
+    stillValid: 'still valid',
+    expireKeys: 'Expire these keys',
+    taggedNodes: 'Tagged machines added by this user',
+    taggedNodesText: 'They keep their access. Check whether the user can still log in to them.',
+    restore: 'Restore…',
+    restoreTitle: (name: string) => `Restore ${name}?`,
+    restoreText: 'The user’s machines, keys and role work again, and the user can sign in. Expired keys stay expired.',
+    restoreSubmit: 'Restore',
+    restored: (name: string) => `${name} is restored`,
   },
 
   keys: {
     title: 'Keys',
     preAuth: 'Pre-auth keys',
-    preAuthHint: 'For adding machines without manual approval.',
+    preAuthHint: 'For adding machines without a login.',
     api: 'API keys',
     apiHint: 'For people and programs that manage this network.',
     session: (person: string) => `Session of ${person}`,
@@ -362,8 +425,6 @@ export const en = {
     newPreAuth: 'New key',
     newApi: 'New API key',
     role: 'Role',
-    roleAdmin: 'Administrator',
-    roleReadOnly: 'Read only',
     roleUser: 'One user’s machines',
     life: 'Expires after',
     month: '30 days',
@@ -375,6 +436,13 @@ export const en = {
     noPreAuth: 'No valid pre-auth keys',
     noPreAuthNext: 'Create one when you add a machine.',
     noApi: 'No API keys',
+    rolePersonal: 'Personal',
+    roleClient: 'OAuth client',
+    personalText: 'Has whichever role its user has, and stops working while the user is suspended.',
+    description: 'Description (optional)',
+    creator: 'Created by',
+    noCreator: 'not recorded',
+    needsApproval: 'needs approval',
   },
 
   routes: {
@@ -447,6 +515,7 @@ export const en = {
     tooLong: 'The text exceeds the limit of 1 MiB.',
     draft: 'Your unsaved text was restored.',
     help: 'Ctrl+Space completes users, groups, tags and hosts',
+    tryOnly: 'Edit the text to see who would gain and lose access. Your role cannot apply it.',
   },
 
   /** The editor's own words, by its English ones. */
@@ -510,6 +579,7 @@ export const en = {
       prefix_v6: 'IPv6 range',
       extra_records: 'Extra DNS records',
     } as Record<string, string>,
+    readOnly: 'Your role cannot change these settings.',
   },
 
   cluster: {
@@ -684,6 +754,13 @@ export const en = {
       'replace settings': 'Change settings',
       'replace policy': 'Change policy',
       'set policy': 'Change policy',
+      'set user role': 'Change role',
+      'suspend user': 'Suspend user',
+      'restore user': 'Restore user',
+      'refresh user': 'Update user from the login provider',
+      'deny user': 'Login provider no longer admits user',
+      'expire sooner': 'Shorten key expiry',
+      report: 'Machine reported a change',
       elapse: 'Expired by itself',
     } as Record<string, string>,
   },
@@ -691,7 +768,7 @@ export const en = {
   keyboard: {
     title: 'Keyboard shortcuts',
     search: 'Search',
-    go: 'Go to machines, users, keys, routes, policy, settings, cluster, log',
+    go: (section: string) => `Go to ${section}`,
     add: 'Add a machine',
     move: 'Move in the list',
     select: 'Select',

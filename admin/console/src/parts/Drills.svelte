@@ -15,7 +15,7 @@
   import Moment from './Moment.svelte';
 
   const t = $derived(lang.t);
-  const isAdmin = session.info?.role === 'admin';
+  const isAdmin = $derived(session.may.write('cluster'));
   const KINDS: DrillKind[] = ['move', 'crash', 'cut'];
   const NAMES: Record<DrillKind, string> = { move: 'leader-transfer', crash: 'leader-kill', cut: 'partition-leader' };
   const texts: Record<DrillKind, 'moveText' | 'crashText' | 'cutText'> = {

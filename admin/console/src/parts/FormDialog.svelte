@@ -8,7 +8,9 @@
 
   interface Props {
     title: string;
+    /** Empty: nothing is left to do. */
     submit: string;
+    cancel?: string;
     /** Does it; what it throws is shown here, and everything typed stays. */
     action: () => Promise<unknown>;
     onclose: () => void;
@@ -26,6 +28,7 @@
   let {
     title,
     submit,
+    cancel = '',
     action,
     onclose,
     isDangerous = false,
@@ -70,10 +73,14 @@
     {#if changes.barred}<p class="warn">{changes.barred}</p>
     {:else if isBusy && changes.slow > 0}<p class="warn" role="status">{t.frame.slowChange}</p>{/if}
     <footer>
-      <button type="button" onclick={() => dialog.close()}>{t.common.cancel}</button>
-      <button class="main" class:danger={isDangerous} disabled={isBusy || !isReady || changes.barred !== ''}>
-        {isBusy ? t.common.sending : submit}
-      </button>
+      <button type="button" onclick={() => dialog.close()}>{cancel || t.common.cancel}</button>
+      {#if submit}<button
+          class="main"
+          class:danger={isDangerous}
+          disabled={isBusy || !isReady || changes.barred !== ''}
+        >
+          {isBusy ? t.common.sending : submit}
+        </button>{/if}
     </footer>
   </form>
 </dialog>

@@ -13,11 +13,7 @@
 
   const t = $derived(lang.t);
   const status = $derived(cluster.status);
-  const isOwn = $derived(session.info?.role === 'user');
-  /** Somebody who sees only their own machines has no use for the rest. */
-  const names = $derived(
-    (Object.keys(sections) as Section[]).filter((name) => !isOwn || name === 'machines' || name === 'keys'),
-  );
+  const names = $derived((Object.keys(sections) as Section[]).filter((name) => session.may.open(name)));
 
   const tone = $derived.by(() => {
     if (cluster.isUnreachable || cluster.hasNoQuorum) return 'bad';
@@ -51,8 +47,9 @@
       <a href="#/{name}" aria-current={router.route.section === name ? 'page' : undefined}>{t.frame[name]}</a>
     {/each}
   </nav>
+  <span class="tag role" title={t.roles.texts[session.may.role]}>{t.roles.names[session.may.role]}</span>
   <Menu />
-  {#if !isOwn}
+  {#if session.may.read('cluster')}
     <div class="status" role="status">
       <Health>
         <State kind={tone} text={sentence} />
@@ -87,8 +84,8 @@
 <style>
   header {
     display: grid;
-    grid-template-columns: auto minmax(0, auto) minmax(0, 1fr) auto;
-    grid-template-areas: 'mark nav status menu';
+    grid-template-columns: auto minmax(0, auto) minmax(0, 1fr) auto auto;
+    grid-template-areas: 'mark nav status role menu';
     align-items: center;
     gap: 0 1rem;
     padding: 0 0.5rem 0 1.25rem;
@@ -154,6 +151,10 @@
     white-space: nowrap;
   }
 
+  .role {
+    grid-area: role;
+  }
+
   header :global(.menu) {
     grid-area: menu;
   }
@@ -164,10 +165,10 @@
     border-bottom: 1px solid var(--line);
   }
 
-  @media (max-width: 1180px) {
+  @media (max-width: 1270px) {
     header {
-      grid-template-columns: auto minmax(0, 1fr) auto;
-      grid-template-areas: 'mark nav menu' 'status status status';
+      grid-template-columns: auto minmax(0, 1fr) auto auto;
+      grid-template-areas: 'mark nav role menu' 'status status status status';
       gap: 0 0.75rem;
     }
 
@@ -184,8 +185,9 @@
 
   @media (max-width: 700px) {
     header {
-      grid-template-areas: 'status menu' 'nav nav';
-      grid-template-columns: minmax(0, 1fr) auto;
+      grid-template-areas: 'status role menu' 'nav nav nav';
+      grid-template-columns: minmax(0, 1fr) auto auto;
+      gap: 0 0.4rem;
       padding-inline-start: 0.75rem;
     }
 

@@ -6,16 +6,13 @@
 
   const t = $derived(lang.t);
   const info = $derived(session.info);
-  const role = $derived(
-    { admin: t.frame.roleAdmin, read_only: t.frame.roleReadOnly, user: t.frame.roleUser }[info?.role ?? 'user'],
-  );
 </script>
 
 <Popup label={t.frame.menu} className="menu">
   {#snippet button()}<span aria-hidden="true">☰</span>{/snippet}
   <div class="sheet">
     {#if info}
-      <p>{t.frame.signedInAs(info.name)}<br /><span class="soft">{role}</span></p>
+      <p>{t.frame.signedInAs(info.name)}<br /><span class="soft">{t.roles.texts[session.may.role]}</span></p>
     {/if}
     <label>
       <span>{t.frame.language}</span>

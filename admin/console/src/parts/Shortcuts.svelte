@@ -1,6 +1,7 @@
 <script lang="ts">
   import { lang } from '../i18n/index.svelte';
   import { router } from '../state/router.svelte';
+  import { session } from '../state/session.svelte';
   import { sections } from '../sections';
 
   const t = $derived(lang.t);
@@ -24,13 +25,18 @@
     return () => window.removeEventListener('shortcuts', open);
   });
 
+  const places = $derived(Object.entries(GO).filter(([, section]) => session.may.open(section)));
   const rows = $derived([
     ['/', t.keyboard.search],
-    ['g + m u k r p s c l', t.keyboard.go],
-    ['a', t.keyboard.add],
+    ...places.map(([key, section]) => [`g + ${key}`, t.keyboard.go(t.frame[section])]),
+    ...(session.may.addMachines ? [['a', t.keyboard.add]] : []),
     ['↑ ↓', t.keyboard.move],
-    ['Space', t.keyboard.select],
-    ['Shift + Space', t.keyboard.selectMany],
+    ...(session.may.changeSomeNodes
+      ? [
+          ['Space', t.keyboard.select],
+          ['Shift + Space', t.keyboard.selectMany],
+        ]
+      : []),
     ['Enter', t.keyboard.open],
     ['Esc', t.keyboard.back],
     ['?', t.keyboard.help],
@@ -44,7 +50,7 @@
     if (Date.now() < goUntil) {
       goUntil = 0;
       const section = GO[event.key];
-      if (section) {
+      if (section && session.may.open(section)) {
         event.preventDefault();
         router.go(section);
       }
@@ -52,7 +58,7 @@
     }
     const search = document.querySelector<HTMLInputElement>('[data-search]');
     if (event.key === 'g') goUntil = Date.now() + 1_200;
-    else if (event.key === 'a') router.go('add');
+    else if (event.key === 'a' && session.may.addMachines) router.go('add');
     else if (event.key === '?') dialog.showModal();
     else if (event.key === '/' && search) {
       event.preventDefault();

@@ -16,14 +16,16 @@
   /** Machines and connections that ask to be let in. Nothing is shown where nothing waits, unless somebody asked. */
   let { isAlways = false }: { isAlways?: boolean } = $props();
   const t = $derived(lang.t);
-  const isOwn = session.info?.role === 'user';
+  const may = $derived(session.may);
+  const mayDecide = $derived(may.write('devices:core'));
 
   const found = resource(async () => {
-    if (isOwn) return { logins: [], nodes: [], checks: [] };
+    if (!may.seeOthers) return { logins: [], nodes: [], checks: [] };
+    const seesAll = may.read('devices:core');
     const [logins, page, checks] = await Promise.all([
-      client.get<{ logins: WaitingLogin[] }>('/api/v1/cluster/logins'),
+      seesAll ? client.get<{ logins: WaitingLogin[] }>('/api/v1/cluster/logins') : { logins: [] },
       client.get<NodePage>(`${NODES}?state=unapproved&limit=100`),
-      client.get<{ checks: SshCheck[] }>('/api/v1/cluster/ssh-checks'),
+      seesAll ? client.get<{ checks: SshCheck[] }>('/api/v1/cluster/ssh-checks') : { checks: [] },
     ]);
     return {
       logins: logins.logins,
@@ -31,10 +33,12 @@
       checks: checks.checks.filter(({ state }) => state === 'waiting'),
     };
   }, ['waiting', 'node', 'login', 'ssh check']);
-  const users = resource(async () => (isOwn ? [] : allUsers()), ['user']);
+  const users = resource(async () => (mayDecide ? allUsers() : []), ['user']);
+  const owners = $derived((users.value ?? []).filter((one) => !one.suspended && may.actFor('devices:core', one)));
 
   let letting = $state.raw<WaitingLogin | null>(null);
   let user = $state('');
+  const isBarred = $derived(users.value?.some((one) => one.name === user.trim() && !owners.includes(one)));
   const name = (login: WaitingLogin) => login.node?.name ?? (login.hostname || t.add.unknownMachine);
 
   async function letIn(login: WaitingLogin) {
@@ -79,7 +83,7 @@
   {@const isNothing = logins.length + nodes.length + checks.length === 0}
   {#if !isNothing || isAlways}
     <section class="card">
-      <header><h2>{t.add.waitTitle}</h2></header>
+      <header><h2>{mayDecide ? t.add.waitTitle : t.machines.unapproved}</h2></header>
       {#if isNothing}<p class="none soft">{t.add.nothingWaits}</p>{/if}
       {#if logins.length > 0}
         <h3>{t.add.logins} <span class="soft">{t.add.loginsHint}</span></h3>
@@ -93,17 +97,17 @@
                 </td>
                 <td class="soft"><Moment at={login.createdAt} /></td>
                 <td class="does">
-                  <Deed
-                    isSmall
-                    kind="main"
-                    onclick={() => {
-                      user = '';
-                      letting = login;
-                    }}
-                  >
-                    {t.add.letIn}
-                  </Deed>
-                  <Deed isSmall onclick={() => turnAway(login)}>{t.add.turnAway}</Deed>
+                  {#if mayDecide}<Deed
+                      isSmall
+                      kind="main"
+                      onclick={() => {
+                        user = '';
+                        letting = login;
+                      }}
+                    >
+                      {t.add.letIn}
+                    </Deed>
+                    <Deed isSmall onclick={() => turnAway(login)}>{t.add.turnAway}</Deed>{/if}
                 </td>
               </tr>
             {/each}
@@ -121,7 +125,11 @@
                   <span class="soft"><bdi>{node.user?.name ?? node.tags.join(', ')}</bdi></span>
                 </td>
                 <td class="soft"><Moment at={node.createdAt} /></td>
-                <td class="does"><Deed isSmall kind="main" onclick={() => approve(node)}>{t.actions.approve}</Deed></td>
+                <td class="does">
+                  {#if may.administerNode(node)}<Deed isSmall kind="main" onclick={() => approve(node)}>
+                      {t.actions.approve}
+                    </Deed>{/if}
+                </td>
               </tr>
             {/each}
           </tbody>
@@ -138,8 +146,8 @@
                 </td>
                 <td class="soft"><Moment at={check.createdAt} /></td>
                 <td class="does">
-                  <Deed isSmall kind="main" onclick={() => decide(check, true)}>{t.add.allow}</Deed>
-                  <Deed isSmall onclick={() => decide(check, false)}>{t.add.turnAway}</Deed>
+                  {#if mayDecide}<Deed isSmall kind="main" onclick={() => decide(check, true)}>{t.add.allow}</Deed>
+                    <Deed isSmall onclick={() => decide(check, false)}>{t.add.turnAway}</Deed>{/if}
                 </td>
               </tr>
             {/each}
@@ -155,7 +163,7 @@
   <FormDialog
     title={t.add.letInTitle(name(login))}
     submit={t.actions.approve}
-    isReady={user.trim() !== ''}
+    isReady={user.trim() !== '' && !isBarred}
     action={() => letIn(login)}
     onclose={() => (letting = null)}
     command={command('auth', 'register', '--user', user.trim() || 'NAME', '--auth-id', login.id)}
@@ -164,8 +172,9 @@
       <input bind:value={user} list="waiting-users" autocapitalize="off" autocomplete="off" spellcheck="false" />
     </Field>
     <datalist id="waiting-users">
-      {#each users.value ?? [] as one (one.id)}<option value={one.name}></option>{/each}
+      {#each owners as one (one.id)}<option value={one.name}></option>{/each}
     </datalist>
+    {#if isBarred}<p class="bad" role="alert">{t.add.notForUser(user.trim())}</p>{/if}
   </FormDialog>
 {/if}
 

@@ -1,7 +1,7 @@
 import { newChangeKey, type ApiRequest } from '../api/client';
 import { Problem, asProblem } from '../api/problem';
 import { cluster } from './cluster.svelte';
-import { client, session } from './session.svelte';
+import { client } from './session.svelte';
 import { lang } from '../i18n/index.svelte';
 
 export interface Notice {
@@ -31,7 +31,6 @@ class Changes {
 
   /** Why nothing can be changed now; empty: it can. */
   get barred(): string {
-    if (session.info?.role === 'read_only') return lang.t.verdict.readOnly;
     return cluster.hasNoQuorum ? lang.t.verdict.noQuorum : '';
   }
 
@@ -52,6 +51,7 @@ class Changes {
     try {
       const response = await client.send<T>({ patience: PATIENCE, ...request, changeKey });
       this.#unanswered.delete(identity);
+      cluster.changed();
       return response.data;
     } catch (error) {
       const problem = asProblem(error);

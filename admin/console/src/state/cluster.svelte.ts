@@ -60,10 +60,6 @@ class ClusterState {
   }
 
   start(): void {
-    if (session.info?.role === 'user') return this.#pollEvery(ASK_OWN);
-    this.notLiveSince = clock.read();
-    this.#stream.start();
-    this.#expectLife();
     document.addEventListener('visibilitychange', () => this.#showOrHide());
     window.addEventListener('online', () => {
       if (!this.isLive && this.#stream.isRunning) {
@@ -71,6 +67,27 @@ class ClusterState {
         this.#stream.start();
       }
     });
+  }
+
+  /** Opens the stream, or asks from time to time where the session gets none. Again whenever that right changes. */
+  follow(): void {
+    clearInterval(this.#poll);
+    this.#poll = undefined;
+    if (session.may.read('cluster')) {
+      this.notLiveSince = clock.read();
+      this.#stream.start();
+      this.#expectLife();
+    } else {
+      this.#stream.stop();
+      this.status = null;
+      this.hasNoQuorum = this.isUnreachable = false;
+      this.#pollEvery(ASK_OWN);
+    }
+  }
+
+  /** This page has changed something. Without a stream nothing else would say so. */
+  changed(): void {
+    if (!session.may.read('cluster')) this.#tellAll();
   }
 
   get waitingCount(): number {
@@ -118,6 +135,7 @@ class ClusterState {
         // A record names only so many objects.
         const isWhole = !(data as AuditRecord).left_out;
         for (const [topic, ids] of byObject) this.#tell(isWhole ? { topic, ids } : { topic });
+        if (!isWhole || byObject.get('user')?.has(session.info?.user?.id ?? '')) void session.rereadRights();
         return this.#tell({ topic: 'log' });
       }
     }
@@ -146,6 +164,7 @@ class ClusterState {
     this.isLive = true;
     clearTimeout(this.#liveTimer);
     this.isUnreachable = false;
+    void session.rereadRights();
     this.#tellAll();
   }
 
@@ -173,7 +192,7 @@ class ClusterState {
         this.#stream.stop();
         this.#pollEvery(ASK_HIDDEN);
       }, HIDDEN);
-    } else if (this.#poll && session.info?.role !== 'user') {
+    } else if (this.#poll && session.may.read('cluster')) {
       clearInterval(this.#poll);
       this.#poll = undefined;
       this.notLiveSince = clock.read();
@@ -189,7 +208,8 @@ class ClusterState {
   }
 
   async #ask(): Promise<void> {
-    if (session.info?.role === 'user') {
+    await session.rereadRights();
+    if (!session.may.read('cluster')) {
       if (!document.hidden) this.#tellAll();
       return;
     }

@@ -2,7 +2,7 @@ import { Problem } from '../api/problem';
 import type { Node, NodeBefore, NodePage, NodesChange, NodesChanged, User } from '../api/types';
 import { lang } from '../i18n/index.svelte';
 import { changes, tellProblem } from './changes.svelte';
-import { client } from './session.svelte';
+import { client, session } from './session.svelte';
 
 export const NODES = '/api/v1/cluster/nodes';
 const AT_ONCE = 500;
@@ -37,7 +37,7 @@ export async function allUsers(): Promise<User[]> {
  * that asked; of many, those that are refused are named.
  */
 export async function changeNodes(
-  nodes: Named[],
+  nodes: (Named & Partial<Node>)[],
   change: NodesChange,
   text: (count: string) => string,
   command: string,
@@ -58,12 +58,23 @@ export async function changeNodes(
     return `${one.name || one.id}: ${tellProblem(new Problem('refused', one))}`;
   });
   if (all.refused.length > TOLD_MAX) refused.push(t.common.andMore(all.refused.length - TOLD_MAX));
+  const hasUndo = all.before.length > 0 && (await mayUndo(nodes, change));
   changes.tell({
     text: refused.length ? t.actions.partly(all.changed, all.refused.length) : text(counted(nodes)),
     details: [...refused, ...new Set(all.warnings)],
     command,
-    ...(change.delete || all.before.length === 0 ? {} : { undo: () => restore(all.before) }),
+    ...(hasUndo ? { undo: () => restore(all.before) } : {}),
   });
+}
+
+async function mayUndo(nodes: Partial<Node>[], change: NodesChange): Promise<boolean> {
+  const isAllowed = (users: Map<string | undefined, User>) =>
+    nodes.every(({ user = null, tags = [] }) => session.may.undo(change, { user, tags }, users.get(user?.id)));
+  if (isAllowed(new Map())) return true;
+  if (!change.user && !change.tags) return false;
+  // It depends on the roles of the former owners.
+  const users = await allUsers().catch(() => []);
+  return isAllowed(new Map(users.map((user) => [user.id, user])));
 }
 
 async function restore(before: NodeBefore[]): Promise<void> {

@@ -2,6 +2,7 @@ import { ClusterClient } from '../api/client';
 import { Problem, asProblem } from '../api/problem';
 import type { Endpoint, Session } from '../api/types';
 import { clock } from './clock.svelte';
+import { Rights } from './rights';
 import { remember, remembered } from './storage';
 
 const PATH = '/api/v1/cluster/session';
@@ -12,6 +13,7 @@ const SIGN_OUT = { path: PATH, method: 'DELETE', anonymous: true, patience: 3_00
 class SessionState {
   readonly client = new ClusterClient();
   info = $state.raw<Session | null>(null);
+  readonly may = $derived(new Rights(this.info));
   phase = $state<'starting' | 'out' | 'in'>('starting');
   /** It ended while somebody worked: the form lies over the page. */
   isOver = $state(false);
@@ -20,6 +22,7 @@ class SessionState {
   /** Why nobody could be asked whether somebody is signed in. */
   problem = $state.raw<Problem | null>(null);
 
+  #rereading: Promise<unknown> | undefined;
   #waiting: (() => void)[] = [];
   /** Tells the other tabs the token of a new session, or an empty one after signing out. */
   readonly #tabs = new BroadcastChannel('hsraft.session');
@@ -62,7 +65,19 @@ class SessionState {
     this.#take(data);
   }
 
+  /** A session that acts for a user follows the role of that user. */
+  async rereadRights(): Promise<void> {
+    if (!this.info?.user || this.isOver) return;
+    const asked = this.client.get<Session>(PATH, { anonymous: true, patience: 3_000 }).catch(() => null);
+    this.#rereading = asked;
+    const fresh = await asked;
+    // The cookie may be that of another session.
+    if (fresh?.rights && fresh.keyPrefix === this.info.keyPrefix) this.info = { ...this.info, rights: fresh.rights };
+  }
+
   async signOut(): Promise<void> {
+    // Its answer would set the cookie again.
+    await this.#rereading;
     if (!(await this.#dropCookie())) await this.client.send(SIGN_OUT).catch(() => undefined);
     this.#tabs.postMessage('');
     remember('session', '', 'session');

@@ -18,14 +18,19 @@
   import { hashOf, router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
-  import { isTag, wrongTag } from '../text/tags';
+  import { tagProblem } from '../text/tags';
   import { isNetwork, upLine, type System } from '../text/up';
 
   const t = $derived(lang.t);
-  const own = session.info?.user ?? null;
-  const users = resource(async () => (own ? [own] : allUsers()), ['user']);
+  const may = $derived(session.may);
+  const users = resource(allUsers, ['user']);
+  const owners = $derived((users.value ?? []).filter((one) => !one.suspended && may.createPreAuthKey(one)));
+  const allowedTags = $derived(may.tags('auth_keys'));
+  const hasChoice = $derived(may.write('auth_keys') || may.manages !== null);
   const facets = resource(async () => (await client.get<NodePage>(`${NODES}?limit=1&facets=true`)).facets, ['user']);
 
+  /** 90 days, in hours. */
+  const LONGEST = 2160;
   const systems: [System, string][] = [
     ['linux', 'Linux'],
     ['macos', 'macOS'],
@@ -34,7 +39,7 @@
   ];
   let system = $state<System>('linux');
   let kind = $state<'user' | 'tags'>('user');
-  let user = $state(own?.name ?? '');
+  let user = $state(session.may.write('auth_keys') ? '' : (session.info?.user?.name ?? ''));
   let tags = $state<string[]>([]);
   let leads = $state(false);
   let routes = $state<string[]>([]);
@@ -45,6 +50,8 @@
   let hostname = $state('');
   let reusable = $state(false);
   let hours = $state(1);
+  let description = $state('');
+  let needsApproval = $state(false);
 
   let made = $state.raw<PreAuthKey | null>(null);
   let problem = $state.raw<Problem | null>(null);
@@ -52,12 +59,12 @@
   let tagInput = $state<TagInput>();
   let routeInput = $state<TagInput>();
 
+  const owner = $derived(kind === 'user' ? users.value?.find(({ name }) => name === user.trim()) : undefined);
   const isNewUser = $derived(
-    kind === 'user' &&
-      user.trim() !== '' &&
-      users.value !== undefined &&
-      !users.value.some(({ name }) => name === user.trim()),
+    kind === 'user' && user.trim() !== '' && users.value !== undefined && !owner && may.write('users'),
   );
+  const isSelfService = $derived(may.hasRoles && may.isSelfService(owner?.id));
+  const waits = $derived(needsApproval && !isSelfService);
   const server = $derived(session.info?.serverUrl || cluster.status?.serverUrl || location.origin);
   const line = $derived(
     upLine({
@@ -78,6 +85,8 @@
       ...(kind === 'user' ? ['--user', user.trim() || 'NAME'] : ['--tags', tags.join(',') || 'tag:NAME']),
       ...(reusable ? ['--reusable'] : []),
       ...(ephemeral ? ['--ephemeral'] : []),
+      ...(waits ? ['--needs-approval'] : []),
+      ...(description.trim() ? [`--description=${description.trim()}`] : []),
       '--expiration',
       `${hours}h`,
     ),
@@ -92,16 +101,25 @@
       problem = asProblem(new Error(t.add.needOwner));
       return;
     }
+    if (kind === 'user' && users.value && !isNewUser && !(owner && owners.includes(owner))) {
+      problem = asProblem(new Error(t.add.notForUser(user.trim())));
+      return;
+    }
     isBusy = true;
     problem = null;
     try {
       if (isNewUser) await changes.send({ path: '/api/v1/user', method: 'POST', json: { name: user.trim() } });
       const json = {
-        user: kind === 'user' ? user.trim() : '',
+        user: kind === 'user' ? (owner?.id ?? user.trim()) : '',
         aclTags: kind === 'tags' ? tags : [],
         reusable,
         ephemeral,
-        expiration: new Date(clock.read() + hours * 3_600_000).toISOString(),
+        // The longest life of one's own key depends on a setting that only the server knows.
+        ...(isSelfService && hours === LONGEST
+          ? {}
+          : { expiration: new Date(clock.read() + hours * 3_600_000).toISOString() }),
+        ...(description.trim() ? { description: description.trim() } : {}),
+        ...(waits ? { preauthorized: false } : {}),
       };
       const { preAuthKey } = await changes.send<{ preAuthKey: PreAuthKey }>({
         path: '/api/v1/preauthkey',
@@ -127,164 +145,177 @@
 </script>
 
 <div class="page">
-  {#if isWaitingFirst}<WaitingRoom isAlways />{/if}
-  <header>
-    <div>
-      <h1>{t.add.title}</h1>
-      <p class="soft">{t.add.intro}</p>
-    </div>
-  </header>
-
-  <div class="two">
-    <form class="card" onsubmit={make}>
-      <div class="inner">
-        <div class="choice" role="radiogroup" aria-label={t.add.system}>
-          {#each systems as [name, label] (name)}
-            <label>
-              <input type="radio" class="hidden" value={name} bind:group={system} /><span>{label || t.add.phone}</span>
-            </label>
-          {/each}
-        </div>
-
-        {#if !own}
-          <fieldset>
-            <legend>{t.add.owner}</legend>
-            <div class="row">
-              <label class="tick"><input type="radio" value="user" bind:group={kind} />{t.add.ownerUser}</label>
-              <label class="tick"><input type="radio" value="tags" bind:group={kind} />{t.add.ownerTags}</label>
-            </div>
-            {#if kind === 'user'}
-              <input
-                bind:value={user}
-                list="known-users"
-                aria-label={t.add.ownerUser}
-                placeholder="ann"
-                autocapitalize="off"
-                autocomplete="off"
-                spellcheck="false"
-              />
-              <datalist id="known-users">
-                {#each users.value ?? [] as one (one.id)}<option value={one.name}></option>{/each}
-              </datalist>
-              {#if isNewUser}<p class="soft">{t.add.newUser(user.trim())}</p>{/if}
-            {:else}
-              <TagInput
-                bind:this={tagInput}
-                bind:values={tags}
-                known={(facets.value?.tags ?? []).map(({ name }) => name)}
-                label={t.add.ownerTags}
-                placeholder="tag:server"
-                check={(word) => (isTag(word) ? '' : wrongTag(t, word))}
-              />
-            {/if}
-            <p class="soft">{t.add.ownerHint}</p>
-          </fieldset>
-        {/if}
-
-        <fieldset>
-          <legend>{t.add.roles}</legend>
-          {#if system !== 'phone'}
-            <label class="tick"><input type="checkbox" bind:checked={leads} />{t.add.advertise}</label>
-            {#if leads}
-              <TagInput
-                bind:this={routeInput}
-                bind:values={routes}
-                known={[]}
-                label={t.add.advertise}
-                placeholder={t.add.advertiseHint}
-                check={(word) => (isNetwork(word) ? '' : t.add.badRoute(word))}
-              />
-            {/if}
-            <label class="tick"><input type="checkbox" bind:checked={exitNode} />{t.add.exitNode}</label>
-          {/if}
-          {#if system === 'linux'}<label class="tick">
-              <input type="checkbox" bind:checked={acceptRoutes} />{t.add.acceptRoutes}
-            </label>{/if}
-          {#if system === 'linux' || system === 'macos'}<label class="tick">
-              <input type="checkbox" bind:checked={ssh} />{t.add.ssh}
-            </label>{/if}
-          <label class="tick"><input type="checkbox" bind:checked={ephemeral} />{t.add.ephemeral}</label>
-        </fieldset>
-
-        <div class="pair">
-          <Field label={t.add.count}>
-            <select bind:value={reusable}>
-              <option value={false}>{t.add.countOne}</option>
-              <option value={true}>{t.add.countMany}</option>
-            </select>
-          </Field>
-          <Field label={t.add.life}>
-            <select bind:value={hours}>
-              <option value={1}>{t.add.hour}</option>
-              <option value={24}>{t.add.day}</option>
-              <option value={168}>{t.add.week}</option>
-              <option value={2160}>{t.add.quarter}</option>
-            </select>
-          </Field>
-        </div>
-        {#if system !== 'phone'}
-          <Field label={t.add.hostname}>
-            <input bind:value={hostname} autocapitalize="off" autocomplete="off" spellcheck="false" maxlength="63" />
-          </Field>
-        {/if}
-
-        {#if problem}<ProblemText {problem} />{/if}
-        {#if changes.barred}<p class="warn">{changes.barred}</p>{/if}
-        <div>
-          <button class="main" disabled={isBusy || changes.barred !== ''}>
-            {isBusy ? t.common.sending : made ? t.add.makeAgain : t.add.make}
-          </button>
-        </div>
-        <Command text={makeLine} title={t.common.command} />
+  {#if isWaitingFirst || !may.addMachines}<WaitingRoom isAlways />{/if}
+  {#if may.addMachines}
+    <header>
+      <div>
+        <h1>{t.add.title}</h1>
+        <p class="soft">{t.add.intro}</p>
       </div>
-    </form>
+    </header>
 
-    <section class="card result" aria-live="polite">
-      <div class="inner">
-        {#if made}
-          {#if system === 'phone'}
-            <p>{t.add.phoneServer}</p>
-            <Command text={server} prominent />
-            <Qr text={server} label={t.add.qrServer} />
-            <p>{t.add.phoneKey}</p>
-            <Command text={made.key} prominent />
-            <Qr text={made.key} label={t.add.qrKey} />
-          {:else}
-            <Command text={line} title={system === 'windows' ? t.add.lineWindows : t.add.line} prominent />
-            {#if system === 'linux'}
-              {#if leads || exitNode}<Command text={FORWARD} title={t.add.forward} />{/if}
-              <Command text={t.add.installLinux} title={t.add.install} />
-            {:else}
-              <p class="soft">{t.add.install} {t.add.installOther}</p>
-            {/if}
-          {/if}
-          <p class="soft">{t.add.once}</p>
-          <hr />
-          {#each arrived.value ?? [] as node (node.id)}
-            <div class="arrived">
-              <p>
-                <State kind={node.online ? 'good' : 'off'} />
-                <a href={hashOf('machines', node.id)}><strong>{t.add.arrived(node.name)}</strong></a>
-                <span class="number soft">{node.addresses[0] ?? ''}</span>
-              </p>
-              {#if node.offeredRoutes.some((route) => !node.approvedRoutes.includes(route))}
-                <p class="soft">{t.add.approveLater}</p>
-                <NodeActions nodes={[node]} />
+    <div class="two">
+      <form class="card" onsubmit={make}>
+        <div class="inner">
+          <div class="choice" role="radiogroup" aria-label={t.add.system}>
+            {#each systems as [name, label] (name)}
+              <label>
+                <input type="radio" class="hidden" value={name} bind:group={system} /><span>
+                  {label || t.add.phone}
+                </span>
+              </label>
+            {/each}
+          </div>
+
+          {#if hasChoice}
+            <fieldset>
+              <legend>{t.add.owner}</legend>
+              <div class="row">
+                <label class="tick"><input type="radio" value="user" bind:group={kind} />{t.add.ownerUser}</label>
+                {#if allowedTags?.length !== 0}<label class="tick">
+                    <input type="radio" value="tags" bind:group={kind} />{t.add.ownerTags}
+                  </label>{/if}
+              </div>
+              {#if kind === 'user'}
+                <input
+                  bind:value={user}
+                  list="known-users"
+                  aria-label={t.add.ownerUser}
+                  placeholder="ann"
+                  autocapitalize="off"
+                  autocomplete="off"
+                  spellcheck="false"
+                />
+                <datalist id="known-users">
+                  {#each owners as one (one.id)}<option value={one.name}></option>{/each}
+                </datalist>
+                {#if isNewUser}<p class="soft">{t.add.newUser(user.trim())}</p>{/if}
+              {:else}
+                <TagInput
+                  bind:this={tagInput}
+                  bind:values={tags}
+                  known={allowedTags ?? (facets.value?.tags ?? []).map(({ name }) => name)}
+                  label={t.add.ownerTags}
+                  placeholder="tag:server"
+                  check={(word) => tagProblem(t, word, allowedTags)}
+                />
               {/if}
-            </div>
+              <p class="soft">{t.add.ownerHint}</p>
+            </fieldset>
+          {/if}
+
+          <fieldset>
+            <legend>{t.add.roles}</legend>
+            {#if system !== 'phone'}
+              <label class="tick"><input type="checkbox" bind:checked={leads} />{t.add.advertise}</label>
+              {#if leads}
+                <TagInput
+                  bind:this={routeInput}
+                  bind:values={routes}
+                  known={[]}
+                  label={t.add.advertise}
+                  placeholder={t.add.advertiseHint}
+                  check={(word) => (isNetwork(word) ? '' : t.add.badRoute(word))}
+                />
+              {/if}
+              <label class="tick"><input type="checkbox" bind:checked={exitNode} />{t.add.exitNode}</label>
+            {/if}
+            {#if system === 'linux'}<label class="tick">
+                <input type="checkbox" bind:checked={acceptRoutes} />{t.add.acceptRoutes}
+              </label>{/if}
+            {#if system === 'linux' || system === 'macos'}<label class="tick">
+                <input type="checkbox" bind:checked={ssh} />{t.add.ssh}
+              </label>{/if}
+            <label class="tick"><input type="checkbox" bind:checked={ephemeral} />{t.add.ephemeral}</label>
+            {#if may.hasRoles && hasChoice && !isSelfService}<label class="tick">
+                <input type="checkbox" bind:checked={needsApproval} />{t.add.needsApproval}
+              </label>{/if}
+          </fieldset>
+
+          <div class="pair">
+            <Field label={t.add.count}>
+              <select bind:value={reusable}>
+                <option value={false}>{t.add.countOne}</option>
+                <option value={true}>{t.add.countMany}</option>
+              </select>
+            </Field>
+            <Field label={t.add.life}>
+              <select bind:value={hours}>
+                <option value={1}>{t.add.hour}</option>
+                <option value={24}>{t.add.day}</option>
+                <option value={168}>{t.add.week}</option>
+                <option value={LONGEST}>{isSelfService ? t.add.longest : t.add.quarter}</option>
+              </select>
+            </Field>
+          </div>
+          {#if system !== 'phone'}
+            <Field label={t.add.hostname}>
+              <input bind:value={hostname} autocapitalize="off" autocomplete="off" spellcheck="false" maxlength="63" />
+            </Field>
+          {/if}
+          {#if may.hasRoles}<Field label={t.keys.description}>
+              <input bind:value={description} autocomplete="off" maxlength="255" />
+            </Field>{/if}
+          {#if isSelfService}<p class="soft">{t.add.ownKeys}</p>{/if}
+
+          {#if problem}<ProblemText {problem} />{/if}
+          {#if changes.barred}<p class="warn">{changes.barred}</p>{/if}
+          <div>
+            <button class="main" disabled={isBusy || changes.barred !== ''}>
+              {isBusy ? t.common.sending : made ? t.add.makeAgain : t.add.make}
+            </button>
+          </div>
+          <Command text={makeLine} title={t.common.command} />
+        </div>
+      </form>
+
+      <section class="card result" aria-live="polite">
+        <div class="inner">
+          {#if made}
+            {#if system === 'phone'}
+              <p>{t.add.phoneServer}</p>
+              <Command text={server} prominent />
+              <Qr text={server} label={t.add.qrServer} />
+              <p>{t.add.phoneKey}</p>
+              <Command text={made.key} prominent />
+              <Qr text={made.key} label={t.add.qrKey} />
+            {:else}
+              <Command text={line} title={system === 'windows' ? t.add.lineWindows : t.add.line} prominent />
+              {#if system === 'linux'}
+                {#if leads || exitNode}<Command text={FORWARD} title={t.add.forward} />{/if}
+                <Command text={t.add.installLinux} title={t.add.install} />
+              {:else}
+                <p class="soft">{t.add.install} {t.add.installOther}</p>
+              {/if}
+            {/if}
+            <p class="soft">{t.add.once}</p>
+            <hr />
+            {#each arrived.value ?? [] as node (node.id)}
+              <div class="arrived">
+                <p>
+                  <State kind={node.online ? 'good' : 'off'} />
+                  <a href={hashOf('machines', node.id)}><strong>{t.add.arrived(node.name)}</strong></a>
+                  <span class="number soft">{node.addresses[0] ?? ''}</span>
+                </p>
+                {#if node.offeredRoutes.some((route) => !node.approvedRoutes.includes(route))}
+                  <p class="soft">{may.write('devices:routes') ? t.add.approveLater : t.add.approveByOthers}</p>
+                  <NodeActions nodes={[node]} />
+                {/if}
+              </div>
+            {:else}
+              <p><State kind="off" text={t.add.waiting} /></p>
+              <p class="soft">{t.add.waitingNext}</p>
+            {/each}
+          {:else if system === 'phone'}
+            <p class="soft">{t.add.installOther}</p>
           {:else}
-            <p><State kind="off" text={t.add.waiting} /></p>
-            <p class="soft">{t.add.waitingNext}</p>
-          {/each}
-        {:else if system === 'phone'}
-          <p class="soft">{t.add.installOther}</p>
-        {:else}
-          <Command text={line} title={t.add.preview} prominent isPreview />
-        {/if}
-      </div>
-    </section>
-  </div>
-  {#if !isWaitingFirst}<WaitingRoom />{/if}
+            <Command text={line} title={t.add.preview} prominent isPreview />
+          {/if}
+        </div>
+      </section>
+    </div>
+    {#if !isWaitingFirst}<WaitingRoom />{/if}
+  {/if}
 </div>
 
 <style>

@@ -22,7 +22,7 @@
   const MEMBERS = '/api/v1/cluster/members';
   const t = $derived(lang.t);
   const status = $derived(cluster.status);
-  const isAdmin = session.info?.role === 'admin';
+  const isAdmin = $derived(session.may.write('cluster'));
   const certificates = resource(() => client.get<Certificates>('/api/v1/cluster/certificates'), ['member']);
   const upgrade = resource(() => client.get<Upgrade>('/api/v1/cluster/upgrade'), ['member', 'cluster']);
   const found = $derived(status ? reasons(t, status) : []);

@@ -1,7 +1,8 @@
 <script lang="ts">
-  import type { ApiKey, PreAuthKey, Role } from '../api/types';
+  import type { ApiKey, KeyRole, PreAuthKey } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Command from '../parts/Command.svelte';
+  import Creator from '../parts/Creator.svelte';
   import Deed from '../parts/Deed.svelte';
   import Empty from '../parts/Empty.svelte';
   import Field from '../parts/Field.svelte';
@@ -14,21 +15,23 @@
   import { clock } from '../state/clock.svelte';
   import { allUsers } from '../state/nodes';
   import { resource } from '../state/resource.svelte';
+  import { ROLE_OF_KEY } from '../state/rights';
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
 
   const t = $derived(lang.t);
-  const isOwn = session.info?.role === 'user';
-  const isAdmin = session.info?.role === 'admin';
+  const may = $derived(session.may);
   const preAuth = resource(
     async () => (await client.get<{ preAuthKeys: PreAuthKey[] }>('/api/v1/preauthkey')).preAuthKeys,
     ['pre-auth key', 'user'],
   );
   const api = resource(
-    async () => (isOwn ? [] : (await client.get<{ apiKeys: ApiKey[] }>('/api/v1/apikey')).apiKeys),
-    ['api key'],
+    async () =>
+      may.read('api_access_tokens') ? (await client.get<{ apiKeys: ApiKey[] }>('/api/v1/apikey')).apiKeys : [],
+    ['api key', 'user'],
   );
-  const users = resource(async () => (isAdmin ? allUsers() : []), ['user']);
+  const users = resource(async () => (may.write('api_access_tokens') ? allUsers() : []), ['user']);
+  const userOf = (key: ApiKey) => users.value?.find(({ name }) => name === key.user);
   let showsOld = $state(false);
 
   const isPast = (at: string | null) => at !== null && Date.parse(at) <= clock.now;
@@ -57,33 +60,55 @@
   }
 
   let isMaking = $state(false);
-  let role = $state<Role>('read_only');
+  let role = $state<KeyRole>('read_only');
   let user = $state('');
   let days = $state(90);
+  let description = $state('');
   let made = $state('');
+  const active = $derived((users.value ?? []).filter(({ suspended }) => !suspended));
+  const owners = $derived(active.filter((one) => may.keyFor(role, one)));
+  const hasUser = $derived(role === 'user' || role === 'personal');
+  const owner = $derived(owners.find(({ id }) => id === user));
+  const FLAGS: Partial<Record<KeyRole, string[]>> = {
+    read_only: ['--read-only'],
+    network_admin: ['--role', 'network-admin'],
+    it_admin: ['--role', 'it-admin'],
+    personal: ['--role', 'personal'],
+  };
   const makeLine = $derived(
     command(
       'apikeys',
       'create',
       '--expiration',
       `${days}d`,
-      ...(role === 'read_only' ? ['--read-only'] : []),
-      ...(role === 'user' ? ['--user', users.value?.find(({ id }) => id === user)?.name ?? 'NAME'] : []),
+      ...(FLAGS[role] ?? []),
+      ...(hasUser ? ['--user', owner?.name ?? 'NAME'] : []),
+      ...(description.trim() ? [`--description=${description.trim()}`] : []),
     ),
   );
 
   async function make() {
     const expiration = new Date(clock.read() + days * 86_400_000).toISOString();
-    const json = { role, expiration, ...(role === 'user' ? { user } : {}) };
+    const json = {
+      role,
+      expiration,
+      ...(hasUser ? { user } : {}),
+      ...(description.trim() ? { description: description.trim() } : {}),
+    };
     const { apiKey } = await changes.send<{ apiKey: string }>({ path: '/api/v1/apikey', method: 'POST', json });
     made = apiKey;
+    description = '';
   }
 
-  const ROLES: Record<Role, 'roleAdmin' | 'roleReadOnly' | 'roleUser'> = {
-    admin: 'roleAdmin',
-    read_only: 'roleReadOnly',
-    user: 'roleUser',
-  };
+  function roleName(of: KeyRole): string {
+    if (of === 'user') return t.keys.roleUser;
+    if (of === 'personal') return t.keys.rolePersonal;
+    if (of === 'oauth_client') return t.keys.roleClient;
+    const same = ROLE_OF_KEY[of];
+    return same ? t.roles.names[same] : of;
+  }
+
+  const roleText = $derived(role === 'personal' ? t.keys.personalText : t.roles.texts[ROLE_OF_KEY[role] ?? 'member']);
 </script>
 
 <div class="page">
@@ -98,20 +123,22 @@
         <h2>{t.keys.preAuth}</h2>
         <p class="soft">{t.keys.preAuthHint}</p>
       </div>
-      <a class="button main" href="#/add">{t.keys.newPreAuth}</a>
+      {#if may.addMachines}<a class="button main" href="#/add">{t.keys.newPreAuth}</a>{/if}
     </header>
     <Loading of={preAuth}>
       {#snippet children(all)}
         {@const keys = newest(all).filter((key) => showsOld || isGood(key))}
         {#if keys.length === 0}
-          <Empty title={t.keys.noPreAuth} text={t.keys.noPreAuthNext} />
+          <Empty title={t.keys.noPreAuth} text={may.addMachines ? t.keys.noPreAuthNext : ''} />
         {:else}
           <Paged rows={keys}>
             {#snippet children(rows)}
               <table class="list">
                 <thead>
                   <tr>
-                    <th>{t.common.name}</th><th>{t.keys.owner}</th><th>{t.keys.kind}</th><th>{t.keys.ends}</th><th>
+                    <th>{t.common.name}</th><th>{t.keys.owner}</th><th>{t.keys.kind}</th><th>{t.keys.creator}</th><th>
+                      {t.keys.ends}
+                    </th><th>
                       <span class="hidden">{t.common.actions}</span>
                     </th>
                   </tr>
@@ -119,7 +146,11 @@
                 <tbody>
                   {#each rows as key (key.id)}
                     <tr>
-                      <td class="mono">{key.key}</td>
+                      <td>
+                        <span class="mono">{key.key}</span>{#if key.description}<div class="soft">
+                            <bdi>{key.description}</bdi>
+                          </div>{/if}
+                      </td>
                       <td data-label={t.keys.owner}>
                         {#if key.aclTags.length > 0}{#each key.aclTags as tag (tag)}<span class="tag">
                               <bdi>{tag}</bdi>
@@ -128,13 +159,21 @@
                       </td>
                       <td data-label={t.keys.kind}>
                         {key.reusable ? t.keys.reusable : t.keys.once}{key.ephemeral ? `, ${t.keys.ephemeral}` : ''}
+                        {#if key.preauthorized === false}<span class="tag" title={t.add.needsApproval}>
+                            {t.keys.needsApproval}
+                          </span>{/if}
                       </td>
+                      <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
                       <td data-label={t.keys.ends}>
                         {#if isGood(key)}<Moment at={key.expiration} otherwise={t.common.never} />
                         {:else}<State kind="off" text={isPast(key.expiration) ? t.keys.ended : t.keys.used} />{/if}
                       </td>
                       <td class="does">
-                        {#if isGood(key)}<Deed isSmall onclick={() => endPreAuth(key)} label="{t.keys.end} {key.key}">
+                        {#if isGood(key) && may.expirePreAuthKey(key)}<Deed
+                            isSmall
+                            onclick={() => endPreAuth(key)}
+                            label="{t.keys.end} {key.key}"
+                          >
                             {t.keys.end}
                           </Deed>{/if}
                       </td>
@@ -149,14 +188,14 @@
     </Loading>
   </section>
 
-  {#if !isOwn}
+  {#if may.read('api_access_tokens')}
     <section class="card">
       <header>
         <div>
           <h2>{t.keys.api}</h2>
           <p class="soft">{t.keys.apiHint}</p>
         </div>
-        <Deed onclick={() => (isMaking = true)}>{t.keys.newApi}</Deed>
+        {#if may.write('api_access_tokens')}<Deed onclick={() => (isMaking = true)}>{t.keys.newApi}</Deed>{/if}
       </header>
       {#if made}
         <div class="inner">
@@ -175,7 +214,9 @@
                 <table class="list">
                   <thead>
                     <tr>
-                      <th>{t.common.name}</th><th>{t.keys.role}</th><th>{t.keys.lastUsed}</th><th>{t.keys.ends}</th><th>
+                      <th>{t.common.name}</th><th>{t.keys.role}</th><th>{t.keys.creator}</th><th>
+                        {t.keys.lastUsed}
+                      </th><th>{t.keys.ends}</th><th>
                         <span class="hidden">{t.common.actions}</span>
                       </th>
                     </tr>
@@ -186,9 +227,14 @@
                         <td>
                           <span class="mono">{key.prefix}</span>{#if key.person}<div class="soft">
                               {t.keys.session(key.person)}
-                            </div>{/if}
+                            </div>{:else if key.description}<div class="soft"><bdi>{key.description}</bdi></div>{/if}
                         </td>
-                        <td data-label={t.keys.role}>{t.keys[ROLES[key.role]]}</td>
+                        <td data-label={t.keys.role}>
+                          {roleName(key.role)}
+                          {#if key.user}<bdi class="tag">{key.user}</bdi>{/if}
+                          {#each key.scopes ?? [] as scope (scope)}<span class="tag">{scope}</span>{' '}{/each}
+                        </td>
+                        <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
                         <td data-label={t.keys.lastUsed} class="soft">
                           <Moment at={key.lastSeen} otherwise={t.machines.neverSeen} />
                         </td>
@@ -199,7 +245,7 @@
                             />{/if}
                         </td>
                         <td class="does">
-                          {#if !isPast(key.expiration)}<Deed
+                          {#if !isPast(key.expiration) && may.expireApiKey(key, userOf(key))}<Deed
                               isSmall
                               onclick={() => endApi(key)}
                               label="{t.keys.end} {key.prefix}"
@@ -241,25 +287,26 @@
   <FormDialog
     title={t.keys.newApi}
     submit={t.common.create}
-    isReady={role !== 'user' || user !== ''}
+    isReady={!hasUser || owner !== undefined}
     action={make}
     onclose={() => (isMaking = false)}
     command={makeLine}
   >
-    <Field label={t.keys.role}>
+    <Field label={t.keys.role} hint={roleText}>
       <select bind:value={role}>
-        <option value="read_only">{t.keys.roleReadOnly}</option>
-        <option value="admin">{t.keys.roleAdmin}</option>
-        <option value="user">{t.keys.roleUser}</option>
+        {#each may.keyRoles(active) as one (one)}<option value={one}>{roleName(one)}</option>{/each}
       </select>
     </Field>
-    {#if role === 'user'}
-      <Field label={t.machines.owner}>
+    {#if hasUser}
+      <Field label={t.add.ownerUser}>
         <select bind:value={user}>
-          {#each users.value ?? [] as one (one.id)}<option value={one.id}>{one.name}</option>{/each}
+          {#each owners as one (one.id)}<option value={one.id}>{one.name}</option>{/each}
         </select>
       </Field>
     {/if}
+    {#if may.hasRoles}<Field label={t.keys.description}>
+        <input bind:value={description} autocomplete="off" maxlength="255" />
+      </Field>{/if}
     <Field label={t.keys.life}>
       <select bind:value={days}>
         <option value={30}>{t.keys.month}</option>

@@ -23,7 +23,7 @@
   const { id } = router.route;
   const path = `${NODES}/${encodeURIComponent(id)}`;
   const t = $derived(lang.t);
-  const isOwn = $derived(session.info?.role === 'user');
+  const may = $derived(session.may);
   const found = resource(
     async () => (await client.get<{ node: NodeDetails }>(path)).node,
     ['node', 'presence', 'user'],
@@ -31,7 +31,7 @@
   );
   const reach = resource(
     async () =>
-      isOwn
+      !may.read('policy_file')
         ? null
         : client.get<Reach>(`/api/v1/cluster/policy/reach?node=${encodeURIComponent(id)}`, { slowAfter: 15_000 }),
     ['policy', 'user', 'node'],
@@ -39,7 +39,9 @@
   );
   const log = resource(
     async () =>
-      isOwn ? null : client.get<AuditLines>(`/api/v1/cluster/audit?object=node&id=${encodeURIComponent(id)}&limit=30`),
+      !may.read('cluster')
+        ? null
+        : client.get<AuditLines>(`/api/v1/cluster/audit?object=node&id=${encodeURIComponent(id)}&limit=30`),
     ['node'],
     id,
   );
@@ -76,17 +78,20 @@
   </p>
 
   {#if found.problem?.status === 404}
-    <Empty title={t.machine.gone} text={t.machine.goneNext}><a href="#/log">{t.frame.log}</a></Empty>
+    <Empty title={t.machine.gone} text={may.open('log') ? t.machine.goneNext : ''}>
+      {#if may.open('log')}<a href="#/log">{t.frame.log}</a>{/if}
+    </Empty>
   {:else}
     <Loading of={found}>
       {#snippet children(node)}
         <header>
           <h1><State kind={node.online ? 'good' : 'off'} /> <bdi>{node.name}</bdi></h1>
-          <Deed onclick={() => (isRenaming = true)}>{t.common.rename}</Deed>
-          {#if !isOwn}<Deed onclick={() => (isEditingNote = true)}>{t.machine.note}…</Deed>{/if}
+          {#if may.changeNode(node)}<Deed onclick={() => (isRenaming = true)}>{t.common.rename}</Deed>{/if}
+          {#if may.administerNode(node)}<Deed onclick={() => (isEditingNote = true)}>{t.machine.note}…</Deed>{/if}
           <NodeActions nodes={[node]} ondone={(isGone) => isGone && router.go('machines')} />
         </header>
         {#if node.note}<p class="note"><bdi>{node.note}</bdi></p>{/if}
+        {#if node.suspended}<p class="bad"><State kind="bad" text={t.machine.suspended} /></p>{/if}
         {#if node.unapproved}<p class="warn"><State kind="warn" text={t.machine.waits} /></p>{/if}
         {#if node.expired}<p class="bad"><State kind="bad" text={t.machine.expired} /></p>{/if}
         {#if node.warningTexts.length > 0}
@@ -197,7 +202,7 @@
                     <td class="mono">{route}</td>
                     <td><State kind={state.kind} text={state.text} /></td>
                     <td class="does">
-                      {#if !isOwn}
+                      {#if may.write('devices:routes')}
                         <Deed
                           isSmall
                           kind={isApproved ? '' : 'main'}

@@ -1,7 +1,6 @@
 <script lang="ts">
   import { onMount, untrack } from 'svelte';
   import type { Node, NodePage, NodeState } from '../api/types';
-  import NodeActions from '../actions/NodeActions.svelte';
   import { lang } from '../i18n/index.svelte';
   import Empty from '../parts/Empty.svelte';
   import Moment from '../parts/Moment.svelte';
@@ -17,7 +16,7 @@
 
   const t = $derived(lang.t);
   const filter = $derived(list.filter);
-  const isOwn = $derived(session.info?.role === 'user');
+  const may = $derived(session.may);
   const facets = resource(
     async () => (await client.get<NodePage>(`${NODES}?limit=1&facets=true`)).facets,
     ['node', 'user'],
@@ -131,7 +130,7 @@
       const [above, below] = [list.active * rowHeight, (list.active + 1) * rowHeight];
       if (above < top) scroller?.scrollTo({ top: above });
       else if (below > top + height - rowHeight) scroller?.scrollTo({ top: below - height + 2 * rowHeight });
-    } else if (event.key === ' ' && node) {
+    } else if (event.key === ' ' && node && may.changeSomeNodes) {
       event.preventDefault();
       if (event.shiftKey) list.selected.set(node.id, node);
       else list.toggle(node);
@@ -174,6 +173,7 @@
   }
 
   function badge(node: Node): { kind: 'warn' | 'bad'; text: string } | null {
+    if (node.suspended) return { kind: 'bad', text: t.machines.suspended };
     if (node.unapproved) return { kind: 'warn', text: t.machines.unapproved };
     if (node.expired) return { kind: 'bad', text: t.machines.expired };
     if (node.offeredRoutes.some((route) => !node.approvedRoutes.includes(route)))
@@ -200,7 +200,7 @@
         if (event.key === 'Escape') list.refine({ search: '' });
       }}
     />
-    {#if facets.value && !isOwn}
+    {#if facets.value && may.seeOthers}
       {@const { users, tags, systems } = facets.value}
       <select
         aria-label={t.machines.filterUser}
@@ -234,13 +234,16 @@
     <button type="button" class="export" onclick={() => save().catch((error) => changes.fail(error))}>
       {t.machines.export}
     </button>
-    <a class="button main" href="#/add">{t.machines.add}</a>
+    {#if may.addMachines}<a class="button main" href="#/add">{t.machines.add}</a>{/if}
   </header>
 
   <div class="under">
     {#if list.selected.size > 0}
       <strong class="number">{t.machines.selected(list.selected.size)}</strong>
-      <NodeActions nodes={[...list.selected.values()]} ondone={() => list.selected.clear()} />
+      <!-- With its forms it is too large for the first view; the frame fetches it right afterwards. -->
+      {#await import('../actions/NodeActions.svelte') then { default: NodeActions }}
+        <NodeActions nodes={[...list.selected.values()]} ondone={() => list.selected.clear()} />
+      {:catch}<span class="bad">{t.problem.part}</span>{/await}
       {#if list.selected.size < total}
         <button type="button" class="quiet" onclick={() => list.selectAll().catch((error) => changes.fail(error))}>
           {t.machines.selectAll(total)}
@@ -334,15 +337,15 @@
                 onclick={(event) => onclick(event, index, node)}
               >
                 <td class="pick">
-                  <label>
-                    <input
-                      type="checkbox"
-                      tabindex="-1"
-                      checked={list.selected.has(node.id)}
-                      aria-label={t.machines.selectRow(node.name)}
-                      onclick={(event) => select(index, node, event.shiftKey)}
-                    />
-                  </label>
+                  {#if may.changeSomeNodes}<label>
+                      <input
+                        type="checkbox"
+                        tabindex="-1"
+                        checked={list.selected.has(node.id)}
+                        aria-label={t.machines.selectRow(node.name)}
+                        onclick={(event) => select(index, node, event.shiftKey)}
+                      />
+                    </label>{/if}
                 </td>
                 <td class="name">
                   <State kind={node.online ? 'good' : 'off'} />
@@ -380,6 +383,8 @@
     {:else if list.rows.version > 0}
       {#if list.isFiltered}
         <Empty title={t.machines.nothing} text={t.machines.nothingNext} />
+      {:else if !may.addMachines}
+        <Empty title={t.machines.empty} />
       {:else}
         <Empty title={t.machines.empty} text={t.machines.emptyNext}>
           <a class="button main" href="#/add">{t.machines.add}</a>

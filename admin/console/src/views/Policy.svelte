@@ -27,7 +27,7 @@
   const DRAFT = 'policy';
   const DRAFT_ETAG = 'policy-etag';
   const t = $derived(lang.t);
-  const mayChange = session.info?.role === 'admin';
+  const mayChange = $derived(session.may.write('policy_file'));
 
   /** What is in force, and the mark by which the cluster knows that one has seen it. */
   let inForce = $state.raw<{ text: string; etag: string } | null>(null);
@@ -361,7 +361,7 @@
       </div>
       <div class="inner" role="tabpanel" id="policy-side" aria-labelledby="tab-{tab}" tabindex="0">
         {#if tab === 'effect'}
-          {#if !isEdited}<p class="soft">{t.policy.unchanged}</p>
+          {#if !isEdited}<p class="soft">{mayChange ? t.policy.unchanged : t.policy.tryOnly}</p>
           {:else if refusal}<p class="soft">{refusal.text}</p>
           {:else if impactProblem}<ProblemText problem={impactProblem} />
           {:else if impact}<Effect {impact} />

@@ -10,7 +10,7 @@
   import { changeNodes } from '../state/nodes';
   import { resource } from '../state/resource.svelte';
   import { hashOf, router } from '../state/router.svelte';
-  import { client } from '../state/session.svelte';
+  import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
 
   const t = $derived(lang.t);
@@ -95,14 +95,14 @@
                     <li>
                       <a href={hashOf('machines', node.id)}><bdi>{node.name}</bdi></a>
                       <State kind={state.kind} text={state.text} />
-                      <Deed
-                        isSmall
-                        kind={node.approved ? '' : 'main'}
-                        onclick={() => set(route, node)}
-                        label="{node.approved ? t.routes.withdraw : t.routes.approve} {route.prefix} {node.name}"
-                      >
-                        {node.approved ? t.routes.withdraw : t.routes.approve}
-                      </Deed>
+                      {#if session.may.write('devices:routes')}<Deed
+                          isSmall
+                          kind={node.approved ? '' : 'main'}
+                          onclick={() => set(route, node)}
+                          label="{node.approved ? t.routes.withdraw : t.routes.approve} {route.prefix} {node.name}"
+                        >
+                          {node.approved ? t.routes.withdraw : t.routes.approve}
+                        </Deed>{/if}
                     </li>
                   {/each}
                 </ul>

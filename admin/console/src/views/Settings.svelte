@@ -16,6 +16,8 @@
   const DNS = '/api/v2/tailnet/-/dns/configuration';
   const SETTINGS = '/api/v2/tailnet/-/settings';
   const t = $derived(lang.t);
+  const mayDns = $derived(session.may.write('dns'));
+  const maySettings = $derived(session.may.write('feature_settings'));
 
   interface Form {
     magic: boolean;
@@ -181,8 +183,9 @@
     {#if form}
       <form class="two" onsubmit={save}>
         <section class="card">
-          <div class="inner">
+          <fieldset class="inner" disabled={!mayDns} aria-label={t.settings.dns}>
             <h2>{t.settings.dns}</h2>
+            {#if !mayDns}<p class="soft">{t.settings.readOnly}</p>{/if}
             <label class="tick"><input type="checkbox" bind:checked={form.magic} />{t.settings.magicDns}</label>
             <Field label={t.settings.nameservers} hint={t.settings.nameserversHint}>
               <textarea rows="3" bind:value={form.servers} spellcheck="false"></textarea>
@@ -197,11 +200,12 @@
             <Field label={t.settings.search} hint={t.settings.searchHint}>
               <textarea rows="2" bind:value={form.search} spellcheck="false"></textarea>
             </Field>
-          </div>
+          </fieldset>
         </section>
         <section class="card">
-          <div class="inner">
+          <fieldset class="inner" disabled={!maySettings} aria-label={t.settings.access}>
             <h2>{t.settings.access}</h2>
+            {#if !maySettings}<p class="soft">{t.settings.readOnly}</p>{/if}
             <Field label={t.settings.keyLife} hint={t.settings.keyLifeHint}>
               <span class="row">
                 <input type="number" required min="0" max="36500" bind:value={form.days} />
@@ -209,28 +213,28 @@
               </span>
             </Field>
             <label class="tick"><input type="checkbox" bind:checked={form.approval} />{t.settings.approval}</label>
-          </div>
+          </fieldset>
         </section>
-        <div class="saving">
-          {#if problem}<ProblemText {problem} />{/if}
-          {#if isOvertaken}
-            <div class="overtaken" role="alert">
-              <p>{t.settings.conflict}</p>
-              <div class="row">
-                <button type="button" onclick={load}>{t.settings.loadTheirs}</button>
-                <button type="button" onclick={() => (base = found.value ?? null)}>{t.settings.saveMine}</button>
+        {#if mayDns || maySettings}<div class="saving">
+            {#if problem}<ProblemText {problem} />{/if}
+            {#if isOvertaken}
+              <div class="overtaken" role="alert">
+                <p>{t.settings.conflict}</p>
+                <div class="row">
+                  <button type="button" onclick={load}>{t.settings.loadTheirs}</button>
+                  <button type="button" onclick={() => (base = found.value ?? null)}>{t.settings.saveMine}</button>
+                </div>
               </div>
+            {/if}
+            {#if changes.barred}<p class="warn">{changes.barred}</p>{/if}
+            <div class="row">
+              <button class="main" disabled={!isEdited || isOvertaken || isBusy || changes.barred !== ''}>
+                {isBusy ? t.common.sending : t.common.save}
+              </button>
+              {#if isEdited}<button type="button" onclick={load}>{t.policy.discard}</button>{/if}
             </div>
-          {/if}
-          {#if changes.barred}<p class="warn">{changes.barred}</p>{/if}
-          <div class="row">
-            <button class="main" disabled={!isEdited || isOvertaken || isBusy || changes.barred !== ''}>
-              {isBusy ? t.common.sending : t.common.save}
-            </button>
-            {#if isEdited}<button type="button" onclick={load}>{t.policy.discard}</button>{/if}
-          </div>
-          <p class="soft">{t.settings.reloadWarning}</p>
-        </div>
+            <p class="soft">{t.settings.reloadWarning}</p>
+          </div>{/if}
       </form>
     {/if}
   </Loading>
@@ -265,6 +269,11 @@
     grid-column: 1 / -1;
     display: grid;
     gap: 0.7rem;
+  }
+
+  fieldset {
+    min-width: 0;
+    border: 0;
   }
 
   textarea {

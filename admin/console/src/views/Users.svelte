@@ -1,5 +1,7 @@
 <script lang="ts">
   import type { NodePage, User } from '../api/types';
+  import SuspendUser from '../actions/SuspendUser.svelte';
+  import UserRole from '../actions/UserRole.svelte';
   import { lang } from '../i18n/index.svelte';
   import Deed from '../parts/Deed.svelte';
   import Empty from '../parts/Empty.svelte';
@@ -8,17 +10,19 @@
   import Loading from '../parts/Loading.svelte';
   import Moment from '../parts/Moment.svelte';
   import Paged from '../parts/Paged.svelte';
+  import State from '../parts/State.svelte';
   import { changes } from '../state/changes.svelte';
   import { allUsers, NODES } from '../state/nodes';
   import { resource } from '../state/resource.svelte';
   import { hashOf, router } from '../state/router.svelte';
-  import { client } from '../state/session.svelte';
+  import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
 
   interface Warned {
     warnings?: string[];
   }
   const t = $derived(lang.t);
+  const may = $derived(session.may);
   const users = resource(allUsers, ['user']);
   const counts = resource(async () => {
     const { facets } = await client.get<NodePage>(`${NODES}?limit=1&facets=true`);
@@ -26,14 +30,25 @@
   }, ['node', 'user']);
   const search = $derived(router.route.query.get('search') ?? '');
   const fits = (user: User) =>
-    [user.name, user.displayName, user.email].some((text) => text.toLowerCase().includes(search.trim().toLowerCase()));
+    [
+      user.name,
+      user.displayName,
+      user.email,
+      t.roles.names[user.role ?? 'member'],
+      user.suspended ? t.users.suspended : '',
+    ].some((text) => text.toLowerCase().includes(search.trim().toLowerCase()));
 
-  let open = $state<{ what: 'add' | 'rename' | 'delete'; user?: User } | null>(null);
+  const names = $derived(new Map(users.value?.map(({ id, name }) => [id, name])));
+  const managed = ({ manages }: User) =>
+    manages ? [...manages.users.flatMap((id) => names.get(id) ?? []), ...manages.tags].join(', ') : '';
+
+  type Form = 'add' | 'rename' | 'delete' | 'role' | 'suspend' | 'restore';
+  let open = $state.raw<{ what: Form; user?: User } | null>(null);
   let name = $state('');
   let displayName = $state('');
   let email = $state('');
 
-  function begin(what: 'add' | 'rename' | 'delete', user?: User) {
+  function begin(what: Form, user?: User) {
     [name, displayName, email] = [user?.name ?? '', '', ''];
     open = user ? { what, user } : { what };
   }
@@ -66,6 +81,13 @@
     });
   }
 
+  const restoreLine = (user: User) => command('users', 'restore', '--identifier', user.id);
+
+  async function restore(user: User) {
+    await changes.send({ path: `/api/v1/cluster/users/${user.id}/restore`, method: 'POST', json: {} });
+    changes.tell({ text: t.users.restored(user.name), command: restoreLine(user) });
+  }
+
   async function remove(user: User) {
     const { warnings = [] } = await changes.send<Warned>({ path: `/api/v1/user/${user.id}`, method: 'DELETE' });
     changes.tell({ text: t.users.deleted(user.name), details: warnings });
@@ -83,7 +105,7 @@
       aria-label={t.users.search}
       oninput={(event) => router.refine({ search: event.currentTarget.value })}
     />
-    <Deed kind="main" onclick={() => begin('add')}>{t.users.add}</Deed>
+    {#if may.write('users')}<Deed kind="main" onclick={() => begin('add')}>{t.users.add}</Deed>{/if}
   </header>
   <section class="card">
     <Loading of={users}>
@@ -97,7 +119,9 @@
               <table class="list">
                 <thead>
                   <tr>
-                    <th>{t.common.name}</th><th>{t.users.email}</th><th>{t.users.provider}</th><th>
+                    <th>{t.common.name}</th>{#if may.hasRoles}<th>{t.keys.role}</th>{/if}<th>{t.users.email}</th><th>
+                      {t.users.provider}
+                    </th><th>
                       {t.users.machines}
                     </th><th>{t.common.created}</th>
                     <th><span class="hidden">{t.common.actions}</span></th>
@@ -111,9 +135,16 @@
                         <strong><bdi>{user.name}</bdi></strong>{#if user.displayName}{' '}<span class="soft">
                             <bdi>{user.displayName}</bdi>
                           </span>{/if}
+                        {#if user.suspended}<div class="bad"><State kind="bad" text={t.users.suspended} /></div>{/if}
                       </td>
+                      {#if may.hasRoles}
+                        <td data-label={t.keys.role}>
+                          <span class="short">{t.roles.names[user.role ?? 'member']}</span>
+                          {#if user.manages}<div class="soft"><bdi>{managed(user)}</bdi></div>{/if}
+                          {#if user.roleFromProvider}<div class="soft">{t.users.fromProvider}</div>{/if}
+                        </td>{/if}
                       <td data-label={user.email ? t.users.email : undefined}><bdi>{user.email}</bdi></td>
-                      <td data-label={t.users.provider} class="soft">{user.provider || t.users.byHand}</td>
+                      <td data-label={t.users.provider} class="soft short">{user.provider || t.users.byHand}</td>
                       <td data-label={t.users.machines}>
                         <a class="number" href={hashOf('machines', '', { user: user.id })}>
                           {count.toLocaleString(t.code)}
@@ -121,12 +152,34 @@
                       </td>
                       <td data-label={t.common.created} class="soft"><Moment at={user.createdAt} /></td>
                       <td class="does">
-                        <Deed isSmall onclick={() => begin('rename', user)} label={t.users.renameTitle(user.name)}>
-                          {t.common.rename}
-                        </Deed>
-                        <Deed isSmall onclick={() => begin('delete', user)} label={t.users.deleteTitle(user.name)}>
-                          {t.common.delete}
-                        </Deed>
+                        {#if may.rolesFor(user).length > 0}<Deed
+                            isSmall
+                            onclick={() => begin('role', user)}
+                            label={t.users.roleTitle(user.name)}
+                          >
+                            {t.users.role}
+                          </Deed>{/if}
+                        {#if !user.suspended && may.suspend(user)}<Deed
+                            isSmall
+                            onclick={() => begin('suspend', user)}
+                            label={t.users.suspendTitle(user.name)}
+                          >
+                            {t.users.suspend}
+                          </Deed>
+                        {:else if user.suspended && may.restore(user)}<Deed
+                            isSmall
+                            onclick={() => begin('restore', user)}
+                            label={t.users.restoreTitle(user.name)}
+                          >
+                            {t.users.restore}
+                          </Deed>{/if}
+                        {#if may.renameUser(user)}
+                          <Deed isSmall onclick={() => begin('rename', user)} label={t.users.renameTitle(user.name)}>
+                            {t.common.rename}
+                          </Deed>
+                          <Deed isSmall onclick={() => begin('delete', user)} label={t.users.deleteTitle(user.name)}>
+                            {t.common.delete}
+                          </Deed>{/if}
                       </td>
                     </tr>
                   {/each}
@@ -171,6 +224,21 @@
       <input bind:value={name} autofocus autocapitalize="off" autocomplete="off" spellcheck="false" />
     </Field>
   </FormDialog>
+{:else if open?.what === 'role' && open.user}
+  <UserRole user={open.user} all={users.value ?? []} onclose={() => (open = null)} />
+{:else if open?.what === 'suspend' && open.user}
+  <SuspendUser user={open.user} onclose={() => (open = null)} />
+{:else if open?.what === 'restore' && open.user}
+  {@const user = open.user}
+  <FormDialog
+    title={t.users.restoreTitle(user.name)}
+    submit={t.users.restoreSubmit}
+    action={() => restore(user)}
+    onclose={() => (open = null)}
+    command={restoreLine(user)}
+  >
+    <p>{t.users.restoreText}</p>
+  </FormDialog>
 {:else if open?.what === 'delete' && open.user}
   {@const user = open.user}
   {@const count = counts.value?.get(user.id) ?? 0}
@@ -193,3 +261,15 @@
     {/if}
   </FormDialog>
 {/if}
+
+<style>
+  .short {
+    white-space: nowrap;
+  }
+
+  @media (max-width: 1000px) {
+    table.list td.does {
+      white-space: normal;
+    }
+  }
+</style>

@@ -7,7 +7,9 @@ import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import type { ApiKey, NodePage, User } from '../../src/api/types';
+import type { ApiKey, NodePage, Role, User } from '../../src/api/types';
+import { en } from '../../src/i18n/en';
+import { zh } from '../../src/i18n/zh';
 import { go, launch, LIVE, newTab, signIn } from './browser';
 import { eventually, Lab } from './cluster';
 
@@ -207,9 +209,10 @@ describe('sessions', () => {
     await see(page, 'tr', 'late');
   });
 
-  test('roles are obeyed', async () => {
+  test('keys that are read only or restricted to a user are obeyed', async () => {
     const reader = await visit('users', await newKey({ role: 'read_only' }));
-    await see(reader, 'button[aria-disabled=true][title*="read only"]', 'New user');
+    await see(reader, 'tr', 'ann');
+    expect(await reader.locator('main button').count()).toBe(0);
     const owner = await open('machines');
     await signIn(owner, await newKey({ role: 'user', user: 'w'.repeat(63) }));
     await see(owner, '#machine-0', 'www');
@@ -354,6 +357,8 @@ describe('daily work', () => {
     await page.fill('textarea >> nth=0', '192.0.2.53');
     await press(page, 'Save');
     await see(page, 'tr', /192\.0\.2\.53.*set by/s);
+    await press(page, 'Undo');
+    await see(page, '.notice', 'Undone');
   });
 
   test('a member is drained, a join line and a backup are made, and a drill leaves a record', async () => {
@@ -500,6 +505,184 @@ describe('failures', () => {
     await lab.heal();
     await submit(page);
     await see(page, 'tr', 'after-quorum');
+  });
+});
+
+describe('roles', () => {
+  const keys = {} as Record<Role, string>;
+  const ids: Record<string, string> = {};
+  const LANGUAGES = [
+    ['en-GB', en],
+    ['zh-CN', zh],
+  ] as const;
+  const ROLES = Object.keys(en.roles.names) as Role[];
+  const texts = async (page: Page, selector: string) =>
+    (await page.locator(selector).allTextContents()).map((text) => text.trim());
+  const row = (page: Page, name: string) =>
+    page.locator('tr', { has: page.locator(`strong:text-is("${name}"), strong bdi:text-is("${name}")`) });
+
+  /** A visit during which any refusal for lack of rights fails the test. */
+  async function visitAs(key: string, section: string, locale = 'en-GB'): Promise<Page> {
+    const page = await open(section, { locale });
+    page.on('response', (answer) => answer.status() === 403 && complaints.push(`403: ${answer.url()}`));
+    await signIn(page, key);
+    return page;
+  }
+
+  beforeAll(async () => {
+    await lab.api('/api/v1/user', { name: 'staging' });
+    ids['staging'] = await lab.addMachine('staging', 'staging-1', ['10.9.0.0/24']);
+    await lab.knock('staging', 'stranger');
+    await Promise.all(
+      ROLES.map(async (role) => {
+        await lab.api('/api/v1/user', { name: role });
+        const manages = role === 'delegated-admin' ? '--users staging --tags tag:web' : '';
+        await eventually(() => lab.shell(`hsraft users set-role ${role} ${role} ${manages}`));
+        ids[role] = await lab.addMachine(role, `of-${role}`);
+        keys[role] = /hskey-api-\S+/.exec(
+          await eventually(() => lab.shell(`hsraft apikeys create --role personal --user ${role}`)),
+        )![0];
+      }),
+    );
+  });
+
+  test.each(ROLES)('%s sees only what the role may do, in both languages', async (role) => {
+    const among = (...roles: Role[]) => ['owner', 'admin', ...roles].includes(role);
+    const readsAll = among('network-admin', 'it-admin', 'auditor');
+    const page = await visitAs(keys[role], 'log');
+    const has = async (name: string) =>
+      (await page.locator('main').getByRole('button', { name, exact: true }).count()) > 0;
+    const show = async (section: string, ready: string, text = '') => {
+      await go(page, section);
+      await see(page, ready, text);
+    };
+    await see(page, readsAll ? 'td summary' : '#machine-0');
+    for (const t of [en, zh]) {
+      if (t === zh) {
+        await press(page, 'Menu');
+        await page.getByLabel('Language').selectOption('zh');
+        await page.keyboard.press('Escape');
+      }
+      await see(page, 'header .role', t.roles.names[role]);
+      expect(await page.locator('header nav a').count()).toBe(readsAll ? 8 : role === 'member' ? 2 : 3);
+
+      const machine = role === 'member' ? role : 'staging';
+      await show(`machines/${ids[machine]}`, 'article h1', machine);
+      const manages = among('it-admin', 'delegated-admin');
+      expect(await texts(page, 'article > header button')).toEqual([
+        ...(manages || role === 'member' ? [t.common.rename] : []),
+        ...(manages ? [`${t.machine.note}…`] : []),
+        ...(among('network-admin') ? [t.actions.approveRoutes] : []),
+        ...(manages ? [t.actions.tags, t.actions.owner] : []),
+        ...(manages || role === 'member' ? [t.actions.key, t.common.delete] : []),
+      ]);
+
+      if (t === en) {
+        await show('keys', readsAll ? 'td:has-text("hskey-api")' : '.empty');
+        expect(await has(t.keys.newApi)).toBe(among('network-admin', 'it-admin'));
+        expect(await has(`${t.keys.end} ${(await apiKeys())[0]!.prefix}`)).toBe(among());
+        expect(await page.locator('a[href="#/add"]').count()).toBe(role === 'auditor' ? 0 : 1);
+
+        await show('add', readsAll ? 'td:has-text("stranger")' : 'form.card');
+        expect([await has(t.add.make), await has(t.add.letIn)]).toEqual([role !== 'auditor', among('it-admin')]);
+      }
+      if (role === 'member') continue;
+
+      await show('users', 'td strong', 'staging');
+      expect(await has(t.users.roleTitle('staging'))).toBe(among('it-admin'));
+      expect(await has(t.users.suspendTitle('staging'))).toBe(manages);
+      expect(await has(t.users.suspendTitle('admin'))).toBe(among());
+      expect(await has(t.users.suspendTitle('owner'))).toBe(role === 'owner');
+      if (!readsAll || t === zh) continue;
+
+      await show('routes', 'h2', '10.9.0.0/24');
+      expect(await has('Approve 10.9.0.0/24 staging-1')).toBe(among('network-admin'));
+      await show('policy', EDITOR);
+      expect(await has(t.policy.save)).toBe(among('network-admin'));
+      await show('settings', 'textarea');
+      expect(await page.isEnabled('textarea >> nth=0')).toBe(among('network-admin'));
+      expect(await page.isEnabled('input[type=number]')).toBe(among());
+      await show('cluster', 'dd', 'hs3');
+      expect(await has(t.cluster.add)).toBe(among());
+    }
+  });
+
+  test('a member creates a key within the limits, and only shortens an expiry', async () => {
+    const page = await visitAs(keys.member, 'add');
+    await page.getByLabel(en.add.life).selectOption({ label: en.add.longest });
+    await page.getByLabel(en.keys.description).fill('my phone');
+    await press(page, en.add.make);
+    await see(page, '.result', en.add.waiting);
+    await go(page, 'keys');
+    await see(page, 'tr', /my phone.*needs approval.*member.*in [23] months/s);
+    await go(page, `machines/${ids['member']}`);
+    await press(page, en.actions.key);
+    expect(await page.locator('input[value=never]').count()).toBe(0);
+    await submit(page);
+    await see(page, '.notice:not(:has-text("Undo"))', 'Key expiry changed');
+  });
+
+  test('a delegated admin tags only with its tags, and suspends its users', async () => {
+    const page = await visitAs(keys['delegated-admin'], `machines/${ids['staging']}`);
+    await press(page, en.actions.tags);
+    await page.fill(`${DIALOG} input`, 'tag:db');
+    await page.keyboard.press('Enter');
+    await see(page, `${DIALOG} .bad`, 'only these tags: tag:web');
+    await page.fill(`${DIALOG} input`, 'tag:web');
+    await submitAndUndo(page, 'Tags changed');
+    await go(page, 'users');
+    await press(page, en.users.suspendTitle('staging'));
+    await submit(page);
+    await press(page, en.users.restoreTitle('staging'));
+    await submit(page);
+  });
+
+  test.each(LANGUAGES)('a role is given and its user is suspended and restored, %s', async (locale, t) => {
+    const name = `leaver-${t.code.toLowerCase()}`;
+    await lab.api('/api/v1/user', { name });
+    await lab.addMachine(name, name);
+    const own = await visitAs(await newKey({ role: 'personal', user: name }), 'keys', locale);
+    const page = await visitAs(lab.key, 'users', locale);
+    await press(page, t.users.roleTitle(name));
+    await page.check('input[value=delegated-admin]');
+    await page.getByRole('combobox', { name: t.users.managedUsers }).fill('staging');
+    await page.getByRole('combobox', { name: t.users.managedTags }).fill('tag:web');
+    await page.keyboard.press('Tab');
+    await inspect(page, `role-${locale}`);
+    const line = await page.innerText(`${DIALOG} pre`);
+    await submit(page);
+    await row(page, name).getByText('staging, tag:web').waitFor();
+    await eventually(() => lab.shell(line));
+    await press(page, t.users.roleTitle(name));
+    await page.check('input[value=it-admin]');
+    await submit(page);
+
+    await own.reload();
+    await press(own, t.keys.newApi);
+    expect(await own.locator(`${DIALOG} select >> nth=0`).locator('option').count()).toBe(4);
+    await own.getByLabel(t.keys.description).fill('nightly backup');
+    await submit(own);
+    await see(own, 'tr', new RegExp(`nightly backup.*${name}`, 's'));
+    await own.screenshot({ path: `${SCREENS}/keys-creators-${locale}.png` });
+    // An open page follows the role of its user.
+    await lab.api(`/api/v1/cluster/users/${name}/role`, { role: 'auditor' });
+    await see(own, 'header .role', t.roles.names.auditor);
+
+    await press(page, t.users.suspendTitle(name));
+    await page.click(SUBMIT);
+    await see(page, `${DIALOG} tr`, new RegExp(`nightly backup.*${t.users.stillValid}`, 's'));
+    await inspect(page, `suspended-${locale}`);
+    await press(page, t.users.expireKeys);
+    await see(page, `${DIALOG} tr`, t.keys.ended);
+    await submit(page);
+    await see(own, 'h1', t.signIn.again);
+    await go(page, `machines?search=${name}`);
+    await see(page, '#machine-0', t.machines.suspended);
+    await go(page, 'users');
+    await press(page, t.users.restoreTitle(name));
+    await submit(page);
+    await go(page, 'log');
+    for (const verb of ['restore user', 'suspend user', 'set user role']) await see(page, 'summary', t.log.verbs[verb]);
   });
 });
 
