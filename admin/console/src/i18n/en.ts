@@ -558,7 +558,7 @@ export const en = {
     originStart: (when: string) => `configuration file when the cluster was created, ${when}`,
     originPerson: (who: string, when: string) => `set by ${who}, ${when}`,
     reloadWarning:
-      'When a member reloads its configuration file (SIGHUP), the values in that file can replace these. Change the files as well to keep what you set here.',
+      'What you set here stays until the same setting is edited in a configuration file and that member reloads it (SIGHUP).',
     conflict:
       'Somebody else changed these settings while you were typing. Yours are still here; load theirs, or save yours over them.',
     loadTheirs: 'Load theirs',

@@ -574,7 +574,7 @@ export const zh: Messages = {
     originStart: (when) => `集群创建时的配置文件，${when}`,
     originPerson: (who, when) => `由 ${who} 设置，${when}`,
     reloadWarning:
-      '如果某个成员的配置文件与此不同，该成员重新加载配置（SIGHUP）时可能以文件为准。需要长期保留的更改，请同时写入配置文件。',
+      '此处的设置会一直保留，除非有人在某个成员的配置文件中修改了同一项并重新加载（SIGHUP）。',
     conflict: '您填写期间，设置已被他人修改。您的内容仍在此处，可以载入对方的设置，或用您的设置覆盖。',
     loadTheirs: '载入对方的设置',
     saveMine: '保存我的设置',
