@@ -26,7 +26,9 @@ fn all_frames_of_random_lives() {
                 let map = read(&frame);
                 assert_eq!(map.node.unwrap().id as u64, viewer.0);
                 let seen = |peer: &&NodeId| latest.compiled_policy().sees(viewer.0, peer.0);
-                let seen = tailnet.state.nodes().keys().filter(seen).count();
+                // A node with an expired key gets no peers.
+                let is_expired = tailnet.state.is_expired(viewer);
+                let seen = if is_expired { 0 } else { tailnet.state.nodes().keys().filter(seen).count() };
                 assert_eq!(map.peers.unwrap_or_default().len(), seen);
                 assert_eq!(map.packet_filters.len(), 1);
                 if let Delta::Frame(frame) = delta(&atlas, &latest, viewer, &tailnet.moment()) {
