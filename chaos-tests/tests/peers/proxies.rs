@@ -26,7 +26,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 use world::{BoxFuture, BoxStream, DatagramSocket, Listener, Net, World};
 
-use crate::trio::{self, Trio};
+use crate::trio::{self, Trio, free_port};
 
 const NAME: &str = "hs.example.com";
 const DEVICE: &str = "behind-a-proxy";
@@ -95,10 +95,6 @@ fn find(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain(["/usr/sbin".into(), "/usr/bin".into()]);
     folders.map(|folder| folder.join(name)).find(|file| file.is_file())
-}
-
-async fn free_port(world: &World) -> u16 {
-    world.net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap().local_addr().unwrap().port()
 }
 
 /// The sample an operator copies, with only names, ports and paths changed.

@@ -146,7 +146,7 @@ fn relay(ip: IpAddr, key_path: std::path::PathBuf) -> EmbeddedRelayOptions {
 }
 
 /// A port that is free on all three addresses; another process may take it before we do: rare, and it fails loudly.
-async fn free_port(world: &World) -> u16 {
+pub async fn free_port(world: &World) -> u16 {
     for _ in 0..100 {
         let port = 10_000 + world.entropy.below(20_000) as u16;
         let mut held = Vec::new();
