@@ -119,13 +119,6 @@ impl Server {
         let addresses = parts.open_ports(&control, services, certificate.as_ref()).await?;
 
         let ServerParts { options, world, cluster, registry, tasks, closing, .. } = parts;
-        tracing::info!(
-            member = %cluster.me(),
-            name = options.name,
-            client_addr = %addresses.client,
-            metrics_addr = addresses.metrics.map(tracing::field::display),
-            "serving"
-        );
         let settings_file = tasks::SettingsFile::new(&cluster, tasks::shared_settings(&options));
         let stored = settings_file.clone().store_at_start(options.name.clone());
         let stored = tasks.spawn(closing.stop.clone().run_until_cancelled_owned(stored));
@@ -133,6 +126,13 @@ impl Server {
             // So that a start that has ended has applied an edited rule. Without a quorum the task goes on by itself.
             drop(tokio::time::timeout(SETTINGS_TIMEOUT, stored).await);
         }
+        tracing::info!(
+            member = %cluster.me(),
+            name = options.name,
+            client_addr = %addresses.client,
+            metrics_addr = addresses.metrics.map(tracing::field::display),
+            "serving"
+        );
         // The secrets in it have been used.
         let options = Options { noise_private: None, start: MemberStart::Continue, ..options };
         Ok(Server {
