@@ -2,6 +2,7 @@
 //!
 //! A request passes three steps, all decided by the caller's [`Rights`]: its route names a [`Permission`]; its handler
 //! reads a state that has only the objects which the caller may see; and each command that it proposes is checked.
+//! Operations that the cluster performs itself, such as removing a member, pass only the first step.
 //!
 //! | file | holds |
 //! |---|---|

@@ -210,7 +210,8 @@ impl Api {
         self.ask_as(caller, caller.request.as_ref().map(|request| request.next()), command).await
     }
 
-    /// The one way from a handler to the log: every command is checked here.
+    /// Checks a handler's command and proposes it. What [`Backend`] does by itself, such as creating a join token, has
+    /// only the permission of its route.
     async fn ask_as(
         &self,
         caller: &auth::Caller,
