@@ -27,6 +27,11 @@ export default tseslint.config(
     },
   },
   {
+    // Distinct schemas can have the same TypeScript type: IPv4 and IPv6 networks are both strings.
+    files: ['src/api/types.ts'],
+    rules: { '@typescript-eslint/no-duplicate-type-constituents': 'off' },
+  },
+  {
     rules: {
       // Users' text is text: nothing may put it into a page as markup.
       'svelte/no-at-html-tags': 'error',

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { untrack } from 'svelte';
-  import type { Node } from '../api/types';
+  import type { NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Field from '../parts/Field.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
@@ -8,7 +8,7 @@
   import { commands } from '../text/commands';
 
   interface Props {
-    nodes: Node[];
+    nodes: NodeRow[];
     onclose: () => void;
     ondone?: () => void;
   }

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { Node } from '../api/types';
+  import type { NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Deed from '../parts/Deed.svelte';
   import { changeNodes } from '../state/nodes';
@@ -11,7 +11,7 @@
   import NodeTags from './NodeTags.svelte';
 
   /** What can be done with machines, one or many. */
-  let { nodes, ondone = () => {} }: { nodes: Node[]; ondone?: (isGone: boolean) => void } = $props();
+  let { nodes, ondone = () => {} }: { nodes: NodeRow[]; ondone?: (isGone: boolean) => void } = $props();
   const t = $derived(lang.t);
   const may = $derived(session.may);
   // The server refuses a whole request if one of its machines is out of reach.
@@ -28,7 +28,7 @@
   const waiting = $derived(nodes.filter((node) => node.unapproved && may.administerNode(node)));
 
   function approveRoutes() {
-    const line = (node: Node) => {
+    const line = (node: NodeRow) => {
       const routes = [...new Set([...node.approvedRoutes, ...node.offeredRoutes])];
       return ['nodes', 'approve-routes', '--identifier', node.id, '--routes', routes.join(',')];
     };

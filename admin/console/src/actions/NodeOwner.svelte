@@ -1,6 +1,6 @@
 <script lang="ts">
   import { untrack } from 'svelte';
-  import type { Node } from '../api/types';
+  import type { NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Field from '../parts/Field.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
@@ -10,7 +10,7 @@
   import { session } from '../state/session.svelte';
   import { commands } from '../text/commands';
 
-  let { nodes: given, onclose }: { nodes: Node[]; onclose: () => void } = $props();
+  let { nodes: given, onclose }: { nodes: NodeRow[]; onclose: () => void } = $props();
   const nodes = untrack(() => [...given]);
   const t = $derived(lang.t);
   const users = resource(allUsers, ['user']);

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { untrack } from 'svelte';
-  import type { Node, NodePage } from '../api/types';
+  import type { NodePage, NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Field from '../parts/Field.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
@@ -10,7 +10,7 @@
   import { commands } from '../text/commands';
   import { tagProblem } from '../text/tags';
 
-  let { nodes: given, onclose }: { nodes: Node[]; onclose: () => void } = $props();
+  let { nodes: given, onclose }: { nodes: NodeRow[]; onclose: () => void } = $props();
   // What was selected when the form was opened, whatever the list does meanwhile.
   const nodes = untrack(() => [...given]);
   const t = $derived(lang.t);
@@ -26,7 +26,7 @@
     () => undefined,
   );
 
-  const after = (node: Node) => [...new Set([...node.tags.filter((tag) => !remove.includes(tag)), ...add])].sort();
+  const after = (node: NodeRow) => [...new Set([...node.tags.filter((tag) => !remove.includes(tag)), ...add])].sort();
   const touched = $derived(nodes.filter((node) => after(node).join() !== [...node.tags].sort().join()));
   const line = $derived(
     commands(touched, (node) => ['nodes', 'tag', '--identifier', node.id, '--tags', after(node).join(',')]),

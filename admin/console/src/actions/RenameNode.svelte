@@ -1,13 +1,13 @@
 <script lang="ts">
   import { untrack } from 'svelte';
-  import type { Node } from '../api/types';
+  import type { NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Field from '../parts/Field.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
   import { changes } from '../state/changes.svelte';
   import { command } from '../text/commands';
 
-  let { node, onclose }: { node: Node; onclose: () => void } = $props();
+  let { node, onclose }: { node: NodeRow; onclose: () => void } = $props();
   const t = $derived(lang.t);
   const { id, name: before } = untrack(() => node);
   let name = $state(before);

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { untrack } from 'svelte';
-  import type { SuspendedUser, User } from '../api/types';
+  import type { SuspendedUserWithWarnings, User } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
   import State from '../parts/State.svelte';
@@ -15,12 +15,12 @@
   const t = $derived(lang.t);
   const SHOWN = 20;
   const line = command('users', 'suspend', '--identifier', user.id);
-  let result = $state.raw<SuspendedUser | null>(null);
+  let result = $state.raw<SuspendedUserWithWarnings | null>(null);
   /** Keys that are still valid after that are beyond this session's rights. */
   let hasTried = $state(false);
 
   const send = (json: object) =>
-    changes.send<SuspendedUser>({ path: `/api/v1/cluster/users/${user.id}/suspend`, method: 'POST', json });
+    changes.send<SuspendedUserWithWarnings>({ path: `/api/v1/cluster/users/${user.id}/suspend`, method: 'POST', json });
 
   async function suspend() {
     const answer = await send({});

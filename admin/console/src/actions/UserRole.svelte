@@ -1,6 +1,6 @@
 <script lang="ts">
   import { untrack } from 'svelte';
-  import type { NodePage, Role, User } from '../api/types';
+  import type { NodePage, OneUserWithWarnings, Role, User } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
   import TagInput from '../parts/TagInput.svelte';
@@ -19,6 +19,7 @@
 
   const managed = untrack(() => all.filter(({ id }) => user.manages?.users.includes(id)));
   const members = $derived(all.filter(({ id, role }) => role === 'member' && id !== user.id));
+  // Older members send no role.
   let role = $state<Role>(user.role ?? 'member');
   let names = $state(managed.map(({ name }) => name));
   let tags = $state(user.manages?.tags ?? []);
@@ -40,7 +41,7 @@
   }
 
   const set = (json: object) =>
-    changes.send<{ warnings?: string[] }>({ path: `/api/v1/cluster/users/${user.id}/role`, method: 'POST', json });
+    changes.send<OneUserWithWarnings>({ path: `/api/v1/cluster/users/${user.id}/role`, method: 'POST', json });
 
   async function save() {
     const notice = { text: t.users.roleDone(user.name, t.roles.names[role]), command: line };

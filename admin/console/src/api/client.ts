@@ -1,5 +1,5 @@
 import { Problem, isAgain } from './problem';
-import type { Endpoint } from './types';
+import type { MemberUrl } from './types';
 
 export interface ApiRequest {
   path: string;
@@ -21,7 +21,7 @@ export interface ApiRequest {
 export interface ApiResponse<T> {
   data: T;
   headers: Headers;
-  endpoint: Endpoint;
+  endpoint: MemberUrl;
   /** More than one: an earlier try may have been applied without an answer. */
   tries: number;
 }
@@ -36,8 +36,8 @@ const PAUSES = [100, 250, 500, 1_000];
 
 type Outcome =
   | { kind: 'answer'; response: ApiResponse<unknown> }
-  | { kind: 'no'; problem: Problem; endpoint: Endpoint }
-  | { kind: 'again'; problem: Problem; endpoint: Endpoint };
+  | { kind: 'no'; problem: Problem; endpoint: MemberUrl }
+  | { kind: 'again'; problem: Problem; endpoint: MemberUrl };
 
 /**
  * Asks the cluster, whichever member answers.
@@ -47,17 +47,18 @@ type Outcome =
  * change does not make it again.
  */
 export class ClusterClient {
-  endpoints: Endpoint[];
+  /** An empty URL stands for the address that the page came from. */
+  endpoints: MemberUrl[];
   token = '';
   /** Opens the sign-in form and resolves when somebody signed in; then the request goes on. */
   signInAgain: ((refusedToken: string) => Promise<void>) | undefined;
   /** Another member answers now. */
-  onSwitch: (endpoint: Endpoint) => void = () => {};
+  onSwitch: (endpoint: MemberUrl) => void = () => {};
 
   /** When a member last answered anything. */
   answeredAt = 0;
 
-  #current: Endpoint;
+  #current: MemberUrl;
   #failedAt = new Map<string, number>();
   readonly #fetch: typeof fetch;
 
@@ -67,7 +68,7 @@ export class ClusterClient {
     this.endpoints = [this.#current];
   }
 
-  get current(): Endpoint {
+  get current(): MemberUrl {
     return this.#current;
   }
 
@@ -75,9 +76,9 @@ export class ClusterClient {
    * Learns where members answer. The page's own origin stays first in the list: behind it may be a name or a proxy that
    * leads to any of them.
    */
-  learn(members: Endpoint[], pageOrigin: string): void {
+  learn(members: MemberUrl[], pageOrigin: string): void {
     const isSecure = pageOrigin.startsWith('https:');
-    const known = new Map<string, Endpoint>([['', { name: '', url: '' }]]);
+    const known = new Map<string, MemberUrl>([['', { name: '', url: '' }]]);
     for (const member of members) {
       const url = originOf(member.url);
       // Browsers let no secure page ask an insecure address.
@@ -90,15 +91,15 @@ export class ClusterClient {
   }
 
   /** Said by the event stream, which notices first. */
-  failed(endpoint: Endpoint): void {
+  failed(endpoint: MemberUrl): void {
     this.#failedAt.set(endpoint.url, Date.now());
     const next = this.order()[0]!;
     if (endpoint.url === this.#current.url && next.url !== endpoint.url) this.#use(next);
   }
 
   /** Whom to ask in which order. */
-  order(): Endpoint[] {
-    const isAvoided = (endpoint: Endpoint) => Date.now() - (this.#failedAt.get(endpoint.url) ?? -Infinity) < AVOID;
+  order(): MemberUrl[] {
+    const isAvoided = (endpoint: MemberUrl) => Date.now() - (this.#failedAt.get(endpoint.url) ?? -Infinity) < AVOID;
     const others = this.endpoints.filter((endpoint) => endpoint.url !== this.#current.url);
     const all = [this.#current, ...others];
     return [...all.filter((endpoint) => !isAvoided(endpoint)), ...all.filter(isAvoided)];
@@ -190,7 +191,7 @@ export class ClusterClient {
     }
   }
 
-  async #try(request: ApiRequest, endpoint: Endpoint, tries: number, signal: AbortSignal): Promise<Outcome> {
+  async #try(request: ApiRequest, endpoint: MemberUrl, tries: number, signal: AbortSignal): Promise<Outcome> {
     try {
       const response = await this.#fetch(endpoint.url + request.path, this.#init(request, signal));
       const text = await response.text();
@@ -225,7 +226,7 @@ export class ClusterClient {
     };
   }
 
-  #use(endpoint: Endpoint): void {
+  #use(endpoint: MemberUrl): void {
     if (endpoint.url === this.#current.url) return;
     this.#current = endpoint;
     this.onSwitch(endpoint);

@@ -1,4 +1,7 @@
-import type { ProblemBody } from './types';
+import type { Problem as ApiProblem, SignedOut } from './types';
+
+/** Only the message is certain: problems also come from proxies and from the console itself. */
+type ProblemBody = Pick<ApiProblem, 'message'> & Partial<ApiProblem & SignedOut>;
 
 /**
  * refused: the cluster answered no. unreachable: no member answered in time. unavailable: members answered that they

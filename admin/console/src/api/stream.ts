@@ -1,7 +1,7 @@
 import type { ClusterClient } from './client';
 import { Problem } from './problem';
 import { EventParser, type ServerEvent } from './sse';
-import type { Endpoint } from './types';
+import type { MemberUrl } from './types';
 
 /** What the console wants to be told. */
 const KINDS = 'change,presence,nodes,waiting,status';
@@ -19,7 +19,7 @@ const PAUSES = [50, 250, 500, 1_000, 2_000];
 export interface StreamListener {
   event(event: ServerEvent): void;
   /** The stream stands, at this member. */
-  opened(endpoint: Endpoint): void;
+  opened(endpoint: MemberUrl): void;
   /** It broke; another one is being opened. */
   closed(): void;
   /** This session is not told what others do. */
@@ -79,7 +79,7 @@ export class EventStream {
   }
 
   async #follow(
-    endpoint: Endpoint,
+    endpoint: MemberUrl,
     isFirstRound: boolean,
     stop: AbortSignal,
   ): Promise<'broke' | 'unreachable' | 'signed-out' | 'refused'> {

@@ -1,15 +1,15 @@
 <script lang="ts">
-  import type { Impact, Kind } from '../api/types';
+  import type { NodeGroup, PolicyImpact } from '../api/types';
   import { lang } from '../i18n/index.svelte';
 
   /** Who would gain and lose what. */
-  let { impact }: { impact: Impact } = $props();
+  let { impact }: { impact: PolicyImpact } = $props();
   const t = $derived(lang.t);
   const NAMES = 4;
   const SHOWN = 100;
 </script>
 
-{#snippet kind({ count, names }: Kind)}
+{#snippet kind({ count, names }: NodeGroup)}
   <bdi title={names.join(', ')}>{names.slice(0, NAMES).join(', ')}</bdi>{#if count > NAMES}{' '}<span class="soft">
       {t.common.andMore(count - NAMES)}
     </span>{/if}

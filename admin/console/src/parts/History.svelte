@@ -2,7 +2,7 @@
   import type { AuditChange, AuditRecord } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import { capital } from '../state/changes.svelte';
-  import { valueText } from '../text/format';
+  import { actor, valueText } from '../text/format';
   import Moment from './Moment.svelte';
 
   interface Props {
@@ -65,7 +65,7 @@
             </div>
           </details>
         </td>
-        <td data-label={t.log.who}><bdi>{record.by}</bdi></td>
+        <td data-label={t.log.who}><bdi>{actor(record)}</bdi></td>
         <td data-label={record.from ? t.log.from : undefined} class="soft number">{record.from}</td>
       </tr>
     {/each}

@@ -1,9 +1,9 @@
 <script lang="ts">
-  import type { Kind } from '../api/types';
+  import type { AllowedServices } from '../api/types';
   import { lang } from '../i18n/index.svelte';
 
   /** Groups of machines that the policy does not tell apart, and what of it they may reach. */
-  let { of }: { of: { nodes: Kind; what: string[] }[] } = $props();
+  let { of }: { of: AllowedServices[] } = $props();
   const t = $derived(lang.t);
   const NAMES = 6;
 </script>

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { NodePage, SshCheck, WaitingLogin } from '../api/types';
+  import type { NodePage, SshCheckInfo, SshCheckList, WaitingLogin, WaitingLogins } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import { changes } from '../state/changes.svelte';
   import { allUsers, changeNodes, NODES } from '../state/nodes';
@@ -23,9 +23,9 @@
     if (!may.seeOthers) return { logins: [], nodes: [], checks: [] };
     const seesAll = may.read('devices:core');
     const [logins, page, checks] = await Promise.all([
-      seesAll ? client.get<{ logins: WaitingLogin[] }>('/api/v1/cluster/logins') : { logins: [] },
+      seesAll ? client.get<WaitingLogins>('/api/v1/cluster/logins') : { logins: [] },
       client.get<NodePage>(`${NODES}?state=unapproved&limit=100`),
-      seesAll ? client.get<{ checks: SshCheck[] }>('/api/v1/cluster/ssh-checks') : { checks: [] },
+      seesAll ? client.get<SshCheckList>('/api/v1/cluster/ssh-checks') : { checks: [] },
     ]);
     return {
       logins: logins.logins,
@@ -57,7 +57,7 @@
     void found.read();
   }
 
-  async function decide(check: SshCheck, isAllowed: boolean) {
+  async function decide(check: SshCheckInfo, isAllowed: boolean) {
     const verb = isAllowed ? 'approve' : 'reject';
     await changes.send({ path: `/api/v1/cluster/ssh-checks/${check.id}/${verb}`, method: 'POST', json: {} });
     changes.tell({

@@ -1,11 +1,14 @@
 import type { ServerEvent } from '../api/sse';
 import { EventStream } from '../api/stream';
-import type { AuditRecord, Endpoint, Status, Waiting } from '../api/types';
+import type { AuditRecord, MemberUrl, NodeIds, PresenceEvent, StatusEvent, TimedStatus, Waiting } from '../api/types';
 import { clock } from './clock.svelte';
 import { client, session } from './session.svelte';
 
 /** What may have changed: the log's names of objects, `presence`, `waiting`, `status`. */
 export type Topic = string;
+
+/** Only the event stream reports relays; a status that was polled has none. */
+type Status = TimedStatus & Partial<Pick<StatusEvent, 'relays'>>;
 
 interface Listener {
   topics: ReadonlySet<Topic>;
@@ -16,7 +19,7 @@ export interface News {
   topic: Topic;
   /** Of single machines: which; otherwise anything may have changed. */
   ids?: ReadonlySet<string>;
-  presence?: { id: string; online: boolean; lastSeen: string | null };
+  presence?: { id: string } & Pick<PresenceEvent, 'online' | 'lastSeen'>;
 }
 
 /** Without a majority for so long it is worth a banner; a new leader takes less than a second. */
@@ -117,16 +120,16 @@ class ClusterState {
     const data: unknown = JSON.parse(event.data);
     switch (event.kind) {
       case 'status':
-        return this.#take(data as Status);
+        return this.#take(data as StatusEvent);
       case 'waiting':
         this.waiting = data as Waiting;
         return this.#tell({ topic: 'waiting' });
       case 'presence': {
-        const { node, online, lastSeen } = data as { node: string; online: boolean; lastSeen: string | null };
+        const { node, online, lastSeen } = data as PresenceEvent;
         return this.#tell({ topic: 'presence', presence: { id: node, online, lastSeen } });
       }
       case 'nodes':
-        return this.#tell({ topic: 'node', ids: new Set((data as { nodes: string[] }).nodes) });
+        return this.#tell({ topic: 'node', ids: new Set((data as NodeIds).nodes) });
       case 'change': {
         const byObject = new Map<string, Set<string>>();
         for (const { object, id } of (data as AuditRecord).changes) {
@@ -160,7 +163,7 @@ class ClusterState {
     this.#tell({ topic: 'status' });
   }
 
-  #opened(_: Endpoint): void {
+  #opened(_: MemberUrl): void {
     this.isLive = true;
     clearTimeout(this.#liveTimer);
     this.isUnreachable = false;
@@ -213,7 +216,7 @@ class ClusterState {
       if (!document.hidden) this.#tellAll();
       return;
     }
-    const status = await client.get<Status>('/api/v1/cluster/status').catch(() => null);
+    const status = await client.get<TimedStatus>('/api/v1/cluster/status').catch(() => null);
     if (status) this.#take(status);
   }
 }

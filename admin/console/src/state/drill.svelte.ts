@@ -1,6 +1,6 @@
 import { newChangeKey } from '../api/client';
 import { asProblem } from '../api/problem';
-import type { DrillLook, Status } from '../api/types';
+import type { DrillStatus, OneUserWithWarnings, TimedStatus } from '../api/types';
 import { clock } from './clock.svelte';
 import { cluster } from './cluster.svelte';
 import { client } from './session.svelte';
@@ -80,7 +80,7 @@ class Drill {
     this.#mark('began');
     const path = '/api/v1/user';
     const made = await client
-      .send<{ user: { id: string; name: string } }>({
+      .send<OneUserWithWarnings>({
         path,
         method: 'POST',
         json: { name: `drill-${id}` },
@@ -225,16 +225,16 @@ class Drill {
   }
 }
 
-export function leaderOf(status: Status) {
+export function leaderOf(status: TimedStatus) {
   return status.members.find(({ state }) => state === 'leader');
 }
 
 /** Whether the leader lets itself be broken from here: allowed, and if not, why. */
-export async function lookAtLeader(status: Status): Promise<'allowed' | 'off' | 'not-from-here'> {
+export async function lookAtLeader(status: TimedStatus): Promise<'allowed' | 'off' | 'not-from-here'> {
   const leader = leaderOf(status);
   if (!leader?.clientUrl) return 'not-from-here';
   try {
-    const look = await client.at<DrillLook>(leader.clientUrl, { path: '/api/v1/cluster/drill', patience: 3_000 });
+    const look = await client.at<DrillStatus>(leader.clientUrl, { path: '/api/v1/cluster/drill', patience: 3_000 });
     if (look.member !== leader.name) return 'not-from-here';
     return look.allowed ? 'allowed' : 'off';
   } catch (error) {

@@ -1,5 +1,5 @@
 import { SvelteMap } from 'svelte/reactivity';
-import type { Node, NodePage, NodeState } from '../api/types';
+import type { NodeCounts, NodePage, NodeRow } from '../api/types';
 import { cluster, type News } from './cluster.svelte';
 import { NODES, allNodes } from './nodes';
 import { router } from './router.svelte';
@@ -15,13 +15,13 @@ const COUNT_EVERY = 5_000;
 
 /** The list of machines. It outlives its page: whoever comes back finds it as it was. */
 class MachineList {
-  counts = $state.raw<Partial<Record<'all' | NodeState, number>>>({});
-  readonly selected = new SvelteMap<string, Node>();
+  counts = $state.raw<Partial<Record<keyof NodeCounts, number>>>({});
+  readonly selected = new SvelteMap<string, NodeRow>();
   /** The row the keyboard is at. */
   active = $state(-1);
   scrollTop = 0;
 
-  readonly rows = new WindowedRows<Node>(async (offset, limit, signal) => {
+  readonly rows = new WindowedRows<NodeRow>(async (offset, limit, signal) => {
     const query = this.#query;
     query.set('offset', String(offset));
     query.set('limit', String(limit));
@@ -105,7 +105,7 @@ class MachineList {
     this.refine({ sort: column === 'name' ? '' : column, order: isSame && order !== 'desc' ? 'desc' : '' });
   }
 
-  toggle(node: Node): void {
+  toggle(node: NodeRow): void {
     if (!this.selected.delete(node.id)) this.selected.set(node.id, node);
   }
 
@@ -114,7 +114,7 @@ class MachineList {
     for (const node of await this.all()) this.selected.set(node.id, node);
   }
 
-  all(): Promise<Node[]> {
+  all(): Promise<NodeRow[]> {
     return allNodes(this.#query);
   }
 }

@@ -1,5 +1,5 @@
 import { Problem } from '../api/problem';
-import type { Node, NodeBefore, NodePage, NodesChange, NodesChanged, User } from '../api/types';
+import type { Named, NodeBefore, NodePage, NodeRow, NodesChange, NodesChanged, User, Users } from '../api/types';
 import { lang } from '../i18n/index.svelte';
 import { changes, tellProblem } from './changes.svelte';
 import { client, session } from './session.svelte';
@@ -8,16 +8,14 @@ export const NODES = '/api/v1/cluster/nodes';
 const AT_ONCE = 500;
 const TOLD_MAX = 8;
 
-type Named = Pick<Node, 'id' | 'name'>;
-
 /** `laptop`, or `12 machines`. */
 export function counted(nodes: Named[]): string {
   return nodes.length === 1 ? nodes[0]!.name : lang.t.common.machines(nodes.length);
 }
 
 /** Every machine that fits, however many there are. */
-export async function allNodes(query: URLSearchParams): Promise<Node[]> {
-  const nodes: Node[] = [];
+export async function allNodes(query: URLSearchParams): Promise<NodeRow[]> {
+  const nodes: NodeRow[] = [];
   for (;;) {
     const page = new URLSearchParams(query);
     page.set('offset', String(nodes.length));
@@ -29,7 +27,7 @@ export async function allNodes(query: URLSearchParams): Promise<Node[]> {
 }
 
 export async function allUsers(): Promise<User[]> {
-  return (await client.get<{ users: User[] }>('/api/v1/user')).users;
+  return (await client.get<Users>('/api/v1/user')).users;
 }
 
 /**
@@ -37,7 +35,7 @@ export async function allUsers(): Promise<User[]> {
  * that asked; of many, those that are refused are named.
  */
 export async function changeNodes(
-  nodes: (Named & Partial<Node>)[],
+  nodes: (Named & Partial<NodeRow>)[],
   change: NodesChange,
   text: (count: string) => string,
   command: string,
@@ -50,7 +48,8 @@ export async function changeNodes(
     all.changed += result.changed;
     all.refused.push(...result.refused);
     all.before.push(...result.before);
-    all.warnings!.push(...(result.warnings ?? []));
+    // Older members send no warnings.
+    all.warnings.push(...(result.warnings ?? []));
   }
   if (nodes.length === 1 && all.refused.length === 1) throw new Problem('refused', all.refused[0]!, 400);
   const { t } = lang;
@@ -67,11 +66,11 @@ export async function changeNodes(
   });
 }
 
-async function mayUndo(nodes: Partial<Node>[], change: NodesChange): Promise<boolean> {
+async function mayUndo(nodes: Partial<NodeRow>[], change: NodesChange): Promise<boolean> {
   const isAllowed = (users: Map<string | undefined, User>) =>
     nodes.every(({ user = null, tags = [] }) => session.may.undo(change, { user, tags }, users.get(user?.id)));
   if (isAllowed(new Map())) return true;
-  if (!change.user && !change.tags) return false;
+  if (!('user' in change) && !('tags' in change)) return false;
   // It depends on the roles of the former owners.
   const users = await allUsers().catch(() => []);
   return isAllowed(new Map(users.map((user) => [user.id, user])));

@@ -1,5 +1,5 @@
 /** What a session may do. The server decides (`admin/src/access`); this follows it, so that pages offer no more. */
-import type { ApiKey, KeyRole, Managed, Node, NodesChange, PreAuthKey, Role, Session, User } from '../api/types';
+import type { ApiKey, Managed, NodeRow, NodesChange, PreAuthKey, Role, Session, User } from '../api/types';
 
 const SCOPES = [
   'api_access_tokens',
@@ -17,6 +17,7 @@ const SCOPES = [
 ] as const;
 
 export type Scope = (typeof SCOPES)[number];
+export type KeyRole = ApiKey['role'];
 
 /** What each role changes, for all objects. */
 const WRITES: Record<Role, readonly Scope[]> = {
@@ -51,8 +52,11 @@ const PAGES: Partial<Record<string, Scope>> = {
 
 const readsOf = (role: Role) => (role === 'member' || role === 'delegated-admin' ? [] : SCOPES);
 
-type Owned = Pick<Node, 'user' | 'tags'>;
-type Person = Pick<User, 'id' | 'role'>;
+type Owned = Pick<NodeRow, 'user' | 'tags'>;
+/** Older members send no role. */
+type Person = Pick<User, 'id'> & Partial<Pick<User, 'role'>>;
+/** Older members send no rights; they then follow from the session's role. */
+type SignedIn = Pick<Session, 'role' | 'user'> & Partial<Pick<Session, 'rights'>>;
 
 export class Rights {
   readonly role: Role;
@@ -64,7 +68,7 @@ export class Rights {
   readonly #read: readonly string[];
   readonly #write: readonly string[];
 
-  constructor(session: Pick<Session, 'role' | 'rights' | 'user'> | null) {
+  constructor(session: SignedIn | null) {
     const rights = session?.rights;
     this.role = rights?.role ?? ROLE_OF_KEY[session?.role ?? ''] ?? 'member';
     this.hasRoles = rights !== undefined;
@@ -115,9 +119,9 @@ export class Rights {
 
   /** Whether a change can be taken back. `owner` is whose the machine was before. */
   undo(change: NodesChange, node: Owned, owner: Person | undefined): boolean {
-    if (change.delete) return false;
-    if (change.expiry) return this.administerNode(node);
-    const returnsToOwner = change.user !== undefined || (change.tags !== undefined && node.tags.length === 0);
+    if ('delete' in change) return false;
+    if ('expiry' in change) return this.administerNode(node);
+    const returnsToOwner = 'user' in change || ('tags' in change && node.tags.length === 0);
     return !returnsToOwner || this.#covers('admin') || (owner !== undefined && this.actFor('devices:core', owner));
   }
 
@@ -162,7 +166,7 @@ export class Rights {
     return this.#owns(user, []) && !this.write('auth_keys');
   }
 
-  expirePreAuthKey({ user, aclTags }: Pick<PreAuthKey, 'user' | 'aclTags'>): boolean {
+  expirePreAuthKey({ user, aclTags }: Pick<PreAuthKey, 'aclTags'> & Pick<Owned, 'user'>): boolean {
     return this.write('auth_keys') || this.#managesObject(user?.id, aclTags) || this.#owns(user?.id, aclTags);
   }
 

@@ -1,6 +1,6 @@
 import { ClusterClient } from '../api/client';
 import { Problem, asProblem } from '../api/problem';
-import type { Endpoint, Session } from '../api/types';
+import type { MemberUrl, Session } from '../api/types';
 import { clock } from './clock.svelte';
 import { Rights } from './rights';
 import { remember, remembered } from './storage';
@@ -72,6 +72,7 @@ class SessionState {
     this.#rereading = asked;
     const fresh = await asked;
     // The cookie may be that of another session.
+    // Older members send no rights.
     if (fresh?.rights && fresh.keyPrefix === this.info.keyPrefix) this.info = { ...this.info, rights: fresh.rights };
   }
 
@@ -141,10 +142,10 @@ class SessionState {
   }
 }
 
-function knownMembers(): Endpoint[] {
+function knownMembers(): MemberUrl[] {
   try {
     const members: unknown = JSON.parse(remembered('members') ?? '[]');
-    const isMember = (one: unknown): one is Endpoint =>
+    const isMember = (one: unknown): one is MemberUrl =>
       typeof one === 'object' && one !== null && 'url' in one && typeof one.url === 'string' && 'name' in one;
     return Array.isArray(members) ? members.filter(isMember) : [];
   } catch {

@@ -1,5 +1,5 @@
 import type { Messages } from '../i18n/en';
-import type { Member, Status } from '../api/types';
+import type { MemberInfo, TimedStatus } from '../api/types';
 import { command } from './commands';
 import { bytes, span } from './format';
 
@@ -15,7 +15,7 @@ export interface Reason {
 const LAG = 1_000;
 
 /** The one sentence in the head of every page. */
-export function headline(t: Messages, status: Status): string {
+export function headline(t: Messages, status: TimedStatus): string {
   if (status.verdict === 'no_quorum') return t.verdict.noQuorum;
   const { canLose, voters } = status.summary;
   if (canLose === null) return t.verdict.starting;
@@ -27,7 +27,7 @@ export function headline(t: Messages, status: Status): string {
 }
 
 /** What is wrong with which member, told from its figures, in the language of the page. */
-export function reasons(t: Messages, status: Status): Reason[] {
+export function reasons(t: Messages, status: TimedStatus): Reason[] {
   if (status.verdict === 'no_quorum') {
     const missing = status.members.filter(
       (member) => !member.me && member.state !== 'leader' && member.state !== 'follower',
@@ -41,9 +41,10 @@ export function reasons(t: Messages, status: Status): Reason[] {
   return found;
 }
 
-function reason(t: Messages, member: Member): Reason | null {
+function reason(t: Messages, member: MemberInfo): Reason | null {
   const { name } = member;
   if (member.state === 'unreachable') {
+    // Older members send no `reachedBy`.
     if (member.reachedBy?.length) return { text: t.verdict.cutOffFromLeader(name, member.reachedBy.join(', ')) };
     const silence = member.lastContactMs;
     const text = silence === null ? t.verdict.neverHeard(name) : t.verdict.silent(name, span(t, silence));

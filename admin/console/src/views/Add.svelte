@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { NodePage, PreAuthKey } from '../api/types';
+  import type { NodePage, OnePreAuthKey, PreAuthKey } from '../api/types';
   import NodeActions from '../actions/NodeActions.svelte';
   import { asProblem, type Problem } from '../api/problem';
   import { lang } from '../i18n/index.svelte';
@@ -121,7 +121,7 @@
         ...(description.trim() ? { description: description.trim() } : {}),
         ...(waits ? { preauthorized: false } : {}),
       };
-      const { preAuthKey } = await changes.send<{ preAuthKey: PreAuthKey }>({
+      const { preAuthKey } = await changes.send<OnePreAuthKey>({
         path: '/api/v1/preauthkey',
         method: 'POST',
         json,

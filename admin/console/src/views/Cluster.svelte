@@ -1,5 +1,12 @@
 <script lang="ts">
-  import type { Certificates, Member, NewJoinToken, Upgrade } from '../api/types';
+  import type {
+    CertificateStatus,
+    ClientCertificateInfo,
+    MemberInfo,
+    NewJoinToken,
+    SavedBackup,
+    UpgradeStatus,
+  } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Command from '../parts/Command.svelte';
   import Deed from '../parts/Deed.svelte';
@@ -23,13 +30,13 @@
   const t = $derived(lang.t);
   const status = $derived(cluster.status);
   const isAdmin = $derived(session.may.write('cluster'));
-  const certificates = resource(() => client.get<Certificates>('/api/v1/cluster/certificates'), ['member']);
-  const upgrade = resource(() => client.get<Upgrade>('/api/v1/cluster/upgrade'), ['member', 'cluster']);
+  const certificates = resource(() => client.get<CertificateStatus>('/api/v1/cluster/certificates'), ['member']);
+  const upgrade = resource(() => client.get<UpgradeStatus>('/api/v1/cluster/upgrade'), ['member', 'cluster']);
   const found = $derived(status ? reasons(t, status) : []);
   const backups = $derived((status?.members ?? []).filter((member) => member.backup !== null));
   /** Members usually show the same certificate; then it is told once. */
   const shownCertificates = $derived.by(() => {
-    const groups = new Map<string, { members: string; row: Certificates['clients'][number] }>();
+    const groups = new Map<string, { members: string; row: ClientCertificateInfo }>();
     for (const row of certificates.value?.clients ?? []) {
       const { member, ...rest } = row;
       const known = groups.get(JSON.stringify(rest));
@@ -38,7 +45,7 @@
     return [...groups.values()];
   });
 
-  function stateOf(member: Member): { kind: 'good' | 'off' | 'warn' | 'bad'; text: string } {
+  function stateOf(member: MemberInfo): { kind: 'good' | 'off' | 'warn' | 'bad'; text: string } {
     if (member.state === 'unreachable') return { kind: 'bad', text: t.cluster.unreachable };
     if (member.state === 'unknown') return { kind: 'off', text: t.cluster.unknown };
     if (member.draining) return { kind: 'warn', text: t.cluster.draining };
@@ -48,7 +55,7 @@
     return { kind: 'good', text: t.cluster.follower };
   }
 
-  let open = $state.raw<{ what: 'lead' | 'drain' | 'remove' | 'add' | 'finalize'; member?: Member } | null>(null);
+  let open = $state.raw<{ what: 'lead' | 'drain' | 'remove' | 'add' | 'finalize'; member?: MemberInfo } | null>(null);
   const close = () => (open = null);
 
   async function lead(name: string) {
@@ -56,7 +63,7 @@
     changes.tell({ text: t.cluster.leads(name), command: command('transfer-leader', '--to', name) });
   }
 
-  async function drain(member: Member, draining: boolean) {
+  async function drain(member: MemberInfo, draining: boolean) {
     const set = (wanted: boolean) =>
       changes.send({ path: `${MEMBERS}/${member.id}/draining`, method: 'POST', json: { draining: wanted } });
     await set(draining);
@@ -67,13 +74,13 @@
     });
   }
 
-  async function remove(member: Member) {
+  async function remove(member: MemberInfo) {
     await changes.send({ path: `${MEMBERS}/${member.id}`, method: 'DELETE' });
     changes.tell({ text: t.cluster.removed(member.name) });
   }
 
   /** How many may fail once this one is gone. */
-  function spareWithout(member: Member): number {
+  function spareWithout(member: MemberInfo): number {
     const voters = (status?.members ?? []).filter((one) => one.role === 'voter' && one.id !== member.id);
     const alive = voters.filter((one) => one.state === 'leader' || one.state === 'follower').length;
     return Math.max(0, alive - (Math.floor(voters.length / 2) + 1));
@@ -97,7 +104,7 @@
   }
 
   async function download() {
-    const { file, data } = await client.get<{ file: string; data: string }>('/api/v1/cluster/backup', {
+    const { file, data } = await client.get<SavedBackup>('/api/v1/cluster/backup', {
       patience: 120_000,
       slowAfter: 60_000,
     });

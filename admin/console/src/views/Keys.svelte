@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { ApiKey, KeyRole, PreAuthKey } from '../api/types';
+  import type { ApiKey, ApiKeys, OneApiKey, PreAuthKey, PreAuthKeys } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Command from '../parts/Command.svelte';
   import Creator from '../parts/Creator.svelte';
@@ -15,19 +15,18 @@
   import { clock } from '../state/clock.svelte';
   import { allUsers } from '../state/nodes';
   import { resource } from '../state/resource.svelte';
-  import { ROLE_OF_KEY } from '../state/rights';
+  import { ROLE_OF_KEY, type KeyRole } from '../state/rights';
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
 
   const t = $derived(lang.t);
   const may = $derived(session.may);
   const preAuth = resource(
-    async () => (await client.get<{ preAuthKeys: PreAuthKey[] }>('/api/v1/preauthkey')).preAuthKeys,
+    async () => (await client.get<PreAuthKeys>('/api/v1/preauthkey')).preAuthKeys,
     ['pre-auth key', 'user'],
   );
   const api = resource(
-    async () =>
-      may.read('api_access_tokens') ? (await client.get<{ apiKeys: ApiKey[] }>('/api/v1/apikey')).apiKeys : [],
+    async () => (may.read('api_access_tokens') ? (await client.get<ApiKeys>('/api/v1/apikey')).apiKeys : []),
     ['api key', 'user'],
   );
   const users = resource(async () => (may.write('api_access_tokens') ? allUsers() : []), ['user']);
@@ -95,7 +94,7 @@
       ...(hasUser ? { user } : {}),
       ...(description.trim() ? { description: description.trim() } : {}),
     };
-    const { apiKey } = await changes.send<{ apiKey: string }>({ path: '/api/v1/apikey', method: 'POST', json });
+    const { apiKey } = await changes.send<OneApiKey>({ path: '/api/v1/apikey', method: 'POST', json });
     made = apiKey;
     description = '';
   }
@@ -159,6 +158,7 @@
                       </td>
                       <td data-label={t.keys.kind}>
                         {key.reusable ? t.keys.reusable : t.keys.once}{key.ephemeral ? `, ${t.keys.ephemeral}` : ''}
+                        <!-- Older members send no `preauthorized`; their keys always are. -->
                         {#if key.preauthorized === false}<span class="tag" title={t.add.needsApproval}>
                             {t.keys.needsApproval}
                           </span>{/if}

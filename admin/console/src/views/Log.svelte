@@ -1,6 +1,6 @@
 <script lang="ts">
   import { asProblem, type Problem } from '../api/problem';
-  import type { AuditLines, AuditRecord } from '../api/types';
+  import type { AuditPage, AuditRecord } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Empty from '../parts/Empty.svelte';
   import History from '../parts/History.svelte';
@@ -27,7 +27,7 @@
     if (object) query.set('object', object);
     if (before) query.set('before', String(before));
     try {
-      const { rows } = await client.get<AuditLines>(`/api/v1/cluster/audit?${query}`);
+      const { rows } = await client.get<AuditPage>(`/api/v1/cluster/audit?${query}`);
       if (number !== reading) return;
       const found = rows.map(({ record }) => record).reverse();
       records = before ? [...records, ...found] : found;

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { AuditLines, NodeDetails, Reach } from '../api/types';
+  import type { AuditPage, NodeDetails, NodeDetailsReply, NodeReach } from '../api/types';
   import NodeActions from '../actions/NodeActions.svelte';
   import NodeNote from '../actions/NodeNote.svelte';
   import RenameNode from '../actions/RenameNode.svelte';
@@ -24,16 +24,12 @@
   const path = `${NODES}/${encodeURIComponent(id)}`;
   const t = $derived(lang.t);
   const may = $derived(session.may);
-  const found = resource(
-    async () => (await client.get<{ node: NodeDetails }>(path)).node,
-    ['node', 'presence', 'user'],
-    id,
-  );
+  const found = resource(async () => (await client.get<NodeDetailsReply>(path)).node, ['node', 'presence', 'user'], id);
   const reach = resource(
     async () =>
       !may.read('policy_file')
         ? null
-        : client.get<Reach>(`/api/v1/cluster/policy/reach?node=${encodeURIComponent(id)}`, { slowAfter: 15_000 }),
+        : client.get<NodeReach>(`/api/v1/cluster/policy/reach?node=${encodeURIComponent(id)}`, { slowAfter: 15_000 }),
     ['policy', 'user', 'node'],
     id,
   );
@@ -41,7 +37,7 @@
     async () =>
       !may.read('cluster')
         ? null
-        : client.get<AuditLines>(`/api/v1/cluster/audit?object=node&id=${encodeURIComponent(id)}&limit=30`),
+        : client.get<AuditPage>(`/api/v1/cluster/audit?object=node&id=${encodeURIComponent(id)}&limit=30`),
     ['node'],
     id,
   );

@@ -1,6 +1,6 @@
 <script lang="ts">
   import { onMount, untrack } from 'svelte';
-  import type { Node, NodePage, NodeState } from '../api/types';
+  import type { NodeCounts, NodePage, NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Empty from '../parts/Empty.svelte';
   import Moment from '../parts/Moment.svelte';
@@ -35,7 +35,7 @@
   const to = $derived(Math.min(total, Math.ceil((top + height) / rowHeight) + BEYOND));
   const shown = $derived(Array.from({ length: Math.max(0, to - from) }, (_, index) => from + index));
 
-  const states: ('all' | NodeState)[] = [
+  const states: (keyof NodeCounts)[] = [
     'all',
     'online',
     'offline',
@@ -84,12 +84,12 @@
     untrack(() => list.rows.show(...view));
   });
 
-  function open(node: Node) {
+  function open(node: NodeRow) {
     list.scrollTop = top;
     router.go('machines', node.id);
   }
 
-  function onclick(event: MouseEvent, index: number, node: Node) {
+  function onclick(event: MouseEvent, index: number, node: NodeRow) {
     const target = event.target as HTMLElement;
     if (target.closest('a, input, label')) return;
     if (getSelection()?.toString()) return;
@@ -97,7 +97,7 @@
     open(node);
   }
 
-  function select(index: number, node: Node, isRange: boolean) {
+  function select(index: number, node: NodeRow, isRange: boolean) {
     if (isRange && list.active >= 0) {
       const [first, last] = [Math.min(index, list.active), Math.max(index, list.active)];
       for (let one = first; one <= last; one++) {
@@ -172,7 +172,7 @@
     saveFile('machines.csv', toCsv([head, ...rows]), 'text/csv');
   }
 
-  function badge(node: Node): { kind: 'warn' | 'bad'; text: string } | null {
+  function badge(node: NodeRow): { kind: 'warn' | 'bad'; text: string } | null {
     if (node.suspended) return { kind: 'bad', text: t.machines.suspended };
     if (node.unapproved) return { kind: 'warn', text: t.machines.unapproved };
     if (node.expired) return { kind: 'bad', text: t.machines.expired };

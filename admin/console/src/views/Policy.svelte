@@ -1,7 +1,15 @@
 <script lang="ts">
   import { onMount, untrack } from 'svelte';
   import { asProblem, Problem } from '../api/problem';
-  import type { Impact, NodePage, PolicyVersion, Why } from '../api/types';
+  import type {
+    AccessExplanation,
+    NodePage,
+    Policy,
+    PolicyCheckReply,
+    PolicyHistory,
+    PolicyImpact,
+    PolicyVersion,
+  } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Command from '../parts/Command.svelte';
   import Deed from '../parts/Deed.svelte';
@@ -48,7 +56,7 @@
   const isTooLong = $derived(text.length > BYTES_MAX || new Blob([text]).size > BYTES_MAX);
 
   const versions = resource(
-    async () => (await client.get<{ history: PolicyVersion[] }>('/api/v1/policy/history')).history,
+    async () => (await client.get<PolicyHistory>('/api/v1/policy/history')).history,
     ['policy'],
   );
   const current = $derived(versions.value?.[0]);
@@ -152,7 +160,7 @@
     try {
       if (untrack(() => isTooLong)) throw new Problem('refused', { message: t.policy.tooLong });
       const path = '/api/v1/cluster/policy/check';
-      const found = await client.send<{ warnings: string[] }>({ path, method: 'POST', json: { policy: wanted } });
+      const found = await client.send<PolicyCheckReply>({ path, method: 'POST', json: { policy: wanted } });
       if (number !== checking) return;
       refusal = null;
       warnings = found.data.warnings.map((warning) => marked(warning, false));
@@ -171,7 +179,7 @@
 
   const impactOf = (policy: string) =>
     client
-      .send<Impact>({
+      .send<PolicyImpact>({
         path: '/api/v1/cluster/policy/impact',
         method: 'POST',
         json: { policy },
@@ -180,7 +188,7 @@
       })
       .then(({ data }) => data);
 
-  let impact = $state.raw<Impact | null>(null);
+  let impact = $state.raw<PolicyImpact | null>(null);
   let impactProblem = $state.raw<Problem | null>(null);
   $effect(() => {
     const wanted = text;
@@ -244,7 +252,7 @@
       editor?.compare(inForce?.text ?? '');
     } else {
       comparedWith = version.number;
-      client.get<{ policy: string }>(`/api/v1/policy?number=${version.number}`).then(
+      client.get<Policy>(`/api/v1/policy?number=${version.number}`).then(
         ({ policy }) => editor?.compare(policy),
         (error) => changes.fail(error),
       );
@@ -259,7 +267,7 @@
 
   let source = $state(router.route.query.get('from') ?? '');
   let destination = $state(router.route.query.get('to') ?? '');
-  let answer = $state.raw<Why | null>(null);
+  let answer = $state.raw<AccessExplanation | null>(null);
   let askProblem = $state.raw<Problem | null>(null);
 
   async function ask(event: SubmitEvent) {
@@ -267,7 +275,7 @@
     [answer, askProblem] = [null, null];
     const query = new URLSearchParams({ src: source, dst: destination });
     try {
-      answer = await client.get<Why>(`/api/v1/cluster/policy/why?${query}`);
+      answer = await client.get<AccessExplanation>(`/api/v1/cluster/policy/why?${query}`);
     } catch (error) {
       askProblem = asProblem(error);
     }
@@ -467,9 +475,7 @@
     onclose={() => (rollingBack = null)}
     command={command('policy', 'rollback', version.number)}
   >
-    {#await client
-      .get<{ policy: string }>(`/api/v1/policy?number=${version.number}`)
-      .then(({ policy }) => impactOf(policy))}
+    {#await client.get<Policy>(`/api/v1/policy?number=${version.number}`).then(({ policy }) => impactOf(policy))}
       <p class="soft">{t.common.loading}</p>
     {:then found}
       <Effect impact={found} />

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { Route, RouteNode } from '../api/types';
+  import type { RouteInfo, RouteList, RouteNode } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Command from '../parts/Command.svelte';
   import Deed from '../parts/Deed.svelte';
@@ -15,13 +15,13 @@
 
   const t = $derived(lang.t);
   const routes = resource(
-    async () => (await client.get<{ routes: Route[] }>('/api/v1/cluster/routes')).routes,
+    async () => (await client.get<RouteList>('/api/v1/cluster/routes')).routes,
     ['node', 'presence'],
   );
   const isWaitingOnly = $derived(router.route.query.get('show') === 'waiting');
-  const waits = (route: Route) => route.nodes.some((node) => node.offered && !node.approved);
+  const waits = (route: RouteInfo) => route.nodes.some((node) => node.offered && !node.approved);
 
-  function stateOf(route: Route, node: RouteNode): { kind: 'good' | 'off' | 'warn' | 'bad'; text: string } {
+  function stateOf(route: RouteInfo, node: RouteNode): { kind: 'good' | 'off' | 'warn' | 'bad'; text: string } {
     if (!node.approved) return { kind: 'warn', text: t.routes.notApproved };
     if (!node.offered) return { kind: 'off', text: t.routes.notOffered };
     if (node.expired) return { kind: 'bad', text: t.routes.expired };
@@ -31,14 +31,14 @@
   }
 
   /** What to know about the whole route before it fails. */
-  function warning(route: Route): string {
+  function warning(route: RouteInfo): string {
     const approved = route.nodes.filter((node) => node.approved && node.offered);
     if (approved.length === 0) return '';
     if (!approved.some((node) => node.online && !node.expired)) return t.routes.noneServes;
     return route.exit || route.nodes.some((node) => node.next) ? '' : t.routes.alone;
   }
 
-  function set(route: Route, node: RouteNode) {
+  function set(route: RouteInfo, node: RouteNode) {
     const prefixes = route.exit ? ['0.0.0.0/0', '::/0'] : [route.prefix];
     const change = node.approved ? { withdraw: prefixes } : { approve: prefixes };
     const text = () =>

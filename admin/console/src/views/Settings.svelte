@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { AuditLines, Dns, Resolver, TailnetSettings } from '../api/types';
+  import type { AuditPage, AuditRecord, DnsConfiguration, Resolver, TailnetSettings } from '../api/types';
   import { asProblem, type Problem } from '../api/problem';
   import { lang } from '../i18n/index.svelte';
   import Field from '../parts/Field.svelte';
@@ -11,7 +11,7 @@
   import { resource } from '../state/resource.svelte';
   import { client, session } from '../state/session.svelte';
   import { curl } from '../text/commands';
-  import { relative, valueText } from '../text/format';
+  import { actor, relative, valueText } from '../text/format';
 
   const DNS = '/api/v2/tailnet/-/dns/configuration';
   const SETTINGS = '/api/v2/tailnet/-/settings';
@@ -29,18 +29,21 @@
     approval: boolean;
   }
   interface Both {
-    dns: Dns;
+    dns: DnsConfiguration;
     settings: TailnetSettings;
   }
 
   const found = resource(async (): Promise<Both> => {
-    const [dns, settings] = await Promise.all([client.get<Dns>(DNS), client.get<TailnetSettings>(SETTINGS)]);
+    const [dns, settings] = await Promise.all([
+      client.get<DnsConfiguration>(DNS),
+      client.get<TailnetSettings>(SETTINGS),
+    ]);
     take({ dns, settings });
     return { dns, settings };
   }, ['settings']);
   const log = resource(
     async () =>
-      (await client.get<AuditLines>('/api/v1/cluster/audit?object=settings&limit=1000')).rows.map(
+      (await client.get<AuditPage>('/api/v1/cluster/audit?object=settings&limit=1000')).rows.map(
         ({ record }) => record,
       ),
     ['settings'],
@@ -89,12 +92,12 @@
   const isServer = (text: string) => /^https:\/\/\S+$/.test(text) || /^[\da-f:.]+$/i.test(text);
 
   /** The form as the server reads it. Which servers are asked beside an exit node stays as it is. */
-  function dnsOf(wish: Form, before: Dns): Dns {
+  function dnsOf(wish: Form, before: DnsConfiguration): DnsConfiguration {
     const resolver = (address: string, known: Resolver[]): Resolver => {
       if (!isServer(address)) throw new Error(t.settings.badServer(address));
       return { address, useWithExitNode: known.find((one) => one.address === address)?.useWithExitNode ?? false };
     };
-    const splitDNS: Dns['splitDNS'] = {};
+    const splitDNS: DnsConfiguration['splitDNS'] = {};
     for (const line of lines(wish.split)) {
       const [domain = '', ...servers] = line.split(/[\s,]+/);
       if (servers.length === 0) throw new Error(t.settings.badSplit(line));
@@ -143,7 +146,7 @@
       const settings = { ...before.settings, devicesApprovalOn: form.approval, devicesKeyDurationDays: form.days };
       const after = { dns, settings };
       await put(before, after);
-      base = { dns: await client.get<Dns>(DNS), settings };
+      base = { dns: await client.get<DnsConfiguration>(DNS), settings };
       form = formOf(base);
       const server = session.info?.serverUrl || location.origin;
       const lines = differences(before, after).map(({ method, path, json }) => curl(method, server + path, json));
@@ -157,23 +160,24 @@
 
   /** The latest change of each setting: who made it, and when. */
   const origins = $derived.by(() => {
-    const latest = new Map<string, { value: string; by: string; at: string }>();
+    const latest = new Map<string, { value: string; record: AuditRecord }>();
     for (const record of log.value ?? []) {
       for (const { object, after, before } of record.changes) {
         if (object !== 'settings') continue;
         for (const field of Object.keys({ ...before, ...after })) {
           const value = after?.[field] ?? null;
-          latest.set(field, { value: valueText(value), by: record.by, at: record.at });
+          latest.set(field, { value: valueText(value), record });
         }
       }
     }
     return [...latest].filter(([field]) => t.settings.fields[field]);
   });
   const memberNames = $derived(new Set((cluster.status?.members ?? []).map(({ name }) => name)));
-  function origin({ by, at }: { by: string; at: string }): string {
+  function origin(record: AuditRecord): string {
+    const { by, at } = record;
     const when = relative(t, Date.parse(at), clock.now);
     if (by === 'founder') return t.settings.originStart(when);
-    return memberNames.has(by) ? t.settings.originFile(by, when) : t.settings.originPerson(by, when);
+    return memberNames.has(by) ? t.settings.originFile(by, when) : t.settings.originPerson(actor(record), when);
   }
 </script>
 
@@ -248,7 +252,7 @@
             <tr>
               <td>{t.settings.fields[field]}</td>
               <td class="mono"><bdi>{change.value}</bdi></td>
-              <td class="soft">{origin(change)}</td>
+              <td class="soft">{origin(change.record)}</td>
             </tr>
           {/each}
         </tbody>

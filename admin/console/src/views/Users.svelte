@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { NodePage, User } from '../api/types';
+  import type { EmptyWithWarnings, NodePage, OneUserWithWarnings, User } from '../api/types';
   import SuspendUser from '../actions/SuspendUser.svelte';
   import UserRole from '../actions/UserRole.svelte';
   import { lang } from '../i18n/index.svelte';
@@ -18,11 +18,10 @@
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
 
-  interface Warned {
-    warnings?: string[];
-  }
   const t = $derived(lang.t);
   const may = $derived(session.may);
+  // Older members send no role.
+  const roleName = (user: User) => t.roles.names[user.role ?? 'member'];
   const users = resource(allUsers, ['user']);
   const counts = resource(async () => {
     const { facets } = await client.get<NodePage>(`${NODES}?limit=1&facets=true`);
@@ -30,13 +29,9 @@
   }, ['node', 'user']);
   const search = $derived(router.route.query.get('search') ?? '');
   const fits = (user: User) =>
-    [
-      user.name,
-      user.displayName,
-      user.email,
-      t.roles.names[user.role ?? 'member'],
-      user.suspended ? t.users.suspended : '',
-    ].some((text) => text.toLowerCase().includes(search.trim().toLowerCase()));
+    [user.name, user.displayName, user.email, roleName(user), user.suspended ? t.users.suspended : ''].some((text) =>
+      text.toLowerCase().includes(search.trim().toLowerCase()),
+    );
 
   const names = $derived(new Map(users.value?.map(({ id, name }) => [id, name])));
   const managed = ({ manages }: User) =>
@@ -72,7 +67,7 @@
   async function rename(user: User) {
     const to = name.trim();
     const path = (wanted: string) => `/api/v1/user/${user.id}/rename/${encodeURIComponent(wanted)}`;
-    const { warnings = [] } = await changes.send<Warned>({ path: path(to), method: 'POST', json: {} });
+    const { warnings = [] } = await changes.send<OneUserWithWarnings>({ path: path(to), method: 'POST', json: {} });
     changes.tell({
       text: t.users.renamed(user.name, to),
       details: warnings,
@@ -89,7 +84,10 @@
   }
 
   async function remove(user: User) {
-    const { warnings = [] } = await changes.send<Warned>({ path: `/api/v1/user/${user.id}`, method: 'DELETE' });
+    const { warnings = [] } = await changes.send<EmptyWithWarnings>({
+      path: `/api/v1/user/${user.id}`,
+      method: 'DELETE',
+    });
     changes.tell({ text: t.users.deleted(user.name), details: warnings });
   }
 </script>
@@ -139,7 +137,7 @@
                       </td>
                       {#if may.hasRoles}
                         <td data-label={t.keys.role}>
-                          <span class="short">{t.roles.names[user.role ?? 'member']}</span>
+                          <span class="short">{roleName(user)}</span>
                           {#if user.manages}<div class="soft"><bdi>{managed(user)}</bdi></div>{/if}
                           {#if user.roleFromProvider}<div class="soft">{t.users.fromProvider}</div>{/if}
                         </td>{/if}

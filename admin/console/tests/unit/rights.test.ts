@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { KeyRole, Role, SessionRights } from '../../src/api/types';
-import { Rights, ROLES } from '../../src/state/rights';
+import type { Role, SessionRights } from '../../src/api/types';
+import { Rights, ROLES, type KeyRole } from '../../src/state/rights';
 
 const KEYS = ['api_access_tokens', 'oauth_keys'];
 const NETWORK = ['policy_file', 'dns', 'devices:routes', 'services'];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Member, Status } from '../../src/api/types';
+import type { MemberInfo, TimedStatus } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
 import { command, commands, quote } from '../../src/text/commands';
 import { toCsv } from '../../src/text/csv';
@@ -87,7 +87,7 @@ test('names that a policy can use', () => {
 });
 
 describe('the verdict', () => {
-  const member = (name: string, more: Partial<Member> = {}): Member => ({
+  const member = (name: string, more: Partial<MemberInfo> = {}): MemberInfo => ({
     id: name,
     name,
     peerAddress: '',
@@ -113,15 +113,23 @@ describe('the verdict', () => {
     regionId: 0,
     nodes: 0,
     joinedAt: null,
+    addresses: [],
+    backupAt: null,
+    bitsPerSecond: null,
+    incarnation: 0,
+    perSecond: null,
+    reachedBy: [],
+    roundTripUs: null,
+    stalled: false,
     ...more,
   });
-  const status = (verdict: Status['verdict'], canLose: number | null, members: Member[]): Status =>
+  const status = (verdict: TimedStatus['verdict'], canLose: number | null, members: MemberInfo[]): TimedStatus =>
     ({
       verdict,
       reasons: ['from the server'],
       summary: { voters: members.length, canLose },
       members,
-    }) as unknown as Status;
+    }) as unknown as TimedStatus;
   const three = [member('hs1', { state: 'leader', me: true }), member('hs2'), member('hs3')];
 
   test('is one sentence', () => {
@@ -144,6 +152,11 @@ describe('the verdict', () => {
       { text: 'hs3 responds but stores no changes: check its disk and network' },
       { text: 'hs4 does not reach hs3, which may cost the quorum when the leader fails' },
     ]);
+  });
+
+  test('takes the status of an older member, which lacks newer fields', () => {
+    const { reachedBy, stalled, ...older } = member('hs2', { state: 'unreachable', lastContactMs: 9_400 });
+    expect(reasons(en, status('degraded', 0, [older as MemberInfo]))[0]!.text).toBe('hs2 has not responded for 9 s');
   });
 
   test('says what is wrong with whom', () => {

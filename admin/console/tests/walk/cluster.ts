@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { vi } from 'vitest';
 import { ClusterClient, newChangeKey } from '../../src/api/client';
-import type { Status } from '../../src/api/types';
+import type { OneNode, TimedStatus } from '../../src/api/types';
 
 const PROGRAM = resolve(process.env['HSRAFT_BIN'] ?? '../../target/debug/hsraft');
 /** Below the ports that the system gives to outgoing connections. */
@@ -67,7 +67,7 @@ export class Lab {
   /** A machine without a client; its id. */
   async addMachine(user: string, name: string, routes: string[] = []): Promise<string> {
     const authId = await this.knock(user, name, routes);
-    return (await this.api<{ node: { id: string } }>('/api/v1/auth/register', { user, authId })).node.id;
+    return (await this.api<OneNode>('/api/v1/auth/register', { user, authId })).node.id;
   }
 
   /** Runs a line that the console shows. */
@@ -88,7 +88,7 @@ export class Lab {
     this.#killed.clear();
     return eventually(async () => {
       for (const name of this.names) await fetch(`${this.url(name)}/version`);
-      const { verdict, leader, reasons } = await this.api<Status>('/api/v1/cluster/status');
+      const { verdict, leader, reasons } = await this.api<TimedStatus>('/api/v1/cluster/status');
       if (verdict !== 'healthy' || !leader) throw new Error(`${verdict}: ${reasons.join('; ')}`);
       return leader;
     });

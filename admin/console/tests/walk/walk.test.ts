@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import type { ApiKey, NodePage, Role, User } from '../../src/api/types';
+import type { ApiKeys, NodePage, OneApiKey, Policy, Role, Users } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
 import { zh } from '../../src/i18n/zh';
 import { go, launch, LIVE, newTab, signIn } from './browser';
@@ -59,9 +59,9 @@ afterEach(async ({ task }) => {
 afterAll(() => Promise.all([browser?.close(), lab.down()]));
 
 const setPolicy = (text: string) => lab.api('/api/v1/policy', { policy: text }, 'PUT');
-const policyInForce = async () => (await lab.api<{ policy: string }>('/api/v1/policy?consistency=linearizable')).policy;
-const newKey = async (json: object) => (await lab.api<{ apiKey: string }>('/api/v1/apikey', json)).apiKey;
-const apiKeys = async () => (await lab.api<{ apiKeys: ApiKey[] }>('/api/v1/apikey?consistency=linearizable')).apiKeys;
+const policyInForce = async () => (await lab.api<Policy>('/api/v1/policy?consistency=linearizable')).policy;
+const newKey = async (json: object) => (await lab.api<OneApiKey>('/api/v1/apikey', json)).apiKey;
+const apiKeys = async () => (await lab.api<ApiKeys>('/api/v1/apikey?consistency=linearizable')).apiKeys;
 const machines = async (search: string) =>
   (await lab.api<NodePage>(`/api/v1/cluster/nodes?consistency=linearizable&search=${search}`)).nodes;
 const see = (page: Page, selector: string, hasText: string | RegExp = '') =>
@@ -234,7 +234,7 @@ describe('daily work', () => {
     await press(page, /Rename .?carol/);
     await page.fill(`${DIALOG} input`, 'dora');
     await submitAndUndo(page, 'dora');
-    const { users } = await lab.api<{ users: User[] }>('/api/v1/user?consistency=linearizable');
+    const { users } = await lab.api<Users>('/api/v1/user?consistency=linearizable');
     expect(users.at(-1)!.name).toBe('carol');
   });
 
