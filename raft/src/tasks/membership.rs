@@ -455,19 +455,49 @@ impl MemberCore {
             && cluster_health.leading_for >= HEALTH_SETTLE_TIME
     }
 
-    /// Why a member must not be removed now, according to the leader; none when it may.
-    fn against_removal(&self, id: MemberId) -> Option<String> {
+    /// How many of the other voters answer, according to the leader, and how many there are; none if `id` does not vote.
+    fn other_voters(&self, id: MemberId) -> Option<(usize, usize)> {
         let (status, cluster_health) = (self.status(), self.cluster_health());
-        if !status.voters.contains(&id) {
-            return None;
-        }
-        let left = status.voters.len() - 1;
         let fresh = self.dialer.fresh();
         let silence = |member: &MemberId| cluster_health.members.get(member).and_then(|seen| seen.last_contact);
         let heard = |member: &&MemberId| {
             **member != id && (**member == self.me || silence(member).is_some_and(|silence| silence < fresh))
         };
-        let healthy = status.voters.iter().filter(heard).count();
+        status.voters.contains(&id).then(|| (status.voters.iter().filter(heard).count(), status.voters.len() - 1))
+    }
+
+    /// A removed member stops at once, but the change of the voters still needs a majority of the old ones. Where that
+    /// includes this member, as with two voters, it must give up its vote while it still runs.
+    async fn demote_if_needed(self: &Arc<Self>, id: MemberId, by: &str) -> Result<(), ProposeError> {
+        if self.other_voters(id).is_none_or(|(healthy, left)| healthy * 2 != left + 1) {
+            return Ok(());
+        }
+        let command = Command::SetMemberRole { id, role: MemberRole::Learner, insist: false };
+        self.propose(self.new_request(), by, command).await?.answer.map_err(ProposeError::Refused)?;
+        match self.await_membership(|membership| membership.voter_ids().all(|voter| voter != id.0)).await {
+            true => Ok(()),
+            false => Err(ProposeError::Impossible(format!(
+                "member {id} is not removed yet: it must become a learner first; check hsraft status, and try again"
+            ))),
+        }
+    }
+
+    /// False if it does not come about in time.
+    async fn await_membership(&self, is_wanted: impl Fn(&Membership) -> bool) -> bool {
+        let mut metrics = self.raft.server_metrics();
+        let reached = async {
+            while !is_wanted(metrics.borrow_watched().membership_config.membership()) {
+                if metrics.changed().await.is_err() {
+                    return;
+                }
+            }
+        };
+        timeout(PROPOSE_TIMEOUT, reached).await.is_ok()
+    }
+
+    /// Why a member must not be removed now, according to the leader; none when it may.
+    fn against_removal(&self, id: MemberId) -> Option<String> {
+        let (healthy, left) = self.other_voters(id)?;
         (healthy <= left / 2).then(|| {
             format!(
                 "without it only {healthy} of {left} voters would answer, and writes would stop; \
@@ -491,6 +521,7 @@ impl MemberCore {
         if self.leadership.borrow().leader == Some(id) {
             self.transfer_leader(None).await?;
         }
+        self.demote_if_needed(id, by).await?;
         world::failpoint!("member.remove.before");
         let applied = self.propose(self.new_request(), by, Command::RemoveMember { id }).await?;
         world::failpoint!("member.remove.after");
@@ -498,19 +529,12 @@ impl MemberCore {
         if id == self.me {
             return Ok(());
         }
-        let mut metrics = self.raft.server_metrics();
-        let gone = async {
-            while metrics.borrow_watched().membership_config.membership().get_node(&id.0).is_some() {
-                if metrics.changed().await.is_err() {
-                    return;
-                }
-            }
-        };
-        timeout(PROPOSE_TIMEOUT, gone).await.map_err(|_| {
-            ProposeError::Impossible(format!(
+        match self.await_membership(|membership| membership.get_node(&id.0).is_none()).await {
+            true => Ok(()),
+            false => Err(ProposeError::Impossible(format!(
                 "member {id} is removed, but counts for the quorum until a majority of the others is healthy"
-            ))
-        })
+            ))),
+        }
     }
 }
 

@@ -259,3 +259,17 @@ async fn fourth_member_is_a_standby() {
         member.shutdown().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_shrinks_to_one_member() {
+    for leader_leaves in [false, true] {
+        let places = places();
+        let [one, two, third] = three(&places).await;
+        one.remove_member(third.me(), false, "test").await.unwrap();
+        voters(&one, 2).await;
+        let (leaving, staying) = if leader_leaves { (&one, &two) } else { (&two, &one) };
+        one.remove_member(leaving.me(), false, "test").await.unwrap();
+        voters(staying, 1).await;
+        write(staying, "ann").await;
+    }
+}
