@@ -43,7 +43,7 @@ stop:
 	@"$(TARGET)/debug/hsraft" lab down --dir "$(LAB_DIR)"
 
 test:
-	@$(call PREPARE_CLIENTS); \
+	@$(call PREPARE_CLIENTS,pip3=python3-pip); \
 	cargo test --workspace --no-run; \
 	HSRAFT_BIN="$$(cd "$(TARGET)" && pwd)/debug/hsraft" chaos-tests/list-skips.sh cargo test --workspace --no-fail-fast
 

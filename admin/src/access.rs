@@ -13,6 +13,8 @@
 //! | `middleware.rs` | from a request to its caller |
 
 mod changes;
+#[cfg(test)]
+mod key_tests;
 pub mod middleware;
 mod permission;
 #[cfg(test)]

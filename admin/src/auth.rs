@@ -27,7 +27,8 @@ use tokio::{
 use crate::{
     Api, CATCH_UP,
     access::{ChangeRates, Rights},
-    console::{idempotency::IdempotencyKey, session},
+    console::session,
+    idempotency::IdempotencyKey,
     status::ApiError,
     throttle::Throttle,
 };

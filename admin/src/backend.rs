@@ -2,11 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use api::key_format::NewKey;
 use futures::future::BoxFuture;
-use raft::{DrillController, DrillError, Fault, JoinTokenRequest};
+use raft::{DrillController, DrillError, Fault};
 use state_machine::{Command, CommandResult, MemberId, Refusal, RequestId, SealedSecret, State, Timestamp};
 
-use crate::cluster::view::RaftView;
+use crate::{Random, cluster::view::RaftView};
 
 /// Why a request to the cluster failed.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,12 +54,8 @@ pub trait Backend: Send + Sync + 'static {
     }
     /// Who leads, who votes, who lags.
     fn raft_view(&self) -> RaftView;
-    /// Creates a join token and returns its text, which is shown only once.
-    fn create_join_token<'a>(
-        &'a self,
-        request: JoinTokenRequest,
-        by: &'a str,
-    ) -> BoxFuture<'a, Result<String, BackendError>>;
+    /// A join token made of these random bytes; its id is the prefix. It is not stored yet.
+    fn join_credential(&self, random: Random) -> Result<NewKey, BackendError>;
     /// Hands leadership to a member, or to the best one.
     fn transfer_leader(&self, to: Option<MemberId>) -> BoxFuture<'_, Result<(), BackendError>>;
     /// The latest state as a backup file, and what to call it.
@@ -83,6 +80,8 @@ pub trait Backend: Send + Sync + 'static {
     fn inject(&self, drill: &str, fault: Fault, within: Duration) -> Result<(), DrillError>;
     /// An encrypted secret as State stores it.
     fn seal(&self, name: &str, secret: &[u8]) -> Result<SealedSecret, BackendError>;
+    /// A secret of the current state, decrypted.
+    fn secret(&self, name: &str) -> Option<Vec<u8>>;
     /// Records that the recovery key was written down; false if the text is not the current key.
     fn confirm_recovery_key<'a>(&'a self, text: &'a str, by: &'a str) -> BoxFuture<'a, RefusableResult<bool>>;
     /// The certificate authorities that members trust.

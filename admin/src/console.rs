@@ -1,23 +1,6 @@
-//! The web console, and what its pages ask that no older interface answers.
-//!
-//! | file | holds |
-//! |---|---|
-//! | `files.rs` | the built pages of `admin/console`, under `/console` |
-//! | `session.rs` | sessions that every member takes |
-//! | `idempotency.rs` | a request that is sent twice changes once |
-//! | `nodes.rs`, `node.rs` | nodes: filtered, sorted and in pages; one with all that is known of it |
-//! | `change_nodes.rs` | one change of many nodes, and its undo |
-//! | `logins.rs`, `routes.rs` | logins that wait; routes by prefix |
-//! | `live.rs` | events about the cluster, beside those of its log |
+//! The web console: its built pages under `/console`, and sessions that every member accepts.
 
-pub(crate) mod change_nodes;
 mod files;
-pub(crate) mod idempotency;
-pub(crate) mod live;
-pub(crate) mod logins;
-pub(crate) mod node;
-pub(crate) mod nodes;
-pub(crate) mod routes;
 pub mod session;
 #[cfg(test)]
 mod tests;
@@ -30,20 +13,21 @@ use axum::{
     response::{IntoResponse, Redirect, Response},
     routing::get,
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use state_machine::{MemberState, State, User};
 use url::Url;
 
-use crate::{Api, v1::users};
+use crate::{Api, route, users};
 
-/// What needs no API key. The other paths stand with those of the cluster.
+/// What needs no API key.
 pub(crate) fn routes() -> Router<Api> {
     Router::new()
         .route("/console", get(async || Redirect::permanent("/console/")))
         .route("/console/", get(files::show))
         .route("/console/{file}", get(files::show))
         .route("/console/assets/{file}", get(files::show))
-        .route("/api/v1/cluster/session", get(session::renew).post(session::open).delete(session::close))
+        .merge(route::router("", session::ROUTES))
 }
 
 /// Leads a browser that opens the bare address of a member to the console.
@@ -64,18 +48,18 @@ pub(crate) fn origins(state: &State) -> BTreeSet<String> {
 }
 
 /// A user or a node by id and name.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub(crate) struct Named {
     pub id: String,
     pub name: String,
 }
 
 impl Named {
-    fn user(user: &User) -> Named {
+    pub fn user(user: &User) -> Named {
         Named { id: user.id.to_string(), name: users::view(user).name }
     }
 
-    fn node(node: &state_machine::Node) -> Named {
+    pub fn node(node: &state_machine::Node) -> Named {
         Named { id: node.id.to_string(), name: node.given_name.clone() }
     }
 }

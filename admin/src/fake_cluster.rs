@@ -14,9 +14,9 @@ use api::{
     key_format,
 };
 use futures::future::BoxFuture;
-use raft::{DrillController, DrillError, Fault, JoinTokenRequest};
+use raft::{DrillController, DrillError, Fault};
 use state_machine::{
-    Command, CommandResult, JoinToken, LogEntry, Member, MemberId, RequestId, Revision, Settings, State, Timestamp,
+    Command, CommandResult, LogEntry, Member, MemberId, RequestId, Revision, Settings, State, Timestamp,
 };
 
 use crate::{
@@ -217,28 +217,14 @@ impl Backend for FakeCluster {
         }
     }
 
-    fn create_join_token<'a>(
-        &'a self,
-        request: JoinTokenRequest,
-        _: &'a str,
-    ) -> BoxFuture<'a, Result<String, BackendError>> {
-        Box::pin(async move {
-            self.alive()?;
-            let fresh = key_format::generate("", &|bytes| self.roll(bytes));
-            let id = fresh.prefix[..8].to_owned();
-            let token = JoinToken {
-                id: id.clone(),
-                secret_sha256: fresh.secret_sha256,
-                name: request.name,
-                role: request.role,
-                expires_at: Timestamp(self.now.load(Ordering::Relaxed)).after(request.ttl),
-                uses: request.uses,
-                from: request.from,
-                ..JoinToken::default()
-            };
-            self.apply(Command::CreateJoinToken { token }).map_err(BackendError::Refused)?;
-            Ok(format!("hsr1.c1.pin.{id}.secret"))
-        })
+    fn join_credential(&self, random: crate::Random) -> Result<key_format::NewKey, BackendError> {
+        let fresh = key_format::generate("", &*random);
+        let id = fresh.prefix[..8].to_owned();
+        Ok(key_format::NewKey { text: format!("hsr1.c1.pin.{id}.secret"), prefix: id, ..fresh })
+    }
+
+    fn secret(&self, name: &str) -> Option<Vec<u8>> {
+        self.latest().secrets().get(name).map(|sealed| sealed.ciphertext.iter().map(|byte| !byte).collect())
     }
 
     fn transfer_leader(&self, to: Option<MemberId>) -> BoxFuture<'_, Result<(), BackendError>> {
@@ -264,8 +250,8 @@ impl Backend for FakeCluster {
     }
 
     /// Nothing opens it again: only its name and form are looked at here.
-    fn seal(&self, name: &str, secret: &[u8]) -> Result<state_machine::SealedSecret, BackendError> {
-        let ciphertext = key_format::hash(&format!("{name} {}", hex::encode(secret))).to_vec();
+    fn seal(&self, _: &str, secret: &[u8]) -> Result<state_machine::SealedSecret, BackendError> {
+        let ciphertext = secret.iter().map(|byte| !byte).collect();
         Ok(state_machine::SealedSecret { key_id: 1, nonce: vec![0; 12], ciphertext })
     }
 

@@ -1,4 +1,4 @@
-//! gRPC: the operations of `v1/` for Headscale's own command line up to 0.29.
+//! gRPC: the operations of REST v1 for Headscale's own command line up to 0.29.
 //!
 //! Each method passes its request to the function that serves REST and converts the reply, so that both always agree.
 //! The path decides: callers that use HTTP/2 with prior knowledge reach REST and gRPC on one socket.
@@ -35,7 +35,7 @@ use crate::{
     },
     auth::{AuthError, Caller},
     request::{POLICY_BODY_BYTES_MAX, Shared},
-    v1,
+    route,
 };
 
 /// Generated from `proto/headscale/v1/headscale.proto`.
@@ -134,7 +134,7 @@ async fn authorize_call(api: &Api, call: &CallMetadata) -> Result<Caller, Status
 
 /// A method has the permission of the route of REST that has its name.
 pub(crate) fn permission_of_method(name: &str) -> Permission {
-    let route = v1::ROUTES.iter().find(|route| route.documented.iter().any(|operation| operation.id == name));
+    let route = route::current().find(|route| route.documented.iter().any(|operation| operation.id == name));
     route.map_or(Permission::UNKNOWN, |route| route.permission)
 }
 

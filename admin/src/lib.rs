@@ -4,22 +4,24 @@
 //! `/api/v1/cluster`. Nothing here opens sessions or sockets: a handler reads a State or proposes a command, and the rest
 //! of the server reacts to the new State. The objects of the API and its client are in the crate `api`.
 //!
+//! A resource has one module, with its table of routes and its handlers for every interface.
+//!
 //! | file | holds |
 //! |---|---|
-//! | `v1/` | one resource a file |
-//! | `v2/` | what programs for Tailscale's own API use of it |
-//! | `grpc.rs`, `grpc/` | the same operations for Headscale's own command line |
-//! | `cluster/` | members, leadership, join tokens |
-//! | `console.rs`, `console/` | the web console, its sessions, and the lists it shows |
-//! | `route.rs` | how a route is declared |
-//! | `access.rs`, `access/` | what each role may do, and the check of each request and change |
-//! | `auth.rs`, `throttle.rs` | API keys, and how often one may fail |
-//! | `new_keys.rs` | secrets of new keys, and their creators in lists |
-//! | `openapi.rs`, `openapi/` | OpenAPI, Swagger and a page, from one table |
+//! | `users`, `nodes`, `logins`, `keys`, `policies`, `settings` | the resources of the tailnet |
+//! | `cluster`, `health.rs` | members, join tokens, backups, the audit log and events; health checks |
 //! | `transfer.rs` | rows of a Headscale into the cluster and back |
+//! | `route.rs`, `v2.rs` | how a route is declared; the router and the errors of Tailscale's API |
+//! | `grpc` | the same operations for Headscale's own command line |
+//! | `console` | the files of the web console, and its sessions |
+//! | `access` | what each role may do, and the check of each request and change |
+//! | `auth.rs`, `throttle.rs` | API keys, and how often one may fail |
+//! | `openapi` | OpenAPI, Swagger and a page, derived from the routes and the types of their handlers |
+//! | `request`, `idempotency.rs` | reading requests; one that is sent twice changes once |
 //! | `status.rs` | refusal → HTTP status, one table |
+//! | `stale.rs`, `polled.rs` | replies that may be old; long replies that are cached |
 //! | `cors.rs` | which pages a browser may let ask |
-//! | `request.rs`, `backend.rs` | reading requests; what handlers ask of the cluster |
+//! | `backend.rs` | what handlers ask of the cluster |
 
 mod access;
 mod auth;
@@ -30,18 +32,24 @@ mod cors;
 #[cfg(test)]
 mod fake_cluster;
 mod grpc;
-mod new_keys;
+mod health;
+mod idempotency;
+mod keys;
+mod logins;
+pub mod nodes;
 mod openapi;
-mod policy_warnings;
+mod policies;
+mod polled;
 mod request;
 mod route;
 #[cfg(test)]
 mod script_tests;
+mod settings;
 pub mod stale;
 mod status;
 pub mod throttle;
 mod transfer;
-pub mod v1;
+mod users;
 mod v2;
 
 pub use auth::verify_bcrypt;
@@ -61,7 +69,12 @@ use futures::future::BoxFuture;
 use state_machine::{Command, CommandResult, RequestId, State, Timestamp, Webhook};
 use tokio_util::sync::CancellationToken;
 
-use crate::{auth::AuthState, backend::Backend, request::Query, status::ApiError};
+use crate::{
+    auth::AuthState,
+    backend::Backend,
+    request::{Consistency, Query},
+    status::ApiError,
+};
 
 /// Fills bytes with randomness.
 pub type Random = Arc<dyn Fn(&mut [u8]) + Send + Sync>;
@@ -108,18 +121,16 @@ pub fn router(cluster: raft::Cluster, options: RouterOptions) -> Router {
 }
 
 fn router_over(api: Api) -> Router {
-    let v1 = route::router(v1::ROUTES)
-        .merge(v1::legacy::router())
-        .merge(route::router(cluster::ROUTES))
-        .merge(route::router(transfer::ROUTES))
+    let v1 = route::router(route::V1, route::current())
+        .merge(nodes::legacy::router())
         .layer(middleware::from_fn_with_state(api.clone(), access::middleware::check_v1));
     Router::new()
-        .nest("/api/v1", v1)
-        .nest("/api/v2", v2::router(&api))
+        .nest(route::V1, v1)
+        .nest(route::V2, v2::router(&api))
         .merge(grpc::routes(&api))
         .merge(openapi::routes())
         .merge(console::routes())
-        .route("/health", get(v1::health::ready))
+        .route("/health", get(health::ready))
         .route("/version", get(|| async { Json(api::version::this()) }))
         .fallback(unknown_path)
         .layer(middleware::from_fn_with_state(api.clone(), cors::check))
@@ -183,15 +194,14 @@ impl Api {
     /// The state to answer from: what is certainly current, because consoles change at one member and look at another.
     /// Without a majority that cannot be had; then what this member has is better than nothing.
     /// `?consistency=local` does not ask around, `?consistency=linearizable` wants certainty or an error.
-    async fn read(&self, query: &Query) -> Result<Arc<State>, ApiError> {
-        match query.get("consistency") {
+    async fn read<T>(&self, query: &Query<T>) -> Result<Arc<State>, ApiError> {
+        match query.consistency {
             None => Ok(self.visible(self.confirm_soon().await.unwrap_or_else(|| {
                 stale::mark();
                 self.backend.latest()
             }))),
-            Some("local") => Ok(self.latest()),
-            Some("linearizable") => self.current().await,
-            Some(other) => Err(ApiError::invalid(format!("consistency is {other:?}; it can be local or linearizable"))),
+            Some(Consistency::Local) => Ok(self.latest()),
+            Some(Consistency::Linearizable) => self.current().await,
         }
     }
 
@@ -210,7 +220,7 @@ impl Api {
         self.ask_as(caller, caller.request.as_ref().map(|request| request.next()), command).await
     }
 
-    /// Checks a handler's command and proposes it. What [`Backend`] does by itself, such as creating a join token, has
+    /// Checks a handler's command and proposes it. What [`Backend`] does by itself, such as removing a member, has
     /// only the permission of its route.
     async fn ask_as(
         &self,

@@ -1,12 +1,20 @@
 //! Reading requests the way Headscale's consoles send them: JSON under any `Content-Type` or none, an empty body for
 //! `{}`, parameters in the query, the body or both.
 
-use std::{collections::BTreeMap, convert::Infallible, ops::Deref};
+mod query;
+
+pub use query::{Consistency, Query, from_pairs, pairs};
+
+use std::{
+    convert::Infallible,
+    net::{IpAddr, SocketAddr},
+    ops::Deref,
+};
 
 use axum::{
     body::Body,
-    extract::{FromRequest, FromRequestParts, Request},
-    http::{Method, request::Parts},
+    extract::{ConnectInfo, FromRequest, FromRequestParts, Request},
+    http::{Uri, request::Parts},
 };
 use http_body_util::{BodyExt, Limited};
 use serde::de::DeserializeOwned;
@@ -14,13 +22,13 @@ use serde::de::DeserializeOwned;
 use crate::{Api, auth::Caller, status::ApiError};
 
 /// The longest body that is read: 1 MiB.
-const BODY_BYTES_MAX: usize = 1 << 20;
+pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// A policy has up to 1 MiB, and JSON writes each of its quotes and line ends with two bytes.
 pub const POLICY_BODY_BYTES_MAX: usize = 3 << 20;
 
 /// What consoles send beside the fields that count: the object that the path names, or what they read of it.
-const HARMLESS_FIELDS: [&str; 9] =
-    ["id", "nodeId", "node_id", "machineId", "key", "used", "createdAt", "lastSeen", "magicDNS"];
+pub const HARMLESS_FIELDS: [&str; 9] =
+    ["id", "nodeId", "node_id", "machineId", "key", "used", "createdAt", "updatedAt", "lastSeen"];
 
 /// The API as the caller of a request may read it.
 #[derive(Clone)]
@@ -52,6 +60,9 @@ pub type StrictJson<T> = Json<T, BODY_BYTES_MAX, true>;
 /// A JSON body that holds the text of a policy.
 pub type PolicyJson<T> = Json<T, POLICY_BODY_BYTES_MAX>;
 
+/// The same where it replaces the policy: a `dryRun` must not be ignored.
+pub type StrictPolicyJson<T> = Json<T, POLICY_BODY_BYTES_MAX, true>;
+
 impl<T: DeserializeOwned, S: Sync, const BYTES_MAX: usize, const STRICT: bool> FromRequest<S>
     for Json<T, BYTES_MAX, STRICT>
 {
@@ -59,15 +70,20 @@ impl<T: DeserializeOwned, S: Sync, const BYTES_MAX: usize, const STRICT: bool> F
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
         if STRICT {
-            refuse_query(&request)?;
+            refuse_query(request.uri())?;
         }
         let bytes = read(request.into_body(), BYTES_MAX).await?;
-        let text = if bytes.trim_ascii().is_empty() { b"{}" } else { &bytes[..] };
+        // PHP writes an empty object as a list.
+        let text = if matches!(bytes.trim_ascii(), b"" | b"[]") { b"{}" } else { &bytes[..] };
         parsed(text, STRICT).map(Json)
     }
 }
 
-fn parsed<T: DeserializeOwned>(text: &[u8], is_strict: bool) -> Result<T, ApiError> {
+pub fn parsed<T: DeserializeOwned>(text: &[u8], is_strict: bool) -> Result<T, ApiError> {
+    // serde would read a list as the fields of a struct, in their order.
+    if text.trim_ascii_start().starts_with(b"[") {
+        return Err(ApiError::invalid("invalid JSON body: it must be an object, not a list"));
+    }
     let (mut reader, mut unknown) = (serde_json::Deserializer::from_slice(text), None);
     let value = serde_ignored::deserialize(&mut reader, |path| {
         let path = path.to_string().replace(".?", "");
@@ -80,15 +96,16 @@ fn parsed<T: DeserializeOwned>(text: &[u8], is_strict: bool) -> Result<T, ApiErr
     unknown.map_or(Ok(value), |field| Err(not_understood("field", &field)))
 }
 
-fn refuse_query(request: &Request) -> Result<(), ApiError> {
-    let mut parameters = url::form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes());
+/// Refuses a query that the handler would ignore.
+pub fn refuse_query(uri: &Uri) -> Result<(), ApiError> {
+    let mut parameters = url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
     match parameters.find(|(name, _)| name != "consistency") {
         Some((name, _)) => Err(not_understood("query parameter", &name)),
         None => Ok(()),
     }
 }
 
-fn not_understood(kind: &str, name: &str) -> ApiError {
+pub fn not_understood(kind: &str, name: &str) -> ApiError {
     let name: String = name.chars().take(100).collect();
     ApiError::invalid(format!("unknown {kind} {name:?}, and nothing was changed; see /api/v1/docs for the request"))
 }
@@ -100,7 +117,7 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for RequiredJson<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
-        refuse_query(&request)?;
+        refuse_query(request.uri())?;
         let bytes = read(request.into_body(), BODY_BYTES_MAX).await?;
         if bytes.trim_ascii().is_empty() {
             return Err(ApiError::invalid("the body is empty, and nothing was changed: send the new value"));
@@ -131,47 +148,32 @@ pub async fn read(body: Body, bytes_max: usize) -> Result<bytes::Bytes, ApiError
     }
 }
 
-/// The query of the URL. A name that occurs twice keeps its first value.
-#[derive(Default)]
-pub struct Query(BTreeMap<String, String>);
+/// The caller's address; none on the unix socket.
+pub struct RemoteAddress(pub Option<IpAddr>);
 
-impl Query {
-    /// A query of these values; empty ones are as good as absent.
-    pub fn of<const N: usize>(values: [(&str, &str); N]) -> Query {
-        Query(values.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
-    }
+impl<S: Sync> FromRequestParts<S> for RemoteAddress {
+    type Rejection = Infallible;
 
-    /// The value of `name`; absent and empty are the same.
-    pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
-    }
-
-    /// The value of `name`, or the value in the body.
-    pub fn or<'a>(&'a self, name: &str, body: &'a str) -> &'a str {
-        self.get(name).unwrap_or(body.trim())
-    }
-
-    /// Whether `name` is `true` (or `1`).
-    pub fn is_true(&self, name: &str) -> bool {
-        matches!(self.get(name), Some("true" | "1"))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(RemoteAddress(parts.extensions.get::<ConnectInfo<SocketAddr>>().map(|info| info.0.ip())))
     }
 }
 
-impl<S: Sync> FromRequestParts<S> for Query {
+/// The parameters in the path. Unlike axum's, its errors have a code.
+pub struct Path<T>(pub T);
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Path<T> {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
-        let text = parts.uri.query().unwrap_or_default();
-        let mut values = BTreeMap::new();
-        for (name, value) in url::form_urlencoded::parse(text.as_bytes()) {
-            values.entry(name.into_owned()).or_insert(value.into_owned());
-        }
-        // A member's lists are always its own, whichever user they ask for.
-        if parts.method == Method::GET && parts.extensions.get::<Caller>().is_some_and(|it| it.rights.is_member()) {
-            values.retain(|name, _| !matches!(name.as_str(), "user" | "id" | "name" | "email"));
-        }
-        Ok(Query(values))
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
+        let path = axum::extract::Path::from_request_parts(parts, state).await;
+        path.map(|path| Path(path.0)).map_err(|error| ApiError::invalid(error.body_text()))
     }
+}
+
+/// A parameter that may be in the query or in the body; the query comes first.
+pub fn either<'a>(in_query: &'a str, in_body: &'a str) -> &'a str {
+    if in_query.is_empty() { in_body.trim() } else { in_query }
 }
 
 /// A number in a path or a query, such as a node's id.

@@ -2,7 +2,14 @@
 
 use axum::{Router, routing::MethodRouter};
 
-use crate::{Api, access::Permission, cluster, openapi::Operation, transfer, v1};
+use crate::{
+    Api, access::Permission, cluster, keys, logins, nodes, openapi::Signature, policies, settings, transfer, users, v2,
+};
+
+/// Headscale's API, and ours below `/cluster`.
+pub(crate) const V1: &str = "/api/v1";
+/// Tailscale's API.
+pub(crate) const V2: &str = "/api/v2";
 
 /// One method at one path.
 pub(crate) struct Route<P = Permission> {
@@ -15,29 +22,65 @@ pub(crate) struct Route<P = Permission> {
     pub documented: &'static [Operation],
 }
 
-/// A table of [`Route`]s. A row is `METHOD path => handler, permission`, then the rest of an [`Operation`]: id,
-/// summary, query, body and reply. Paths are below `/api/v1`, unless the table begins with another base.
+/// A route in the OpenAPI document.
+pub(crate) struct Operation {
+    pub method: &'static str,
+    pub path: &'static str,
+    /// The name gRPC has for it, so that generated clients are called alike.
+    pub id: &'static str,
+    pub summary: &'static str,
+    /// Derives the parameters, the body and the replies from the types of the handler.
+    pub describe: fn(&mut Signature<'_>),
+}
+
+/// A table of [`Route`]s. A row is `METHOD path => handler, permission, id, summary`.
 macro_rules! routes {
-    ($base:literal: $($method:ident $path:literal => $handler:path, $permission:expr $(, $id:literal $(, $rest:expr)+)?;)*) => {
+    ($($method:ident $path:literal => $handler:path, $permission:expr $(, $id:literal, $summary:literal)?;)*) => {
         &[$($crate::route::Route {
             method: stringify!($method),
             path: $path,
             permission: $permission,
             handler: || axum::routing::on(axum::routing::MethodFilter::$method, $handler),
-            documented: &[$($crate::openapi::row(stringify!($method), concat!($base, $path), $id $(, $rest)+))?],
+            documented: &[$($crate::route::Operation {
+                method: stringify!($method),
+                path: $path,
+                id: $id,
+                summary: $summary,
+                describe: |signature| $crate::openapi::Handler::describe(&$handler, signature),
+            })?],
         }),*]
     };
-    ($method:ident $($rows:tt)*) => { routes!("/api/v1": $method $($rows)*) };
 }
 pub(crate) use routes;
 
-/// All below `/api/v1`.
-pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
-    [v1::ROUTES, v1::legacy::ROUTES, cluster::ROUTES, transfer::ROUTES].into_iter().flatten()
+const TABLES: [&[Route]; 9] = [
+    users::ROUTES,
+    nodes::ROUTES,
+    logins::ROUTES,
+    keys::ROUTES,
+    policies::ROUTES,
+    settings::ROUTES,
+    cluster::ROUTES,
+    transfer::ROUTES,
+    v2::ROUTES,
+];
+
+/// The routes that need a credential, without those that Headscale has removed.
+pub(crate) fn current() -> impl Iterator<Item = &'static Route> {
+    TABLES.into_iter().flatten()
 }
 
-pub(crate) fn router<P>(routes: &[Route<P>]) -> Router<Api> {
-    routes.iter().fold(Router::new(), |router, route| router.route(&route.template(), (route.handler)()))
+/// All routes that need a credential.
+pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
+    current().chain(nodes::legacy::ROUTES)
+}
+
+/// A router to be nested at `base`, with the routes that lie below it.
+pub(crate) fn router<P: 'static>(base: &str, routes: impl IntoIterator<Item = &'static Route<P>>) -> Router<Api> {
+    routes.into_iter().fold(Router::new(), |router, route| match route.template().strip_prefix(base) {
+        Some(path) => router.route(path, (route.handler)()),
+        None => router,
+    })
 }
 
 impl<P> Route<P> {

@@ -1,11 +1,13 @@
 //! Refusals and failures as HTTP statuses and the codes of Headscale's older API: one table.
 
+use api::Empty;
 use axum::{
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use serde_json::json;
-use state_machine::{Refusal, codes};
+use schemars::JsonSchema;
+use serde::Serialize;
+use state_machine::{Outcome, Refusal, codes};
 
 use crate::backend::BackendError;
 
@@ -76,8 +78,28 @@ pub fn of_failure(failure: &BackendError) -> (StatusCode, GrpcCode) {
     }
 }
 
-/// An answer that says no. The body carries both vocabularies: `code, message, details` of Headscale up to 0.29 and
-/// `title, status, detail` of 0.30 (RFC 9457).
+/// An error of `/api/v1`. It has `code`, `message` and `details` of Headscale up to 0.29, and `title`, `status` and
+/// `detail` of 0.30 (RFC 9457).
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Problem {
+    /// The gRPC status code.
+    code: u32,
+    message: String,
+    details: [Empty; 0],
+    title: &'static str,
+    /// The HTTP status.
+    status: u16,
+    /// The same as `message`.
+    detail: String,
+    /// The error code, such as `HSR-1003`.
+    hsr: String,
+    /// The usual cause.
+    why: &'static str,
+    /// What to do next.
+    next: &'static str,
+}
+
+/// An answer that says no.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ApiError {
     status: StatusCode,
@@ -189,6 +211,11 @@ impl ApiError {
         ApiError { hsr: &EXPLAINED, ..ApiError::internal("acl policy not found") }
     }
 
+    /// An outcome that does not belong to the command; only a mistake of ours can bring it.
+    pub fn unexpected(outcome: Outcome) -> ApiError {
+        ApiError::internal(format!("the state machine returned an unexpected outcome: {outcome:?}"))
+    }
+
     /// Something is as it should not be on our side.
     pub fn internal(message: impl Into<String>) -> ApiError {
         ApiError {
@@ -241,17 +268,17 @@ impl From<BackendError> for ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let body = json!({
-            "code": self.code as u32,
-            "message": self.message,
-            "details": [],
-            "title": self.status.canonical_reason().unwrap_or("Error"),
-            "status": self.status.as_u16(),
-            "detail": self.message,
-            "hsr": self.hsr.to_string(),
-            "why": self.hsr.why,
-            "next": self.hsr.next,
-        });
+        let body = Problem {
+            code: self.code as u32,
+            message: self.message.clone(),
+            details: [],
+            title: self.status.canonical_reason().unwrap_or("Error"),
+            status: self.status.as_u16(),
+            detail: self.message.clone(),
+            hsr: self.hsr.to_string(),
+            why: self.hsr.why,
+            next: self.hsr.next,
+        };
         let mut response = (self.status, axum::Json(body)).into_response();
         if self.status == StatusCode::SERVICE_UNAVAILABLE {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));

@@ -8,8 +8,7 @@ use crate::{
     Api,
     access::{Scope::Cluster, read, write},
     auth::Caller,
-    openapi::REPLY,
-    request::{Json, Query, Shared},
+    request::{Json, Query, Shared, StrictJson},
     route::{Route, routes},
     status::ApiError,
 };
@@ -17,12 +16,11 @@ use crate::{
 #[cfg(test)]
 mod tests;
 
-/// The paths, below `/api/v1`.
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/cluster/import" => place, read(Cluster), "ImportStatus", "Show the existing objects that an import would meet", &[], &[], REPLY;
-    POST "/cluster/import" => import, write(Cluster), "Import", "Import a batch of rows of another server's database", &[], &[("batch", "object")], REPLY;
+    GET "/api/v1/cluster/import" => place, read(Cluster), "ImportStatus", "Show the existing objects that an import would meet";
+    POST "/api/v1/cluster/import" => import, write(Cluster), "Import", "Import a batch of rows of another server's database";
     // Not a GET: hashes are nothing for keys that may only read.
-    POST "/cluster/export" => export, write(Cluster), "Export", "Export the tailnet as rows of another server's database", &[], &[], REPLY;
+    POST "/api/v1/cluster/export" => export, write(Cluster), "Export", "Export the tailnet as rows of another server's database";
 };
 
 async fn place(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ImportTarget>, ApiError> {
@@ -40,7 +38,7 @@ async fn place(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ImportTar
 async fn import(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Json(batch): Json<ImportedRows>,
+    Json(batch): StrictJson<ImportedRows>,
 ) -> Result<Reply<Imported>, ApiError> {
     // Without a quorum the batch is refused here, before it can enter the log.
     api.current().await?;

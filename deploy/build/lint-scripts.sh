@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints what is not Rust: shell scripts with shellcheck, the network scenarios with ruff and mypy.
+# Lints what is not Rust: shell scripts with shellcheck, Python with ruff and mypy.
 #
 # ruff and mypy are installed once into the cache, in the versions of lint-requirements.txt.
 set -euo pipefail
@@ -19,21 +19,9 @@ mapfile -t scripts < <(
 )
 shellcheck .ci/run chaos-tests/tailscale/unprivileged/id "${scripts[@]}"
 
-writable() { mkdir -p "$1" 2>/dev/null && [ -w "$1" ]; }
-cache=${HSRAFT_CACHE:-${XDG_CACHE_HOME:-${HOME:-/nowhere}/.cache}/hsraft}
-writable "$cache" || cache=$PWD/target/cache
-mkdir -p "$cache"
-
-requirements=deploy/build/lint-requirements.txt
-tools=$cache/python-lint-$(sha256sum "$requirements" | cut -c 1-8)
-exec 9>"$cache/python-lint.lock"
-flock 9
-if [ ! -e "$tools/complete" ]; then
-    echo "hsraft: installing ruff and mypy once into $tools" >&2
-    rm -rf "$tools"
-    PIP_ROOT_USER_ACTION=ignore pip3 install --quiet --target "$tools" --requirement "$requirements"
-    touch "$tools/complete"
-fi
-"$tools/bin/ruff" format --check --no-cache chaos-tests/network
-"$tools/bin/ruff" check --no-cache chaos-tests/network
+tools=$(deploy/build/python-tools.sh lint deploy/build/lint-requirements.txt)
+"$tools/bin/ruff" format --check --no-cache chaos-tests/network chaos-tests/openapi
+"$tools/bin/ruff" check --no-cache chaos-tests/network chaos-tests/openapi
 PYTHONPATH=$tools "$tools/bin/mypy" --strict --cache-dir "$tools/mypy-cache" chaos-tests/network
+schemathesis=$(deploy/build/python-tools.sh schemathesis chaos-tests/openapi/requirements.txt)
+PYTHONPATH=$tools:$schemathesis "$tools/bin/mypy" --strict --cache-dir "$schemathesis/mypy-cache" chaos-tests/openapi

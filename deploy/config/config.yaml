@@ -117,7 +117,7 @@ http:
 #   client_id: hsraft
 #   # The same as a file; the path may name variables such as ${CREDENTIALS_DIRECTORY}.
 #   client_secret_path: /etc/hsraft/oidc-secret
-#   # Requested scopes.
+#   # Requested scopes. (shared)
 #   scope: [openid, profile, email]
 #   # Allowed domains of mail addresses; empty: all. (shared)
 #   allowed_domains: [example.com]

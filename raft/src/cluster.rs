@@ -318,10 +318,7 @@ impl Cluster {
     /// Creates a join token with conditions; shown once.
     pub async fn create_token(&self, request: JoinTokenRequest, by: &str) -> Result<String, ProposeError> {
         let core = &self.core;
-        let issuer = core.trust(&self.latest()).issuer;
-        let pin = pki::spki_sha256(&issuer.0)
-            .ok_or_else(|| ProposeError::Impossible("the cluster's certificate cannot be read".into()))?;
-        let token = JoinCredential::new(&core.cluster_id, pin, &core.world.entropy);
+        let token = self.credential_from(&core.world.entropy)?;
         let now = state_machine::Timestamp(core.world.clock.now_ms()).max(core.latest.borrow().now());
         let row = JoinToken {
             id: token.id.clone(),
@@ -338,6 +335,21 @@ impl Cluster {
         let applied = self.propose(by, Command::CreateJoinToken { token: row }).await?;
         applied.answer.map_err(ProposeError::Refused)?;
         Ok(token.text())
+    }
+
+    /// A join token made of these random bytes, for a caller that stores it itself.
+    pub fn join_credential(
+        &self,
+        random: impl FnMut(&mut [u8]) + Send + 'static,
+    ) -> Result<JoinCredential, ProposeError> {
+        self.credential_from(&world::Entropy::new(random))
+    }
+
+    fn credential_from(&self, entropy: &world::Entropy) -> Result<JoinCredential, ProposeError> {
+        let issuer = self.core.trust(&self.latest()).issuer;
+        let pin = pki::spki_sha256(&issuer.0)
+            .ok_or_else(|| ProposeError::Impossible("the cluster's certificate cannot be read".into()))?;
+        Ok(JoinCredential::new(&self.core.cluster_id, pin, entropy))
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter; from any member.

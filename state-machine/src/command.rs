@@ -10,6 +10,7 @@ use std::{
 };
 
 use ipnet::IpNet;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tailcfg::{DiscoKey, MachineKey, NlKey, NodeKey};
 
@@ -463,7 +464,7 @@ fn is_false(value: &bool) -> bool {
 }
 
 /// Imported rows, with their ids.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ImportedRows {
     pub users: Vec<User>,

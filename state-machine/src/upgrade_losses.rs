@@ -15,6 +15,8 @@ pub enum UpgradeLoss {
     Name { user: UserId, name: String, oldest: UserId },
     /// A key with tags no longer gives the other tags that its user owns.
     KeyTags { key: PreAuthKeyId, tags: Vec<String> },
+    /// The node has tags that its user will no longer own; its next login is without them.
+    NodeTags { node: NodeId, tags: Vec<String> },
 }
 
 impl State {
@@ -35,6 +37,13 @@ impl State {
             for name in will_be.taken_names.difference(&was.taken_names).filter(|name| names.contains(*name)) {
                 let oldest = after.users_called(name).next().map_or(row.id, |user| user.id);
                 losses.push(UpgradeLoss::Name { user: row.id, name: name.clone(), oldest });
+            }
+            for node in after.nodes_of_user(row.id) {
+                let lost = node.claimed_tags.iter().filter(|tag| !policy.may_own_tag(&will_be, tag));
+                let tags: Vec<String> = lost.cloned().collect();
+                if !tags.is_empty() {
+                    losses.push(UpgradeLoss::NodeTags { node: node.id, tags });
+                }
             }
             for key in self.pre_auth_keys_of(row.id).filter(|key| !key.tags.is_empty() && key.is_usable(self.now())) {
                 let owned = policy.tags().filter(|tag| !key.tags.contains(*tag) && policy.may_own_tag(&was, tag));

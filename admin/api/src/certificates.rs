@@ -1,15 +1,16 @@
 //! What `/api/v1/cluster/certificates` and `/secrets` send.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use state_machine::Timestamp;
 
-use crate::types::moment;
+use crate::types::Moment;
 
 /// Replaces the ACME directory where the operator provides the certificate: none is ordered.
 pub const MANUAL_CERTIFICATE: &str = "given";
 
 /// Everything about certificates.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CertificateStatus {
     pub members: Vec<MemberCertificateInfo>,
@@ -21,7 +22,7 @@ pub struct CertificateStatus {
 }
 
 /// What a member shows to other members.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberCertificateInfo {
     pub name: String,
@@ -29,7 +30,7 @@ pub struct MemberCertificateInfo {
     pub serial: String,
     /// Fingerprint of the certificate authority that signed it.
     pub issuer: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
     pub days_left: Option<u64>,
     /// Fingerprints of the certificate authorities it trusts.
@@ -37,12 +38,12 @@ pub struct MemberCertificateInfo {
 }
 
 /// A certificate authority of the members.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CaStatus {
     pub generation: u64,
     pub fingerprint: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
     pub days_left: u64,
     /// It signs new certificates; the other one is on its way out.
@@ -50,18 +51,18 @@ pub struct CaStatus {
 }
 
 /// The replacement of a certificate authority.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CaRotation {
     pub generation: u64,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub begun_at: Option<Timestamp>,
     /// Members that have not moved yet.
     pub waiting_for: Vec<String>,
 }
 
 /// What a member shows to clients.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClientCertificateInfo {
     pub member: String,
@@ -70,7 +71,7 @@ pub struct ClientCertificateInfo {
     pub source: String,
     pub names: Vec<String>,
     pub issuer: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
     pub days_left: Option<u64>,
     /// Why the newest files are not shown.
@@ -78,7 +79,7 @@ pub struct ClientCertificateInfo {
 }
 
 /// A certificate the cluster fetches.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ManagedCertificateInfo {
     pub name: String,
@@ -86,30 +87,30 @@ pub struct ManagedCertificateInfo {
     pub challenge: String,
     /// `valid`, `ordered`, `waiting` (after a failure), `due`, `missing` (people have to bring it).
     pub state: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub renew_at: Option<Timestamp>,
     pub wanted_by: Vec<String>,
     pub failures: u32,
     /// Why the last attempt failed.
     pub error: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub retry_at: Option<Timestamp>,
 }
 
 /// A certificate that was made.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RenewReply {
     pub member: String,
     pub serial: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
 }
 
 /// Number of secrets that were encrypted again.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DataKeyRotationReply {
     pub data_key: u32,
@@ -117,7 +118,7 @@ pub struct DataKeyRotationReply {
 }
 
 /// Secrets under another sealing key.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SealingKeyRotationReply {
     pub data_key: u32,
@@ -127,10 +128,10 @@ pub struct SealingKeyRotationReply {
 }
 
 /// The certificate that all members show now.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SetClientCertificateReply {
     pub name: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
 }

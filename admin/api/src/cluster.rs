@@ -1,19 +1,20 @@
 //! What `/api/v1/cluster` sends about the members and what they keep.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use serde_json::{Value, value::RawValue};
 use sha2::{Digest, Sha256};
 use state_machine::Timestamp;
 
-use crate::types::{id, moment};
+use crate::types::{Id, Moment, Time};
 
 /// One member, for people and programs.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberInfo {
-    #[serde(with = "id")]
+    #[serde(with = "Id")]
     pub id: u64,
     pub name: String,
     pub peer_address: String,
@@ -21,9 +22,10 @@ pub struct MemberInfo {
     pub version: String,
     /// How often it was started; absent from programs that do not say.
     pub incarnation: u64,
-    /// `voter`, `learner`, `none` (not in the membership yet) or `removed`.
+    /// `none`: not in the membership yet.
+    #[schemars(extend("enum" = ["voter", "learner", "none", "removed"]))]
     pub role: String,
-    /// `leader`, `follower`, `unreachable`, `unknown` or `removed`.
+    #[schemars(extend("enum" = ["leader", "follower", "unreachable", "unknown", "removed"]))]
     pub state: String,
     /// It leads no more, says it is not ready, and sends its clients elsewhere.
     pub draining: bool,
@@ -46,10 +48,10 @@ pub struct MemberInfo {
     /// Free bytes below its data folder; absent when not known.
     pub disk_free_bytes: Option<u64>,
     /// When its disk was last read through and was whole; absent: not since it was made.
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub scrubbed_at: Option<Timestamp>,
     /// When everything this member had applied was last archived; absent when it keeps no backup.
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub backup_at: Option<Timestamp>,
     /// The state of its backup; absent if it writes none.
     pub backup: Option<BackupStatus>,
@@ -63,7 +65,7 @@ pub struct MemberInfo {
     pub last_contact_ms: Option<u64>,
     /// How far its clock is ahead of the leader's.
     pub clock_ahead_ms: Option<i64>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub certificate_ends: Option<Timestamp>,
     /// Within this 99 of 100 appends were synced lately; absent: nothing was written, or it says nothing.
     pub append_p99_us: Option<u64>,
@@ -72,7 +74,7 @@ pub struct MemberInfo {
     pub region_id: u32,
     /// Nodes whose stream is open there.
     pub nodes: u64,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub joined_at: Option<Timestamp>,
 }
 
@@ -84,7 +86,7 @@ impl MemberInfo {
 }
 
 /// Reply around the members.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberList {
     pub members: Vec<MemberInfo>,
@@ -92,7 +94,7 @@ pub struct MemberList {
 }
 
 /// The last line below the table of members.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterSummary {
     /// Absent from d730167 and older.
@@ -115,7 +117,7 @@ pub struct ClusterSummary {
     /// It is how they are now.
     pub is_fresh: bool,
     /// When everything was last archived, at the member where that is most recent.
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub backup_at: Option<Timestamp>,
     /// Warnings that do not stop the cluster from working.
     pub warnings: Vec<String>,
@@ -124,7 +126,7 @@ pub struct ClusterSummary {
 }
 
 /// How the cluster is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterVerdict {
     Healthy,
@@ -134,7 +136,7 @@ pub enum ClusterVerdict {
 }
 
 /// Everything `hsraft status` shows.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterStatus {
     pub verdict: ClusterVerdict,
@@ -165,7 +167,7 @@ pub fn bit_rate(bits_per_second: u64) -> String {
 }
 
 /// A relay of the DERP map.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RelayNode {
     pub region: u32,
@@ -183,14 +185,14 @@ pub struct RelayNode {
 }
 
 /// Reply around relays.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RelayList {
     pub relays: Vec<RelayNode>,
 }
 
 /// The state of a member's backup.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupStatus {
     /// What people call the place.
@@ -219,14 +221,15 @@ pub struct BackupStatus {
 pub const BACKUP_OLD: Duration = Duration::from_secs(60);
 
 /// A token without its secret.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct JoinTokenInfo {
     pub id: String,
     /// Only a member of this name may use it; empty: any.
     pub name: String,
+    #[schemars(extend("enum" = ["voter", "learner"]))]
     pub role: String,
-    /// `valid`, `used` or `expired`.
+    #[schemars(extend("enum" = ["valid", "used", "expired"]))]
     pub state: String,
     /// The member that came in with it, the last one of several.
     pub used_by: Option<String>,
@@ -236,21 +239,21 @@ pub struct JoinTokenInfo {
     pub used: u32,
     /// Only for joiners from these networks; empty: from anywhere.
     pub from: Vec<String>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub expires_at: Option<Timestamp>,
 }
 
 /// Reply around tokens.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JoinTokenList {
     pub tokens: Vec<JoinTokenInfo>,
 }
 
 /// A new token, whole; shown once.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NewJoinToken {
     pub token: String,
@@ -260,7 +263,7 @@ pub struct NewJoinToken {
 }
 
 /// The state of the upgrade.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UpgradeStatus {
     /// What the cluster does.
@@ -280,7 +283,7 @@ pub struct UpgradeStatus {
 }
 
 /// What one member runs.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberVersion {
     pub name: String,
@@ -291,11 +294,11 @@ pub struct MemberVersion {
 }
 
 /// Reply of `POST /cluster/verify`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StateComparisonReply {
     /// The log index at which everybody looked.
-    #[serde(with = "id")]
+    #[serde(with = "Id")]
     pub revision: u64,
     /// All members reported, and their states are equal.
     pub same: bool,
@@ -303,41 +306,42 @@ pub struct StateComparisonReply {
 }
 
 /// What one member holds.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberStateHash {
-    #[serde(with = "id")]
+    #[serde(with = "Id")]
     pub id: u64,
     pub name: String,
     /// The first digits of its state hash; absent if it did not report in time.
     pub hash: Option<String>,
-    /// `same`, `differs` (a majority of the voters holds another), `no_majority` or `unknown`.
+    /// `differs`: a majority of the voters holds another state.
+    #[schemars(extend("enum" = ["same", "differs", "no_majority", "unknown"]))]
     pub verdict: String,
 }
 
 /// A webhook without its secret.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WebhookInfo {
     pub id: String,
     pub url: String,
     /// Empty: all there are.
     pub events: Vec<String>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
     /// Entries of the audit log that were not delivered yet, including those it does not subscribe to.
     pub behind: u64,
 }
 
 /// Reply around webhooks.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct WebhookList {
     pub webhooks: Vec<WebhookInfo>,
 }
 
 /// A new webhook, with what it signs with; shown once.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NewWebhook {
     pub id: String,
@@ -345,7 +349,7 @@ pub struct NewWebhook {
 }
 
 /// The receiver's reply to a test event.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Tried {
     /// Its HTTP status.
@@ -353,7 +357,7 @@ pub struct Tried {
 }
 
 /// One question.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SshCheckInfo {
     pub id: String,
@@ -363,30 +367,66 @@ pub struct SshCheckInfo {
     /// The node it connects to, and under which name.
     pub destination: String,
     pub local_user: String,
-    /// `waiting`, `approved` or `rejected`.
+    #[schemars(extend("enum" = ["waiting", "approved", "rejected"]))]
     pub state: String,
     /// Who decided.
     pub by: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub decided_at: Option<Timestamp>,
 }
 
 /// Reply around checks.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SshCheckList {
     pub checks: Vec<SshCheckInfo>,
 }
 
 /// One change in the hash chain: `hash` is the SHA-256 of `before` (64 digits) and the record as printed here.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub struct AuditEntry {
     pub before: String,
     pub hash: String,
-    /// `{number, index, at, by, from, what, changes: [{object, id, before, after}]}`.
+    // Kept as text, which is what the hash covers.
+    #[schemars(with = "AuditRecord")]
     pub record: Box<RawValue>,
+}
+
+/// What one command changed, and who sent it.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub struct AuditRecord {
+    /// Its position in the audit log.
+    pub number: u64,
+    /// The index of the Raft log.
+    pub index: u64,
+    #[schemars(with = "Time")]
+    pub at: String,
+    pub by: String,
+    /// The caller's address; empty for a caller on the member itself.
+    pub from: String,
+    /// The command, such as `rename user`.
+    pub what: String,
+    pub changes: Vec<AuditChange>,
+    /// The user who created the caller's key, or else the one for whom it acts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The number of further changes that are not listed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_out: Option<u64>,
+}
+
+/// The fields of one object that changed.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub struct AuditChange {
+    /// The kind of object, such as `node`; the fields depend on it.
+    pub object: String,
+    pub id: String,
+    /// Null for a new object.
+    pub before: Option<BTreeMap<String, Value>>,
+    /// Null for a deleted object.
+    pub after: Option<BTreeMap<String, Value>>,
 }
 
 impl AuditEntry {
@@ -398,7 +438,7 @@ impl AuditEntry {
 }
 
 /// Rows in order; `first` and `last` are the numbers the cluster still has.
-#[derive(Debug, Default, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub struct AuditPage {
     pub first: u64,
@@ -410,7 +450,7 @@ pub struct AuditPage {
 pub const CHAIN_START: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// The address ranges of a user's new nodes.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct UserRanges {
     pub user: String,
@@ -419,14 +459,14 @@ pub struct UserRanges {
 }
 
 /// Reply around users that have ranges.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct UserRangesList {
     pub users: Vec<UserRanges>,
 }
 
 /// The state of this member during a drill.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DrillStatus {
     /// `cluster.drills` is set here.
@@ -449,7 +489,7 @@ pub struct DrillStatus {
 }
 
 /// One fault.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ActiveFault {
     pub kind: String,
@@ -457,7 +497,7 @@ pub struct ActiveFault {
 }
 
 /// State of the running or last verification of a disk.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScrubStatus {
     pub running: bool,
@@ -468,7 +508,7 @@ pub struct ScrubStatus {
 }
 
 /// A verified disk.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScrubReport {
     /// When it ended, in milliseconds since 1970.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `types.rs` | the objects of REST v1, with Headscale's names |
 //! | `cluster.rs`, `certificates.rs`, `policy.rs`, `transfer.rs` | our own objects below `/api/v1/cluster` |
+//! | `formats.rs` | how ids and times are written |
 //! | `client.rs` | HTTP over the local member's socket, or to a remote member |
 //! | `problem.rs` | why a command failed, and its exit code |
 //! | `key_format.rs`, `version.rs` | keys as text; the version of this program |
@@ -16,6 +17,7 @@ pub mod certificates;
 pub mod client;
 pub mod cluster;
 pub mod files;
+mod formats;
 pub mod key_format;
 pub mod policy;
 pub mod problem;
@@ -29,6 +31,7 @@ pub mod yaml;
 
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The port for other members, unless another is configured.
@@ -36,6 +39,6 @@ pub const PEER_PORT: u16 = 7443;
 /// A member that shall crash in a drill still answers the request; it ends after this time.
 pub const CRASH_AFTER: Duration = Duration::from_millis(50);
 
-/// `{}`.
-#[derive(Debug, Default, Deserialize, Serialize)]
+/// An empty object.
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 pub struct Empty {}

@@ -1,9 +1,10 @@
 //! What `/api/v1/cluster/policy` answers.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The result of checking a policy.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PolicyCheckReply {
     /// What is taken, but written in a way that will not last or does nothing.
@@ -11,7 +12,7 @@ pub struct PolicyCheckReply {
 }
 
 /// The answer to "may SRC reach DST?".
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AccessExplanation {
     pub allowed: bool,
@@ -26,7 +27,7 @@ pub struct AccessExplanation {
 }
 
 /// One end of a connection.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConnectionEnd {
     /// A node's name, or empty for an address outside.
@@ -35,7 +36,7 @@ pub struct ConnectionEnd {
 }
 
 /// A rule and how it matches.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MatchedRule {
     /// `acls[3]`.
@@ -48,7 +49,7 @@ pub struct MatchedRule {
 }
 
 /// What a policy would change.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PolicyImpact {
     /// Empty: everybody reaches what they reached before.
@@ -58,7 +59,7 @@ pub struct PolicyImpact {
 }
 
 /// Between nodes of two kinds.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AccessChange {
     pub sources: NodeGroup,
@@ -69,7 +70,7 @@ pub struct AccessChange {
 }
 
 /// Nodes that the policies treat alike.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NodeGroup {
     pub count: usize,

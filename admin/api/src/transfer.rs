@@ -1,10 +1,11 @@
 //! What moves in and out of a cluster: imports, exports and backups.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use state_machine::ImportedRows;
 
 /// What a cluster holds that Headscale would keep in its database.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ExportedTailnet {
     pub rows: ImportedRows,
@@ -13,7 +14,7 @@ pub struct ExportedTailnet {
 }
 
 /// What an importer should know of a cluster before it begins.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ImportTarget {
     /// `mkey:…`, the public Noise key of the server; empty if this member does not know it.
@@ -26,13 +27,13 @@ pub struct ImportTarget {
 }
 
 /// How many rows were new.
-#[derive(Debug, Default, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 pub struct Imported {
     pub changed: u64,
 }
 
 /// A whole backup, as the API hands it out.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SavedBackup {
     pub file: String,

@@ -3,37 +3,40 @@
 //! Ids travel as strings and are read from strings or numbers; every field is present; absent moments and objects are
 //! `null`. The command line reads the same types back, so that both ends agree by construction.
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use state_machine::{Role, Timestamp};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use state_machine::{ApiKeyRole, Role, Timestamp};
+
+pub use crate::formats::{Id, Moment, NameOrId, OptionalId, Time, parse_moment};
 
 /// A user.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct User {
-    #[serde(with = "id")]
+    #[serde(with = "Id")]
     pub id: u64,
     pub name: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
     pub display_name: String,
     pub email: String,
     pub provider_id: String,
     pub provider: String,
     pub profile_pic_url: String,
-    /// Ours.
+    /// Not in Headscale.
     pub role: Role,
-    /// Ours: the role follows `oidc.console` at each sign-in.
+    /// Not in Headscale: the role follows `oidc.console` at each sign-in.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub role_from_provider: bool,
-    /// Ours: of a delegated administrator.
+    /// Not in Headscale: of a delegated administrator.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub manages: Option<Managed>,
-    /// Ours.
+    /// Not in Headscale.
     pub suspended: bool,
 }
 
 /// What a delegated administrator manages.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Managed {
     /// Ids.
@@ -42,7 +45,7 @@ pub struct Managed {
 }
 
 /// Who created a key.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct KeyCreator {
     /// As in the audit log.
@@ -61,67 +64,72 @@ impl std::fmt::Display for KeyCreator {
 }
 
 /// A pre-auth key; `key` is whole in the answer to its creation and masked ever after.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PreAuthKey {
     pub user: Option<User>,
-    #[serde(with = "id")]
+    #[serde(with = "Id")]
     pub id: u64,
     pub key: String,
     pub reusable: bool,
     pub ephemeral: bool,
     pub used: bool,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub expiration: Option<Timestamp>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
     pub acl_tags: Vec<String>,
-    /// Ours.
+    /// Not in Headscale.
     pub description: String,
-    /// Ours: its nodes need no approval.
+    /// Not in Headscale: its nodes need no approval.
     pub preauthorized: bool,
-    /// Ours.
+    /// Not in Headscale.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<KeyCreator>,
 }
 
 /// An API key, without its secret.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApiKey {
-    #[serde(with = "id")]
+    #[serde(with = "Id")]
     pub id: u64,
     /// `hskey-api-<12>`, without asterisks: one widely used console looks for the key that starts with it.
     pub prefix: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub expiration: Option<Timestamp>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub last_seen: Option<Timestamp>,
-    /// Ours: `admin`, `network_admin`, `it_admin`, `read_only`, `user`, `personal`, or `oauth_client`.
+    /// Not in Headscale.
+    #[schemars(extend("enum" = api_key_roles()))]
     pub role: String,
-    /// Ours: whose sign-in to the console made it.
+    /// Not in Headscale: whose sign-in to the console made it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub person: Option<String>,
-    /// Ours: the name of the user for whom it acts.
+    /// Not in Headscale: the name of the user for whom it acts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// Ours: of an OAuth client.
+    /// Not in Headscale: of an OAuth client.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<String>,
-    /// Ours.
+    /// Not in Headscale.
     pub description: String,
-    /// Ours.
+    /// Not in Headscale.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<KeyCreator>,
 }
 
+fn api_key_roles() -> Vec<&'static str> {
+    ApiKeyRole::ALL.into_iter().map(ApiKeyRole::name).chain(["oauth_client"]).collect()
+}
+
 /// A node.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Node {
-    #[serde(with = "id")]
+    #[serde(with = "Id")]
     pub id: u64,
     pub machine_key: String,
     pub node_key: String,
@@ -129,12 +137,12 @@ pub struct Node {
     pub ip_addresses: Vec<String>,
     pub name: String,
     pub user: Option<User>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub last_seen: Option<Timestamp>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub expiry: Option<Timestamp>,
     pub pre_auth_key: Option<PreAuthKey>,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
     pub register_method: RegisterMethod,
     pub given_name: String,
@@ -147,14 +155,14 @@ pub struct Node {
     pub forced_tags: Vec<String>,
     pub valid_tags: Vec<String>,
     pub invalid_tags: Vec<String>,
-    /// Ours: what the client finds wrong with its machine, a sentence each.
+    /// Not in Headscale: what the client finds wrong with its machine, a sentence each.
     pub warnings: Vec<String>,
-    /// Ours: free text of an operator. Clients never get it.
+    /// Not in Headscale: free text of an operator. Clients never get it.
     pub note: String,
 }
 
 /// How a node came in.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub enum RegisterMethod {
     #[default]
     #[serde(rename = "REGISTER_METHOD_UNSPECIFIED")]
@@ -180,21 +188,21 @@ impl RegisterMethod {
 }
 
 /// The policy text and since when it holds.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Policy {
     pub policy: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub updated_at: Option<Timestamp>,
 }
 
-/// Ours: one version of the policy that was in force.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// Not in Headscale: one version of the policy that was in force.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PolicyVersion {
     pub number: u64,
     pub author: String,
-    #[serde(with = "moment")]
+    #[serde(with = "Moment")]
     pub set_at: Option<Timestamp>,
     /// Bytes of the text.
     pub size: u64,
@@ -206,7 +214,7 @@ macro_rules! envelope {
     ($($(#[$doc:meta])* $name:ident { $field:ident: $kind:ty })*) => {
         $(
             $(#[$doc])*
-            #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+            #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
             #[serde(rename_all = "camelCase", default)]
             pub struct $name {
                 pub $field: $kind,
@@ -234,12 +242,13 @@ envelope! {
     Changes { changes: Vec<String> }
     /// Whether the member can read current state, in Headscale's format.
     Health { database_connectivity: bool }
-    /// Ours: the versions of the policy.
+    /// Not in Headscale: the versions of the policy.
     PolicyHistory { history: Vec<PolicyVersion> }
 }
 
-/// Ours: a reply, and what a person should know of what was done.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// A reply, with warnings about what was done.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "{T}WithWarnings")]
 pub struct WithWarnings<T> {
     #[serde(flatten)]
     pub reply: T,
@@ -248,8 +257,8 @@ pub struct WithWarnings<T> {
     pub warnings: Vec<String>,
 }
 
-/// Ours: a suspended user, and the access that does not end with the suspension.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// Not in Headscale: a suspended user, and the access that does not end with the suspension.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SuspendedUser {
     pub user: User,
@@ -262,12 +271,12 @@ pub struct SuspendedUser {
 }
 
 /// A key that does not depend on its creator.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProgramKey {
     /// `API key`, `OAuth client` or `pre-auth key`.
     pub kind: String,
-    #[serde(with = "id")]
+    #[serde(with = "Id")]
     pub id: u64,
     pub prefix: String,
     pub description: String,
@@ -276,114 +285,13 @@ pub struct ProgramKey {
 }
 
 /// Reply around nodes.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Nodes {
     pub nodes: Vec<Node>,
     /// Not in Headscale: the node after which the next page starts, if the list continues.
-    #[serde(with = "next", skip_serializing_if = "Option::is_none")]
+    #[serde(with = "OptionalId", skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
-}
-
-mod next {
-    use super::*;
-
-    /// As an id.
-    pub fn serialize<S: Serializer>(next: &Option<u64>, serializer: S) -> Result<S::Ok, S::Error> {
-        id::serialize(&next.unwrap_or_default(), serializer)
-    }
-
-    /// As an id; absent: none.
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
-        id::deserialize(deserializer).map(Some)
-    }
-}
-
-/// Ids: written as strings, read from strings or numbers.
-pub mod id {
-    use super::*;
-
-    /// Writes a string.
-    pub fn serialize<S: Serializer>(id: &u64, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(id)
-    }
-
-    /// Reads a string or a number; absent and empty are 0.
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
-        let name = name::deserialize(deserializer)?;
-        if name.is_empty() {
-            return Ok(0);
-        }
-        name.parse().map_err(|_| serde::de::Error::custom(format!("{name:?} is not an id (a whole number)")))
-    }
-}
-
-/// Ids or names, as people and old consoles mix them: read from strings or numbers, kept as text.
-pub mod name {
-    use super::*;
-
-    /// Reads a string, a number or null.
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-        struct Visitor;
-        impl serde::de::Visitor<'_> for Visitor {
-            type Value = String;
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("a string or a whole number")
-            }
-            fn visit_str<E>(self, text: &str) -> Result<String, E> {
-                Ok(text.trim().to_owned())
-            }
-            fn visit_u64<E>(self, number: u64) -> Result<String, E> {
-                Ok(number.to_string())
-            }
-            fn visit_i64<E>(self, number: i64) -> Result<String, E> {
-                Ok(number.to_string())
-            }
-            fn visit_f64<E: serde::de::Error>(self, number: f64) -> Result<String, E> {
-                // JavaScript has no other numbers; a whole one below 2^53 is exact.
-                if number.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&number) {
-                    return Ok((number as u64).to_string());
-                }
-                Err(E::invalid_value(serde::de::Unexpected::Float(number), &self))
-            }
-            fn visit_unit<E>(self) -> Result<String, E> {
-                Ok(String::new())
-            }
-        }
-        deserializer.deserialize_any(Visitor)
-    }
-}
-
-/// Moments: RFC 3339 or null. Old servers and consoles write year 1 for "none", so moments before 1970 are none.
-pub mod moment {
-    use super::*;
-
-    /// Writes RFC 3339 or null.
-    pub fn serialize<S: Serializer>(moment: &Option<Timestamp>, serializer: S) -> Result<S::Ok, S::Error> {
-        match moment {
-            Some(moment) => serializer.collect_str(moment),
-            None => serializer.serialize_none(),
-        }
-    }
-
-    /// Reads RFC 3339, null or an empty string.
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
-        match Option::<String>::deserialize(deserializer)? {
-            Some(text) => super::parse_moment(&text).map_err(serde::de::Error::custom),
-            None => Ok(None),
-        }
-    }
-}
-
-/// Reads RFC 3339; empty text and moments before 1970 are none.
-pub fn parse_moment(text: &str) -> Result<Option<Timestamp>, String> {
-    let text = text.trim();
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let moment: jiff::Timestamp =
-        text.parse().map_err(|_| format!("{text:?} is not a time; write RFC 3339, such as 2030-01-31T12:00:00Z"))?;
-    Ok(u64::try_from(moment.as_millisecond()).ok().map(Timestamp))
 }
 
 #[cfg(test)]

@@ -199,7 +199,7 @@ fn cells(record: &Value) -> [String; 6] {
     [
         record["number"].to_string(),
         text(&record["at"]),
-        text(&record["by"]),
+        text(&record["by"]) + &record["user"].as_str().map(|user| format!(" ({user})")).unwrap_or_default(),
         text(&record["from"]),
         text(&record["what"]),
         changes.join("; ") + &more,

@@ -3,7 +3,7 @@
 use api::{client::escape, problem::Problem, types::KeyCreator};
 use clap::Subcommand;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{context::CommandContext, table::Table};
 
@@ -13,7 +13,7 @@ pub enum OauthClientCommand {
     /// Create an OAuth client; its secret is shown only once
     #[command(aliases = ["c", "new"], after_help = "Example:\n  hsraft oauth-clients create --scope auth_keys --scope devices:core:read --tag tag:k8s")]
     Create {
-        /// Scopes: all, auth_keys, devices:core, devices:routes, dns, feature_settings, oauth_keys, policy_file, users;
+        /// Scopes: all, auth_keys, devices:core, devices:routes, dns, feature_settings, oauth_keys, policy_file, services, users;
         /// append :read for reading only
         #[arg(short, long = "scope", required = true, value_delimiter = ',')]
         scopes: Vec<String>,
@@ -89,7 +89,8 @@ pub async fn run(word: OauthClientCommand, ctx: &CommandContext) -> Result<(), P
             })
         }
         OauthClientCommand::Delete { id } => {
-            ctx.client.delete::<Value>(&format!("{PATH}/{}", escape(&id))).await?;
+            let path = format!("{PATH}/{}", escape(&id));
+            ctx.output.warn(&ctx.client.delete::<api::types::WithWarnings<api::Empty>>(&path).await?.warnings);
             ctx.output.done("OAuth client deleted")
         }
     }

@@ -42,7 +42,7 @@ struct List {
 #[derive(Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Route {
-    #[serde(with = "types::id")]
+    #[serde(with = "types::Id")]
     id: u64,
     node: types::Node,
     prefix: String,

@@ -108,6 +108,13 @@ fn insert_users(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) ->
                 user.name
             ));
         }
+        if user.suspended {
+            left.push(format!(
+                "user {} is suspended, which Headscale does not know: the user's keys are exported as expired, but a \
+                 login provider must refuse this person",
+                user.name
+            ));
+        }
         let identity = Some(&user.provider_id).filter(|identity| !identity.is_empty());
         let provider = identity.map_or("", |_| user.provider.as_str());
         to.execute(
@@ -134,6 +141,8 @@ fn insert_pre_auth_keys(
     now: Timestamp,
     left: &mut Vec<String>,
 ) -> rusqlite::Result<()> {
+    let suspended: std::collections::BTreeSet<_> =
+        rows.users.iter().filter(|user| user.suspended).map(|user| user.id).collect();
     for key in &rows.pre_auth_keys {
         if key.bcrypt.is_none() {
             left.push(format!(
@@ -143,8 +152,8 @@ fn insert_pre_auth_keys(
         }
         // Nodes refer to their key, so it stays, but as one that opens nothing.
         let expiration = match &key.bcrypt {
-            Some(_) => key.expiration,
-            None => Some(key.expiration.map_or(now, |expiration| expiration.min(now))),
+            Some(_) if !key.user.is_some_and(|user| suspended.contains(&user)) => key.expiration,
+            _ => Some(key.expiration.map_or(now, |expiration| expiration.min(now))),
         };
         to.execute(
             "INSERT INTO pre_auth_keys(id, prefix, hash, user_id, reusable, ephemeral, used, tags, expiration, \

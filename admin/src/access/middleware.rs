@@ -20,11 +20,11 @@ use super::{ANY_KEY, Permission};
 use crate::{
     Api,
     auth::{self, AuthError, Caller},
-    console::idempotency,
+    idempotency,
+    keys::oauth,
     request::Shared,
     route,
     status::ApiError,
-    v2::{self, oauth},
 };
 
 /// The ways into the API.
@@ -111,10 +111,8 @@ fn while_permitted(api: Api, caller: Caller, need: Permission, events: Body) -> 
 
 /// The permission of a route of REST. `path` is its whole template.
 pub fn permission_of_route(method: &str, path: &str) -> Permission {
-    static ROUTES: LazyLock<Vec<(&str, String, Permission)>> = LazyLock::new(|| {
-        let routes = route::all().map(|route| ("/api/v1", route)).chain(v2::ROUTES.iter().map(|it| ("/api/v2", it)));
-        routes.map(|(base, route)| (route.method, format!("{base}{}", route.template()), route.permission)).collect()
-    });
+    static ROUTES: LazyLock<Vec<(&str, String, Permission)>> =
+        LazyLock::new(|| route::all().map(|route| (route.method, route.template(), route.permission)).collect());
     let method = if method == "HEAD" { "GET" } else { method };
     // A method that the path does not have is answered as such to whoever may use another one.
     let row = ROUTES.iter().filter(|(_, at, _)| at == path).min_by_key(|(of, ..)| *of != method);

@@ -9,7 +9,7 @@ use super::{
     middleware::{Interface, admit},
     sample::{Sample, USERS},
 };
-use crate::{grpc, route, v2};
+use crate::{grpc, route};
 
 const OTHERS: [&str; 2] = ["user key", "operator"];
 
@@ -23,11 +23,10 @@ async fn roles_by_route() {
                      # O owner, A admin, N network-admin, I it-admin, D delegated-admin, R auditor, M member,\n\
                      # u API key of role user, c OAuth client with auth_keys, devices:core, oauth_keys and services\n"
             .to_owned();
-    let routes = route::all().map(|route| ("/api/v1", route)).chain(v2::ROUTES.iter().map(|route| ("/api/v2", route)));
-    for (base, route) in routes {
-        let path = format!("{base}{}", route.path);
+    for route in route::all() {
+        let path = route.path;
         for (caller, mark) in callers.iter().zip("OANIDRMuc".chars()) {
-            table.push(if passes(&sample, caller, route.method, &path).await { mark } else { '-' });
+            table.push(if passes(&sample, caller, route.method, path).await { mark } else { '-' });
         }
         table += &format!("  {:6} {path}\n", route.method);
         let request = axum::http::Request::builder().method(route.method).uri(path.replace(['{', '}'], ""));

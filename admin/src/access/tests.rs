@@ -191,6 +191,9 @@ async fn only_a_preauthorized_key_approves() {
         ("", "/api/v1/preauthkey", json!({ "user": "mia", "preauthorized": false }), 21, true),
         ("", KEYS, tagged(false), 22, true),
         ("", KEYS, tagged(true), 23, false),
+        // Approved machines that get other tags.
+        ("", KEYS, tagged(false), 8, true),
+        ("", KEYS, tagged(true), 9, false),
         ("", "/api/v1/preauthkey", json!({ "user": "mia" }), 7, false),
     ] {
         let reply = sample.done_by(who, "POST", path, body).await;
@@ -324,10 +327,19 @@ async fn field_that_would_be_ignored_is_refused_and_named() {
         (KEYS, json!({ "scopes": ["dns"] }), "scopes"),
         ("/api/v2/device/1/routes", json!({ "enabledRoutes": ["10.0.0.0/8"] }), "enabledRoutes"),
         ("/api/v2/tailnet/-/dns/configuration", json!({ "nameserver": [] }), "nameserver"),
+        ("/api/v2/tailnet/-/dns/configuration", json!({ "magicDNS": true }), "magicDNS"),
+        ("/api/v2/tailnet/-/dns/configuration", json!([]), "not a list"),
+        ("/api/v1/apikey", json!([null, "read_only"]), "not a list"),
+        ("/api/v2/tailnet/-/acl?dryRun=true", json!({ "acls": [] }), "dryRun"),
+        ("/api/v2/oauth/token", json!({ "scopes": "dns:read" }), "scopes"),
+        ("/api/v1/cluster/session", json!({ "role": "read_only" }), "role"),
+        ("/api/v1/cluster/policy/rollback", json!({ "version": 1 }), "version"),
+        ("/api/v1/cluster/import", json!({ "api_keys": [{ "id": 90, "rol": "read_only" }] }), "rol"),
     ] {
         let (status, reply) = sample.ask("", "POST", path, body).await;
         assert!(status == 400 && reply["message"].as_str().unwrap().contains(field), "{path} {field}: {reply}");
     }
+    assert_eq!(sample.ask("", "PUT", "/api/v1/policy", json!({ "policy": "{}", "dryRun": true })).await.0, 400);
     assert_eq!(sample.cluster.latest().revision(), revision);
     sample.done("POST", "/api/v1/node/1/approve_routes", json!({ "nodeId": "1", "routes": [] })).await;
     let key = sample

@@ -2,32 +2,54 @@
 
 use api::cluster::{AuditEntry, AuditPage, CHAIN_START};
 use axum::Json as Reply;
+use schemars::JsonSchema;
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::{
     Api,
-    request::{Query, Shared, number},
+    request::{Query, Shared},
     status::ApiError,
 };
 
 /// Maximum number of entries per reply.
 const ROWS_MAX: u64 = 1_000;
 
-/// `GET /audit?after=&before=&limit=`: the latest, or the latest before a number, or what follows a number. `by`, `what`
-/// and `object` pick records that hold the text there, `search` those that hold it anywhere, and `id` with `object` those
-/// that changed exactly this object. Then rows between are missing, and the chain with them.
-pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<AuditPage>, ApiError> {
+/// Which records are listed; by default the latest. With a filter, rows between them are missing, and the chain with them.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct AuditQuery {
+    /// The records that follow this number.
+    after: Option<u64>,
+    /// The latest records before this number.
+    before: Option<u64>,
+    /// At most 1,000.
+    limit: Option<u64>,
+    /// Text in the name of the caller, or of the user behind its key.
+    by: Option<String>,
+    /// Text in the command.
+    what: Option<String>,
+    /// Text in the kind or the id of a changed object; with `id`, exactly its kind.
+    object: Option<String>,
+    /// Exactly the id of a changed object.
+    id: Option<String>,
+    /// Text anywhere in the record.
+    search: Option<String>,
+}
+
+/// `GET /audit`.
+pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<AuditQuery>) -> Result<Reply<AuditPage>, ApiError> {
     let state = api.read(&query).await?;
     let log = state.audit_log();
-    let limit = query.get("limit").map(|text| number("row", text)).transpose()?.unwrap_or(ROWS_MAX).clamp(1, ROWS_MAX);
+    let limit = query.limit.unwrap_or(ROWS_MAX).clamp(1, ROWS_MAX);
     let last = log.get_max().map_or(0, |(number, _)| *number);
     let first = log.get_min().map_or(0, |(number, _)| *number);
-    let id = query.get("id");
-    let names = if id.is_some() { ["by", "what", "search", ""] } else { ["by", "what", "search", "object"] };
+    let (id, object) = (query.id.as_deref(), query.object.as_deref());
+    let filters = [("by", &query.by), ("what", &query.what), ("search", &query.search), ("object", &query.object)];
+    let filters = filters.into_iter().filter(|(name, _)| id.is_none() || *name != "object");
     let filters: Vec<(&str, String)> =
-        names.into_iter().filter_map(|name| Some((name, query.get(name)?.to_lowercase()))).collect();
+        filters.filter_map(|(name, text)| Some((name, text.as_ref()?.to_lowercase()))).collect();
     let changed = |record: &serde_json::Value, id: &str| {
-        let object = query.get("object");
         let is_it =
             |change: &serde_json::Value| change["id"] == id && object.is_none_or(|object| change["object"] == object);
         record["changes"].as_array().is_some_and(|changes| changes.iter().any(is_it))
@@ -48,6 +70,7 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
                     "object" => record["changes"].as_array().is_some_and(|changes| {
                         changes.iter().any(|change| holds(&change["object"], wanted) || holds(&change["id"], wanted))
                     }),
+                    "by" => holds(&record["by"], wanted) || holds(&record["user"], wanted),
                     name => holds(&record[name], wanted),
                 })
         }
@@ -60,13 +83,13 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
         Some(AuditEntry { before: before.unwrap_or_default(), hash: hex::encode(row.hash), record })
     };
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let rows: Vec<AuditEntry> = match query.get("after") {
+    let rows: Vec<AuditEntry> = match query.after {
         Some(after) => {
-            let from = number("row", after)?.saturating_add(1);
+            let from = after.saturating_add(1);
             log.range(from..).filter(|(_, row)| fits(&row.text)).take(limit).filter_map(|(_, row)| line(row)).collect()
         }
         None => {
-            let until = query.get("before").map(|text| number("row", text)).transpose()?.unwrap_or(u64::MAX);
+            let until = query.before.unwrap_or(u64::MAX);
             let latest = log.range(..until).rev().filter(|(_, row)| fits(&row.text)).take(limit);
             let mut rows: Vec<AuditEntry> = latest.filter_map(|(_, row)| line(row)).collect();
             rows.reverse();

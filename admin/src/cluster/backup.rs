@@ -3,6 +3,7 @@
 use api::{Empty, transfer::SavedBackup};
 use axum::{Extension, Json as Reply};
 use base64::{Engine, prelude::BASE64_STANDARD};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -24,7 +25,7 @@ pub(crate) async fn save(
 }
 
 /// Reply and request with a recovery key.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct RecoveryKeyBody {
     key: String,

@@ -10,6 +10,7 @@ use api::{
 };
 use axum::{Extension, Json as Reply};
 use raft::certificate_chain::CertificateChain;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{AcmeChallengeKind, Command, ManagedCertificate, MemberState, State, Timestamp, codes};
 
@@ -25,7 +26,7 @@ use crate::{
 const EXPIRY_WARN_FRACTION: u64 = 4;
 
 /// Which member.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct RenewRequest {
     /// Name or id; empty: the one that answers.
@@ -199,7 +200,7 @@ pub(crate) async fn renew(
 }
 
 /// A certificate for clients and its key, both PEM.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetClientCertificateRequest {
     chain: String,

@@ -5,45 +5,63 @@
 use std::{collections::BTreeMap, net::SocketAddr};
 
 use axum::Json as Reply;
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use state_machine::{MemberRole, MemberState};
 
 use crate::{
     Api,
-    request::{Query, Shared, number},
+    request::{Query, Shared},
     status::ApiError,
-    v1::users,
+    users,
 };
 
 /// One target and what is known of it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct ScrapeTarget {
     targets: Vec<String>,
     labels: BTreeMap<&'static str, String>,
 }
 
-fn port(query: &Query, usual: u16) -> Result<u16, ApiError> {
-    let Some(text) = query.get("port") else { return Ok(usual) };
-    let port = u16::try_from(number("port", text)?).ok().filter(|port| *port > 0);
-    port.ok_or_else(|| ApiError::invalid(format!("{text} is not a port")))
+/// Which nodes are targets.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct NodeTargetsQuery {
+    /// 9100 by default.
+    #[schemars(range(min = 1))]
+    port: Option<u16>,
+    /// A name or an id.
+    user: Option<String>,
+    tag: Option<String>,
+    online: Option<bool>,
 }
 
-/// `GET /prometheus/nodes?port=9100&user=&tag=&online=`: each node by its address in the tailnet.
-pub(crate) async fn nodes(Shared(api): Shared<Api>, query: Query) -> Result<Reply<Vec<ScrapeTarget>>, ApiError> {
-    let (state, port) = (api.read(&query).await?, port(&query, 9100)?);
-    let owner = query.get("user").map(|text| users::find(&state, text)).transpose()?.map(|user| user.id);
-    let online = match query.get("online") {
-        None => None,
-        Some("true" | "1") => Some(true),
-        Some("false" | "0") => Some(false),
-        Some(other) => return Err(ApiError::invalid(format!("online is {other:?}; it can be true or false"))),
-    };
+/// Where members serve their metrics.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct MemberTargetsQuery {
+    /// 9090 by default.
+    #[schemars(range(min = 1))]
+    port: Option<u16>,
+}
+
+fn port(given: Option<u16>, usual: u16) -> Result<u16, ApiError> {
+    if given == Some(0) { Err(ApiError::invalid("0 is not a port")) } else { Ok(given.unwrap_or(usual)) }
+}
+
+/// `GET /prometheus/nodes`: each node by its address in the tailnet.
+pub(crate) async fn nodes(
+    Shared(api): Shared<Api>,
+    query: Query<NodeTargetsQuery>,
+) -> Result<Reply<Vec<ScrapeTarget>>, ApiError> {
+    let (state, port) = (api.read(&query).await?, port(query.port, 9100)?);
+    let owner = query.user.as_ref().map(|text| users::find(&state, text)).transpose()?.map(|user| user.id);
     let mut targets = Vec::new();
     for node in state.nodes().values() {
         let is_online = state.is_online(node.id);
         let mine = owner.is_none() || (!node.is_tagged() && node.user == owner);
-        let tagged = query.get("tag").is_none_or(|tag| node.tags.contains(tag));
-        if !mine || !tagged || online.is_some_and(|wanted| wanted != is_online) {
+        let tagged = query.tag.as_ref().is_none_or(|tag| node.tags.contains(tag));
+        if !mine || !tagged || query.online.is_some_and(|wanted| wanted != is_online) {
             continue;
         }
         let address = node.ipv4.map(Into::into).or(node.ipv6.map(Into::into));
@@ -73,9 +91,12 @@ pub(crate) async fn nodes(Shared(api): Shared<Api>, query: Query) -> Result<Repl
     Ok(Reply(targets))
 }
 
-/// `GET /prometheus/members?port=9090`: each member by the host other members dial.
-pub(crate) async fn members(Shared(api): Shared<Api>, query: Query) -> Result<Reply<Vec<ScrapeTarget>>, ApiError> {
-    let (state, port) = (api.read(&query).await?, port(&query, 9090)?);
+/// `GET /prometheus/members`: each member by the host other members dial.
+pub(crate) async fn members(
+    Shared(api): Shared<Api>,
+    query: Query<MemberTargetsQuery>,
+) -> Result<Reply<Vec<ScrapeTarget>>, ApiError> {
+    let (state, port) = (api.read(&query).await?, port(query.port, 9090)?);
     let active = state.members().values().filter(|member| member.state == MemberState::Active);
     let target = |member: &state_machine::Member| {
         let host = member.peer_address.rsplit_once(':').map_or(member.peer_address.as_str(), |(host, _)| host);

@@ -9,20 +9,29 @@ use api::{
     Empty,
     cluster::{ActiveFault, DrillStatus},
 };
-use axum::{Extension, Json as Reply, extract::Path};
+use axum::{Extension, Json as Reply};
 use raft::{DrillError, Fault};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{MemberId, codes};
 
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query, Shared},
+    request::{Json, Path, Query, Shared},
     status::ApiError,
 };
 
+/// What else is shown.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct DrillQuery {
+    /// Compute the hash of the state.
+    hash: bool,
+}
+
 /// `GET /cluster/drill`.
-pub(crate) async fn look(Shared(api): Shared<Api>, query: Query) -> Reply<DrillStatus> {
+pub(crate) async fn look(Shared(api): Shared<Api>, query: Query<DrillQuery>) -> Reply<DrillStatus> {
     let (view, raft_view, state) = (api.backend.drills().look(), api.backend.raft_view(), api.backend.latest());
     let name = |id: MemberId| state.member(id).map_or_else(|| format!("member {id}"), |member| member.name.clone());
     let millis = |span: Duration| span.as_millis() as u64;
@@ -30,7 +39,7 @@ pub(crate) async fn look(Shared(api): Shared<Api>, query: Query) -> Reply<DrillS
         Some((id, by, lasts)) => (Some(id), Some(by), Some(millis(lasts))),
         None => (None, None, None),
     };
-    let state_hash = match view.allowed && query.is_true("hash") {
+    let state_hash = match view.allowed && query.hash {
         true => hash(state.clone()).await,
         false => None,
     };
@@ -69,7 +78,7 @@ fn frozen_until(api: &Api) -> Option<String> {
 }
 
 /// Starts or extends a drill.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct BeginDrillRequest {
     id: String,
@@ -106,10 +115,10 @@ pub(crate) async fn begin(
 }
 
 /// What shall break, and how long.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct InjectFaultRequest {
-    /// `crash`, `cut`, `slow-disk` or `full-disk`.
+    #[schemars(extend("enum" = ["crash", "cut", "slow-disk", "full-disk"]))]
     kind: String,
     for_ms: u64,
     /// Of a cut: names or ids; none: all members.

@@ -7,7 +7,7 @@
 //! | `presence` | the same | one node that came or went since |
 //! | `reset` | the same | changes since `Last-Event-ID` are not available any more: read everything again |
 //!
-//! `?kinds=` chooses among them, and among those of `console/live.rs` about members and nodes.
+//! `?kinds=` chooses among them, and among those of `live.rs` about members and nodes.
 //!
 //! Ids are the same on all members, so a client that loses its member continues at another one with `Last-Event-ID` (or
 //! `?after=`) and misses no change. Nothing is buffered per client: each reads the states of this member at its own
@@ -19,8 +19,9 @@ use std::{
     sync::Arc,
 };
 
+use api::{cluster::AuditRecord, types::Moment};
 use axum::{
-    http::{HeaderMap, HeaderName, HeaderValue},
+    http::{HeaderMap, HeaderName, HeaderValue, StatusCode},
     response::{
         IntoResponse, Response,
         sse::{Event, KeepAlive, Sse},
@@ -28,23 +29,86 @@ use axum::{
 };
 use futures::{StreamExt, stream};
 use imbl::ordmap::DiffItem;
-use serde_json::{Value, json};
-use state_machine::{AuditRow, NodeId, State};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use state_machine::{AuditRow, NodeId, State, Timestamp};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     Api,
-    console::live::{EventKinds, LiveEvents, keep_alive},
+    cluster::live::{EventKinds, LiveEvents, NodeIds, StatusEvent, Waiting, keep_alive},
+    openapi::{Output, Signature},
     request::{Query, Shared, number},
     status::ApiError,
 };
 
+/// Which events are sent.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct EventsQuery {
+    /// The id of the last event that was received; the header `Last-Event-ID` takes precedence.
+    after: Option<u64>,
+    /// Names of events, separated by commas; by default `change`, `online`, `presence` and `reset`.
+    kinds: Option<String>,
+    /// The longest silence in seconds; 15 by default.
+    #[schemars(range(min = 1, max = 60))]
+    alive: Option<u64>,
+}
+
+/// The stream.
+pub(crate) struct Events(Response);
+
+impl IntoResponse for Events {
+    fn into_response(self) -> Response {
+        self.0
+    }
+}
+
+impl Output for Events {
+    /// OpenAPI 3.1 has no word for the events of a stream, so their data is described by an extension.
+    fn describe(signature: &mut Signature<'_>) {
+        let events = json!({
+            "change": signature.schema::<AuditRecord>(),
+            "online": signature.schema::<NodeIds>(),
+            "presence": signature.schema::<PresenceEvent>(),
+            "reset": signature.schema::<ResetEvent>(),
+            "status": signature.schema::<StatusEvent>(),
+            "waiting": signature.schema::<Waiting>(),
+            "nodes": signature.schema::<NodeIds>(),
+        });
+        signature.reply::<String>(StatusCode::OK, "text/event-stream")["x-events"] = events;
+    }
+}
+
+/// A node came online or went offline.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct PresenceEvent {
+    node: String,
+    /// Null if the node was deleted.
+    name: Option<String>,
+    online: bool,
+    #[serde(with = "Moment")]
+    last_seen: Option<Timestamp>,
+}
+
+/// The changes since an event are no longer available.
+#[derive(Serialize, JsonSchema)]
+struct ResetEvent {
+    after: u64,
+}
+
 /// `GET /events`: from now on, or after `Last-Event-ID`.
-pub(crate) async fn follow(Shared(api): Shared<Api>, headers: HeaderMap, query: Query) -> Result<Response, ApiError> {
-    let received = headers.get("last-event-id").and_then(|value| value.to_str().ok()).or_else(|| query.get("after"));
-    let after = received.filter(|text| !text.is_empty()).map(|text| number("event", text)).transpose()?;
-    let (kinds, alive) = (EventKinds::of(&query)?, keep_alive(&query)?);
+pub(crate) async fn follow(
+    Shared(api): Shared<Api>,
+    headers: HeaderMap,
+    query: Query<EventsQuery>,
+) -> Result<Events, ApiError> {
+    let received = headers.get("last-event-id").and_then(|value| value.to_str().ok()).filter(|text| !text.is_empty());
+    let after = received.map(|text| number("event", text)).transpose()?.or(query.after);
+    let (kinds, alive) = (EventKinds::of(query.kinds.as_deref())?, keep_alive(query.alive)?);
     let mut states = api.backend.watch();
     // Includes what another member reported a moment ago.
     api.read(&query).await?;
@@ -65,7 +129,7 @@ pub(crate) async fn follow(Shared(api): Shared<Api>, headers: HeaderMap, query: 
     // nginx would gather answers before it passes them on.
     let name = HeaderName::from_static("x-accel-buffering");
     answer.headers_mut().insert(name, HeaderValue::from_static("no"));
-    Ok(answer)
+    Ok(Events(answer))
 }
 
 /// A client of the event stream.
@@ -98,12 +162,12 @@ impl EventStream {
             // All that is kept is later: what was before it may be, too. And an id from the future is another cluster's.
             let oldest = later.len() == log.len() && later.last().is_some_and(|row| row.number > 1);
             match oldest || after > id {
-                true => waiting.push_back(event("reset", id, &json!({ "after": after }))),
+                true => waiting.push_back(event("reset", id, &ResetEvent { after })),
                 false => waiting.extend(later.into_iter().rev().map(change)),
             }
         }
         let online: Vec<String> = state.online().map(|node| node.to_string()).collect();
-        waiting.push_back(event("online", id, &json!({ "nodes": online })));
+        waiting.push_back(event("online", id, &NodeIds { nodes: online }));
         EventStream { states, seen: state, record: last, waiting, kinds, leaving }
     }
 
@@ -149,17 +213,17 @@ impl EventStream {
     }
 }
 
-fn presence(state: &State, node: NodeId, online: bool) -> Value {
-    json!({
-        "node": node.to_string(),
-        "name": state.node(node).map(|node| node.given_name.as_str()),
-        "online": online,
-        "lastSeen": state.presence(node).and_then(|presence| presence.last_seen).map(|at| at.to_string()),
-    })
+fn presence(state: &State, node: NodeId, online: bool) -> PresenceEvent {
+    PresenceEvent {
+        node: node.to_string(),
+        name: state.node(node).map(|node| node.given_name.clone()),
+        online,
+        last_seen: state.presence(node).and_then(|presence| presence.last_seen),
+    }
 }
 
-fn event(kind: &'static str, id: u64, data: &Value) -> (&'static str, Event) {
-    (kind, Event::default().event(kind).id(id.to_string()).data(data.to_string()))
+fn event(kind: &'static str, id: u64, data: &impl Serialize) -> (&'static str, Event) {
+    (kind, Event::default().event(kind).id(id.to_string()).data(json!(data).to_string()))
 }
 
 fn change(row: &AuditRow) -> (&'static str, Event) {
@@ -168,7 +232,7 @@ fn change(row: &AuditRow) -> (&'static str, Event) {
 
 /// The log index of a record.
 fn index(row: &AuditRow) -> u64 {
-    #[derive(serde::Deserialize)]
+    #[derive(Deserialize)]
     struct Place {
         index: u64,
     }
@@ -188,6 +252,7 @@ mod tests {
 
     use super::*;
     use crate::fake_cluster::FakeCluster;
+    use serde_json::Value;
 
     struct Reader {
         body: BodyDataStream,

@@ -1,7 +1,8 @@
 //! Members: list, remove, transfer leadership, status.
 
 use api::{Empty, cluster::MemberList, types};
-use axum::{Extension, Json as Reply, extract::Path};
+use axum::{Extension, Json as Reply};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, MemberId, MemberRole, MemberState, State};
 
@@ -9,15 +10,26 @@ use super::view;
 use crate::{
     Api, QUORUM_TIMEOUT,
     auth::Caller,
-    console::live::TimedStatus,
-    request::{Json, Query, Shared},
+    cluster::live::TimedStatus,
+    request::{Json, Path, Query, Shared},
     status::ApiError,
 };
 
-/// `GET /cluster/members`; `?all=true` shows the removed ones too.
-pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<MemberList>, ApiError> {
+/// Which members are listed.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct MemberListQuery {
+    /// Also those that were removed.
+    all: bool,
+}
+
+/// `GET /cluster/members`.
+pub(crate) async fn list(
+    Shared(api): Shared<Api>,
+    query: Query<MemberListQuery>,
+) -> Result<Reply<MemberList>, ApiError> {
     let state = api.read(&query).await?;
-    Ok(Reply(view::members(&state, &api.backend.raft_view(), query.is_true("all"))))
+    Ok(Reply(view::members(&state, &api.backend.raft_view(), query.all)))
 }
 
 /// `GET /cluster/status`: always an answer, also without a quorum.
@@ -28,11 +40,11 @@ pub(crate) async fn status(Shared(api): Shared<Api>) -> Reply<TimedStatus> {
 }
 
 /// Who shall lead.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct TransferLeaderRequest {
     /// Name or id; empty: the one that is furthest.
-    #[serde(deserialize_with = "types::name::deserialize")]
+    #[serde(with = "types::NameOrId")]
     to: String,
 }
 
@@ -53,10 +65,10 @@ pub(crate) async fn transfer_leader(
 }
 
 /// What a member shall be.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetRoleRequest {
-    /// `voter` or `learner`.
+    #[schemars(extend("enum" = ["voter", "learner"]))]
     role: String,
     /// Also when the number of voters becomes even.
     force: bool,
@@ -81,7 +93,7 @@ pub(crate) async fn set_role(
 }
 
 /// Whether a member shall be left alone.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetDrainingRequest {
     draining: bool,
@@ -99,20 +111,27 @@ pub(crate) async fn set_draining(
     Ok(Reply(Empty {}))
 }
 
-/// `DELETE /cluster/members/{id}`: for ever; the id never comes back. `?riskQuorum=true`: also when the rest could not
-/// go on.
+/// How a member is removed.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct RemoveMemberQuery {
+    /// Also if the remaining members would have no quorum.
+    risk_quorum: bool,
+}
+
+/// `DELETE /cluster/members/{id}`: for ever; the id never comes back.
 pub(crate) async fn remove(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    query: Query,
+    query: Query<RemoveMemberQuery>,
 ) -> Result<Reply<Empty>, ApiError> {
     let id = find(&*api.current().await?, &id)?;
     let raft_view = api.backend.raft_view();
     if raft_view.voters.len() == 1 && raft_view.voters.contains(&id) {
         return Err(ApiError::invalid("the last voter cannot be removed; a cluster needs one"));
     }
-    api.backend.remove_member(id, query.is_true("riskQuorum"), &caller.by).await?;
+    api.backend.remove_member(id, query.risk_quorum, &caller.by).await?;
     Ok(Reply(Empty {}))
 }
 

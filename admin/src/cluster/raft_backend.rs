@@ -2,8 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use api::key_format::NewKey;
 use futures::future::BoxFuture;
-use raft::{Cluster, DrillController, DrillError, Fault, JoinTokenRequest, ProposeError, ReadError};
+use raft::{Cluster, DrillController, DrillError, Fault, ProposeError, ReadError};
 use state_machine::{Command, CommandResult, MemberId, RequestId, SealedSecret, State, Timestamp};
 
 use super::view::{MemberContact, RaftView, backup_status};
@@ -124,12 +125,13 @@ impl Backend for Cluster {
         }
     }
 
-    fn create_join_token<'a>(
-        &'a self,
-        request: JoinTokenRequest,
-        by: &'a str,
-    ) -> BoxFuture<'a, Result<String, BackendError>> {
-        Box::pin(async move { Ok(Cluster::create_token(self, request, by).await?) })
+    fn join_credential(&self, random: crate::Random) -> Result<NewKey, BackendError> {
+        let token = Cluster::join_credential(self, move |bytes| random(bytes))?;
+        Ok(NewKey { text: token.text(), secret_sha256: token.secret_sha256(), prefix: token.id.clone() })
+    }
+
+    fn secret(&self, name: &str) -> Option<Vec<u8>> {
+        Cluster::secret(self, name).map(|secret| secret.to_vec())
     }
 
     fn transfer_leader(&self, to: Option<MemberId>) -> BoxFuture<'_, Result<(), BackendError>> {

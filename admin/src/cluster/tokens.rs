@@ -6,16 +6,16 @@ use api::{
     Empty,
     cluster::{JoinTokenInfo, JoinTokenList, NewJoinToken},
 };
-use axum::{Extension, Json as Reply, extract::Path};
+use axum::{Extension, Json as Reply};
 use ipnet::IpNet;
-use raft::JoinTokenRequest;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, JoinToken, MemberRole, Timestamp};
 
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query, Shared, StrictJson},
+    request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
 };
 
@@ -25,7 +25,7 @@ const LIFE: Duration = Duration::from_secs(15 * 60);
 const LIFE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// What a new token allows.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct CreateJoinTokenRequest {
     ttl_secs: Option<u64>,
@@ -86,8 +86,20 @@ pub(crate) async fn create(
         other => return Err(ApiError::invalid(format!("role is {other:?}; it can be voter or learner"))),
     };
     let from = request.from.iter().map(|text| network(text)).collect::<Result<Vec<IpNet>, ApiError>>()?;
-    let request = JoinTokenRequest { ttl, name: request.name, role, uses: request.uses, from };
-    let token = api.backend.create_join_token(request, &caller.by).await?;
+    // A repeated request finds its token again by the stored expiry. That differs each time, so a request that is
+    // repeated after the cluster has forgotten it does not bring a revoked token back.
+    let credential =
+        |end: Timestamp| api.backend.join_credential(api.random(&caller, &format!("join token {}", end.0)));
+    let expires_at = api.now().after(ttl);
+    let fresh = credential(expires_at)?;
+    let (id, secret_sha256) = (fresh.prefix.clone(), fresh.secret_sha256);
+    let (name, uses) = (request.name, request.uses);
+    let token = JoinToken { id, secret_sha256, name, role, expires_at, uses, from, ..JoinToken::default() };
+    api.propose(&caller, Command::CreateJoinToken { token }).await?;
+    let state = api.latest();
+    let earlier = state.join_tokens().values().filter_map(|token| credential(token.expires_at).ok());
+    let stored = [fresh].into_iter().chain(earlier).find(|token| state.join_token(&token.prefix).is_some());
+    let token = stored.ok_or_else(|| ApiError::not_found("the join token was revoked in the meantime"))?.text;
     Ok(Reply(NewJoinToken { token, addresses: addresses(&api), ttl_secs: ttl.as_secs() }))
 }
 
@@ -106,12 +118,13 @@ fn addresses(api: &Api) -> Vec<String> {
     ids.into_iter().filter_map(|id| state.member(id)).map(|member| member.peer_address.clone()).collect()
 }
 
-/// `DELETE /cluster/tokens/{id}`.
+/// `DELETE /cluster/tokens/{id}`; also by the whole token, whose secret must not come back in an error.
 pub(crate) async fn revoke(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Result<Reply<Empty>, ApiError> {
+    let id = id.split('.').nth(3).unwrap_or(&id).to_owned();
     api.propose(&caller, Command::RevokeJoinToken { id }).await?;
     Ok(Reply(Empty {}))
 }

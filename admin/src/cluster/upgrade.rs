@@ -3,6 +3,7 @@
 use api::cluster::{MemberVersion, UpgradeStatus};
 use axum::{Extension, Json as Reply};
 use policy::Policy;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, Delegation, FEATURE_LEVEL, MemberState, Role, State, UpgradeLoss};
 
@@ -12,7 +13,7 @@ use crate::{
     auth::Caller,
     request::{Json, Shared, StrictJson},
     status::ApiError,
-    v1::users,
+    users,
 };
 
 /// What is known of all programs.
@@ -51,6 +52,9 @@ fn losses(state: &State, policy: &Policy) -> Vec<String> {
             format!("{} loses the rules for {shared}, which will mean only {}", name(user), name(oldest))
         }
         UpgradeLoss::KeyTags { key, tags } => format!("pre-auth key {key} can no longer give {}", tags.join(", ")),
+        UpgradeLoss::NodeTags { node, tags } => {
+            format!("node {node} keeps {} only until its next login, since its user is no owner", tags.join(", "))
+        }
     };
     state.upgrade_losses(policy).into_iter().map(sentence).collect()
 }
@@ -73,7 +77,7 @@ pub(crate) async fn status(Shared(api): Shared<Api>) -> Reply<UpgradeStatus> {
 }
 
 /// How a level shall be raised.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct FinalizeRequest {
     /// Without waiting until all programs have run for five minutes.

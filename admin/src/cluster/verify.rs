@@ -2,7 +2,7 @@
 
 use api::{
     Empty,
-    cluster::{MemberStateHash, StateComparisonReply},
+    cluster::{MemberStateHash, ScrubReport, ScrubStatus, StateComparisonReply},
 };
 use axum::{Extension, Json as Reply};
 use raft::{StateAgreement, StateComparison};
@@ -54,14 +54,23 @@ pub(crate) async fn begin_scrub(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Json(_): Json<Empty>,
-) -> Result<Reply<raft::ScrubStatus>, ApiError> {
+) -> Result<Reply<ScrubStatus>, ApiError> {
     tracing::info!(by = caller.by, "verifying the disk");
-    Ok(Reply(api.backend.begin_scrub()?))
+    Ok(Reply(progress(api.backend.begin_scrub()?)))
 }
 
 /// `GET /cluster/scrub`: the progress of the verification.
-pub(crate) async fn scrub(Shared(api): Shared<Api>) -> Result<Reply<raft::ScrubStatus>, ApiError> {
-    Ok(Reply(api.backend.scrubbing()?))
+pub(crate) async fn scrub(Shared(api): Shared<Api>) -> Result<Reply<ScrubStatus>, ApiError> {
+    Ok(Reply(progress(api.backend.scrubbing()?)))
+}
+
+fn progress(raft::ScrubStatus { running, last, error }: raft::ScrubStatus) -> ScrubStatus {
+    let report = |report| {
+        let raft::ScrubReport { at_ms, took_ms, entries, rows, bytes, revision, state_hash, compared, bad_snapshots } =
+            report;
+        ScrubReport { at_ms, took_ms, entries, rows, bytes, revision, state_hash, compared, bad_snapshots }
+    };
+    ScrubStatus { running, last: last.map(report), error }
 }
 
 #[cfg(test)]

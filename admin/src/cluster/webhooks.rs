@@ -7,14 +7,15 @@ use api::{
     cluster::{NewWebhook, Tried, WebhookInfo, WebhookList},
     key_format,
 };
-use axum::{Extension, Json as Reply, extract::Path};
+use axum::{Extension, Json as Reply};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, codes};
 
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query, Shared, StrictJson},
+    request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
 };
 
@@ -22,7 +23,7 @@ use crate::{
 const SECRET: &str = api::secrets::WEBHOOK;
 
 /// Where to, and of what.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct CreateWebhookRequest {
     url: String,
@@ -52,10 +53,9 @@ pub(crate) async fn create(
 ) -> Result<Reply<NewWebhook>, ApiError> {
     url::Url::parse(&request.url).map_err(|why| ApiError::invalid(format!("{:?} is not a URL: {why}", request.url)))?;
     let mut id = [0; 4];
-    let random = api.random(&caller, "webhook");
-    random(&mut id);
+    api.random(&caller, "webhook")(&mut id);
     let id = hex::encode(id);
-    let secret = format!("{SECRET}{}", key_format::letters(key_format::SECRET_LEN, &*random));
+    let secret = format!("{SECRET}{}", key_format::letters(key_format::SECRET_LEN, &*api.options.random));
     let sealed = api.backend.seal(&state_machine::Webhook::secret(&id), secret.as_bytes())?;
     let webhook = state_machine::Webhook {
         id: id.clone(),
@@ -64,7 +64,10 @@ pub(crate) async fn create(
         ..state_machine::Webhook::default()
     };
     api.propose(&caller, Command::CreateWebhook { webhook, secret: sealed }).await?;
-    Ok(Reply(NewWebhook { id, secret }))
+    // A repeated request shows what its first try stored.
+    let stored = api.backend.secret(&state_machine::Webhook::secret(&id));
+    let stored = stored.ok_or_else(|| ApiError::not_found("the webhook was deleted in the meantime"))?;
+    Ok(Reply(NewWebhook { id, secret: String::from_utf8_lossy(&stored).into_owned() }))
 }
 
 /// `POST /cluster/webhooks/{id}/test`: sent by this member, whether it leads or not; not retried and not recorded.

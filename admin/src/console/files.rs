@@ -41,7 +41,7 @@ pub(super) async fn show(Shared(api): Shared<Api>, uri: Uri, headers: HeaderMap)
         name => name,
     };
     let mut answer = match FILES.iter().position(|(known, _)| *known == name) {
-        Some(place) => file(place, crate::v1::polled::accepts_gzip(&headers)),
+        Some(place) => file(place, crate::polled::accepts_gzip(&headers)),
         None => ApiError::not_found(format!("no such file: {}", uri.path())).into_response(),
     };
     let guards = [

@@ -4,26 +4,23 @@
 //! use looks the API key up, so a session ends with it and has never more than its role. The cookie is read by this path
 //! alone: no other site can make a browser change anything with it.
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    time::Duration,
-};
+use std::{net::IpAddr, time::Duration};
 
 use api::{
+    Empty,
     key_format::API,
-    types::{Managed, moment},
+    types::{Managed, Time},
     version,
 };
 use axum::{
     Json as Reply,
-    extract::{ConnectInfo, Request},
-    http::{HeaderMap, HeaderValue, StatusCode, header},
+    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::hmac;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use state_machine::{ApiKey, ApiKeyRole, Command, MemberState, Role, SignInRules, State, Timestamp, codes};
 
 use super::Named;
@@ -31,9 +28,11 @@ use crate::{
     Api, QUORUM_TIMEOUT,
     access::Rights,
     auth::{self, AuthError},
-    request::Shared,
+    openapi::{Output, Signature},
+    request::{RemoteAddress, Shared, StrictJson},
+    route::{Route, routes},
     status::ApiError,
-    v1::users,
+    users,
 };
 
 /// What a session's text starts with.
@@ -56,21 +55,21 @@ struct Claims {
 }
 
 /// A session, and what a page needs to begin.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct Session {
     token: String,
-    #[serde(with = "moment")]
-    expires_at: Option<Timestamp>,
-    /// `admin`, `network_admin`, `it_admin`, `delegated_admin`, `read_only` or `user`.
+    #[serde(with = "Time")]
+    expires_at: Timestamp,
+    #[schemars(extend("enum" = ["admin", "network_admin", "it_admin", "delegated_admin", "read_only", "user"]))]
     role: &'static str,
     rights: SessionRights,
     /// Who is signed in, for people.
     name: String,
     /// The user for whom the session acts.
     user: Option<Named>,
-    #[serde(with = "moment")]
-    now: Option<Timestamp>,
+    #[serde(with = "Time")]
+    now: Timestamp,
     server_url: String,
     key_prefix: String,
     provider_url: Option<String>,
@@ -79,7 +78,7 @@ struct Session {
 }
 
 /// What a session may do, so that pages offer no more.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct SessionRights {
     role: Role,
@@ -92,7 +91,7 @@ struct SessionRights {
 }
 
 /// Where browsers reach a member.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 struct MemberUrl {
     name: String,
     url: String,
@@ -112,17 +111,65 @@ pub fn cookie_for(token_key: &[u8; 32], state: &State, key: &ApiKey, now: Timest
     cookie_line(state, &token(token_key, key, now.after(LIFE)))
 }
 
-/// `POST`: a session for an API key.
-pub(super) async fn open(Shared(api): Shared<Api>, request: Request) -> Response {
-    let from = address(&request);
-    let text = auth::bearer(request.headers()).unwrap_or_default();
+/// These check the credential themselves.
+pub(crate) const ROUTES: &[Route<()>] = routes! {
+    POST "/api/v1/cluster/session" => open, (), "OpenSession", "Exchange an API key for a session of twelve hours that every member accepts";
+    GET "/api/v1/cluster/session" => renew, (), "RenewSession", "Renew a session";
+    DELETE "/api/v1/cluster/session" => close, (), "CloseSession", "End a session, and delete the cookie of this browser";
+};
+
+/// JSON, unlike the 401 of other paths, which consoles of Headscale compare with one word.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct SignedOut {
+    message: &'static str,
+    hsr: String,
+    why: &'static str,
+    next: &'static str,
+    /// Where to sign in through the login provider, if anybody can.
+    provider_url: Option<String>,
+}
+
+enum SessionError {
+    SignedOut(SignedOut),
+    RateLimited(Duration),
+    Forbidden(ApiError),
+}
+
+impl IntoResponse for SessionError {
+    fn into_response(self) -> Response {
+        match self {
+            SessionError::SignedOut(body) => {
+                (StatusCode::UNAUTHORIZED, [(header::CACHE_CONTROL, "no-store")], Reply(body)).into_response()
+            }
+            SessionError::RateLimited(wait) => auth::too_many(wait),
+            SessionError::Forbidden(error) => error.into_response(),
+        }
+    }
+}
+
+impl Output for SessionError {
+    fn describe(signature: &mut Signature<'_>) {
+        signature.reply::<SignedOut>(StatusCode::UNAUTHORIZED, "application/json");
+    }
+}
+
+type SessionReply = Result<([(HeaderName, HeaderValue); 2], Reply<Session>), SessionError>;
+
+/// `POST`: a session for an API key, with all its rights.
+async fn open(
+    Shared(api): Shared<Api>,
+    headers: HeaderMap,
+    RemoteAddress(from): RemoteAddress,
+    _: StrictJson<Empty>,
+) -> SessionReply {
+    let text = auth::bearer(&headers).unwrap_or_default();
     answer(&api, auth::authenticate(&api, text, from, PATH).await.map(|(key, _)| key))
 }
 
 /// `GET`: a new session for one that still holds, by its text or by the cookie.
-pub(super) async fn renew(Shared(api): Shared<Api>, request: Request) -> Response {
-    let from = address(&request);
-    let texts = [auth::bearer(request.headers()), cookie(request.headers())];
+async fn renew(Shared(api): Shared<Api>, headers: HeaderMap, RemoteAddress(from): RemoteAddress) -> SessionReply {
+    let texts = [auth::bearer(&headers), cookie(&headers)];
     let mut denied = AuthError::InvalidKey;
     for text in texts.into_iter().flatten().filter(|text| !text.is_empty()) {
         match auth::authenticate(&api, text, from, PATH).await {
@@ -134,9 +181,12 @@ pub(super) async fn renew(Shared(api): Shared<Api>, request: Request) -> Respons
 }
 
 /// `DELETE`: the browser forgets its cookie, and a key that was made for this session expires.
-pub(super) async fn close(Shared(api): Shared<Api>, request: Request) -> Response {
-    let from = address(&request);
-    let text = auth::bearer(request.headers()).unwrap_or_default();
+async fn close(
+    Shared(api): Shared<Api>,
+    headers: HeaderMap,
+    RemoteAddress(from): RemoteAddress,
+) -> ([(HeaderName, String); 1], Reply<Empty>) {
+    let text = auth::bearer(&headers).unwrap_or_default();
     if is_session(text)
         && let Ok((key, caller)) = auth::authenticate(&api, text, from, PATH).await
         && key.person().is_some()
@@ -148,21 +198,22 @@ pub(super) async fn close(Shared(api): Shared<Api>, request: Request) -> Respons
         }
     }
     let gone = format!("{}; Max-Age=0", cookie_line(&api.backend.latest(), ""));
-    ([(header::SET_COOKIE, gone)], Reply(json!({}))).into_response()
+    ([(header::SET_COOKIE, gone)], Reply(Empty {}))
 }
 
-fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> Response {
-    let key = match proved {
-        Ok(key) if key.scopes.is_empty() => key,
-        Ok(_) => return ApiError::forbidden("an OAuth client cannot sign in; use an API key").into_response(),
-        Err(AuthError::InvalidKey) => return signed_out(api),
-        Err(AuthError::RateLimited(wait)) => return auth::too_many(wait),
-        Err(AuthError::Forbidden(error)) => return error.into_response(),
-    };
+fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> SessionReply {
+    let key = proved.map_err(|error| match error {
+        AuthError::InvalidKey => signed_out(api),
+        AuthError::RateLimited(wait) => SessionError::RateLimited(wait),
+        AuthError::Forbidden(error) => SessionError::Forbidden(error),
+    })?;
+    if !key.scopes.is_empty() {
+        return Err(SessionError::Forbidden(ApiError::forbidden("an OAuth client cannot sign in; use an API key")));
+    }
     let (state, now) = (api.backend.latest(), api.now());
     // The first use of a key of another server has just stored its hash.
     let key = state.api_key_by_prefix(&key.prefix).map_or(key, |key| (**key).clone());
-    let Some(rights) = Rights::of_valid_key(&state, &key, now) else { return signed_out(api) };
+    let rights = Rights::of_valid_key(&state, &key, now).ok_or_else(|| signed_out(api))?;
     let user = key.user.and_then(|id| state.user(id));
     let role = match key.role {
         ApiKeyRole::Admin => Role::Admin,
@@ -177,7 +228,7 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> Response {
     let token = token(&api.options.token_key, &key, end);
     let active = state.members().values().filter(|member| member.state == MemberState::Active);
     let session = Session {
-        expires_at: Some(end),
+        expires_at: end,
         role: match role {
             Role::Owner | Role::Admin => "admin",
             Role::NetworkAdmin => "network_admin",
@@ -197,7 +248,7 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> Response {
         key_prefix: format!("{API}{}", key.prefix),
         provider_url: provider_url(api),
         user: user.map(|user| Named::user(user)),
-        now: Some(now),
+        now,
         server_url: state.settings().server_url.clone(),
         version: version::this().hsraft,
         members: active.map(|one| MemberUrl { name: one.name.clone(), url: one.client_url.clone() }).collect(),
@@ -207,7 +258,7 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> Response {
         (header::SET_COOKIE, HeaderValue::from_str(&cookie_line(&state, &session.token)).expect("letters and digits")),
         (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
     ];
-    (headers, Reply(session)).into_response()
+    Ok((headers, Reply(session)))
 }
 
 /// Whether anybody can sign in through the login provider. `by_file` counts until the cluster has its own rules.
@@ -224,17 +275,15 @@ fn provider_url(api: &Api) -> Option<String> {
         .then(|| format!("{}/oidc/console", state.settings().server_url.trim_end_matches('/')))
 }
 
-/// JSON, unlike the answers of other paths, which consoles of Headscale compare with one word.
-fn signed_out(api: &Api) -> Response {
+fn signed_out(api: &Api) -> SessionError {
     let code = &codes::UNAUTHORIZED;
-    let body = json!({
-        "message": "nobody is signed in, or the API key is wrong or expired",
-        "hsr": code.to_string(),
-        "why": code.why,
-        "next": code.next,
-        "providerUrl": provider_url(api),
-    });
-    (StatusCode::UNAUTHORIZED, [(header::CACHE_CONTROL, "no-store")], Reply(body)).into_response()
+    SessionError::SignedOut(SignedOut {
+        message: "nobody is signed in, or the API key is wrong or expired",
+        hsr: code.to_string(),
+        why: code.why,
+        next: code.next,
+        provider_url: provider_url(api),
+    })
 }
 
 fn token(token_key: &[u8; 32], key: &ApiKey, end: Timestamp) -> String {
@@ -282,8 +331,4 @@ fn cookie(headers: &HeaderMap) -> Option<&str> {
     let lines = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
     let mut pairs = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
     pairs.find(|(name, _)| *name == COOKIE).map(|(_, value)| value)
-}
-
-fn address(request: &Request) -> Option<IpAddr> {
-    request.extensions().get::<ConnectInfo<SocketAddr>>().map(|info| info.0.ip())
 }

@@ -10,7 +10,7 @@ use tonic_health::pb::{
     health_server::{Health, HealthServer},
 };
 
-use crate::{Api, v1::health};
+use crate::{Api, health};
 
 /// How often a watch looks.
 const LOOK_EVERY: Duration = Duration::from_secs(5);

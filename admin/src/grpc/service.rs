@@ -4,7 +4,7 @@ use api::{
     Empty,
     types::{self, WithWarnings},
 };
-use axum::{Extension, Json as Reply, extract::Path};
+use axum::{Extension, Json as Reply};
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -14,8 +14,13 @@ use super::{
 use crate::{
     Api,
     auth::Caller,
-    request::{Json, Query, Shared},
-    v1::{api_keys, health, logins, nodes, policy, pre_auth_keys, users},
+    health,
+    keys::{api_keys, pre_auth_keys},
+    logins::v1 as logins,
+    nodes::{pages::NodeListQuery, v1 as nodes},
+    policies::v1 as policy,
+    request::{Json, Path, Query, Shared},
+    users::v1 as users,
 };
 
 /// The service of one member.
@@ -40,6 +45,11 @@ fn path(id: u64) -> Path<String> {
 /// Protobuf uses 0 for absent values.
 fn text(id: u64) -> String {
     if id == 0 { String::new() } else { id.to_string() }
+}
+
+/// The same for texts, which are empty.
+fn given(text: &str) -> Option<String> {
+    Some(text.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
 fn user(reply: types::OneUser) -> Option<proto::User> {
@@ -79,7 +89,7 @@ impl HeadscaleService for Service {
 
     async fn list_users(&self, request: Request<proto::ListUsersRequest>) -> Answer<proto::ListUsersResponse> {
         let (api, _, call) = self.open(request)?;
-        let query = Query::of([("id", text(call.id).as_str()), ("name", &call.name), ("email", &call.email)]);
+        let query = Query::of(users::UserFilter { name: given(&call.name), email: given(&call.email), id: call.id });
         let Reply(reply) = users::list(api, query).await?;
         Ok(Response::new(proto::ListUsersResponse { users: reply.users.into_iter().map(Into::into).collect() }))
     }
@@ -192,7 +202,9 @@ impl HeadscaleService for Service {
 
     async fn list_nodes(&self, request: Request<proto::ListNodesRequest>) -> Answer<proto::ListNodesResponse> {
         let (api, _, call) = self.open(request)?;
-        let nodes = nodes::list_all(&api, &Query::of([("user", &call.user)])).await?;
+        let nodes =
+            nodes::list_all(&api, &Query::of(NodeListQuery { user: given(&call.user), ..NodeListQuery::default() }))
+                .await?;
         Ok(Response::new(proto::ListNodesResponse { nodes: nodes.into_iter().map(Into::into).collect() }))
     }
 
@@ -201,8 +213,8 @@ impl HeadscaleService for Service {
         request: Request<proto::BackfillNodeIPsRequest>,
     ) -> Answer<proto::BackfillNodeIPsResponse> {
         let (api, caller, call) = self.open(request)?;
-        let confirmed = if call.confirmed { "true" } else { "false" };
-        let Reply(reply) = nodes::backfill(api, caller, Query::of([("confirmed", confirmed)])).await?;
+        let query = Query::of(nodes::BackfillQuery { confirmed: call.confirmed });
+        let Reply(reply) = nodes::backfill(api, caller, query).await?;
         Ok(Response::new(proto::BackfillNodeIPsResponse { changes: reply.changes }))
     }
 

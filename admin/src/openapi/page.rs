@@ -1,8 +1,9 @@
 //! The page: every operation, without scripts and without anybody else's server.
 
-use axum::response::Html;
+use serde_json::Value;
 
-use super::operations::{self, Family, Operation};
+use super::document::{Family, operations, tag};
+use crate::route::Operation;
 
 /// Its chapters.
 const CHAPTERS: [(Family, &str, &str, &str); 3] = [
@@ -16,7 +17,7 @@ const CHAPTERS: [(Family, &str, &str, &str); 3] = [
         Family::Cluster,
         "cluster",
         "The cluster",
-        "The cluster itself: members, tokens, drills, certificates, the audit log and events.",
+        "What Headscale lacks: members, tokens, drills, certificates, roles, the audit log and events.",
     ),
     (
         Family::Tailscale,
@@ -37,26 +38,28 @@ background:#e8eef9;color:#1f4fa8}.POST{background:#e6f4ea;color:#1d6b36}.PUT,.PA
 .DELETE{background:#fbe8e6;color:#9d2b1f}small{color:#5b6675}";
 
 /// The page.
-pub async fn reply() -> Html<String> {
+pub(super) fn render(openapi: &Value) -> String {
     let mut chapters = String::new();
     for (family, id, title, about) in CHAPTERS {
         chapters += &format!("<h2 id=\"{id}\">{title}</h2><p>{about}</p>");
         let mut noun = "";
-        for operation in operations::all().filter(|operation| operation.family() == family) {
-            if operation.tag() != noun {
+        let mut chapter: Vec<&Operation> = operations().filter(|it| Family::of(it.path) == family).collect();
+        chapter.sort_by_key(|operation| tag(operation.path));
+        for operation in chapter {
+            if tag(operation.path) != noun {
                 chapters += if noun.is_empty() { "" } else { "</table>" };
-                noun = operation.tag();
+                noun = tag(operation.path);
                 if family == Family::Headscale {
                     chapters += &format!("<h3>{noun}</h3>");
                 }
                 chapters += "<table><tr><th class=\"m\">Method</th><th class=\"p\">Path</th><th>What</th>\
                              <th class=\"a\">Query and body</th></tr>";
             }
-            chapters += &row(operation);
+            chapters += &row(operation, &openapi["paths"][operation.path][operation.method.to_lowercase()]);
         }
         chapters += "</table>";
     }
-    Html(format!(
+    format!(
         "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width,initial-scale=1\"><title>hsraft API</title>\
          <style>{STYLE}</style></head><body><h1>hsraft API</h1>\
@@ -65,17 +68,33 @@ pub async fn reply() -> Html<String> {
          <a href=\"/swagger/v1/openapiv2.json\">Swagger 2.0</a>.</p>\
          <nav><a href=\"#headscale\">Headscale</a><a href=\"#cluster\">The cluster</a><a href=\"#tailscale\">Tailscale</a>\
          </nav>{chapters}</body></html>"
-    ))
+    )
 }
 
-fn row(operation: &Operation) -> String {
-    let fields = |mark: &str, fields: &[(&str, &str)]| -> String {
-        fields.iter().map(|(name, kind)| format!("{mark}<code>{name}</code> <small>{kind}</small><br>")).collect()
+fn row(operation: &Operation, described: &Value) -> String {
+    let field = |mark: &str, name: &str, schema: &Value| {
+        format!("{mark}<code>{name}</code> <small>{}</small><br>", type_name(schema))
     };
+    let parameters = described["parameters"].as_array().into_iter().flatten();
+    let query: String = parameters
+        .filter(|parameter| parameter["in"] == "query" && parameter["name"] != "consistency")
+        .map(|parameter| field("?", parameter["name"].as_str().unwrap_or_default(), &parameter["schema"]))
+        .collect();
+    let content = described["requestBody"]["content"].as_object().into_iter().flatten();
+    let properties = content.filter_map(|(_, content)| content["schema"]["properties"].as_object()).take(1).flatten();
+    let body: String = properties.map(|(name, schema)| field("", name, schema)).collect();
     let (method, path, summary) = (operation.method, operation.path, operation.summary);
-    let (query, body) = (fields("?", operation.query), fields("", operation.body));
     format!(
         "<tr><td><span class=\"v {method}\">{method}</span></td><td><code>{path}</code></td><td>{summary}</td>\
          <td>{query}{body}</td></tr>"
     )
+}
+
+fn type_name(schema: &Value) -> String {
+    let schema = schema["anyOf"].get(0).unwrap_or(schema);
+    match (schema["$ref"].as_str(), schema["type"].get(0).unwrap_or(&schema["type"]).as_str()) {
+        (Some(reference), _) => reference.rsplit('/').next().unwrap_or_default().to_owned(),
+        (None, Some("array")) => format!("{}[]", type_name(&schema["items"])),
+        (None, kind) => kind.unwrap_or("any").to_owned(),
+    }
 }

@@ -287,6 +287,21 @@ async fn out_and_in_again_loses_nothing() {
     assert!(write::file(&second, &holdings, state_machine::Timestamp(0)).unwrap_err().contains("already exists"));
 }
 
+#[tokio::test]
+async fn keys_of_a_suspended_user_are_exported_as_expired() {
+    let folder = tempfile::tempdir().unwrap();
+    let (first, second) = (folder.path().join("first"), folder.path().join("second"));
+    make(&first, Age::Today);
+    let mut rows = repair::repaired(read::file(&first).unwrap()).rows;
+    let key = rows.pre_auth_keys.iter_mut().find(|key| key.bcrypt.is_some()).unwrap();
+    (key.expiration, key.user, rows.users[0].suspended) = (None, Some(rows.users[0].id), true);
+    let (id, now) = (key.id, state_machine::Timestamp(1_800_000_000_000));
+    let left = write::file(&second, &ExportedTailnet { rows, policy: None }, now).unwrap();
+    assert!(left[0].contains("is suspended"), "{left:?}");
+    let keys = repair::repaired(read::file(&second).unwrap()).rows.pre_auth_keys;
+    assert_eq!(keys.iter().find(|key| key.id == id).unwrap().expiration, Some(now));
+}
+
 /// An administrator made a key before the import, and clients came back while it ran.
 #[tokio::test]
 async fn an_import_meets_what_is_there() {

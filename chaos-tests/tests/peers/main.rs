@@ -1,5 +1,6 @@
-//! Third-party programs against real members: proxies, where this machine has them, and the pinned `tailscaled`.
+//! Third-party programs against real members: proxies, where this machine has them, the pinned `tailscaled`, and schemathesis.
 
 mod proxies;
+mod schemathesis;
 mod tailscaled;
 mod trio;

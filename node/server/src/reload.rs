@@ -2,9 +2,12 @@
 
 use std::fmt;
 
-use state_machine::{Command, CommandResult, Feature, Outcome};
+use state_machine::{Command, CommandResult, Feature, Outcome, State};
 
 use crate::{Server, listen, options::Options, tasks};
+
+/// What the author of a policy from `policy.path` begins with.
+pub(crate) const FILE_OF: &str = "file of ";
 
 /// The result of a reload, key by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,9 +96,12 @@ impl Server {
         if let Some(text) = &new.policy
             && state.policy().is_none_or(|known| *known.text != **text)
         {
-            let command = Command::SetPolicy { text: text.as_str().into(), author: format!("file of {by}") };
+            let command = Command::SetPolicy { text: text.as_str().into(), author: format!("{FILE_OF}{by}") };
             // Until an upgrade is finished the log takes what the older program took.
             match policy::Policy::parse(text) {
+                Ok(_) if was_replaced_by_api(&state, text) => {
+                    report.refused.push("policy.path (changed through the API, not in this file; edit it)".to_owned());
+                }
                 Ok(_) => report.heard("policy.path", propose(command).await),
                 Err(rejection) => report.refused.push(format!("policy.path ({rejection})")),
             }
@@ -135,4 +141,10 @@ impl Server {
             }
         }
     }
+}
+
+/// Whether this is the last policy that came from a file, and a member without one has set another since.
+fn was_replaced_by_api(state: &State, text: &str) -> bool {
+    let last = state.policy_history().values().rev().find(|version| version.author.starts_with(FILE_OF));
+    last.is_some_and(|version| *version.text == *text && state.policy().is_some_and(|now| now.number > version.number))
 }

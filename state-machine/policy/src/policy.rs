@@ -131,6 +131,12 @@ impl Policy {
         })
     }
 
+    /// Whether the text contains `user:*@domain`; the domain is in lower case.
+    pub fn names_domain(&self, domain: &str) -> bool {
+        let is_it = |alias: &Alias| matches!(alias, Alias::Domain(named) if named.to_lowercase() == domain);
+        self.document.mentions.iter().any(|mention| is_it(&mention.alias))
+    }
+
     /// Whether the text contains the autogroup of this role.
     pub fn names_role(&self, role: UserRole) -> bool {
         self.document.mentions.iter().any(|mention| mention.alias == Alias::Role(role))

@@ -288,6 +288,9 @@ impl State {
 
     pub(crate) fn enter_level(&mut self, level: u32) {
         let had_roles = self.has(Feature::UserRoles);
+        if !self.has(Feature::TagsFromOneSource) && level >= Feature::TagsFromOneSource.level() {
+            self.record_claimed_tags();
+        }
         self.cluster_mut().feature_level = level;
         if !had_roles
             && self.has(Feature::UserRoles)

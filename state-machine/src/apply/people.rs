@@ -22,7 +22,7 @@ impl State {
         Ok(Outcome::User(self.put_person(identity)))
     }
 
-    /// Keys and tagged nodes that an administrator gave the user stay: they do not stand on the provider's word.
+    /// Keys and tagged nodes that another user gave the user stay: they do not stand on the provider's word.
     pub(super) fn deny_user(&mut self, identity: &OidcIdentity) -> CommandResult {
         check_identity(identity)?;
         self.drop_proved_sign_ins(identity, |_| true);
@@ -34,7 +34,10 @@ impl State {
         self.end_sessions(&user);
         self.expire_api_keys(|key| key.user == Some(user.id));
         let now = self.now();
-        let keys = self.pre_auth_keys_of(user.id).filter(|key| key.self_service && key.is_usable(now));
+        let is_own = |key: &PreAuthKey| {
+            key.self_service || (key.tags.is_empty() && key.creator.as_ref().is_some_and(|it| it.user == Some(user.id)))
+        };
+        let keys = self.pre_auth_keys_of(user.id).filter(|key| is_own(key) && key.is_usable(now));
         for key in keys.cloned().collect::<Vec<_>>() {
             self.put_pre_auth_key(PreAuthKey { expiration: Some(now), ..(*key).clone() });
         }
@@ -120,10 +123,19 @@ impl State {
         let must_stay = |known: &&User| {
             let is_new = !known.name_keys().contains(&::policy::name_key(&identity.email));
             let is_taken = is_new && self.users_called(&identity.email).next().is_some();
-            is_taken || (!identity.email_verified && self.would_gain_rules(known, &identity.email))
+            let gains =
+                self.would_gain_rules(known, &identity.email) || self.would_enter_domain(known, &identity.email);
+            is_taken || (!identity.email_verified && gains)
         };
         let kept = known.filter(|_| self.has(Feature::UniqueUserNames)).filter(must_stay);
         kept.map_or(&identity.email, |known| &known.email).clone()
+    }
+
+    /// Whether the address is in another domain than the user's, and the policy has rules for that one.
+    fn would_enter_domain(&self, user: &User, email: &str) -> bool {
+        let domain = |email: &str| email.split_once('@').map(|(_, domain)| domain.to_lowercase());
+        let new = domain(email).filter(|new| domain(&user.email).as_ref() != Some(new));
+        new.is_some_and(|new| self.policy_in_force().is_some_and(|policy| policy.names_domain(&new)))
     }
 
     /// Whether the policy contains a name that the user does not have yet. People choose their names at many providers.

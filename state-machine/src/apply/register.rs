@@ -130,6 +130,21 @@ impl State {
         tags.iter().filter(|tag| is_recorded && !is_assigned(user, tag, node)).cloned().collect()
     }
 
+    /// Earlier levels did not record where a tag came from. One that the node asked for and that its user owns is taken
+    /// to be claimed, so that it ends with the ownership.
+    pub(super) fn record_claimed_tags(&mut self) {
+        let claims = self.nodes().values().filter_map(|node| {
+            let user = self.user(node.user?)?;
+            let requested = node.tags.intersection(&node.hostinfo.request_tags);
+            let owned = requested.filter(|tag| self.may_bring_tags(user, &BTreeSet::from([(*tag).clone()])));
+            let claimed_tags: BTreeSet<String> = owned.cloned().collect();
+            (!claimed_tags.is_empty()).then(|| Node { claimed_tags, ..(**node).clone() })
+        });
+        for node in claims.collect::<Vec<_>>() {
+            self.put_node(node);
+        }
+    }
+
     /// The owner of a node that registers with a key: the key's tags, or its user, whose node keeps the tags that it may
     /// have. At level 6 a client could also ask for any tag of the key's user, or of the node.
     fn whose(&self, key: &PreAuthKey, requested: &BTreeSet<String>, node: Option<&Node>) -> Result<NodeOwner, Refusal> {
@@ -246,7 +261,10 @@ impl State {
         let expiry = self.expiry_for(&owner);
         // What an administrator approved for one owner does not pass to a user who logs in on the same machine.
         let changes_hands = self.has(Feature::TagsFromOneSource) && owner.user.is_some() && owner.user != node.user;
-        let waits = (node.unapproved && !owner.approved) || (changes_hands && self.needs_approval(&owner));
+        let gains_tags =
+            self.has(Feature::TagsFromOneSource) && owner.user.is_none() && !owner.tags.is_subset(&node.tags);
+        let waits =
+            (node.unapproved && !owner.approved) || ((changes_hands || gains_tags) && self.needs_approval(&owner));
         let mut next = Node {
             node_key: client.node_key,
             nl_key: client.nl_key,

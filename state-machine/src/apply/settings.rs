@@ -104,7 +104,9 @@ pub(super) fn check_settings(settings: &Settings) -> Result<(), Refusal> {
         check_text(ObjectKind::Settings, "dns entry", text, 512)?;
     }
     if let Some(rules) = &settings.oidc {
-        let allowed = [&rules.allowed_domains, &rules.allowed_groups, &rules.allowed_users].into_iter().flatten();
+        let allowed =
+            [&rules.allowed_domains, &rules.allowed_groups, &rules.allowed_users, &rules.scope].into_iter().flatten();
+        let allowed = allowed.chain([&rules.username_claim, &rules.groups_claim]);
         for text in allowed.chain(rules.roles().into_iter().flat_map(|(_, people)| people)) {
             check_text(ObjectKind::Settings, "oidc entry", text, 512)?;
         }

@@ -5,6 +5,7 @@ use std::{
 };
 
 use ipnet::IpNet;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tailcfg::{DiscoKey, MachineKey, NlKey, NodeKey};
 
@@ -15,14 +16,19 @@ use super::{
 };
 
 /// A node of the tailnet.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "StoredNode")]
 pub struct Node {
     pub id: NodeId,
+    #[schemars(with = "String")]
     pub machine_key: MachineKey,
+    #[schemars(with = "String")]
     pub node_key: NodeKey,
     /// Zero until the client has sent it.
+    #[schemars(with = "String")]
     pub disco_key: DiscoKey,
+    #[schemars(with = "String")]
     pub nl_key: NlKey,
     /// The tailnet address; absent if the tailnet has no prefix of that family.
     pub ipv4: Option<Ipv4Addr>,
@@ -110,8 +116,9 @@ impl Node {
 }
 
 /// How a node was registered (Headscale's `register_method`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(rename = "NodeRegisterMethod")]
 pub enum RegisterMethod {
     #[default]
     Cli,
@@ -120,8 +127,9 @@ pub enum RegisterMethod {
 }
 
 /// The client's description of itself: its JSON unchanged, and the fields that the server reads.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "StoredHostinfo")]
 pub struct Hostinfo {
     /// The JSON object in the spelling of `tailcfg.Hostinfo`, without `NetInfo`; at most 64 KiB. Empty at first.
     pub raw: Arc<str>,
@@ -136,7 +144,8 @@ pub struct Hostinfo {
 }
 
 /// An address at which peers can reach the node directly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "StoredEndpoint")]
 pub struct Endpoint {
     pub addr: SocketAddr,
     /// `tailcfg.EndpointType`: 0 unknown, 1 local, 2 STUN, 3 portmap, 4 STUN with local port, 5 explicit.

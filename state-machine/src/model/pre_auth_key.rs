@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -9,8 +10,9 @@ use super::{
 };
 
 /// A key with which nodes join without a login: `hskey-auth-<prefix:12>-<secret:64>`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "StoredPreAuthKey")]
 pub struct PreAuthKey {
     pub id: PreAuthKeyId,
     /// The public 12 characters; unique.

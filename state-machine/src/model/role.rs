@@ -1,11 +1,12 @@
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::ids::UserId;
 
 /// The role of a user. `admin/src/access/rights.rs` says what each may do.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
     Owner,
@@ -73,8 +74,9 @@ impl FromStr for Role {
 }
 
 /// What a delegated administrator manages.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "StoredDelegation")]
 pub struct Delegation {
     pub users: BTreeSet<UserId>,
     pub tags: BTreeSet<String>,
@@ -87,8 +89,9 @@ impl Delegation {
 }
 
 /// Who created a key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "StoredCreator")]
 pub struct Creator {
     /// The caller, as in the audit log: `cli`, `api key <prefix>`, `oidc <person>`.
     pub name: String,

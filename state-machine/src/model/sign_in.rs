@@ -83,6 +83,11 @@ pub struct SignInRules {
     pub allowed_groups: Vec<String>,
     pub allowed_users: Vec<String>,
     pub email_verified_required: bool,
+    /// A member that asked for other scopes, or read other claims, would find other groups and deny people.
+    pub scope: Vec<String>,
+    pub username_claim: String,
+    pub groups_claim: String,
+    pub use_expiry_from_token: bool,
     /// Mail addresses and `oidc:<group>`.
     #[serde(rename = "console.owner")]
     pub owner: Vec<String>,

@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use ipnet::IpNet;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -10,8 +11,9 @@ use super::{
 };
 
 /// A user, who owns nodes (Headscale's table `users`).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "StoredUser")]
 pub struct User {
     pub id: UserId,
     /// Unique; used in commands.

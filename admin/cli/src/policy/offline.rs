@@ -49,7 +49,7 @@ fn rows<T: DeserializeOwned>(file: &Path) -> Result<Vec<T>, Problem> {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct UserRow {
-    #[serde(with = "types::id")]
+    #[serde(with = "types::Id")]
     id: u64,
     name: String,
     email: String,
@@ -62,7 +62,7 @@ struct UserRow {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct NodeRow {
-    #[serde(with = "types::id")]
+    #[serde(with = "types::Id")]
     id: u64,
     #[serde(alias = "ipAddresses")]
     ip_addresses: Vec<IpAddr>,
@@ -93,4 +93,23 @@ fn tailnet(users: Vec<UserRow>, nodes: Vec<NodeRow>) -> Tailnet {
         tailnet.nodes.insert(row.id, Arc::new(node));
     }
     tailnet
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_a_user_with_a_role_is_in_autogroup_admin() {
+        let text = r#"{"acls": [{"action": "accept", "src": ["autogroup:admin"], "dst": ["192.0.2.1:22"]}],
+            "tests": [{"src": "ann@", "accept": ["192.0.2.1:22"]}]}"#;
+        for (role, passes) in [("member", false), ("auditor", false), ("admin", true)] {
+            let user = json!({"id": "1", "name": "ann", "role": role});
+            let nodes = json!([{"id": "1", "ipAddresses": ["100.64.0.1"], "user": user}]);
+            let tailnet = tailnet(from_value(json!([user])).unwrap(), from_value(nodes).unwrap());
+            assert_eq!(Policy::parse(text).unwrap().policy.check(&tailnet).is_ok(), passes, "{role}");
+        }
+    }
 }

@@ -61,6 +61,32 @@ mod tests {
     }
 
     #[test]
+    fn roles_are_as_stated_and_otherwise_as_before_there_were_any() {
+        for (roles, group, sources) in [
+            ([None, None], "admin", vec!["100.64.0.1", "100.64.0.2"]),
+            ([None, None], "owner", vec!["100.64.0.1"]),
+            ([None, Some("admin")], "admin", vec!["100.64.0.2"]),
+            ([Some("auditor"), Some("owner")], "owner", vec!["100.64.0.2"]),
+        ] {
+            let src = [format!("autogroup:{group}")];
+            let ssh = json!({"action": "accept", "src": src, "dst": ["tag:db"], "users": ["root"]});
+            let scenario = json!({
+                "policy": json!({"tagOwners": {"tag:db": []}, "ssh": [ssh]}).to_string(),
+                "users": [{"id": 1, "name": "ann", "role": roles[0]}, {"id": 2, "name": "bob", "role": roles[1]}],
+                "nodes": {
+                    "a": {"user": "ann", "ipv4": "100.64.0.1"},
+                    "b": {"user": "bob", "ipv4": "100.64.0.2"},
+                    "db": {"user": null, "tags": ["tag:db"], "ipv4": "100.64.0.3"},
+                },
+            });
+            let nodes = netmap::preview::preview(&serde_json::from_value(scenario).unwrap()).unwrap();
+            let rules = nodes["db"]["ssh_rules"].to_string();
+            let found: Vec<_> = ["100.64.0.1", "100.64.0.2"].into_iter().filter(|ip| rules.contains(ip)).collect();
+            assert_eq!(found, sources, "{roles:?} {group}");
+        }
+    }
+
+    #[test]
     fn refusals_fail() {
         let (code, answer) = previewed("{\"acls\": [{}]}");
         assert_eq!((code, &answer["accepted"]), (exit::FAILED, &json!(false)));

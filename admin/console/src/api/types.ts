@@ -439,19 +439,9 @@ export interface HomeRelay {
 }
 
 /**
- * An IPv4 or IPv6 address with prefix length
+ * An IPv4 or IPv6 prefix, such as 10.0.0.0/24.
  */
-export type IpNet = Ipv4Net | Ipv6Net;
-
-/**
- * An IPv4 address with prefix length
- */
-export type Ipv4Net = string;
-
-/**
- * An IPv6 address with prefix length
- */
-export type Ipv6Net = string;
+export type IpNet = string;
 
 /**
  * Who created a key.
@@ -1415,7 +1405,7 @@ export interface TimedStatus {
 }
 
 /**
- * Milliseconds since 1970-01-01T00:00:00Z. Shown as RFC 3339.
+ * Milliseconds since 1970.
  */
 export type Timestamp = number;
 

@@ -265,7 +265,10 @@
                   <dd><Moment at={backup.verifiedAt} otherwise={t.common.never} /></dd>
                 {/if}
               </dl>
-              {#each [backup.error, backup.trialError].filter(Boolean) as error (error)}<p class="bad" lang="en">
+              {#each [backup.error, backup.trialError, backup.pruneError].filter(Boolean) as error (error)}<p
+                  class="bad"
+                  lang="en"
+                >
                   {error}
                 </p>{/each}
             {/if}

@@ -231,7 +231,7 @@
                         </td>
                         <td data-label={t.keys.role}>
                           {roleName(key.role)}
-                          {#if key.user}<bdi class="tag">{key.user}</bdi>{/if}
+                          {#if key.user}<bdi class="tag short" title={key.user}>{key.user}</bdi>{/if}
                           {#each key.scopes ?? [] as scope (scope)}<span class="tag">{scope}</span>{' '}{/each}
                         </td>
                         <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>

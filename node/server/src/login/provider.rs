@@ -30,7 +30,7 @@ use openidconnect::{
     },
 };
 use raft::Cluster;
-use state_machine::Timestamp;
+use state_machine::{SignInRules, Timestamp};
 use thiserror::Error;
 use tokio::{
     sync::{Mutex, Notify, Semaphore, watch},
@@ -220,6 +220,12 @@ impl Provider {
         self.report(CONFIGURATION, self.misspelling().as_deref());
     }
 
+    /// The cluster's rules, or this member's until the cluster has some.
+    fn rules(&self) -> SignInRules {
+        let shared = self.cluster.get().and_then(|cluster| cluster.latest().settings().oidc.clone());
+        shared.unwrap_or_else(|| super::rules::of_file(&self.options))
+    }
+
     /// Why nobody signs in at this member, if so.
     fn misspelling(&self) -> Option<String> {
         let keys = &self.options.misspelled;
@@ -315,7 +321,7 @@ impl Provider {
                 .append_pair("response_type", "code")
                 .append_pair("client_id", &self.options.client_id)
                 .append_pair("redirect_uri", question.redirect)
-                .append_pair("scope", &self.options.scope.join(" "))
+                .append_pair("scope", &self.rules().scope.join(" "))
                 .append_pair("state", question.state)
                 .append_pair("nonce", question.nonce);
             match self.options.pkce {
@@ -388,10 +394,10 @@ impl Provider {
         };
         let in_token = RawClaims::of(signed.as_bytes());
         let in_user_info = self.look_closer(&client, &tokens, &in_token, &mut found).await?;
-        let OidcOptions { username_claim, groups_claim, .. } = &self.options;
+        let SignInRules { username_claim, groups_claim, email_verified_required, .. } = &self.rules();
         let sources = [in_user_info, in_token];
         // An address that anybody can type must not become a name that the policy trusts.
-        if username_claim != "email" || found.email_verified || !self.options.email_verified_required {
+        if username_claim != "email" || found.email_verified || !email_verified_required {
             found.username = sources.iter().find_map(|claims| claims.text(username_claim)).unwrap_or_default();
         }
         found.groups = match sources.iter().find_map(|claims| claims.groups(groups_claim)) {
@@ -553,14 +559,14 @@ impl Provider {
             found.email_verified = info.email_verified().unwrap_or(same && found.email_verified);
         }
         let all = RawClaims::of(&body);
-        self.has_groups_in_user_info.fetch_or(all.groups(&self.options.groups_claim).is_some(), Ordering::Relaxed);
+        self.has_groups_in_user_info.fetch_or(all.groups(&self.rules().groups_claim).is_some(), Ordering::Relaxed);
         Ok(all)
     }
 
     /// Whether the ID token will do when the userinfo endpoint refuses this client: it names the person, and it has the
     /// groups or nothing suggests that there are any.
     fn token_is_complete(&self, token: &RawClaims) -> bool {
-        let options = &self.options;
+        let options = self.rules();
         let names_person = token.text(&options.username_claim).or_else(|| token.text("email")).is_some();
         let expects_groups = self.has_groups_in_user_info.load(Ordering::Relaxed)
             || !options.allowed_groups.is_empty()

@@ -36,6 +36,10 @@ pub fn of_file(options: &OidcOptions) -> SignInRules {
         allowed_groups: options.allowed_groups.clone(),
         allowed_users: options.allowed_users.clone(),
         email_verified_required: options.email_verified_required,
+        scope: options.scope.clone(),
+        username_claim: options.username_claim.clone(),
+        groups_claim: options.groups_claim.clone(),
+        use_expiry_from_token: options.use_expiry_from_token,
         owner: console.owner,
         admin: console.admin,
         network_admin: console.network_admin,
@@ -68,7 +72,7 @@ pub fn admit(rules: &SignInRules, claims: &Claims) -> Result<(), SignInDenied> {
 }
 
 /// What the cluster keeps. Texts are cut where the state machine would refuse them: a long name is nobody's fault.
-pub fn identity(options: &OidcOptions, rules: &SignInRules, claims: &Claims) -> OidcIdentity {
+pub fn identity(rules: &SignInRules, claims: &Claims) -> OidcIdentity {
     let believed = claims.email_verified || !rules.email_verified_required;
     let picture = url::Url::parse(&claims.picture).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let picture = picture.map(String::from).filter(|url| url.len() <= 2_048).unwrap_or_default();
@@ -80,7 +84,7 @@ pub fn identity(options: &OidcOptions, rules: &SignInRules, claims: &Claims) -> 
         email: if believed && claims.email.len() <= 255 { claims.email.clone() } else { String::new() },
         profile_pic_url: picture,
         groups: groups.filter(|group| !group.chars().any(char::is_control)).take(512).cloned().collect(),
-        expiry: options.use_expiry_from_token.then_some(claims.expires),
+        expiry: rules.use_expiry_from_token.then_some(claims.expires),
         role: console_role(rules, claims).unwrap_or_default(),
         email_verified: claims.email_verified,
     }
@@ -171,7 +175,7 @@ mod tests {
     }
 
     fn identity(options: &OidcOptions, claims: &Claims) -> OidcIdentity {
-        super::identity(options, &of_file(options), claims)
+        super::identity(&of_file(options), claims)
     }
 
     fn ann() -> Claims {

@@ -298,8 +298,10 @@ impl ServerParts {
         }
         let mut later = Vec::new();
         if let (Some(text), None) = (&options.policy, state.policy()) {
-            let command =
-                Command::SetPolicy { text: text.as_str().into(), author: format!("file of {}", options.name) };
+            let command = Command::SetPolicy {
+                text: text.as_str().into(),
+                author: format!("{}{}", crate::reload::FILE_OF, options.name),
+            };
             match cluster.propose(&options.name, command.clone()).await {
                 Ok(applied) => drop(applied.answer.map_err(|refusal| StartError::Policy(refusal.to_string()))?),
                 Err(error @ ProposeError::TooLarge(..)) => return Err(StartError::Policy(error.to_string())),

@@ -30,6 +30,7 @@ const SET_BY_API: [&str; 9] = [
     "split_dns",
     "with_exit_node",
 ];
+const RESTRICTING_FLAGS: [&str; 2] = ["oidc.email_verified_required", "oidc.use_expiry_from_token"];
 
 type Fields = BTreeMap<String, Value>;
 /// For each setting that has a value, a hash of it.
@@ -144,7 +145,7 @@ fn assumed(cluster: &Settings, file: &Settings) -> Hashes {
         }
     }
     // A restriction that only this file has is not lost, whichever member stores its rules first.
-    said.retain(|key, _| !key.starts_with("oidc.allowed_") && key != "oidc.email_verified_required");
+    said.retain(|key, _| !key.starts_with("oidc.allowed_") && !RESTRICTING_FLAGS.contains(&key.as_str()));
     said
 }
 
@@ -153,7 +154,7 @@ fn merge(cluster: &Settings, file: &Settings, said: &Hashes) -> Settings {
     for (key, (in_cluster, in_file)) in pairs(cluster, file) {
         let is_edited = match (key.starts_with(OIDC), said.get(&key)) {
             (true, _) if cluster.oidc.is_none() => true,
-            (true, None) => in_cluster == Value::Array(Vec::new()) || in_cluster == false,
+            (true, None) => in_cluster == Value::Array(Vec::new()) || in_cluster == false || in_cluster == "",
             (_, said) => said.copied() != hash(&in_file),
         };
         if is_edited {

@@ -16,6 +16,11 @@ async fn a_file_is_taken_over_once_and_compared_ever_after() {
     // Whoever sets another one (a member without a file) makes the file stale, and that is told.
     member.done(Command::SetPolicy { text: "{}".into(), author: "somebody".to_owned() }).await;
     member.metric_reaches("hsraft_policy_file_differs", 1.0).await;
+    // A reload with the untouched file does not undo that; an edit does.
+    let output = member.server.reload(&reloaded(text)).await;
+    assert!(output.refused.iter().any(|refused| refused.contains("changed through the API")), "{output:?}");
+    assert_eq!(&*member.server.cluster().latest().policy().unwrap().text, "{}");
+    let text = "// edited\n{\"acls\": []}";
     let output = member.server.reload(&reloaded(text)).await;
     assert!(output.taken.contains(&"policy.path".to_owned()), "{output:?}");
     assert_eq!(&*member.server.cluster().latest().policy().unwrap().text, text);

@@ -421,10 +421,19 @@ async fn a_member_starts_without_its_provider_unless_told_not_to() {
 
 /// Waits until the member's lines of `hsraft status` about services are as wanted.
 async fn failures_become(member: &Member, are_wanted: impl Fn(&str) -> bool) {
-    let cluster = member.server.cluster();
-    let reported = || Some(cluster.cluster_health().members.remove(&cluster.me())?.report?.failing_services);
+    let fresh = api::key_format::generate(api::key_format::API, &|bytes| world::real::world().entropy.fill(bytes));
+    let key = state_machine::ApiKey { prefix: fresh.prefix, secret_sha256: fresh.secret_sha256, ..Default::default() };
+    member.done(Command::CreateApiKey { key }).await;
+    let request =
+        format!("GET /api/v1/cluster/status HTTP/1.0\r\nHost: hs\r\nAuthorization: Bearer {}\r\n\r\n", fresh.text);
+    let reported = async || {
+        let status: Value =
+            serde_json::from_str(member.http(&request).await.split_once("\r\n\r\n").unwrap().1).unwrap();
+        let warnings = status["summary"]["warnings"].as_array().unwrap().iter().filter_map(Value::as_str);
+        warnings.filter(|text| text.contains(" fails at ")).collect::<String>()
+    };
     within(async {
-        while !reported().is_some_and(|failures| are_wanted(&failures.into_values().collect::<String>())) {
+        while !are_wanted(&reported().await) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     })
@@ -454,6 +463,18 @@ async fn failures_of_the_provider_change_nothing_and_show_in_the_status() {
 
     assert_eq!(attempt(MockBehaviour::default()).await.status, 200);
     failures_become(&member, str::is_empty).await;
+
+    // A known user keeps groups and mail address.
+    let cluster = member.server.cluster();
+    let sign_in = cluster.latest().sign_ins().values().find_map(|row| match &row.progress {
+        state_machine::SignInProgress::Proved { identity, .. } => Some(identity.clone()),
+        _ => None,
+    });
+    member.done(Command::RefreshUser { identity: sign_in.unwrap() }).await;
+    let before = cluster.latest().user_by_name("ann").unwrap().clone();
+    assert!(!before.groups.is_empty() && !before.email.is_empty());
+    let page = attempt(MockBehaviour { user_info: MockUserInfo::Fixed(503, ""), ..Default::default() }).await;
+    assert_eq!((page.status, cluster.latest().user_by_name("ann")), (503, Some(&before)));
     end(vec![member]).await;
 }
 
@@ -495,9 +516,10 @@ async fn every_member_follows_the_clusters_rules_and_every_answer_counts() {
     within(cluster.watch().wait_for(|state| state.settings().oidc.is_some())).await.unwrap();
     let token = cluster.create_join_token(Duration::from_secs(60), "", MemberRole::Voter, "test").await.unwrap();
     let addresses = vec![cluster.latest().member(cluster.me()).unwrap().peer_address.clone()];
-    // Its file has neither the restriction nor the roles.
+    // Its file has neither the restriction nor the roles, and names another claim.
     let lax = Member::start_with(|options| {
-        (options.name, options.oidc) = ("hs2".into(), Some(oidc(&mock)));
+        (options.name, options.oidc) =
+            ("hs2".into(), Some(OidcOptions { groups_claim: "teams".into(), ..oidc(&mock) }));
         options.start = MemberStart::Join { addresses, token: JoinTokenSecret(token), replaces: String::new() };
     })
     .await;

@@ -273,6 +273,10 @@ impl AuditFields for Settings {
             ("oidc_allowed_groups", list(self.oidc.iter().flat_map(|rules| &rules.allowed_groups))),
             ("oidc_allowed_users", list(self.oidc.iter().flat_map(|rules| &rules.allowed_users))),
             ("oidc_email_verified_required", flag(self.oidc.iter().any(|rules| rules.email_verified_required))),
+            ("oidc_scope", list(self.oidc.iter().flat_map(|rules| &rules.scope))),
+            ("oidc_username_claim", shown(self.oidc.as_ref().map(|rules| &rules.username_claim))),
+            ("oidc_groups_claim", shown(self.oidc.as_ref().map(|rules| &rules.groups_claim))),
+            ("oidc_use_expiry_from_token", flag(self.oidc.iter().any(|rules| rules.use_expiry_from_token))),
             (
                 "oidc_roles",
                 list(roles.flat_map(|(role, people)| people.iter().map(move |who| format!("{role}: {who}")))),

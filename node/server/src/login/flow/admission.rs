@@ -24,7 +24,7 @@ pub(super) async fn admit(
 ) -> Result<Admitted, SignInFailure> {
     let state = handler.control.cluster.confirm().await.map_err(|_| SignInFailure::no_quorum())?;
     let in_force = state.settings().oidc.clone().unwrap_or_else(|| rules::of_file(&provider.options));
-    let identity = as_of_level(&state, rules::identity(&provider.options, &in_force, claims));
+    let identity = as_of_level(&state, rules::identity(&in_force, claims));
     let is_known = state.has(Feature::UserRoles) && state.user_by_provider_id(&identity.provider_id).is_some();
     let by = format!("oidc {}", rules::audit_name(claims));
     if let Err(denied) = rules::admit(&in_force, claims) {

@@ -1,0 +1,250 @@
+//! Events about the cluster that no entry of its log tells: how its members are, what waits, what nodes report.
+//!
+//! | event | when | data |
+//! |---|---|---|
+//! | `status` | first; when the verdict, the leader or the state of a member changed; every five seconds | as `/cluster/status`, and `relays` |
+//! | `waiting` | behind the first; when a number changed | logins, nodes and SSH connections that wait |
+//! | `nodes` | at most once a second | ids of nodes whose own reports changed what lists show |
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use api::{
+    cluster::{ClusterStatus, ClusterVerdict},
+    types::Time,
+};
+use axum::response::sse::Event;
+use imbl::ordmap::DiffItem;
+use schemars::JsonSchema;
+use serde::Serialize;
+use state_machine::{MemberState, Node, SshCheckResult, State, Timestamp};
+use tokio::time::{Instant, sleep_until};
+
+use crate::{Api, cluster::view, logins::waiting as logins, status::ApiError};
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+const STATUS_EVERY: Duration = Duration::from_secs(5);
+/// Without `alive`: proxies close a stream that is silent for longer than a minute.
+const ALIVE_SECS: u64 = 15;
+const ALIVE_SECS_MAX: u64 = 60;
+
+const KINDS: [&str; 7] = ["change", "online", "presence", "reset", "status", "waiting", "nodes"];
+
+/// Which events a client wants; by default those of the log.
+#[derive(Clone, Debug)]
+pub(crate) struct EventKinds(BTreeSet<&'static str>);
+
+impl EventKinds {
+    /// `?kinds=change,status`.
+    pub fn of(kinds: Option<&str>) -> Result<EventKinds, ApiError> {
+        let Some(text) = kinds else {
+            return Ok(EventKinds(["change", "online", "presence", "reset"].into()));
+        };
+        let known = |text: &str| {
+            let kind = KINDS.into_iter().find(|kind| *kind == text.trim());
+            kind.ok_or_else(|| ApiError::invalid(format!("kinds has {text:?}; there are {}", KINDS.join(", "))))
+        };
+        let mut kinds: BTreeSet<&'static str> = text.split(',').map(known).collect::<Result<_, _>>()?;
+        // Whoever follows changes must learn that some are missing.
+        if kinds.contains("change") {
+            kinds.insert("reset");
+        }
+        Ok(EventKinds(kinds))
+    }
+
+    pub fn has(&self, kind: &str) -> bool {
+        self.0.contains(kind)
+    }
+
+    /// Whether there are some that [`LiveEvents`] makes.
+    pub fn are_live(&self) -> bool {
+        ["status", "waiting", "nodes"].iter().any(|kind| self.has(kind))
+    }
+}
+
+/// `?alive=SECS`: how long the stream is silent at most.
+pub(crate) fn keep_alive(alive: Option<u64>) -> Result<Duration, ApiError> {
+    match alive.unwrap_or(ALIVE_SECS) {
+        secs @ 1..=ALIVE_SECS_MAX => Ok(Duration::from_secs(secs)),
+        secs => Err(ApiError::invalid(format!("alive is {secs}; it can be 1 to {ALIVE_SECS_MAX} seconds"))),
+    }
+}
+
+/// The status, and the time of day at the member that tells it: the clock of a browser may be wrong.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct TimedStatus {
+    #[serde(flatten)]
+    pub status: ClusterStatus,
+    #[serde(with = "Time")]
+    pub now: Timestamp,
+}
+
+impl TimedStatus {
+    pub fn of(api: &Api) -> TimedStatus {
+        let raft_view = api.backend.raft_view();
+        TimedStatus { now: raft_view.now, status: view::status(&api.backend.latest(), &raft_view) }
+    }
+
+    /// What is worth an event at once.
+    fn mark(&self) -> StatusMark {
+        let members = self.status.members.iter();
+        StatusMark {
+            verdict: self.status.verdict,
+            leader: self.status.leader.clone(),
+            members: members.map(|one| (one.state.clone(), one.role.clone(), one.draining, one.disk_full)).collect(),
+        }
+    }
+}
+
+#[derive(Debug, PartialEq)]
+struct StatusMark {
+    verdict: ClusterVerdict,
+    leader: Option<String>,
+    members: Vec<(String, String, bool, bool)>,
+}
+
+/// Ids of nodes.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct NodeIds {
+    pub nodes: Vec<String>,
+}
+
+/// The status in the event stream.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct StatusEvent {
+    #[serde(flatten)]
+    status: TimedStatus,
+    /// By the name of the member.
+    relays: BTreeMap<String, RelayUse>,
+}
+
+/// A member's DERP region, and how many online nodes have their home there.
+#[derive(Serialize, JsonSchema)]
+struct RelayUse {
+    region: u32,
+    nodes: usize,
+}
+
+/// By the names of the members that run one.
+fn relays(state: &State) -> BTreeMap<String, RelayUse> {
+    let homes: Vec<u32> = state.online().filter_map(|id| Some(state.node(id)?.home_derp)).collect();
+    let members = state.members().values().filter(|one| one.state == MemberState::Active && one.relay.is_some());
+    let usage = |region: u32| RelayUse { region, nodes: homes.iter().filter(|home| **home == region).count() };
+    members.map(|one| (one.name.clone(), usage(one.region_id))).collect()
+}
+
+/// How much waits for a person.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Waiting {
+    logins: usize,
+    nodes: usize,
+    ssh_checks: usize,
+}
+
+impl Waiting {
+    fn of(state: &State) -> Waiting {
+        let now = state.now();
+        let checks = state.ssh_checks().values();
+        Waiting {
+            logins: logins::waiting(state).count(),
+            nodes: state.nodes().values().filter(|node| node.unapproved).count(),
+            ssh_checks: checks.filter(|one| one.result == SshCheckResult::Waiting && one.expires_at > now).count(),
+        }
+    }
+}
+
+/// Looks once a second what changed.
+pub(crate) struct LiveEvents {
+    api: Api,
+    kinds: EventKinds,
+    seen: Arc<State>,
+    last_sent: Option<(StatusMark, Instant)>,
+    waiting: Option<Waiting>,
+    events: VecDeque<Event>,
+    look_at: Instant,
+}
+
+impl LiveEvents {
+    /// With the first events ready.
+    pub fn begin(api: Api, kinds: EventKinds) -> LiveEvents {
+        let (seen, look_at) = (api.backend.latest(), Instant::now() + LOOK_EVERY);
+        let mut live =
+            LiveEvents { api, kinds, seen, last_sent: None, waiting: None, events: VecDeque::new(), look_at };
+        live.look();
+        live
+    }
+
+    /// Those that are ready.
+    pub fn take_ready(&mut self) -> VecDeque<Event> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// The next one; `None` when this member stops.
+    pub async fn next(&mut self) -> Option<Event> {
+        let leaving = self.api.options.leaving.clone();
+        loop {
+            if let Some(event) = self.events.pop_front() {
+                return Some(event);
+            }
+            leaving.run_until_cancelled(sleep_until(self.look_at)).await?;
+            self.look_at = Instant::now() + LOOK_EVERY;
+            self.look();
+        }
+    }
+
+    fn look(&mut self) {
+        if self.kinds.has("status") {
+            let status = TimedStatus::of(&self.api);
+            let mark = status.mark();
+            let is_news = self
+                .last_sent
+                .as_ref()
+                .is_none_or(|(last_sent, at)| *last_sent != mark || at.elapsed() >= STATUS_EVERY);
+            if is_news {
+                self.last_sent = Some((mark, Instant::now()));
+                let relays = relays(&self.api.backend.latest());
+                self.push_event("status", &StatusEvent { status, relays });
+            }
+        }
+        let state = self.api.backend.latest();
+        if self.kinds.has("waiting") && (self.waiting.is_none() || !Arc::ptr_eq(&state, &self.seen)) {
+            let waiting = Waiting::of(&state);
+            if self.waiting.replace(waiting) != Some(waiting) {
+                self.push_event("waiting", &waiting);
+            }
+        }
+        if self.kinds.has("nodes") {
+            let changed = reported(&self.seen, &state);
+            if !changed.is_empty() {
+                self.push_event("nodes", &NodeIds { nodes: changed });
+            }
+        }
+        self.seen = state;
+    }
+
+    fn push_event(&mut self, kind: &str, data: &impl Serialize) {
+        let data = serde_json::to_string(data).expect("plain values become JSON");
+        self.events.push_back(Event::default().event(kind).data(data));
+    }
+}
+
+/// Nodes that told something new which lists show. What people change is in the log.
+fn reported(before: &State, after: &State) -> Vec<String> {
+    let is_news = |old: &Node, new: &Node| {
+        old.home_derp != new.home_derp
+            || old.debug_flags != new.debug_flags
+            || old.health != new.health
+            || (&old.hostinfo.routable_ips, &old.hostinfo.os, &old.hostinfo.ipn_version)
+                != (&new.hostinfo.routable_ips, &new.hostinfo.os, &new.hostinfo.ipn_version)
+    };
+    let changes = before.nodes().diff(after.nodes());
+    let news = changes.filter_map(|change| match change {
+        DiffItem::Update { old: (_, old), new: (id, new) } if is_news(old, new) => Some(id.to_string()),
+        _ => None,
+    });
+    news.collect()
+}

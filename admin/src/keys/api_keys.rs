@@ -1,0 +1,168 @@
+//! `/api/v1/apikey`: keys for programs.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use api::{
+    Empty,
+    key_format::{self, API},
+    types::{self, ApiKey, ApiKeys, OneApiKey, WithWarnings},
+};
+use axum::{Extension, Json as Reply};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use state_machine::{ApiKeyId, ApiKeyRole, Command, Creator, State, Timestamp};
+
+use super::new_keys;
+use crate::{
+    Api,
+    auth::Caller,
+    request::{Json, Path, Query, Shared, StrictJson, number},
+    status::ApiError,
+    users,
+    users::roles::{program_keys, still_valid},
+};
+
+/// Default lifetime of a key: 90 days, as in Headscale's command line.
+const LIFE: Duration = Duration::from_secs(90 * 24 * 3600);
+
+fn view(state: &State, key: &state_machine::ApiKey) -> ApiKey {
+    ApiKey {
+        id: key.id.0,
+        prefix: format!("{API}{}", key.prefix),
+        expiration: key.expiration,
+        created_at: Some(key.created_at),
+        last_seen: key.last_seen,
+        role: if key.scopes.is_empty() { key.role.name() } else { "oauth_client" }.into(),
+        person: key.person().map(Into::into),
+        user: key.user.and_then(|id| state.user(id)).map(|user| user.name.clone()),
+        scopes: key.scopes.iter().cloned().collect(),
+        description: key.description.clone(),
+        created_by: new_keys::creator(state, &key.creator),
+    }
+}
+
+/// `GET /apikey`.
+pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ApiKeys>, ApiError> {
+    let state = api.read(&query).await?;
+    Ok(Reply(ApiKeys { api_keys: state.api_keys().values().map(|key| view(&state, key)).collect() }))
+}
+
+/// What a new key may do and how long.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct CreateApiKeyRequest {
+    #[serde(with = "types::Moment")]
+    pub expiration: Option<Timestamp>,
+    /// Not in Headscale: `admin` (also when empty), `network_admin`, `it_admin`, `read_only`, `user` or `personal`.
+    pub role: String,
+    /// For whom a key of role `user` or `personal` acts: a name or an id.
+    #[serde(with = "types::NameOrId")]
+    pub user: String,
+    /// Not in Headscale.
+    pub description: String,
+}
+
+/// `POST /apikey`. The answer is the only place where the whole key appears.
+pub(crate) async fn create(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(request): StrictJson<CreateApiKeyRequest>,
+) -> Result<Reply<OneApiKey>, ApiError> {
+    let name = if request.role.is_empty() { "admin".to_owned() } else { request.role.replace('-', "_") };
+    let name = if name == "auditor" { "read_only" } else { &name };
+    let role = ApiKeyRole::ALL.into_iter().find(|role| role.name() == name).ok_or_else(|| {
+        let names = ApiKeyRole::ALL.map(ApiKeyRole::name).join(", ");
+        ApiError::invalid(format!("role is {:?}; it can be {names}", request.role))
+    })?;
+    let user = match (role.has_user(), request.user.trim()) {
+        (true, "") => {
+            return Err(ApiError::invalid(format!("a key of role {name} needs a user: give a name or an id")));
+        }
+        (true, text) => Some(users::find(&*api.current().await?, text)?.id),
+        (false, "") => None,
+        (false, _) => return Err(ApiError::invalid("only a key of role user or personal can have a user")),
+    };
+    let expiration = request.expiration.unwrap_or_else(|| api.now().after(LIFE));
+    if expiration <= api.now() {
+        return Err(ApiError::invalid("the expiration is in the past"));
+    }
+    let (expiration, description) = (Some(expiration), request.description);
+    let key = state_machine::ApiKey { role, user, expiration, description, ..state_machine::ApiKey::default() };
+    Ok(Reply(OneApiKey { api_key: new_keys::create_api_key(&api, &caller, key).await?.text }))
+}
+
+/// Which key is meant: by prefix in any of its forms, or by id; not both.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct SelectApiKeyRequest {
+    pub prefix: String,
+    #[serde(with = "types::NameOrId")]
+    pub id: String,
+}
+
+/// `POST /apikey/expire`.
+pub(crate) async fn expire(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(which): Json<SelectApiKeyRequest>,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
+    let prefix = find(&*api.current().await?, &which.prefix, &which.id)?;
+    api.propose(&caller, Command::ExpireApiKey { prefix: prefix.clone() }).await?;
+    Ok(Reply(with_descendants(&api.latest(), &prefix)))
+}
+
+/// The id, in place of the prefix.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct DeleteApiKeyQuery {
+    id: String,
+}
+
+/// `DELETE /apikey/{prefix}?id=`; the prefix `-` means none.
+pub(crate) async fn delete(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(prefix): Path<String>,
+    query: Query<DeleteApiKeyQuery>,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
+    let id = &query.id;
+    let prefix = if prefix == "-" || !id.is_empty() { "" } else { prefix.as_str() };
+    remove(&api, &caller, &SelectApiKeyRequest { prefix: prefix.to_owned(), id: id.to_owned() }).await
+}
+
+/// Deletes the key that is meant.
+pub(crate) async fn remove(
+    api: &Api,
+    caller: &Caller,
+    which: &SelectApiKeyRequest,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
+    let prefix = find(&*api.current().await?, &which.prefix, &which.id)?;
+    api.propose(caller, Command::DeleteApiKey { prefix: prefix.clone() }).await?;
+    Ok(Reply(with_descendants(&api.latest(), &prefix)))
+}
+
+/// Names the keys that were created with one that has ended, also through other keys.
+pub(super) fn with_descendants(state: &State, prefix: &str) -> WithWarnings<Empty> {
+    let parent = |creator: &Creator| creator.name.rsplit(' ').next().unwrap_or_default().to_owned();
+    let mut ancestors = BTreeSet::from([prefix.to_owned()]);
+    // In the order of their ids, so parents come first.
+    for key in state.api_keys().values() {
+        if key.creator.as_ref().is_some_and(|creator| ancestors.contains(&parent(creator))) {
+            ancestors.insert(key.prefix.clone());
+        }
+    }
+    let keys = program_keys(state, |creator, _| ancestors.contains(&parent(creator)));
+    WithWarnings { reply: Empty {}, warnings: still_valid(&keys, "this key") }
+}
+
+fn find(state: &State, prefix: &str, id: &str) -> Result<String, ApiError> {
+    let id = if id == "0" { "" } else { id };
+    let key = match (prefix, id) {
+        ("", "") => return Err(ApiError::invalid("which key? give its id or its prefix; see: hsraft apikeys list")),
+        ("", id) => state.api_keys().get(&ApiKeyId(number("API key", id)?)),
+        (prefix, "") => state.api_key_by_prefix(key_format::public_prefix(API, prefix)),
+        _ => return Err(ApiError::invalid("give the id or the prefix of the key, not both")),
+    };
+    let named = if prefix.is_empty() { id } else { key_format::public_prefix(API, prefix) };
+    key.map(|key| key.prefix.clone()).ok_or_else(|| ApiError::not_found(format!("API key {named:?} not found")))
+}

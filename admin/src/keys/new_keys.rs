@@ -1,0 +1,59 @@
+//! Creating API keys and pre-auth keys, for every interface.
+
+use api::{
+    key_format::{self, API, AUTH, NewKey, PREFIX_LEN},
+    types::KeyCreator,
+};
+use state_machine::{ApiKey, Command, Creator, Outcome, PreAuthKey, State};
+
+use crate::{Api, auth::Caller, status::ApiError};
+
+/// Stores the key with a new prefix and secret.
+pub(crate) async fn create_api_key(api: &Api, caller: &Caller, key: ApiKey) -> Result<NewKey, ApiError> {
+    if key.scopes.is_empty() && key.description.starts_with(ApiKey::SESSION) {
+        return Err(ApiError::invalid(format!("description: only those of sessions begin with {:?}", ApiKey::SESSION)));
+    }
+    create(api, caller, API, |prefix, secret_sha256| Command::CreateApiKey {
+        key: ApiKey { prefix, secret_sha256, ..key },
+    })
+    .await
+}
+
+/// The same for a pre-auth key.
+pub(crate) async fn create_pre_auth_key(api: &Api, caller: &Caller, key: PreAuthKey) -> Result<NewKey, ApiError> {
+    let command =
+        |prefix, secret_sha256| Command::CreatePreAuthKey { key: PreAuthKey { prefix, secret_sha256, ..key } };
+    create(api, caller, AUTH, command).await
+}
+
+/// The secret of a repeated request follows from the prefix that its first try stored. The prefix is always random, so
+/// a request that is repeated after the cluster has forgotten it does not bring a deleted secret back.
+async fn create(
+    api: &Api,
+    caller: &Caller,
+    kind: &str,
+    command: impl FnOnce(String, [u8; 32]) -> Command,
+) -> Result<NewKey, ApiError> {
+    let with_prefix = |prefix: &str| key_format::with_prefix(kind, prefix.to_owned(), &*api.random(caller, prefix));
+    let fresh = with_prefix(&key_format::letters(PREFIX_LEN, &*api.options.random));
+    let outcome = api.propose(caller, command(fresh.prefix.clone(), fresh.secret_sha256)).await?;
+    let state = api.backend.latest();
+    let stored = match outcome {
+        Outcome::ApiKey(id) => state.api_keys().get(&id).map(|key| &key.prefix),
+        Outcome::PreAuthKey(id) => state.pre_auth_key(id).map(|key| &key.prefix),
+        other => return Err(ApiError::unexpected(other)),
+    };
+    let stored = stored.ok_or_else(deleted)?;
+    Ok(if *stored == fresh.prefix { fresh } else { with_prefix(stored) })
+}
+
+pub(crate) fn deleted() -> ApiError {
+    ApiError::not_found("the key was deleted in the meantime")
+}
+
+/// A creator as lists show it.
+pub(crate) fn creator(state: &State, creator: &Option<Creator>) -> Option<KeyCreator> {
+    let creator = creator.as_ref()?;
+    let user = creator.user.and_then(|id| state.user(id)).map(|user| user.name.clone());
+    Some(KeyCreator { name: creator.name.clone(), user })
+}

@@ -1,0 +1,263 @@
+//! `/api/v1/preauthkey`: keys that let nodes in without a person.
+
+use api::{
+    Empty,
+    key_format::{self, AUTH},
+    types::{self, OnePreAuthKey, PreAuthKey, PreAuthKeys},
+};
+use axum::{
+    Extension, Json as Reply,
+    http::{HeaderMap, header},
+};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use state_machine::{Command, Feature, ObjectKind, PreAuthKeyId, Refusal, State, Timestamp};
+
+use super::new_keys;
+use crate::{
+    Api,
+    access::Scope,
+    auth::Caller,
+    openapi::Written,
+    request::{Json, Query, Shared, StrictJson, either, number},
+    status::ApiError,
+    users,
+};
+
+/// A key as the wire shows it, masked.
+pub(crate) fn view(state: &State, key: &state_machine::PreAuthKey) -> PreAuthKey {
+    PreAuthKey {
+        user: key.user.and_then(|id| state.user(id)).map(|user| users::view(user)),
+        id: key.id.0,
+        key: key_format::masked(AUTH, &key.prefix),
+        reusable: key.reusable,
+        ephemeral: key.ephemeral,
+        used: key.used,
+        expiration: key.expiration,
+        created_at: Some(key.created_at),
+        acl_tags: key.tags.iter().cloned().collect(),
+        description: key.description.clone(),
+        preauthorized: key.approves(),
+        created_by: new_keys::creator(state, &key.creator),
+    }
+}
+
+/// As consoles before 0.28 asked.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct PreAuthKeyFilter {
+    /// Only the keys of this user: a name or an id.
+    user: Option<String>,
+}
+
+/// `GET /preauthkey`.
+pub(crate) async fn list(
+    Shared(api): Shared<Api>,
+    query: Query<PreAuthKeyFilter>,
+) -> Result<Reply<PreAuthKeys>, ApiError> {
+    let state = api.read(&query).await?;
+    let owner = query.user.as_ref().map(|text| users::find(&state, text)).transpose()?.map(|user| user.id);
+    let keys = state.pre_auth_keys().values().filter(|key| owner.is_none() || key.user == owner);
+    Ok(Reply(PreAuthKeys { pre_auth_keys: keys.map(|key| view(&state, key)).collect() }))
+}
+
+/// What a new key is for.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct CreatePreAuthKeyRequest {
+    /// Id or name; empty for a key that only tags.
+    #[serde(with = "types::NameOrId")]
+    pub user: String,
+    pub reusable: bool,
+    pub ephemeral: bool,
+    /// Absent: never expires.
+    #[serde(with = "types::Moment")]
+    pub expiration: Option<Timestamp>,
+    #[serde(alias = "acl_tags")]
+    pub acl_tags: Vec<String>,
+    /// Not in Headscale.
+    pub description: String,
+    /// Not in Headscale: whether its nodes need no approval. Absent: as far as the caller may approve them.
+    pub preauthorized: Option<bool>,
+}
+
+/// `POST /preauthkey`. The answer is the only place where the whole key appears.
+pub(crate) async fn create(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(request): StrictJson<CreatePreAuthKeyRequest>,
+) -> Result<Reply<OnePreAuthKey>, ApiError> {
+    let state = api.current().await?;
+    let user = match request.user.as_str() {
+        "" | "0" => None,
+        text => Some(users::find(&state, text).map_err(|error| hide_user(&caller, error))?.id),
+    };
+    if user.is_none() && request.acl_tags.is_empty() {
+        return Err(ApiError::invalid("a pre-auth key needs a user or at least one tag: --user ID or --tags tag:name"));
+    }
+    if request.expiration.is_some_and(|expiration| expiration <= api.now()) {
+        return Err(ApiError::invalid("the expiration is in the past"));
+    }
+    if request.preauthorized == Some(false) && !state.has(Feature::KeyCreators) {
+        return Err(ApiError::invalid("preauthorized: false is obeyed only after hsraft upgrade finalize"));
+    }
+    if request.preauthorized == Some(true) && user == caller.rights.own && !caller.rights.write.has(Scope::AuthKeys) {
+        return Err(ApiError::forbidden("preauthorized: only an administrator's key approves nodes"));
+    }
+    let key = state_machine::PreAuthKey {
+        user,
+        reusable: request.reusable,
+        ephemeral: request.ephemeral,
+        tags: request.acl_tags.into_iter().collect(),
+        expiration: request.expiration,
+        description: request.description,
+        not_preauthorized: request.preauthorized == Some(false),
+        ..state_machine::PreAuthKey::default()
+    };
+    let fresh = new_keys::create_pre_auth_key(&api, &caller, key).await?;
+    let state = api.latest();
+    let key = state.pre_auth_key_by_prefix(&fresh.prefix).ok_or_else(new_keys::deleted)?;
+    Ok(Reply(OnePreAuthKey { pre_auth_key: PreAuthKey { key: fresh.text, ..view(&state, key) } }))
+}
+
+/// The same answer whether the user exists or not.
+fn hide_user(caller: &Caller, error: ApiError) -> ApiError {
+    match caller.rights.is_limited() {
+        true => ApiError::forbidden("this API key can create pre-auth keys only for its own user, or those it manages"),
+        false => error,
+    }
+}
+
+/// [`list`], in the shape that the caller expects.
+pub(crate) async fn list_rest(
+    api: Shared<Api>,
+    headers: HeaderMap,
+    query: Query<PreAuthKeyFilter>,
+) -> Result<Written<Reply<PreAuthKeys>>, ApiError> {
+    let is_old = is_old_console(&headers, query.user.as_deref().unwrap_or_default());
+    let reply = list(api, query).await?;
+    if !is_old {
+        return Ok(Written::by(reply));
+    }
+    let keys: Vec<Value> = reply.pre_auth_keys.iter().map(with_user_name).collect();
+    Ok(Written::by(Reply(json!({ "preAuthKeys": keys }))))
+}
+
+/// [`create`], in the shape that the caller expects.
+pub(crate) async fn create_rest(
+    api: Shared<Api>,
+    caller: Extension<Caller>,
+    headers: HeaderMap,
+    request: StrictJson<CreatePreAuthKeyRequest>,
+) -> Result<Written<Reply<OnePreAuthKey>>, ApiError> {
+    let is_old = is_old_console(&headers, &request.0.user);
+    let reply = create(api, caller, request).await?;
+    Ok(match is_old {
+        true => Written::by(Reply(json!({ "preAuthKey": with_user_name(&reply.pre_auth_key) }))),
+        false => Written::by(reply),
+    })
+}
+
+/// Up to Headscale 0.25 the user of a key was a name, in requests and answers; headscale-admin shows no key otherwise.
+/// Scripts and our command line send names too and read an object, so only web pages are answered in the old way.
+fn is_old_console(headers: &HeaderMap, user: &str) -> bool {
+    let is_page = headers.contains_key(header::ORIGIN) || headers.contains_key(header::REFERER);
+    is_page && !user.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn with_user_name(key: &PreAuthKey) -> Value {
+    let mut shown = json!(key);
+    shown["user"] = key.user.as_ref().map_or("", |user| user.name.as_str()).into();
+    shown
+}
+
+/// Which key is meant: by id, or by its text as consoles before 0.28 did.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct SelectPreAuthKeyRequest {
+    #[serde(with = "types::NameOrId")]
+    pub id: String,
+    pub key: String,
+}
+
+/// `POST /preauthkey/expire`.
+pub(crate) async fn expire(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    query: Query<SelectPreAuthKeyRequest>,
+    Json(which): Json<SelectPreAuthKeyRequest>,
+) -> Result<Reply<Empty>, ApiError> {
+    let id = find(&*api.current().await?, &which, &query)?;
+    api.propose(&caller, Command::ExpirePreAuthKey { id }).await?;
+    Ok(Reply(Empty {}))
+}
+
+/// `DELETE /preauthkey?id=`.
+pub(crate) async fn delete(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    query: Query<SelectPreAuthKeyRequest>,
+    Json(which): Json<SelectPreAuthKeyRequest>,
+) -> Result<Reply<Empty>, ApiError> {
+    let id = find(&*api.current().await?, &which, &query)?;
+    api.propose(&caller, Command::DeletePreAuthKey { id }).await?;
+    Ok(Reply(Empty {}))
+}
+
+/// To a caller with limited rights, keys of others do not exist.
+fn find(
+    state: &State,
+    which: &SelectPreAuthKeyRequest,
+    query: &SelectPreAuthKeyRequest,
+) -> Result<PreAuthKeyId, ApiError> {
+    let id = named(state, which, query)?;
+    let missing = || Refusal::NotFound { what: ObjectKind::PreAuthKey, name: id.to_string() };
+    Ok(state.pre_auth_key(id).ok_or_else(missing)?.id)
+}
+
+fn named(
+    state: &State,
+    which: &SelectPreAuthKeyRequest,
+    query: &SelectPreAuthKeyRequest,
+) -> Result<PreAuthKeyId, ApiError> {
+    let key = either(&query.key, &which.key);
+    if !key.is_empty() {
+        let prefix = key_format::public_prefix(AUTH, key);
+        let key = state.pre_auth_key_by_prefix(prefix);
+        return key.map(|key| key.id).ok_or_else(|| ApiError::not_found(format!("pre-auth key {prefix:?} not found")));
+    }
+    match either(&query.id, &which.id) {
+        "" => Err(ApiError::invalid("which key? give its id; see: hsraft preauthkeys list")),
+        text => number("pre-auth key", text).map(PreAuthKeyId),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::{body::Body, http::Request};
+    use http_body_util::BodyExt;
+    use tower::ServiceExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_page_that_names_the_user_is_answered_with_the_name() {
+        let cluster = crate::fake_cluster::FakeCluster::new();
+        let ask = async |method: &str, path: &str, header: &str, body: Value| -> Value {
+            let request = Request::builder().method(method).uri(format!("/api/v1/{path}")).header(header, "http://ui");
+            let answer = cluster.router(true).oneshot(request.body(Body::from(body.to_string())).unwrap()).await;
+            serde_json::from_slice(&answer.unwrap().into_body().collect().await.unwrap().to_bytes()).unwrap()
+        };
+        ask("POST", "user", "x-script", json!({ "name": "ann" })).await;
+        for (header, user, at) in
+            [("referer", "ann", "/user"), ("referer", "1", "/user/name"), ("x-script", "ann", "/user/name")]
+        {
+            let made = ask("POST", "preauthkey", header, json!({ "user": user })).await;
+            let listed = ask("GET", &format!("preauthkey?user={user}"), header, json!({})).await;
+            for key in [&made["preAuthKey"], &listed["preAuthKeys"][0]] {
+                assert_eq!(key.pointer(at), Some(&json!("ann")), "{header} {user}: {key}");
+            }
+        }
+    }
+}

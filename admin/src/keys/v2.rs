@@ -1,0 +1,377 @@
+//! Keys that let nodes in, and OAuth clients.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use api::{
+    Empty,
+    key_format::API,
+    types::{KeyCreator, Time, WithWarnings},
+};
+use axum::{Extension, Json as Reply};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use state_machine::{ApiKey, ApiKeyRole, Command, Feature, PreAuthKey, State, Timestamp};
+
+use super::{
+    api_keys::with_descendants,
+    new_keys,
+    oauth::{CLIENT, CLIENTS_OWN},
+};
+use crate::{
+    Api,
+    access::{Scope, Scopes, write},
+    auth::Caller,
+    request::{Json, Path, Query, Shared, StrictJson},
+    status::ApiError,
+};
+
+/// Default lifetime of an auth key: 90 days, as Tailscale's.
+const LIFE_SECS: u64 = 90 * 24 * 3600;
+
+/// How much of an unknown id an error shows: no kind of key has its secret that early.
+const SHOWN_CHARS: usize = API.len() + api::key_format::PREFIX_LEN;
+
+/// A key of either kind.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "TailscaleKey")]
+pub struct Key {
+    id: String,
+    #[schemars(extend("enum" = ["auth", "client", "api"]))]
+    key_type: &'static str,
+    /// Whole in the answer to its making, and nowhere else.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    key: String,
+    /// The secret of a client as `tailscale up --auth-key` takes it, beside `key`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    auth_key: String,
+    description: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expiry_seconds: Option<u64>,
+    #[schemars(with = "Time")]
+    created: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires: Option<String>,
+    /// Used up, or over.
+    invalid: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    capabilities: Option<Capabilities>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    scopes: BTreeSet<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    tags: BTreeSet<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    user_id: String,
+    /// Not at Tailscale.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created_by: Option<KeyCreator>,
+}
+
+/// What a key for nodes does.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(default)]
+#[schemars(rename = "KeyCapabilities")]
+pub struct Capabilities {
+    devices: Devices,
+}
+
+/// Below `devices`.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+struct Devices {
+    create: Create,
+}
+
+/// Below `create`.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(default)]
+#[schemars(inline)]
+struct Create {
+    reusable: bool,
+    ephemeral: bool,
+    preauthorized: bool,
+    #[serde(deserialize_with = "or_none")]
+    #[schemars(with = "Option<Vec<String>>")]
+    tags: BTreeSet<String>,
+}
+
+/// Programs write `null` for an empty list.
+fn or_none<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<BTreeSet<String>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
+/// The requested lifetime of a key. The log stamps the creation a little after the expiry was computed, so the
+/// difference is slightly shorter; programs that compare it with their request would create the key again.
+fn life_secs(span: Duration) -> u64 {
+    let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX - MOMENT_MS);
+    let minutes = (millis + MOMENT_MS) / 60_000 * 60;
+    if minutes * 1000 >= millis { minutes } else { millis.div_ceil(1000) }
+}
+
+/// Longer than a change takes.
+const MOMENT_MS: u64 = 10_000;
+
+fn of_auth(state: &State, key: &PreAuthKey, now: Timestamp) -> Key {
+    let create = Create {
+        reusable: key.reusable,
+        ephemeral: key.ephemeral,
+        preauthorized: !key.not_preauthorized && !key.self_service,
+        tags: key.tags.clone(),
+    };
+    Key {
+        id: key.prefix.clone(),
+        key_type: "auth",
+        description: key.description.clone(),
+        expiry_seconds: key.expiration.map(|expiration| life_secs(expiration.since(key.created_at))),
+        created: key.created_at.to_string(),
+        expires: key.expiration.map(|expiration| expiration.to_string()),
+        invalid: is_over(key.expiration, now) || (key.used && !key.reusable),
+        capabilities: Some(Capabilities { devices: Devices { create } }),
+        tags: key.tags.clone(),
+        user_id: key.user.map(|user| user.to_string()).unwrap_or_default(),
+        created_by: new_keys::creator(state, &key.creator),
+        ..Key::default()
+    }
+}
+
+fn of_api(state: &State, key: &ApiKey, now: Timestamp) -> Key {
+    Key {
+        id: key.prefix.clone(),
+        key_type: if key.scopes.is_empty() { "api" } else { "client" },
+        description: key.description.clone(),
+        created: key.created_at.to_string(),
+        expires: key.expiration.map(|expiration| expiration.to_string()),
+        invalid: is_over(key.expiration, now),
+        scopes: key.scopes.clone(),
+        tags: key.tags.clone(),
+        user_id: key.user.map(|user| user.to_string()).unwrap_or_default(),
+        created_by: new_keys::creator(state, &key.creator),
+        ..Key::default()
+    }
+}
+
+fn is_over(expiration: Option<Timestamp>, now: Timestamp) -> bool {
+    expiration.is_some_and(|expiration| expiration <= now)
+}
+
+/// The state of a caller with limited rights has only its keys.
+fn may_see(caller: &Caller, key: &Key) -> bool {
+    let scope = match key.key_type {
+        "auth" => Scope::AuthKeys,
+        "client" => Scope::OauthClients,
+        _ => Scope::ApiKeys,
+    };
+    caller.rights.is_limited() || caller.rights.read.has(scope)
+}
+
+fn find(state: &State, id: &str, now: Timestamp) -> Option<Key> {
+    let auth = state.pre_auth_key_by_prefix(id).map(|key| of_auth(state, key, now));
+    auth.or_else(|| state.api_key_by_prefix(id).map(|key| of_api(state, key, now)))
+}
+
+fn missing(id: &str) -> ApiError {
+    // It may be a whole key.
+    ApiError::not_found(format!("key not found: {:?}", id.chars().take(SHOWN_CHARS).collect::<String>()))
+}
+
+/// Keys in a list.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "TailscaleKeys")]
+pub struct Keys {
+    keys: Vec<Key>,
+}
+
+/// Which keys are listed.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct KeyListQuery {
+    /// Also those that are expired or used.
+    all: bool,
+}
+
+/// `GET keys`.
+pub async fn list(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    query: Query<KeyListQuery>,
+) -> Result<Reply<Keys>, ApiError> {
+    let (state, now) = (api.read(&query).await?, api.now());
+    let auth = state.pre_auth_keys().values().map(|key| of_auth(&state, key, now));
+    let keys = auth.chain(state.api_keys().values().map(|key| of_api(&state, key, now)));
+    let shown = |key: &Key| may_see(&caller, key) && (query.all || !key.invalid);
+    Ok(Reply(Keys { keys: keys.filter(shown).collect() }))
+}
+
+/// `GET keys/{id}`.
+pub async fn one(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path((_, id)): Path<(String, String)>,
+    query: Query,
+) -> Result<Reply<Key>, ApiError> {
+    let key = find(&*api.read(&query).await?, &id, api.now());
+    key.filter(|key| may_see(&caller, key)).map(Reply).ok_or_else(|| missing(&id))
+}
+
+/// `DELETE keys/{id}`.
+pub async fn delete(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path((_, id)): Path<(String, String)>,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
+    let state = api.current().await?;
+    let key = find(&state, &id, api.now()).filter(|key| may_see(&caller, key));
+    key.ok_or_else(|| missing(&id))?;
+    let command = match state.pre_auth_key_by_prefix(&id) {
+        Some(key) => Command::DeletePreAuthKey { id: key.id },
+        None => Command::DeleteApiKey { prefix: id.clone() },
+    };
+    api.propose(&caller, command).await?;
+    Ok(Reply(with_descendants(&api.latest(), &id)))
+}
+
+/// `PUT keys/{id}`: scopes, tags and description of an OAuth client. Its tokens lose at once what it loses.
+pub async fn change(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path((_, id)): Path<(String, String)>,
+    Json(request): StrictJson<CreateKeyRequest>,
+) -> Result<Reply<Key>, ApiError> {
+    let known = find(&*api.current().await?, &id, api.now()).filter(|key| may_see(&caller, key));
+    if known.ok_or_else(|| missing(&id))?.key_type != "client" {
+        return Err(ApiError::invalid(format!(
+            "only OAuth clients can be changed: create another key, then delete {id}"
+        )));
+    }
+    refuse_if(request.expiry_seconds != 0, "expirySeconds", "the expiry of a client cannot be changed")?;
+    let ApiKey { role, scopes, tags, description, .. } = requested_client(&caller, request)?;
+    api.propose(&caller, Command::UpdateApiKey { prefix: id.clone(), role, scopes, tags, description }).await?;
+    shown(&api, &id, String::new())
+}
+
+/// What a new key shall be.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct CreateKeyRequest {
+    /// `auth`, which is also meant when it is empty, or `client`.
+    key_type: String,
+    capabilities: Capabilities,
+    #[schemars(range(min = 0))]
+    expiry_seconds: i64,
+    description: String,
+    #[serde(deserialize_with = "or_none")]
+    #[schemars(with = "Option<Vec<String>>")]
+    scopes: BTreeSet<String>,
+    #[serde(deserialize_with = "or_none")]
+    #[schemars(with = "Option<Vec<String>>")]
+    tags: BTreeSet<String>,
+}
+
+/// `POST keys`.
+pub async fn create(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(request): StrictJson<CreateKeyRequest>,
+) -> Result<Reply<Key>, ApiError> {
+    match request.key_type.as_str() {
+        "" | "auth" => create_auth(&api, &caller, request).await,
+        "client" => create_client(&api, &caller, request).await,
+        "federated" => Err(ApiError::not_implemented("federated identities are not supported; create a client")),
+        other => Err(ApiError::invalid(format!("keyType is {other:?}; it can be auth or client"))),
+    }
+}
+
+/// The requested tags, or those of the client that calls.
+fn tags(caller: &Caller, requested: BTreeSet<String>) -> BTreeSet<String> {
+    if requested.is_empty() { caller.rights.client_tags.clone().unwrap_or_default() } else { requested }
+}
+
+/// A field that belongs to the other kind of key would be ignored.
+fn refuse_if(is_given: bool, field: &str, why: &str) -> Result<(), ApiError> {
+    if is_given { Err(ApiError::invalid(format!("{field}: {why}"))) } else { Ok(()) }
+}
+
+/// None for 0, which programs send when they mean no value.
+fn expiration(api: &Api, secs: i64) -> Result<Option<Timestamp>, ApiError> {
+    let secs = u64::try_from(secs).map_err(|_| ApiError::invalid("expirySeconds is below 0"))?;
+    Ok((secs > 0).then(|| api.now().after(Duration::from_secs(secs))))
+}
+
+async fn create_auth(api: &Api, caller: &Caller, request: CreateKeyRequest) -> Result<Reply<Key>, ApiError> {
+    caller.rights.admit(write(Scope::AuthKeys).delegated())?;
+    let create = request.capabilities.devices.create;
+    refuse_if(!request.scopes.is_empty(), "scopes", "an auth key has none; for an OAuth client set keyType to client")?;
+    let has_other_tags = !request.tags.is_empty() && request.tags != create.tags;
+    refuse_if(has_other_tags, "tags", "those of an auth key belong in capabilities.devices.create.tags")?;
+    let tags = tags(caller, create.tags);
+    if tags.is_empty() {
+        return Err(ApiError::invalid(
+            "tailnet-owned auth key must have tags set: OAuth clients and API keys have no user; for a key of a user: \
+             hsraft preauthkeys create --user NAME",
+        ));
+    }
+    let key = PreAuthKey {
+        reusable: create.reusable,
+        ephemeral: create.ephemeral,
+        not_preauthorized: !create.preauthorized && api.backend.latest().has(Feature::KeysWithoutPreauthorization),
+        tags,
+        expiration: expiration(api, request.expiry_seconds)?.or(Some(api.now().after(Duration::from_secs(LIFE_SECS)))),
+        description: request.description,
+        ..PreAuthKey::default()
+    };
+    let fresh = new_keys::create_pre_auth_key(api, caller, key).await?;
+    shown(api, &fresh.prefix, fresh.text)
+}
+
+/// A client without its secret.
+fn requested_client(caller: &Caller, request: CreateKeyRequest) -> Result<ApiKey, ApiError> {
+    caller.rights.admit(write(Scope::OauthClients))?;
+    refuse_if(request.capabilities != Capabilities::default(), "capabilities", "a client has scopes and tags instead")?;
+    let scopes = request.scopes.iter().map(|name| Ok(Scopes::parse(name)?.0));
+    let scopes = scopes.collect::<Result<BTreeSet<String>, ApiError>>()?;
+    if scopes.is_empty() {
+        return Err(ApiError::invalid("scopes is empty; a client without scopes has no access"));
+    }
+    let tags = tags(caller, request.tags);
+    if tags.is_empty() && ["auth_keys", "devices:core"].iter().any(|name| scopes.contains(*name)) {
+        return Err(ApiError::invalid(
+            "scopes auth_keys and devices:core need at least one tag, which keys created by the client get",
+        ));
+    }
+    let role =
+        if scopes.iter().all(|scope| scope.ends_with(":read")) { ApiKeyRole::ReadOnly } else { ApiKeyRole::Admin };
+    Ok(ApiKey { role, scopes, tags, description: request.description, ..ApiKey::default() })
+}
+
+async fn create_client(api: &Api, caller: &Caller, request: CreateKeyRequest) -> Result<Reply<Key>, ApiError> {
+    let key = ApiKey { expiration: expiration(api, request.expiry_seconds)?, ..requested_client(caller, request)? };
+    let makes_keys = key.scopes.iter().any(|scope| ["all", "auth_keys"].contains(&scope.as_str()));
+    let fresh = new_keys::create_api_key(api, caller, key).await?;
+    let Reply(mut key) = shown(api, &fresh.prefix, fresh.text.replacen(API, CLIENT, 1))?;
+    if makes_keys {
+        let server = api.backend.latest().settings().server_url.trim_end_matches('/').to_owned();
+        key.auth_key = format!("{}?baseURL={server}", fresh.text.replacen(API, CLIENTS_OWN, 1));
+    }
+    Ok(Reply(key))
+}
+
+fn shown(api: &Api, id: &str, text: String) -> Result<Reply<Key>, ApiError> {
+    let key = find(&api.latest(), id, api.now()).ok_or_else(|| missing(id))?;
+    Ok(Reply(Key { key: text, ..key }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_life_is_what_was_asked_for() {
+        for (millis, secs) in [(7_775_999_980, 7_776_000), (7_775_991_000, 7_776_000), (3_600_000, 3_600)] {
+            assert_eq!(life_secs(Duration::from_millis(millis)), secs);
+        }
+        for (millis, secs) in [(89_990, 90), (90_000, 90), (29_001, 30), (0, 0)] {
+            assert_eq!(life_secs(Duration::from_millis(millis)), secs);
+        }
+    }
+}

@@ -1,0 +1,424 @@
+//! `/api/v1/cluster/nodes/change`: one change of many nodes, and the way back.
+//!
+//! Each node is a command of its own, so that one which is refused keeps no other from changing. What tags and routes
+//! will be is computed here from what they are, so that two people who add something both have theirs.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use api::types::{Moment, parse_moment};
+use axum::{Extension, Json as Reply};
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
+use ipnet::IpNet;
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+use state_machine::{Command, Node, NodeId, ObjectKind, Outcome, Refusal, State, Timestamp, UserId};
+
+use crate::{
+    Api, access,
+    auth::Caller,
+    nodes::{self, parse_routes},
+    policies::warnings::new_policy_warnings,
+    request::{Json, Shared},
+    status::ApiError,
+    users,
+};
+
+const NODES_MAX: usize = 1_000;
+/// Commands under way at a time; the log writes them together.
+const AT_ONCE: usize = 128;
+
+/// The nodes and what shall become of them, or what an earlier change says they were.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct ChangeNodesRequest {
+    nodes: Vec<String>,
+    change: Option<NodesChange>,
+    restore: Vec<NodeBefore>,
+}
+
+/// Exactly one of these.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum NodesChange {
+    Tags(TagsChange),
+    /// The new owner.
+    User(String),
+    Routes(RoutesChange),
+    /// `now`, `never` or a moment.
+    Expiry(String),
+    Approved(bool),
+    Delete(bool),
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct TagsChange {
+    set: Option<BTreeSet<String>>,
+    add: BTreeSet<String>,
+    remove: BTreeSet<String>,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct RoutesChange {
+    /// Routes, or `offered`.
+    approve: RouteSelection,
+    /// Routes, or `all`.
+    withdraw: RouteSelection,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(untagged)]
+enum RouteSelection {
+    Word(String),
+    Routes(Vec<String>),
+}
+
+impl Default for RouteSelection {
+    fn default() -> RouteSelection {
+        RouteSelection::Routes(Vec::new())
+    }
+}
+
+/// How a node was: the fields that a change has changed.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+struct NodeBefore {
+    id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tags: Option<BTreeSet<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    approved_routes: Option<BTreeSet<IpNet>>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "expiry_before")]
+    expiry: Option<Expiry>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    approved: Option<bool>,
+}
+
+/// When a key ends; none: never.
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[schemars(inline)]
+struct Expiry(#[serde(with = "Moment")] Option<Timestamp>);
+
+/// Absent is not the same as `null`.
+fn expiry_before<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Expiry>, D::Error> {
+    Expiry::deserialize(deserializer).map(Some)
+}
+
+/// What was done.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodesChanged {
+    changed: usize,
+    refused: Vec<RefusedNode>,
+    before: Vec<NodeBefore>,
+    /// Names in the current policy that match nothing any more.
+    warnings: Vec<String>,
+}
+
+/// A node that stays as it is, and why.
+#[derive(Debug, Serialize, JsonSchema)]
+struct RefusedNode {
+    id: String,
+    name: String,
+    message: String,
+    hsr: String,
+    why: &'static str,
+    next: &'static str,
+}
+
+impl RefusedNode {
+    fn new(id: &str, name: &str, error: &ApiError) -> RefusedNode {
+        let hsr = error.hsr();
+        let message = error.message().to_owned();
+        RefusedNode {
+            id: id.to_owned(),
+            name: name.to_owned(),
+            message,
+            hsr: hsr.to_string(),
+            why: hsr.why,
+            next: hsr.next,
+        }
+    }
+}
+
+/// A change whose words were read, so that a wrong one is refused before anything changes.
+enum PlannedChange {
+    Tags(TagsChange),
+    User(UserId),
+    /// None: those that the node offers, and all that are approved.
+    Routes {
+        approve: Option<BTreeSet<IpNet>>,
+        withdraw: Option<BTreeSet<IpNet>>,
+    },
+    Expiry(Option<Timestamp>),
+    Approved(bool),
+    Delete,
+}
+
+impl PlannedChange {
+    fn of(api: &Api, state: &State, change: NodesChange) -> Result<PlannedChange, ApiError> {
+        let routes = |selection: RouteSelection, all: &str| match selection {
+            RouteSelection::Word(word) if word == all => Ok(None),
+            RouteSelection::Word(word) => {
+                Err(ApiError::invalid(format!("routes are {word:?}; they can be {all:?} or a list")))
+            }
+            RouteSelection::Routes(routes) => parse_routes(&routes).map(Some),
+        };
+        Ok(match change {
+            NodesChange::Tags(tags) => PlannedChange::Tags(tags),
+            NodesChange::User(user) => PlannedChange::User(users::find(state, &user)?.id),
+            NodesChange::Routes(RoutesChange { approve, withdraw }) => {
+                PlannedChange::Routes { approve: routes(approve, "offered")?, withdraw: routes(withdraw, "all")? }
+            }
+            NodesChange::Expiry(text) => PlannedChange::Expiry(match text.as_str() {
+                "never" => None,
+                "now" => Some(api.now()),
+                text => {
+                    let at = parse_moment(text).map_err(ApiError::invalid)?;
+                    Some(at.ok_or_else(|| ApiError::invalid("expiry is empty; it can be now, never or a moment"))?)
+                }
+            }),
+            NodesChange::Approved(approved) => PlannedChange::Approved(approved),
+            NodesChange::Delete(true) => PlannedChange::Delete,
+            NodesChange::Delete(false) => return Err(ApiError::invalid("delete is false; omit it, or write true")),
+        })
+    }
+
+    /// The command for a node, and how it was.
+    fn command(&self, node: &Node) -> (Command, NodeBefore) {
+        let (id, before) = (node.id, NodeBefore { id: node.id.to_string(), ..NodeBefore::default() });
+        match self {
+            PlannedChange::Tags(TagsChange { set, add, remove }) => {
+                let kept = set.as_ref().unwrap_or(&node.tags).difference(remove);
+                let tags = kept.chain(add).cloned().collect();
+                (Command::SetNodeTags { node: id, tags }, NodeBefore { tags: Some(node.tags.clone()), ..before })
+            }
+            PlannedChange::User(user) => {
+                let was = node.user.map(|user| user.to_string());
+                (Command::MoveNode { node: id, user: *user }, NodeBefore { user: was, ..before })
+            }
+            PlannedChange::Routes { approve, withdraw } => {
+                let withdrawn = withdraw.as_ref().unwrap_or(&node.approved_routes);
+                let approve = approve.as_ref().unwrap_or(&node.hostinfo.routable_ips);
+                let routes = node.approved_routes.difference(withdrawn).chain(approve).copied().collect();
+                let was = Some(node.approved_routes.clone());
+                (Command::ApproveRoutes { node: id, routes }, NodeBefore { approved_routes: was, ..before })
+            }
+            PlannedChange::Expiry(expiry) => {
+                let was = Some(Expiry(node.expiry));
+                (Command::SetNodeExpiry { node: id, expiry: *expiry }, NodeBefore { expiry: was, ..before })
+            }
+            PlannedChange::Approved(approved) => {
+                let was = Some(!node.unapproved);
+                (Command::SetNodeApproval { node: id, approved: *approved }, NodeBefore { approved: was, ..before })
+            }
+            PlannedChange::Delete => (Command::DeleteNode { node: id }, before),
+        }
+    }
+
+    /// What it changes, as the audit log calls it.
+    fn field(&self) -> &'static str {
+        match self {
+            PlannedChange::Tags(_) => "tags",
+            PlannedChange::User(_) => "user",
+            PlannedChange::Routes { .. } => "approved_routes",
+            PlannedChange::Expiry(_) => "expires",
+            PlannedChange::Approved(_) => "waits_for_approval",
+            PlannedChange::Delete => "name",
+        }
+    }
+}
+
+impl NodeBefore {
+    /// The commands that make a node so again.
+    fn commands(&self, node: NodeId) -> Result<Vec<Command>, ApiError> {
+        let tags = self.tags.clone().map(|tags| Command::SetNodeTags { node, tags });
+        let user = self.user.as_ref().map(|user| user.parse().map(UserId)).transpose();
+        let user = user.map_err(|_| ApiError::invalid(format!("{:?} is not the id of a user", self.user)))?;
+        let user = user.map(|user| Command::MoveNode { node, user });
+        let routes = self.approved_routes.clone().map(|routes| Command::ApproveRoutes { node, routes });
+        let expiry = self.expiry.map(|Expiry(expiry)| Command::SetNodeExpiry { node, expiry });
+        let approved = self.approved.map(|approved| Command::SetNodeApproval { node, approved });
+        Ok([tags, user, routes, expiry, approved].into_iter().flatten().collect())
+    }
+}
+
+/// What came of one node.
+enum NodeResult {
+    Changed(Option<NodeBefore>),
+    Unchanged,
+    Refused(RefusedNode),
+}
+
+/// `POST /cluster/nodes/change`.
+pub(crate) async fn change(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(request): Json<ChangeNodesRequest>,
+) -> Result<Reply<NodesChanged>, ApiError> {
+    if request.nodes.len().max(request.restore.len()) > NODES_MAX {
+        return Err(ApiError::invalid(format!("more than {NODES_MAX} nodes; change them in several requests")));
+    }
+    let before = api.current().await?;
+    let results: Vec<Result<NodeResult, ApiError>> = match request.change {
+        Some(change) if request.restore.is_empty() => {
+            let change = PlannedChange::of(&api, &before, change)?;
+            let known = request.nodes.iter().filter_map(|id| nodes::find(&before, id).ok());
+            authorize_all(&api, &caller, known.map(|node| change.command(node).0))?;
+            let earlier = earlier_tries(&caller, &before, &request.nodes, change.field());
+            let (api, caller, change) = (&api, &caller, &change);
+            let changes: Vec<BoxFuture<'_, _>> = request
+                .nodes
+                .iter()
+                .map(|id| change_one(api, caller, &before, id, change, earlier.get(id)).boxed())
+                .collect();
+            stream::iter(changes).buffered(AT_ONCE).collect().await
+        }
+        None if !request.restore.is_empty() && request.nodes.is_empty() => {
+            for wanted in &request.restore {
+                if let Ok(node) = nodes::find(&before, &wanted.id) {
+                    authorize_all(&api, &caller, wanted.commands(node.id)?)?;
+                }
+            }
+            let changes: Vec<BoxFuture<'_, _>> =
+                request.restore.iter().map(|node| restore_one(&api, &caller, &before, node).boxed()).collect();
+            stream::iter(changes).buffered(AT_ONCE).collect().await
+        }
+        _ => return Err(ApiError::invalid("give nodes and one change, or restore alone")),
+    };
+    let mut reply = NodesChanged { changed: 0, refused: Vec::new(), before: Vec::new(), warnings: Vec::new() };
+    for result in results {
+        match result? {
+            NodeResult::Changed(was) => {
+                reply.changed += 1;
+                reply.before.extend(was);
+            }
+            NodeResult::Unchanged => {}
+            NodeResult::Refused(node) => reply.refused.push(node),
+        }
+    }
+    reply.warnings = new_policy_warnings(&before, &api.latest());
+    Ok(Reply(reply))
+}
+
+/// A request that the caller may make only in part changes nothing.
+fn authorize_all(api: &Api, caller: &Caller, commands: impl IntoIterator<Item = Command>) -> Result<(), ApiError> {
+    let (state, now) = (api.backend.latest(), api.now());
+    commands.into_iter().try_for_each(|command| access::authorize(&state, &caller.rights, now, &command).map(drop))
+}
+
+async fn change_one(
+    api: &Api,
+    caller: &Caller,
+    seen: &Arc<State>,
+    id: &str,
+    change: &PlannedChange,
+    earlier: Option<&Value>,
+) -> Result<NodeResult, ApiError> {
+    // A limited view is not built again for each node.
+    let state = if caller.rights.is_limited() { seen.clone() } else { api.latest() };
+    let node = match nodes::find(&state, id) {
+        Ok(node) => node,
+        Err(_) if earlier.is_some() => return Ok(NodeResult::Changed(None)),
+        // Somebody else was faster.
+        Err(_) if matches!(change, PlannedChange::Delete) && !caller.rights.is_limited() => {
+            return Ok(NodeResult::Unchanged);
+        }
+        Err(error) => return Ok(NodeResult::Refused(RefusedNode::new(id, "", &error))),
+    };
+    let (command, mut was) = change.command(node);
+    if let Some(fields) = earlier {
+        was.take_from(fields);
+    }
+    match propose(api, caller, id, command).await? {
+        Ok(Outcome::Unchanged) => Ok(NodeResult::Unchanged),
+        Ok(_) => Ok(NodeResult::Changed((!matches!(change, PlannedChange::Delete)).then_some(was))),
+        Err(Refusal::NotFound { what: ObjectKind::Node, .. }) if matches!(change, PlannedChange::Delete) => {
+            Ok(NodeResult::Unchanged)
+        }
+        Err(refusal) => Ok(NodeResult::Refused(RefusedNode::new(id, &node.given_name, &refusal.into()))),
+    }
+}
+
+async fn restore_one(api: &Api, caller: &Caller, state: &State, wanted: &NodeBefore) -> Result<NodeResult, ApiError> {
+    let node = match nodes::find(state, &wanted.id) {
+        Ok(node) => node,
+        Err(error) => return Ok(NodeResult::Refused(RefusedNode::new(&wanted.id, "", &error))),
+    };
+    let mut result = NodeResult::Unchanged;
+    for (number, command) in wanted.commands(node.id)?.into_iter().enumerate() {
+        match propose(api, caller, &format!("{} {number}", wanted.id), command).await? {
+            Ok(Outcome::Unchanged) => {}
+            Ok(_) => result = NodeResult::Changed(None),
+            Err(refusal) => {
+                return Ok(NodeResult::Refused(RefusedNode::new(&wanted.id, &node.given_name, &refusal.into())));
+            }
+        }
+    }
+    Ok(result)
+}
+
+/// Commands of one request run side by side, so the node names their ids, not their order.
+async fn propose(
+    api: &Api,
+    caller: &Caller,
+    name: &str,
+    command: Command,
+) -> Result<Result<Outcome, Refusal>, ApiError> {
+    api.ask_as(caller, caller.request.as_ref().map(|request| request.named(name)), command).await
+}
+
+/// When a request comes again, what its first try has changed, by node: the audit log has the fields as they were, and
+/// without them there would be no way back.
+fn earlier_tries(caller: &Caller, state: &State, nodes: &[String], field: &str) -> BTreeMap<String, Value> {
+    let Some(request) = &caller.request else { return BTreeMap::new() };
+    let was_applied = |id: &&String| state.answer_to(request.named(id)).is_some_and(Result::is_ok);
+    let mut wanted: BTreeSet<&str> = nodes.iter().filter(was_applied).map(String::as_str).collect();
+    let mut found = BTreeMap::new();
+    for row in state.audit_log().values().rev() {
+        if wanted.is_empty() {
+            break;
+        }
+        let record: Value = serde_json::from_str(&row.text).unwrap_or_default();
+        if record["by"] != caller.name() {
+            continue;
+        }
+        for change in record["changes"].as_array().into_iter().flatten() {
+            let id = change["id"].as_str().unwrap_or_default();
+            if change["object"] == "node" && change["before"].get(field).is_some() && wanted.remove(id) {
+                found.insert(id.to_owned(), change["before"].clone());
+            }
+        }
+    }
+    found
+}
+
+impl NodeBefore {
+    /// Replaces what is known by the fields of a record of the audit log.
+    fn take_from(&mut self, fields: &Value) {
+        let texts = |name: &str| -> Vec<&str> {
+            fields[name].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+        };
+        if let Some(tags) = &mut self.tags {
+            *tags = texts("tags").into_iter().map(Into::into).collect();
+        }
+        if let Some(user) = &mut self.user {
+            *user = fields["user"].as_str().unwrap_or(user).to_owned();
+        }
+        if let Some(routes) = &mut self.approved_routes {
+            *routes = texts("approved_routes").into_iter().filter_map(|route| route.parse().ok()).collect();
+        }
+        if let Some(Expiry(expiry)) = &mut self.expiry {
+            *expiry = fields["expires"].as_str().and_then(Timestamp::parse);
+        }
+        if let Some(approved) = &mut self.approved {
+            *approved = fields["waits_for_approval"] != true;
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! `/api/v1/cluster/nodes/{id}`: all that is known of one node.
+
+use axum::Json as Reply;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+use state_machine::{Node, RegisterMethod, State};
+
+use super::search::NodeRow;
+use crate::{
+    Api,
+    nodes::{self, warnings},
+    request::{Path, Query, Shared},
+    status::ApiError,
+};
+
+/// Reply around a node.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodeDetailsReply {
+    node: NodeDetails,
+}
+
+/// Its row in a list, and the rest.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct NodeDetails {
+    #[serde(flatten)]
+    row: NodeRow,
+    /// Empty without a base domain.
+    domain_name: String,
+    note: String,
+    os_version: String,
+    model: String,
+    ssh: bool,
+    register_method: RegisterMethod,
+    pre_auth_key_id: Option<String>,
+    machine_key: String,
+    node_key: String,
+    /// The member that holds its stream.
+    member: Option<String>,
+    relay: Option<Relay>,
+    endpoints: Vec<EndpointInfo>,
+    warning_texts: Vec<String>,
+}
+
+/// Its home region.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "HomeRelay")]
+struct Relay {
+    id: u32,
+    name: String,
+}
+
+/// Where peers reach it directly.
+#[derive(Debug, Serialize, JsonSchema)]
+struct EndpointInfo {
+    address: String,
+    #[schemars(extend("enum" = ENDPOINT_KINDS))]
+    kind: &'static str,
+}
+
+/// By `tailcfg.EndpointType`.
+const ENDPOINT_KINDS: [&str; 6] = ["unknown", "local", "stun", "portmap", "stun_local_port", "explicit"];
+
+/// `GET /cluster/nodes/{id}`.
+pub(crate) async fn one(
+    Shared(api): Shared<Api>,
+    Path(id): Path<String>,
+    query: Query,
+) -> Result<Reply<NodeDetailsReply>, ApiError> {
+    let state = api.read(&query).await?;
+    Ok(Reply(NodeDetailsReply { node: details(&state, nodes::find(&state, &id)?) }))
+}
+
+fn details(state: &State, node: &Node) -> NodeDetails {
+    let hostinfo: Value = serde_json::from_str(&node.hostinfo.raw).unwrap_or_default();
+    let reported = |name: &str| hostinfo[name].as_str().unwrap_or_default().to_owned();
+    let domain = &state.settings().base_domain;
+    let session = state.presence(node.id).and_then(|presence| presence.session);
+    NodeDetails {
+        row: NodeRow::of(state, node),
+        domain_name: if domain.is_empty() { String::new() } else { format!("{}.{domain}", node.given_name) },
+        note: node.note.clone(),
+        os_version: reported("OSVersion"),
+        model: reported("DeviceModel"),
+        ssh: node.hostinfo.ssh_server,
+        register_method: node.register_method,
+        pre_auth_key_id: node.pre_auth_key.map(|id| id.to_string()),
+        machine_key: node.machine_key.to_string(),
+        node_key: node.node_key.to_string(),
+        member: session.and_then(|session| state.member(session.member)).map(|member| member.name.clone()),
+        relay: (node.home_derp != 0).then(|| Relay { id: node.home_derp, name: region_name(state, node.home_derp) }),
+        endpoints: node
+            .endpoints
+            .iter()
+            .map(|endpoint| EndpointInfo {
+                address: endpoint.addr.to_string(),
+                kind: ENDPOINT_KINDS.get(usize::from(endpoint.kind)).unwrap_or(&ENDPOINT_KINDS[0]),
+            })
+            .collect(),
+        warning_texts: warnings::of(node),
+    }
+}
+
+/// The member whose region it is, or the name of one outside.
+fn region_name(state: &State, id: u32) -> String {
+    let member = state.members().values().find(|member| member.region_id == id).map(|member| member.name.clone());
+    member.or_else(|| state.derp_regions().get(&id).map(|region| region.name.clone())).unwrap_or_default()
+}

@@ -1,0 +1,425 @@
+//! Nodes, which Tailscale's API calls devices.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::{Empty, types::Time};
+use axum::{Extension, Json as Reply, extract::FromRequestParts, http::request::Parts};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use state_machine::{Command, Node, NodeId, State};
+
+use crate::{
+    Api,
+    auth::Caller,
+    nodes,
+    openapi::{Input, Signature},
+    request::{Json, Path, Query, Shared, StrictJson},
+    status::ApiError,
+    users::login_name,
+};
+
+/// How Tailscale writes "never".
+const NEVER: &str = "0001-01-01T00:00:00Z";
+
+/// How long a node key lives from now when it shall end again and no `node.expiry` is set: 180 days, as Tailscale's.
+const KEY_LIFE_SECS: u64 = 180 * 24 * 3600;
+
+/// One machine.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Device {
+    addresses: Vec<String>,
+    /// With the base domain.
+    name: String,
+    id: String,
+    node_id: String,
+    authorized: bool,
+    user: String,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    tags: BTreeSet<String>,
+    key_expiry_disabled: bool,
+    blocks_incoming_connections: bool,
+    client_version: String,
+    #[schemars(with = "Time")]
+    created: String,
+    /// The year 1 means never.
+    #[schemars(with = "Time")]
+    expires: String,
+    hostname: String,
+    is_ephemeral: bool,
+    is_external: bool,
+    connected_to_control: bool,
+    /// Not included in lists of online nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_seen: Option<String>,
+    machine_key: String,
+    node_key: String,
+    os: String,
+    tailnet_lock_error: &'static str,
+    tailnet_lock_key: String,
+    update_available: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ssh_enabled: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    advertised_routes: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    enabled_routes: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    client_connectivity: Option<ClientConnectivity>,
+}
+
+/// How peers reach a device.
+#[derive(Debug, Serialize, JsonSchema)]
+struct ClientConnectivity {
+    endpoints: Vec<String>,
+    /// The id of its home region; empty if it has none.
+    derp: String,
+}
+
+fn view(state: &State, node: &Node, all: bool) -> Device {
+    let online = state.is_online(node.id);
+    let user = match node.is_tagged() {
+        true => "tagged-devices".to_owned(),
+        false => node.user.and_then(|id| state.user(id)).map(|user| login_name(user)).unwrap_or_default(),
+    };
+    let domain = &state.settings().base_domain;
+    let (v4, v6) = (node.ipv4.map(|ip| ip.to_string()), node.ipv6.map(|ip| ip.to_string()));
+    Device {
+        addresses: v4.into_iter().chain(v6).collect(),
+        name: if domain.is_empty() { node.given_name.clone() } else { format!("{}.{domain}", node.given_name) },
+        id: node.id.to_string(),
+        node_id: node.id.to_string(),
+        authorized: !node.unapproved,
+        user,
+        tags: node.tags.clone(),
+        key_expiry_disabled: node.expiry.is_none(),
+        blocks_incoming_connections: hostinfo(node)["ShieldsUp"] == true,
+        client_version: node.hostinfo.ipn_version.clone(),
+        created: node.created_at.to_string(),
+        expires: node.expiry.map_or_else(|| NEVER.to_owned(), |at| at.to_string()),
+        hostname: node.hostname.clone(),
+        is_ephemeral: node.ephemeral,
+        is_external: false,
+        connected_to_control: online,
+        last_seen: state.presence(node.id).and_then(|it| it.last_seen).filter(|_| !online).map(|at| at.to_string()),
+        machine_key: node.machine_key.to_string(),
+        node_key: node.node_key.to_string(),
+        os: node.hostinfo.os.clone(),
+        tailnet_lock_error: "",
+        tailnet_lock_key: String::new(),
+        update_available: false,
+        ssh_enabled: all.then_some(node.hostinfo.ssh_server),
+        advertised_routes: all.then(|| node.hostinfo.routable_ips.iter().map(ToString::to_string).collect()),
+        enabled_routes: all.then(|| node.approved_routes.iter().map(ToString::to_string).collect()),
+        client_connectivity: all.then(|| {
+            let endpoints: Vec<String> = node.endpoints.iter().map(|endpoint| endpoint.addr.to_string()).collect();
+            let derp = if node.home_derp == 0 { String::new() } else { node.home_derp.to_string() };
+            ClientConnectivity { endpoints, derp }
+        }),
+    }
+}
+
+fn hostinfo(node: &Node) -> Value {
+    serde_json::from_str(&node.hostinfo.raw).unwrap_or_default()
+}
+
+/// Whether a device has a value.
+type DeviceTest = fn(&Device, &str) -> bool;
+
+/// The filters of a list, by the name of their parameter.
+const FILTERS: [(&str, DeviceTest); 12] = [
+    ("addresses", |device, value| device.addresses.iter().any(|address| address == value)),
+    ("authorized", |device, value| value.parse() == Ok(device.authorized)),
+    ("connectedToControl", |device, value| value.parse() == Ok(device.connected_to_control)),
+    ("hostname", |device, value| device.hostname == value),
+    ("id", |device, value| device.id == value),
+    ("isEphemeral", |device, value| value.parse() == Ok(device.is_ephemeral)),
+    ("keyExpiryDisabled", |device, value| value.parse() == Ok(device.key_expiry_disabled)),
+    ("name", |device, value| device.name == value || device.name.split('.').next() == Some(value)),
+    ("nodeId", |device, value| device.id == value),
+    ("os", |device, value| device.os.eq_ignore_ascii_case(value)),
+    ("tags", |device, value| device.tags.contains(value)),
+    ("user", |device, value| device.user == value),
+];
+
+/// The filters of a request. A device must fit each, with one of its values.
+pub struct DeviceFilters(BTreeMap<&'static str, (DeviceTest, Vec<String>)>);
+
+impl<S: Sync> FromRequestParts<S> for DeviceFilters {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+        let mut filters = BTreeMap::new();
+        let pairs = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
+        for (name, value) in pairs.filter(|(name, _)| name != "fields" && name != "consistency") {
+            let (name, test) = FILTERS.into_iter().find(|(known, _)| *known == name).ok_or_else(|| {
+                let known = FILTERS.map(|(name, _)| name).join(", ");
+                ApiError::invalid(format!("no such filter: {name:?}; there are {known}"))
+            })?;
+            filters.entry(name).or_insert((test, Vec::new())).1.push(value.into_owned());
+        }
+        Ok(DeviceFilters(filters))
+    }
+}
+
+impl Input for DeviceFilters {
+    fn describe(signature: &mut Signature<'_>) {
+        for (name, _) in FILTERS {
+            let description = "Only devices with one of these values in the field of this name.";
+            let schema = json!({ "type": "array", "items": { "type": "string" }, "description": description });
+            signature.parameter(name, schema, false);
+        }
+    }
+}
+
+/// How much of a device is shown.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct DeviceQuery {
+    /// `all` adds routes, SSH and connectivity.
+    fields: String,
+}
+
+/// Machines in a list.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "DeviceList")]
+pub struct Devices {
+    devices: Vec<Device>,
+}
+
+/// `GET devices`.
+pub async fn list(
+    Shared(api): Shared<Api>,
+    query: Query<DeviceQuery>,
+    DeviceFilters(filters): DeviceFilters,
+) -> Result<Reply<Devices>, ApiError> {
+    let state = api.read(&query).await?;
+    let fits = |device: &Device| filters.values().all(|(has, values)| values.iter().any(|value| has(device, value)));
+    let devices = state.nodes().values().map(|node| view(&state, node, query.fields == "all"));
+    Ok(Reply(Devices { devices: devices.filter(fits).collect() }))
+}
+
+/// `GET device/{id}?fields=all`.
+pub async fn one(
+    Shared(api): Shared<Api>,
+    Path(id): Path<String>,
+    query: Query<DeviceQuery>,
+) -> Result<Reply<Device>, ApiError> {
+    let state = api.read(&query).await?;
+    let node = nodes::find(&state, &id)?;
+    Ok(Reply(view(&state, node, query.fields == "all")))
+}
+
+async fn change(
+    api: &Api,
+    caller: &Caller,
+    id: &str,
+    command: impl FnOnce(NodeId) -> Command,
+) -> Result<Reply<Empty>, ApiError> {
+    let node = nodes::find(&*api.current().await?, id)?.id;
+    api.propose(caller, command(node)).await?;
+    Ok(Reply(Empty {}))
+}
+
+/// `DELETE device/{id}`.
+pub async fn delete(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+) -> Result<Reply<Empty>, ApiError> {
+    change(&api, &caller, &id, |node| Command::DeleteNode { node }).await
+}
+
+/// Whether a machine shall be let in.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AuthorizeDeviceRequest {
+    authorized: bool,
+}
+
+/// `POST device/{id}/authorized`.
+pub async fn authorize(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    Json(request): StrictJson<AuthorizeDeviceRequest>,
+) -> Result<Reply<Empty>, ApiError> {
+    let approved = request.authorized;
+    // A provider says at every apply what is so already.
+    if nodes::find(&*api.current().await?, &id)?.unapproved != approved {
+        return Ok(Reply(Empty {}));
+    }
+    change(&api, &caller, &id, |node| Command::SetNodeApproval { node, approved }).await
+}
+
+/// An address of the tailnet.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SetAddressRequest {
+    ipv4: String,
+}
+
+/// `POST device/{id}/ip`.
+pub async fn set_address(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    Json(request): Json<SetAddressRequest>,
+) -> Result<Reply<Empty>, ApiError> {
+    let ipv4 = request.ipv4.trim().parse();
+    let ipv4 = ipv4.map_err(|_| ApiError::invalid(format!("{:?} is not an IPv4 address", request.ipv4)))?;
+    change(&api, &caller, &id, |node| Command::SetNodeAddresses { node, ipv4: Some(ipv4), ipv6: None }).await
+}
+
+/// A name, with the base domain or without.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct RenameDeviceRequest {
+    name: String,
+}
+
+/// `POST device/{id}/name`.
+pub async fn rename(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    Json(request): Json<RenameDeviceRequest>,
+) -> Result<Reply<Empty>, ApiError> {
+    let state = api.current().await?;
+    let wished = request.name.trim().trim_end_matches('.');
+    let name = wished.strip_suffix(&format!(".{}", state.settings().base_domain)).unwrap_or(wished).to_owned();
+    // Saying the name it has again is no change; a provider does so at every apply.
+    if nodes::find(&state, &id)?.given_name == name {
+        return Ok(Reply(Empty {}));
+    }
+    change(&api, &caller, &id, |node| Command::RenameNode { node, name }).await
+}
+
+/// All tags a machine shall have.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SetDeviceTagsRequest {
+    tags: Option<BTreeSet<String>>,
+}
+
+/// `POST device/{id}/tags`.
+pub async fn set_tags(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    Json(request): StrictJson<SetDeviceTagsRequest>,
+) -> Result<Reply<Empty>, ApiError> {
+    let tags = request.tags.unwrap_or_default();
+    let state = api.current().await?;
+    let node = nodes::find(&state, &id)?;
+    if tags == node.tags {
+        return Ok(Reply(Empty {}));
+    }
+    if tags.is_empty() {
+        // A provider says so when `tailscale_device_tags` is destroyed. A tagged node has no user to return to, so it
+        // keeps its tags, as in Headscale.
+        return Ok(Reply(Empty {}));
+    }
+    change(&api, &caller, &id, |node| Command::SetNodeTags { node, tags }).await
+}
+
+/// Whether a machine's key ends.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SetDeviceKeyRequest {
+    key_expiry_disabled: bool,
+}
+
+/// `POST device/{id}/key`.
+pub async fn set_key(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    Json(request): StrictJson<SetDeviceKeyRequest>,
+) -> Result<Reply<Empty>, ApiError> {
+    let state = api.current().await?;
+    if nodes::find(&state, &id)?.expiry.is_none() == request.key_expiry_disabled {
+        return Ok(Reply(Empty {}));
+    }
+    let life = match state.settings().node_expiry_secs {
+        0 => KEY_LIFE_SECS,
+        secs => secs,
+    };
+    let expiry = (!request.key_expiry_disabled).then(|| api.now().after(std::time::Duration::from_secs(life)));
+    change(&api, &caller, &id, |node| Command::SetNodeExpiry { node, expiry }).await
+}
+
+/// `POST device/{id}/expire`: now.
+pub async fn expire(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+) -> Result<Reply<Empty>, ApiError> {
+    let expiry = Some(api.now());
+    change(&api, &caller, &id, |node| Command::SetNodeExpiry { node, expiry }).await
+}
+
+/// The routes of a device.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DeviceRoutes {
+    advertised_routes: Vec<String>,
+    enabled_routes: Vec<String>,
+}
+
+fn reported(node: &Node) -> DeviceRoutes {
+    let texts = |routes: &BTreeSet<ipnet::IpNet>| routes.iter().map(ToString::to_string).collect::<Vec<_>>();
+    DeviceRoutes { advertised_routes: texts(&node.hostinfo.routable_ips), enabled_routes: texts(&node.approved_routes) }
+}
+
+/// `GET device/{id}/routes`.
+pub async fn routes(
+    Shared(api): Shared<Api>,
+    Path(id): Path<String>,
+    query: Query,
+) -> Result<Reply<DeviceRoutes>, ApiError> {
+    let state = api.read(&query).await?;
+    Ok(Reply(reported(nodes::find(&state, &id)?)))
+}
+
+/// All routes a machine shall be allowed.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SetDeviceRoutesRequest {
+    routes: Option<Vec<String>>,
+}
+
+/// `POST device/{id}/routes`.
+pub async fn set_routes(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    Json(request): StrictJson<SetDeviceRoutesRequest>,
+) -> Result<Reply<DeviceRoutes>, ApiError> {
+    let routes = nodes::parse_routes(&request.routes.unwrap_or_default())?;
+    let Reply(Empty {}) = change(&api, &caller, &id, |node| Command::ApproveRoutes { node, routes }).await?;
+    let state = api.latest();
+    Ok(Reply(reported(nodes::find(&state, &id)?)))
+}
+
+/// What a device reports of itself.
+#[derive(Serialize, JsonSchema)]
+pub struct DeviceAttributes {
+    /// `node:os` and `node:tsVersion`.
+    attributes: BTreeMap<&'static str, String>,
+    /// These attributes do not expire.
+    expiries: Empty,
+}
+
+/// `GET device/{id}/attributes`: what is known of a machine; nothing else can be attached to one.
+pub async fn attributes(
+    Shared(api): Shared<Api>,
+    Path(id): Path<String>,
+    query: Query,
+) -> Result<Reply<DeviceAttributes>, ApiError> {
+    let state = api.read(&query).await?;
+    let node = nodes::find(&state, &id)?;
+    let attributes = [("node:os", node.hostinfo.os.clone()), ("node:tsVersion", node.hostinfo.ipn_version.clone())];
+    Ok(Reply(DeviceAttributes { attributes: attributes.into(), expiries: Empty {} }))
+}

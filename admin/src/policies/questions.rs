@@ -1,0 +1,132 @@
+//! `/api/v1/cluster/policy`: questions about policies that Headscale has no path for.
+
+mod impact;
+mod reach;
+mod why;
+
+use api::{
+    policy::{AccessExplanation, PolicyCheckReply, PolicyImpact},
+    types::{Policy, WithWarnings},
+};
+use axum::{Extension, Json as Reply};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use state_machine::{Command, State};
+
+use self::reach::NodeReach;
+use super::v1;
+use crate::{
+    Api,
+    auth::Caller,
+    nodes,
+    policies::warnings::policy_warnings,
+    request::{Json, PolicyJson, Query, Shared, StrictJson},
+    status::ApiError,
+};
+
+/// A policy to check.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct PolicyRequest {
+    policy: String,
+}
+
+/// `POST /policy/check`: as `/api/v1/policy/check`, with warnings.
+pub(crate) async fn check(
+    Shared(api): Shared<Api>,
+    Json(request): PolicyJson<PolicyRequest>,
+) -> Result<Reply<PolicyCheckReply>, ApiError> {
+    let state = api.current().await?;
+    let parsed = v1::judge(&request.policy, &state)?;
+    Ok(Reply(PolicyCheckReply { warnings: policy_warnings(&parsed, &state) }))
+}
+
+/// Errors of the current policy, for the cluster status.
+pub(crate) fn warnings(state: &State) -> Vec<String> {
+    let mend = "correct it: hsraft policy get > FILE, edit, hsraft policy set --file FILE";
+    match (state.policy(), state.policy_in_force()) {
+        (Some(_), None) => {
+            vec![format!("this version cannot read the current policy, so no node reaches another; {mend}")]
+        }
+        (_, Some(policy)) if !policy.outdated().is_empty() => {
+            let outdated: Vec<String> = policy.outdated().iter().map(ToString::to_string).collect();
+            vec![format!("the current policy would be rejected today: {}; {mend}", outdated.join("; "))]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The connection to explain.
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct WhyQuery {
+    /// A node or an address.
+    src: String,
+    /// A node or an address, with or without a port.
+    dst: String,
+    proto: Option<String>,
+}
+
+/// `GET /policy/why`.
+pub(crate) async fn why(
+    Shared(api): Shared<Api>,
+    query: Query<WhyQuery>,
+) -> Result<Reply<AccessExplanation>, ApiError> {
+    let state = api.read(&query).await?;
+    why::answer(&state, &query.src, &query.dst, query.proto.as_deref()).map(Reply).map_err(ApiError::invalid)
+}
+
+/// Which node.
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ReachQuery {
+    /// A name or an id.
+    node: String,
+}
+
+/// `GET /policy/reach`: who reaches a node, and whom it reaches.
+pub(crate) async fn reach(Shared(api): Shared<Api>, query: Query<ReachQuery>) -> Result<Reply<NodeReach>, ApiError> {
+    let state = api.read(&query).await?;
+    Ok(Reply(reach::of(&state, nodes::find(&state, &query.node)?.id)))
+}
+
+/// `POST /policy/impact`: who would gain and lose what against the policy in force.
+pub(crate) async fn impact(
+    Shared(api): Shared<Api>,
+    Json(request): PolicyJson<PolicyRequest>,
+) -> Result<Reply<PolicyImpact>, ApiError> {
+    let state = api.current().await?;
+    let parsed = v1::judge(&request.policy, &state)?;
+    impact::of(&state, &parsed.policy).map(Reply).map_err(ApiError::invalid)
+}
+
+/// Which of the older texts.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct RollbackRequest {
+    /// Absent: the one before the one in force.
+    number: Option<u64>,
+}
+
+/// `POST /policy/rollback`: an older text is set again, as a new version.
+pub(crate) async fn rollback(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(request): StrictJson<RollbackRequest>,
+) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
+    let state = api.current().await?;
+    let history = state.policy_history();
+    let number = match request.number {
+        Some(number) => number,
+        None => {
+            let before = history.values().rev().nth(1).map(|version| version.number);
+            before.ok_or_else(|| ApiError::invalid("there is no earlier policy"))?
+        }
+    };
+    let version = history
+        .get(&number)
+        .ok_or_else(|| ApiError::not_found(format!("policy {number} not found; see: hsraft policy history")))?;
+    v1::refuse_in_file_mode(&api)?;
+    let warnings = policy_warnings(&v1::judge(&version.text, &state)?, &state);
+    let author = format!("{} (back to {number})", caller.by);
+    api.propose(&caller, Command::SetPolicy { text: version.text.clone(), author }).await?;
+    v1::in_force(&api, warnings)
+}

@@ -1,0 +1,215 @@
+//! Why a connection is let through, or not.
+
+use std::{collections::BTreeMap, net::IpAddr};
+
+use api::policy::{AccessExplanation, ConnectionEnd, MatchedRule};
+use policy::{CompiledPolicy, Policy, Tailnet};
+use state_machine::{Node, State};
+
+use crate::users;
+
+/// Compiles what is in force, or says that nothing is.
+pub(super) fn compiled_in_force(state: &State) -> CompiledPolicy {
+    match (state.policy_in_force(), state.policy()) {
+        (Some(policy), _) => CompiledPolicy::compile(policy, state.inventory()),
+        // An invalid policy allows nothing.
+        (None, Some(_)) => {
+            let closed = Policy::parse("{\"acls\": []}").expect("a policy").policy;
+            CompiledPolicy::compile(&closed, state.inventory())
+        }
+        (None, None) => CompiledPolicy::unset(state.inventory()),
+    }
+}
+
+/// Evaluates the current policy. `Err` describes an error in the question.
+pub(super) fn answer(
+    state: &State,
+    source: &str,
+    target: &str,
+    protocol: Option<&str>,
+) -> Result<AccessExplanation, String> {
+    let protocol = protocol.map(read_protocol).transpose()?;
+    let (target, port) = split_port(target)?;
+    let target = find(state, target)?;
+    let source = find(state, source)?;
+    let (from, to) = same_family(&source, &target)?;
+    let compiled = compiled_in_force(state);
+    let verdict = compiled.why(from, to, port, protocol);
+    let text = state.policy_in_force().map_or("", Policy::text);
+    let rules = verdict.rules.into_iter().map(|reason| MatchedRule {
+        line: match reason.rule.contains('[') {
+            true => text.as_bytes()[..(reason.at as usize).min(text.len())].iter().filter(|b| **b == b'\n').count() + 1,
+            false => 0,
+        },
+        rule: reason.rule,
+        shown: reason.shown,
+        misses: reason.misses.into_iter().map(ToOwned::to_owned).collect(),
+    });
+    Ok(AccessExplanation {
+        allowed: verdict.allowed,
+        source: source.end(from),
+        destination: target.end(to),
+        port,
+        rules: rules.collect(),
+        notes: notes(state, compiled.tailnet(), &source, &target, to),
+    })
+}
+
+/// A node or address that the user named.
+enum AccessParty<'a> {
+    Node(&'a Node),
+    Address(IpAddr),
+}
+
+impl AccessParty<'_> {
+    fn addresses(&self) -> Vec<IpAddr> {
+        match self {
+            AccessParty::Node(node) => node.ipv4.map(IpAddr::V4).into_iter().chain(node.ipv6.map(IpAddr::V6)).collect(),
+            AccessParty::Address(address) => vec![*address],
+        }
+    }
+
+    fn end(&self, address: IpAddr) -> ConnectionEnd {
+        let name = match self {
+            AccessParty::Node(node) => node.given_name.clone(),
+            AccessParty::Address(_) => String::new(),
+        };
+        ConnectionEnd { name, address: address.to_string() }
+    }
+}
+
+/// A node by address, id, name or full name; the first node of a user or tag; else an address outside.
+fn find<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
+    let word = word.trim().trim_matches(['[', ']']);
+    if let Ok(address) = word.parse::<IpAddr>() {
+        let node = match address {
+            IpAddr::V4(v4) => state.node_by_ipv4(v4),
+            IpAddr::V6(v6) => state.node_by_ipv6(v6),
+        };
+        // A requested address is used as it is.
+        return Ok(node
+            .filter(|node| node.ipv4.is_none() || node.ipv6.is_none())
+            .map_or(AccessParty::Address(address), |node| AccessParty::Node(node)));
+    }
+    let name = word.trim_end_matches('.').to_lowercase();
+    let label = name.strip_suffix(&format!(".{}", state.settings().base_domain)).unwrap_or(&name);
+    if let Some(node) = state.node_by_name(label) {
+        return Ok(AccessParty::Node(node));
+    }
+    if let Some(node) = word.parse().ok().and_then(|id| state.node(state_machine::NodeId(id))) {
+        return Ok(AccessParty::Node(node));
+    }
+    if let Some(node) = state.nodes().values().find(|node| word.starts_with("tag:") && node.tags.contains(word)) {
+        return Ok(AccessParty::Node(node));
+    }
+    // The first node of each user with that name or mail address.
+    let mut found = BTreeMap::new();
+    for node in state.nodes().values().filter(|node| !node.is_tagged()) {
+        let Some(user) = node.user.and_then(|user| state.user(user)) else { continue };
+        if user.name == word.trim_end_matches('@') || (!user.email.is_empty() && user.email == word) {
+            found.entry(user.id).or_insert((user, node));
+        }
+    }
+    match found.values().collect::<Vec<_>>()[..] {
+        [(_, node)] => Ok(AccessParty::Node(node)),
+        [] => Err(format!(
+            "{word:?} is neither a node, an address, nor a user or tag with a node; see: hsraft nodes list"
+        )),
+        ref several => {
+            let named = several.iter().map(|(user, node)| format!("{} ({})", users::view(user).name, node.given_name));
+            let named = named.collect::<Vec<_>>().join(", ");
+            Err(format!("{word:?} matches several users; name a node of the one you mean: {named}"))
+        }
+    }
+}
+
+/// `host`, `host:port`, `[v6]:port`; several colons without brackets are an address.
+fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
+    let text = text.trim();
+    if text.parse::<IpAddr>().is_ok() {
+        return Ok((text, None));
+    }
+    let (host, port) = match text.rsplit_once(':') {
+        Some((host, port)) if !text.ends_with(']') && host != "tag" => (host, port),
+        _ => return Ok((text, None)),
+    };
+    if port == "*" {
+        return Ok((host, None));
+    }
+    match port.parse() {
+        Ok(0) => Err("ports begin at 1".to_owned()),
+        Ok(port) => Ok((host, Some(port))),
+        // `tag:web` and the like.
+        Err(_) if host == "tag" || host == "autogroup" || host == "group" => Ok((text, None)),
+        Err(_) => Err(format!("{port:?} is not a port; write for example {host}:443")),
+    }
+}
+
+fn read_protocol(word: &str) -> Result<u8, String> {
+    match word.to_lowercase().as_str() {
+        "tcp" => Ok(6),
+        "udp" => Ok(17),
+        "icmp" => Ok(1),
+        "icmpv6" | "ipv6-icmp" => Ok(58),
+        "sctp" => Ok(132),
+        number => number.parse().map_err(|_| format!("{word:?} is not a protocol; write tcp, udp, icmp or a number")),
+    }
+}
+
+/// Packets do not change their family on the way.
+fn same_family(source: &AccessParty, target: &AccessParty) -> Result<(IpAddr, IpAddr), String> {
+    for to in target.addresses() {
+        if let Some(from) = source.addresses().into_iter().find(|from| from.is_ipv4() == to.is_ipv4()) {
+            return Ok((from, to));
+        }
+    }
+    Err("the two have no address of the same family".to_owned())
+}
+
+fn notes(state: &State, tailnet: &Tailnet, source: &AccessParty, target: &AccessParty, to: IpAddr) -> Vec<String> {
+    let mut notes = Vec::new();
+    for found in [source, target] {
+        let AccessParty::Node(node) = found else { continue };
+        if state.is_expired(node.id) {
+            notes.push(format!("the key of {} has expired, so other nodes do not see it", node.given_name));
+        } else if !state.is_online(node.id) {
+            notes.push(format!("{} is not connected", node.given_name));
+        }
+    }
+    if matches!(target, AccessParty::Address(_)) && tailnet.node_at(to).is_none() {
+        let serving = state.primaries().iter().filter(|(route, _)| route.contains(&to));
+        match serving
+            .max_by_key(|(route, _)| route.prefix_len())
+            .and_then(|(route, id)| Some((route, state.node(*id)?)))
+        {
+            Some((route, node)) => notes.push(format!("{} serves {route}", node.given_name)),
+            None => notes.push(format!("no node serves a route to {to}; it can only be reached through an exit node")),
+        }
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ports_stand_behind_the_last_colon() {
+        for (text, host, port) in [
+            ("web1", "web1", None),
+            ("web1:443", "web1", Some(443)),
+            ("web1:*", "web1", None),
+            ("100.64.0.1:22", "100.64.0.1", Some(22)),
+            ("fd7a::1", "fd7a::1", None),
+            ("[fd7a::1]:22", "[fd7a::1]", Some(22)),
+            ("[fd7a::1]", "[fd7a::1]", None),
+            ("tag:web", "tag:web", None),
+            ("tag:web:443", "tag:web", Some(443)),
+        ] {
+            assert_eq!(split_port(text).unwrap(), (host, port), "{text}");
+        }
+        for text in ["web1:ssh", "web1:0", "web1:70000"] {
+            assert!(split_port(text).is_err(), "{text}");
+        }
+    }
+}

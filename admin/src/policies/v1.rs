@@ -1,0 +1,139 @@
+//! `/api/v1/policy`: the current policy and its earlier versions.
+
+use ::policy::{ParsedPolicy, PolicyEdition};
+use api::{
+    Empty,
+    types::{Policy, PolicyHistory, PolicyVersion, WithWarnings},
+};
+use axum::{Extension, Json as Reply};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use state_machine::{Command, State};
+
+use crate::{
+    Api,
+    auth::Caller,
+    policies::warnings::policy_warnings,
+    request::{Json, PolicyJson, Query, Shared, StrictPolicyJson},
+    status::ApiError,
+};
+
+/// Which version.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct PolicyQuery {
+    /// Not in Headscale: the number of an earlier version.
+    number: Option<u64>,
+}
+
+/// `GET /policy`.
+pub(crate) async fn latest(Shared(api): Shared<Api>, query: Query<PolicyQuery>) -> Result<Reply<Policy>, ApiError> {
+    let state = api.read(&query).await?;
+    let version = match query.number {
+        Some(number) => {
+            let version = state.policy_history().get(&number);
+            version
+                .ok_or_else(|| ApiError::not_found(format!("policy {number} not found; see: hsraft policy history")))?
+        }
+        None => state.policy().ok_or_else(ApiError::no_policy)?,
+    };
+    Ok(Reply(Policy { policy: version.text.to_string(), updated_at: Some(version.set_at) }))
+}
+
+/// How much of each version.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct HistoryQuery {
+    /// Include the texts.
+    text: bool,
+}
+
+/// `GET /policy/history`: newest first.
+pub(crate) async fn history(
+    Shared(api): Shared<Api>,
+    query: Query<HistoryQuery>,
+) -> Result<Reply<PolicyHistory>, ApiError> {
+    let state = api.read(&query).await?;
+    let history = state.policy_history().values().rev().map(|version| PolicyVersion {
+        number: version.number,
+        author: version.author.clone(),
+        set_at: Some(version.set_at),
+        size: version.text.len() as u64,
+        policy: if query.text { version.text.to_string() } else { String::new() },
+    });
+    Ok(Reply(PolicyHistory { history: history.collect() }))
+}
+
+/// The new text.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct SetPolicyRequest {
+    pub policy: String,
+}
+
+/// `PUT /policy`.
+pub(crate) async fn set(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(request): StrictPolicyJson<SetPolicyRequest>,
+) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
+    refuse_in_file_mode(&api)?;
+    let state = api.current().await?;
+    let warnings = policy_warnings(&judge(&request.policy, &state)?, &state);
+    api.propose(&caller, Command::SetPolicy { text: request.policy.into(), author: caller.by.clone() }).await?;
+    in_force(&api, warnings)
+}
+
+/// `POST /policy/check`: whether [`set`] would take it.
+pub(crate) async fn check(
+    Shared(api): Shared<Api>,
+    Json(request): PolicyJson<SetPolicyRequest>,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
+    let state = api.current().await?;
+    let warnings = policy_warnings(&judge(&request.policy, &state)?, &state);
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings }))
+}
+
+/// The policy that Headscale has without one.
+const ALLOW_ALL: &str = r#"{"acls": [{"action": "accept", "src": ["*"], "dst": ["*:*"]}]}"#;
+
+/// Texts that mean nothing, and those whose own tests fail in this tailnet, do not enter the log; it would refuse them
+/// too. The first words are Headscale's; consoles look for them.
+///
+/// Until an upgrade is finished the log judges as the older program did; then both have to agree.
+pub(crate) fn judge(text: &str, state: &State) -> Result<ParsedPolicy, ApiError> {
+    if text.trim().is_empty() {
+        return Err(ApiError::invalid(format!(
+            "parsing policy from bytes: the policy is empty; to allow everything: {ALLOW_ALL}"
+        )));
+    }
+    let rejected = |error: &dyn std::fmt::Display| ApiError::invalid(format!("parsing policy from bytes: {error}"));
+    let parsed = ::policy::Policy::parse(text).map_err(|error| rejected(&error))?;
+    let tailnet = state.inventory_to_check(&parsed.policy);
+    parsed.policy.check(&tailnet).map_err(|error| rejected(&error))?;
+    let edition = state.policy_edition();
+    if edition < PolicyEdition::default() {
+        let taken = ::policy::Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(&tailnet));
+        taken.map_err(|error| ApiError::invalid(format!("{error}; it becomes valid after hsraft upgrade finalize")))?;
+    }
+    Ok(parsed)
+}
+
+/// The text begins as Headscale's does.
+pub(crate) fn refuse_in_file_mode(api: &Api) -> Result<(), ApiError> {
+    match api.options.policy_file {
+        true => Err(ApiError::invalid(
+            "update is disabled for modes other than 'database': this member takes the policy from policy.path; change \
+             that file and send the member SIGHUP, or set policy.mode to database",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// What [`set`] shows.
+pub(crate) fn in_force(api: &Api, warnings: Vec<String>) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
+    let state = api.latest();
+    let version = state.policy().ok_or_else(ApiError::no_policy)?;
+    let reply = Policy { policy: version.text.to_string(), updated_at: Some(version.set_at) };
+    Ok(Reply(WithWarnings { reply, warnings }))
+}

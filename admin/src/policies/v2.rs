@@ -1,0 +1,172 @@
+//! The policy, with an ETag against concurrent changes.
+
+use api::Empty;
+use axum::{
+    Extension, Json as Reply,
+    extract::{FromRequest, Request},
+    http::{HeaderMap, HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use policy::hujson;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+use state_machine::{Command, ObjectKind, Refusal, State};
+
+use super::{
+    document::PolicyDocument,
+    v1::{judge, refuse_in_file_mode},
+};
+use crate::{
+    Api,
+    auth::Caller,
+    openapi::{Input, Output, Signature},
+    request::{Query, Shared, Text, refuse_query},
+    status::ApiError,
+};
+
+/// The policy when none was set: every node reaches every other.
+const DEFAULT_POLICY: &str = "{\n\t\"acls\": [{\"action\": \"accept\", \"src\": [\"*\"], \"dst\": [\"*:*\"]}]\n}\n";
+
+/// Its value in `If-Match`.
+const DEFAULT_ETAG: &str = "ts-default";
+
+const HUJSON: &str = "application/hujson";
+
+/// A policy as its text, in JSON or HuJSON.
+pub struct PolicyText(String);
+
+impl<S: Sync> FromRequest<S> for PolicyText {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
+        refuse_query(request.uri())?;
+        Text::from_request(request, state).await.map(|Text(text)| PolicyText(text))
+    }
+}
+
+impl Input for PolicyText {
+    fn describe(signature: &mut Signature<'_>) {
+        signature.body::<PolicyDocument>("application/json", false);
+        signature.body::<String>(HUJSON, false);
+    }
+}
+
+/// The current policy with its ETag.
+pub struct PolicyReply(Response);
+
+impl IntoResponse for PolicyReply {
+    fn into_response(self) -> Response {
+        self.0
+    }
+}
+
+impl Output for PolicyReply {
+    fn describe(signature: &mut Signature<'_>) {
+        signature.reply::<PolicyDocument>(StatusCode::OK, "application/json");
+        signature.reply::<String>(StatusCode::OK, HUJSON);
+    }
+}
+
+fn text(state: &State) -> &str {
+    state.policy().map_or(DEFAULT_POLICY, |version| &version.text)
+}
+
+fn etag(text: &str) -> String {
+    hex::encode(Sha256::digest(text))
+}
+
+fn written(state: &State, as_hujson: bool) -> Result<PolicyReply, ApiError> {
+    let text = text(state);
+    let tag = HeaderValue::from_str(&format!("\"{}\"", etag(text))).expect("digits in quotes");
+    let (kind, body) = match as_hujson {
+        true => (HUJSON, text.to_owned()),
+        false => {
+            ("application/json", hujson::standardize(text).map_err(|error| ApiError::internal(error.to_string()))?)
+        }
+    };
+    Ok(PolicyReply(
+        ([(header::CONTENT_TYPE, HeaderValue::from_static(kind)), (header::ETAG, tag)], body).into_response(),
+    ))
+}
+
+fn says(headers: &HeaderMap, name: header::HeaderName) -> bool {
+    headers.get(name).and_then(|value| value.to_str().ok()).is_some_and(|value| value.contains("hujson"))
+}
+
+/// `GET acl`: JSON, or the original text for `application/hujson`.
+pub async fn show(Shared(api): Shared<Api>, headers: HeaderMap, query: Query) -> Result<PolicyReply, ApiError> {
+    written(&*api.read(&query).await?, says(&headers, header::ACCEPT))
+}
+
+/// `POST acl`; with `If-Match` only over what the caller has seen.
+pub async fn set(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    headers: HeaderMap,
+    PolicyText(requested): PolicyText,
+) -> Result<PolicyReply, ApiError> {
+    // A provider sends nothing for the default (`reset_acl_on_destroy`).
+    let requested = if requested.trim().is_empty() { DEFAULT_POLICY.to_owned() } else { requested };
+    refuse_in_file_mode(&api)?;
+    let state = api.current().await?;
+    let over = state.policy().map_or(0, |version| version.number);
+    let seen = headers.get(header::IF_MATCH).and_then(|value| value.to_str().ok()).map(|tag| tag.trim_matches('"'));
+    let fits = match seen {
+        None | Some("") => true,
+        // Also after a reset, so that what was destroyed can be created again.
+        Some(DEFAULT_ETAG) => text(&state) == DEFAULT_POLICY,
+        Some(tag) => tag == etag(text(&state)),
+    };
+    // The first try of a repeated request has changed it.
+    if !fits && !caller.request.as_ref().is_some_and(|request| request.was_applied(&state)) {
+        return Err(Refusal::Changed { what: ObjectKind::Policy }.into());
+    }
+    judge(&requested, &state)?;
+    let (text, author) = (requested.into(), caller.by.clone());
+    let command = match seen {
+        // The policy may change before the command is applied; apply checks the ETag again.
+        Some(_) => Command::ReplacePolicy { over, text, author },
+        None => Command::SetPolicy { text, author },
+    };
+    api.propose(&caller, command).await?;
+    let as_hujson = says(&headers, header::ACCEPT)
+        || (!headers.contains_key(header::ACCEPT) && says(&headers, header::CONTENT_TYPE));
+    written(&api.latest(), as_hujson)
+}
+
+/// Empty if the policy is valid.
+#[derive(Default, Serialize, JsonSchema)]
+#[schemars(rename = "PolicyValidation")]
+pub struct Validation {
+    /// What is wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<[Empty; 0]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<u16>,
+}
+
+/// `POST acl/validate`: a policy, or a list of tests for the one in force.
+pub async fn validate(
+    Shared(api): Shared<Api>,
+    PolicyText(request): PolicyText,
+) -> Result<Reply<Validation>, ApiError> {
+    let state = api.current().await?;
+    let judged = match hujson::parse(&request).ok().filter(Value::is_array) {
+        Some(tests) => {
+            let mut now = hujson::parse(text(&state)).map_err(|error| ApiError::internal(error.to_string()))?;
+            now["tests"] = tests;
+            judge(&now.to_string(), &state)
+        }
+        None => judge(&request, &state),
+    };
+    let invalid = |error: ApiError| Validation {
+        message: Some(error.message().to_owned()),
+        data: Some([]),
+        status: Some(StatusCode::BAD_REQUEST.as_u16()),
+    };
+    Ok(Reply(judged.err().map(invalid).unwrap_or_default()))
+}

@@ -1,0 +1,28 @@
+//! Settings that all members share: DNS, and those of the tailnet.
+
+mod dns;
+mod tailnet;
+
+use crate::{
+    access::{
+        Scope::{Dns, Settings},
+        read, write,
+    },
+    route::{Route, routes},
+};
+
+pub(crate) const ROUTES: &[Route] = routes! {
+    GET "/api/v2/tailnet/{tailnet}/dns/nameservers" => dns::nameservers, read(Dns), "V2GetNameservers", "List the name servers";
+    POST "/api/v2/tailnet/{tailnet}/dns/nameservers" => dns::set_nameservers, write(Dns), "V2SetNameservers", "Set the name servers";
+    GET "/api/v2/tailnet/{tailnet}/dns/searchpaths" => dns::search_paths, read(Dns), "V2GetSearchPaths", "List the search domains";
+    POST "/api/v2/tailnet/{tailnet}/dns/searchpaths" => dns::set_search_paths, write(Dns), "V2SetSearchPaths", "Set the search domains";
+    GET "/api/v2/tailnet/{tailnet}/dns/split-dns" => dns::split, read(Dns), "V2GetSplitDns", "List the split DNS domains and their name servers";
+    PUT "/api/v2/tailnet/{tailnet}/dns/split-dns" => dns::set_split, write(Dns), "V2SetSplitDns", "Replace all split DNS domains";
+    PATCH "/api/v2/tailnet/{tailnet}/dns/split-dns" => dns::change_split, write(Dns), "V2ChangeSplitDns", "Change some split DNS domains; null removes one";
+    GET "/api/v2/tailnet/{tailnet}/dns/preferences" => dns::preferences, read(Dns), "V2GetDnsPreferences", "Show whether MagicDNS is enabled";
+    POST "/api/v2/tailnet/{tailnet}/dns/preferences" => dns::set_preferences, write(Dns), "V2SetDnsPreferences", "Enable or disable MagicDNS";
+    GET "/api/v2/tailnet/{tailnet}/dns/configuration" => dns::configuration, read(Dns), "V2GetDns", "Show the whole DNS configuration";
+    POST "/api/v2/tailnet/{tailnet}/dns/configuration" => dns::set_configuration, write(Dns), "V2SetDns", "Replace the whole DNS configuration";
+    GET "/api/v2/tailnet/{tailnet}/settings" => tailnet::show, read(Settings), "V2GetSettings", "Show the settings of the tailnet";
+    PATCH "/api/v2/tailnet/{tailnet}/settings" => tailnet::change, write(Settings), "V2ChangeSettings", "Change settings, as far as a cluster has them";
+};

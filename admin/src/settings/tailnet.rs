@@ -1,0 +1,120 @@
+//! Settings of the tailnet, as far as a cluster has them.
+
+use std::borrow::Cow;
+
+use axum::{Extension, Json as Reply};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use state_machine::Settings;
+
+use super::dns::change as change_settings;
+use crate::{
+    Api,
+    auth::Caller,
+    request::{Json, Query, Shared},
+    status::ApiError,
+};
+
+const DAY_SECS: u64 = 24 * 3600;
+
+/// Longer than anybody needs: a hundred years.
+const DAYS_MAX: u64 = 36_500;
+
+/// What can be changed here.
+const KEY_DAYS: &str = "devicesKeyDurationDays";
+const APPROVAL: &str = "devicesApprovalOn";
+const AUTO_UPDATES: &str = "devicesAutoUpdatesOn";
+
+/// The settings of the tailnet. Those that a cluster lacks are always off.
+#[derive(Default, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TailnetSettings {
+    acls_externally_managed_on: bool,
+    acls_external_link: &'static str,
+    devices_approval_on: bool,
+    devices_auto_updates_on: bool,
+    /// 0: node keys do not expire.
+    devices_key_duration_days: u64,
+    users_approval_on: bool,
+    users_role_allowed_to_join_external_tailnets: &'static str,
+    network_flow_logging_on: bool,
+    regional_routing_on: bool,
+    posture_identity_collection_on: bool,
+    /// Follows `cert_dns` in the configuration.
+    https_enabled: bool,
+}
+
+fn view(settings: &Settings) -> TailnetSettings {
+    TailnetSettings {
+        devices_approval_on: settings.node_approval,
+        devices_auto_updates_on: settings.auto_update.unwrap_or(false),
+        devices_key_duration_days: settings.node_expiry_secs / DAY_SECS,
+        users_role_allowed_to_join_external_tailnets: "none",
+        https_enabled: !settings.node_certificates.is_off(),
+        ..TailnetSettings::default()
+    }
+}
+
+/// Some fields of [`TailnetSettings`]; each may be null.
+#[derive(Deserialize)]
+pub struct SettingsChange(Map<String, Value>);
+
+impl JsonSchema for SettingsChange {
+    fn schema_name() -> Cow<'static, str> {
+        "SettingsChange".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let mut properties = TailnetSettings::json_schema(generator).to_value()["properties"].take();
+        for property in properties.as_object_mut().into_iter().flat_map(Map::values_mut) {
+            property["type"] = json!([property["type"], "null"]);
+        }
+        json_schema!({ "type": "object", "properties": properties, "additionalProperties": false })
+    }
+}
+
+/// `GET settings`.
+pub async fn show(Shared(api): Shared<Api>, query: Query) -> Result<Reply<TailnetSettings>, ApiError> {
+    Ok(Reply(view(api.read(&query).await?.settings())))
+}
+
+/// `PATCH settings`: what is `null` or says what is so already stays; what a cluster has not cannot be turned on.
+pub async fn change(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(SettingsChange(request)): Json<SettingsChange>,
+) -> Result<Reply<TailnetSettings>, ApiError> {
+    let now = json!(view(api.current().await?.settings()));
+    let (mut days, mut approval, mut updates) = (None, None, None);
+    for (name, value) in request.iter().filter(|(_, value)| !value.is_null()) {
+        let flag = || value.as_bool().ok_or_else(|| ApiError::invalid(format!("{name} is true or false")));
+        match now.get(name) {
+            None => return Err(ApiError::invalid(format!("no such setting: {name:?}"))),
+            Some(is) if is == value => {}
+            Some(_) if name == KEY_DAYS => {
+                let wished = value.as_u64().filter(|days| *days <= DAYS_MAX);
+                let why = || {
+                    ApiError::invalid(format!("{KEY_DAYS} is a whole number up to {DAYS_MAX}; 0: keys do not expire"))
+                };
+                days = Some(wished.ok_or_else(why)?);
+            }
+            Some(_) if name == APPROVAL => approval = Some(flag()?),
+            Some(_) if name == AUTO_UPDATES => updates = Some(flag()?),
+            Some(is) => {
+                return Err(ApiError::not_implemented(format!("{name} is {is} here and cannot be changed")));
+            }
+        }
+    }
+    let edit = |settings: &mut Settings| {
+        settings.node_expiry_secs = days.map_or(settings.node_expiry_secs, |days| days * DAY_SECS);
+        settings.node_approval = approval.unwrap_or(settings.node_approval);
+        settings.auto_update = updates.or(settings.auto_update);
+        Ok(())
+    };
+    let settings = match days.is_some() || approval.is_some() || updates.is_some() {
+        true => change_settings(&api, &caller, edit).await?,
+        false => (**api.latest().settings()).clone(),
+    };
+    Ok(Reply(view(&settings)))
+}

@@ -1,0 +1,211 @@
+//! `/api/v1/user`: the owners of nodes.
+
+use std::sync::Arc;
+
+use api::{
+    Empty,
+    types::{Managed, OneUser, User, Users, WithWarnings},
+};
+use axum::{Extension, Json as Reply};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use state_machine::{Command, Outcome, Role, State, UserId, codes};
+
+use crate::{
+    Api,
+    auth::Caller,
+    policies::warnings::new_policy_warnings,
+    request::{Json, Path, Query, Shared},
+    status::ApiError,
+    users::roles::{program_keys, still_valid},
+};
+
+/// The owner consoles show for nodes that belong to their tags (Headscale's id for it).
+const TAGGED_DEVICES: u64 = 2_147_455_555;
+
+/// A user as the wire shows it.
+pub(crate) fn view(user: &state_machine::User) -> User {
+    // Users from a login provider may come without a name; consoles need something to show.
+    let name = [&user.name, &user.email, &user.provider_id].into_iter().find(|text| !text.is_empty()).cloned();
+    User {
+        id: user.id.0,
+        name: name.unwrap_or_else(|| user.id.to_string()),
+        created_at: Some(user.created_at),
+        display_name: user.display_name.clone(),
+        email: user.email.clone(),
+        provider_id: user.provider_id.clone(),
+        // Headscale leaves it empty for users made by hand.
+        provider: if user.provider_id.is_empty() { String::new() } else { user.provider.clone() },
+        profile_pic_url: user.profile_pic_url.clone(),
+        role: user.role,
+        role_from_provider: user.role_from_provider,
+        manages: (user.role == Role::DelegatedAdmin).then(|| Managed {
+            users: user.delegation.users.iter().map(ToString::to_string).collect(),
+            tags: user.delegation.tags.iter().cloned().collect(),
+        }),
+        suspended: user.suspended,
+    }
+}
+
+/// The owner of tagged nodes.
+pub(crate) fn tagged_devices() -> User {
+    User { id: TAGGED_DEVICES, name: "tagged-devices".into(), display_name: "Tagged Devices".into(), ..User::default() }
+}
+
+/// Finds a user by id, name or email; a number is always an id. A text that matches several users is an error, because
+/// the caller would change the wrong one.
+pub(crate) fn find<'a>(state: &'a State, text: &str) -> Result<&'a state_machine::User, ApiError> {
+    if let Some(user) = text.parse().ok().and_then(|id| state.user(UserId(id))) {
+        return Ok(user);
+    }
+    let is_called = |user: &&Arc<state_machine::User>| !text.is_empty() && (user.name == text || user.email == text);
+    let mut found: Vec<&Arc<state_machine::User>> = state.users().values().filter(is_called).collect();
+    // As the policy compares names; the exact spelling still tells apart users from before that was checked.
+    if found.is_empty() {
+        found.extend(state.users_called(text));
+    }
+    match found[..] {
+        [user] => Ok(user),
+        [] => Err(ApiError::not_found(format!("user not found: {text:?}; see: hsraft users list"))),
+        _ => {
+            let named = |user: &&Arc<state_machine::User>| format!("{} ({})", user.id, view(user).name);
+            let which: Vec<String> = found.iter().map(named).collect();
+            let message = format!("{text:?} matches several users; choose one by id: {}", which.join(", "));
+            Err(ApiError::unfit(&codes::AMBIGUOUS, message))
+        }
+    }
+}
+
+/// The first filter that is given counts.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct UserFilter {
+    pub name: Option<String>,
+    pub email: Option<String>,
+    /// 0 means any, as Headscale's command line sends it.
+    pub id: u64,
+}
+
+/// `GET /user`.
+pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<UserFilter>) -> Result<Reply<Users>, ApiError> {
+    let state = api.read(&query).await?;
+    let users = state.users().values().map(|user| view(user));
+    let users: Vec<User> = match (&query.name, &query.email) {
+        (Some(name), _) => users.filter(|user| user.name == *name).collect(),
+        (_, Some(email)) => users.filter(|user| user.email == *email).collect(),
+        _ => users.filter(|user| query.id == 0 || user.id == query.id).collect(),
+    };
+    Ok(Reply(Users { users }))
+}
+
+/// `GET /user/{id}`, which Headscale had until 0.23.
+pub(crate) async fn one(
+    Shared(api): Shared<Api>,
+    Path(name): Path<String>,
+    query: Query,
+) -> Result<Reply<OneUser>, ApiError> {
+    let state = api.read(&query).await?;
+    Ok(Reply(OneUser { user: view(find(&state, &name)?) }))
+}
+
+/// What a new user is called.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct CreateUserRequest {
+    pub name: String,
+    pub display_name: String,
+    pub email: String,
+    pub picture_url: String,
+}
+
+/// `POST /user`.
+pub(crate) async fn create(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(request): Json<CreateUserRequest>,
+) -> Result<Reply<WithWarnings<OneUser>>, ApiError> {
+    if !request.picture_url.is_empty() && url::Url::parse(&request.picture_url).is_err() {
+        return Err(ApiError::invalid(format!("invalid picture URL: {:?}", request.picture_url)));
+    }
+    let command = Command::CreateUser {
+        name: request.name,
+        display_name: request.display_name,
+        email: request.email,
+        profile_pic_url: request.picture_url,
+    };
+    let id = match api.propose(&caller, command).await? {
+        Outcome::User(id) => id,
+        other => return Err(ApiError::unexpected(other)),
+    };
+    let state = api.latest();
+    let Reply(reply) = reply(&state, id)?;
+    let older = state.users_called(&reply.user.email).find(|older| older.id < id);
+    let warning =
+        older.map(|older| format!("{} has this mail address too; in the policy it means that user", older.name));
+    Ok(Reply(WithWarnings { reply, warnings: warning.into_iter().collect() }))
+}
+
+/// `POST /user/{id}/rename/{name}`.
+pub(crate) async fn rename(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path((id, name)): Path<(String, String)>,
+) -> Result<Reply<WithWarnings<OneUser>>, ApiError> {
+    let before = api.current().await?;
+    let user = find(&before, &id)?.id;
+    api.propose(&caller, Command::RenameUser { user, name }).await?;
+    let after = api.latest();
+    let Reply(reply) = reply(&after, user)?;
+    Ok(Reply(WithWarnings { reply, warnings: new_policy_warnings(&before, &after) }))
+}
+
+/// `DELETE /user/{id}`.
+pub(crate) async fn delete(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
+    let before = api.current().await?;
+    let user = find(&before, &id)?.id;
+    api.propose(&caller, Command::DeleteUser { user }).await?;
+    let after = api.latest();
+    let mut warnings = new_policy_warnings(&before, &after);
+    warnings.extend(still_valid(&program_keys(&after, |creator, _| creator.user == Some(user)), "this user"));
+    if before.user(user).is_some_and(|user| !user.provider_id.is_empty()) {
+        warnings.push("this person can sign in again as a new user; hsraft users suspend keeps a person out".into());
+    }
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings }))
+}
+
+pub(crate) fn reply(state: &State, id: UserId) -> Result<Reply<OneUser>, ApiError> {
+    let user = state.user(id).ok_or_else(|| ApiError::not_found(format!("user {id} was deleted in the meantime")))?;
+    Ok(Reply(OneUser { user: view(user) }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{backend::Backend, fake_cluster::FakeCluster};
+
+    #[test]
+    fn a_word_that_means_several_people_means_nobody() {
+        let cluster = FakeCluster::new();
+        for (name, email) in
+            [("ann", "z@example.com"), ("zoe", "z@example.com"), ("bob@example.com", ""), ("bob", "bob@example.com")]
+        {
+            let [name, email] = [name, email].map(str::to_owned);
+            let user = Command::CreateUser { name, display_name: String::new(), email, profile_pic_url: String::new() };
+            cluster.apply(user).unwrap();
+        }
+        let state = cluster.latest();
+        for (text, ids) in
+            [("z@example.com", ["1 (ann)", "2 (zoe)"]), ("bob@example.com", ["3 (bob@example.com)", "4 (bob)"])]
+        {
+            let refused = find(&state, text).unwrap_err();
+            assert_eq!(refused.hsr().number, codes::AMBIGUOUS.number);
+            assert!(ids.iter().all(|id| refused.message().contains(id)), "{}", refused.message());
+        }
+        assert_eq!(["zoe", "4", "bob"].map(|text| find(&state, text).unwrap().id.0), [2, 4, 4]);
+        assert!(["", "carol", "9"].iter().all(|text| find(&state, text).is_err()));
+    }
+}

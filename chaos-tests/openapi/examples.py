@@ -1,0 +1,213 @@
+"""One successful call of every operation. Generated requests seldom name an object that exists."""
+
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from typing import Any
+
+from client import Client
+
+# These succeed only with a pending SSH connection, or with a member that serves TLS.
+NEEDS_CLIENT = {"AuthApprove", "ApproveSshCheck", "RejectSshCheck", "GiveCertificate"}
+
+POLICY = {
+    "groups": {"group:ops": ["ann@"]},
+    "hosts": {"office": "10.0.0.0/24"},
+    "tagOwners": {"tag:web": ["group:ops"], "tag:db": []},
+    "acls": [{"action": "accept", "proto": "tcp", "src": ["ann@"], "dst": ["tag:web:443", "office:*"]}],
+    "grants": [{"src": ["tag:web"], "dst": ["ann@"], "ip": ["22"], "app": {"example.com/cap/a": [{"b": 1}]}}],
+    "ssh": [{"action": "check", "src": ["ann@"], "dst": ["tag:web"], "users": ["root"], "checkPeriod": "1h"}],
+    "nodeAttrs": [{"target": ["*"], "attr": ["drive:share"]}],
+    "autoApprovers": {"routes": {"10.1.0.0/16": ["tag:web"]}, "exitNode": ["tag:web"]},
+    "tests": [{"src": "ann@", "accept": ["tag:web:443"]}],
+    "sshTests": [{"src": "ann@", "dst": ["tag:web"], "check": ["root"]}],
+}
+FUTURE = "2099-01-01T00:00:00Z"
+
+
+def call_every_operation(api: Client) -> None:
+    for part in (users, policy, nodes, devices, questions, keys, settings, reports, webhooks, drills, cluster):
+        part(api)
+
+
+def users(api: Client) -> None:
+    api.call("CreateUser", body={"name": "ann", "email": "ann@example.com"})
+    api.call("CreateUser", body={"name": "ann"}, status=409)
+    for name in ("bob", "temporary"):
+        api.call("CreateUser", body={"name": name})
+    api.call("RenameUser", "temporary", "leaving")
+    api.call("DeleteUser", "leaving")
+    api.call("V2SetUserRole", "bob", body={"role": "auditor"})
+    api.call("SetUserRole", "bob", body={"role": "delegated-admin", "users": ["ann"], "tags": ["tag:web"]})
+    api.call("SetUserRanges", "bob", body={"ranges": ["100.64.8.0/24"]})
+    api.call("SuspendUser", "bob", body={"expireKeys": True})
+    api.call("RestoreUser", "bob")
+    for operation in ("V2SuspendUser", "V2RestoreUser", "V2GetUser", "GetUser"):
+        api.call(operation, "bob")
+    api.call("V2GetUser", "nobody", status=404)
+    api.call("ListUsers")
+    api.call("ListUserRanges")
+    api.call("V2ListUsers", "-")
+
+
+def policy(api: Client) -> None:
+    text = {"policy": json.dumps(POLICY)}
+    api.call("V2SetPolicy", "-", body=POLICY)
+    api.call("SetPolicy", body={"policy": "{}"})
+    api.call("RollBackPolicy")
+    api.call("CheckPolicy", body=text)
+    api.call("CheckPolicyHere", body=text)
+    api.call("GetPolicy")
+    api.call("PolicyHistory", text=True)
+    api.call("V2GetPolicy", "-")
+    api.call("V2ValidatePolicy", "-", body=POLICY)
+    assert api.call("V2ValidatePolicy", "-", body={"acls": [{}]})["message"]
+
+
+def begin_login(api: Client, name: str) -> str:
+    key = f"hskey-authreq-{name:x<24}"
+    api.call("DebugCreateNode", body={"user": "ann", "key": key, "name": name, "routes": ["10.0.0.0/24"]})
+    return key
+
+
+def nodes(api: Client) -> None:
+    api.call("RegisterNode", user="ann", key=begin_login(api, "laptop"))
+    for name in ("web", "old", "older", "device"):
+        api.call("AuthRegister", body={"user": "ann", "authId": begin_login(api, name)})
+    api.call("AuthReject", body={"authId": begin_login(api, "stranger")})
+    begin_login(api, "pending")
+    api.call("ListLogins")
+    api.call("SetTags", "web", body={"tags": ["tag:web"]})
+    api.call("SetApprovedRoutes", "web", body={"routes": ["10.0.0.0/24"]})
+    api.call("ExpireNode", "laptop", body={"expiry": FUTURE})
+    api.call("SetNodeNote", "laptop", body={"note": "a note"})
+    api.call("SetNodeAddresses", "laptop", body={"addresses": ["100.64.9.9"]})
+    api.call("RenameNode", "old", "moved")
+    api.call("MoveNode", "moved", body={"user": "bob"})
+    api.call("SetNodeApproval", "moved", body={"approved": False})
+    api.call("DeleteNode", "older")
+    api.call("BackfillNodeIPs", confirmed=True)
+    changed = api.call("ChangeNodes", body={"nodes": ["laptop", "missing"], "change": {"expiry": "never"}})
+    api.call("ChangeNodes", body={"restore": changed["before"]})
+    assert api.call("ListNodes", limit=2)["next"]
+    api.call("FindNodes", facets=True, sort="owner")
+    for operation in ("GetNode", "ShowNode"):
+        api.call(operation, "web")
+    for operation in ("ListWaitingNodes", "ListRoutes", "DiscoverNodes", "ListSshChecks"):
+        api.call(operation)
+
+
+def devices(api: Client) -> None:
+    api.call("V2AuthorizeDevice", "device", body={"authorized": True})
+    api.call("V2SetDeviceAddress", "device", body={"ipv4": "100.64.9.10"})
+    api.call("V2SetDeviceKey", "device", body={"keyExpiryDisabled": False})
+    api.call("V2SetDeviceRoutes", "device", body={"routes": ["10.0.0.0/24"]})
+    api.call("V2TagDevice", "device", body={"tags": ["tag:db"]})
+    api.call("V2ListDevices", "-", fields="all")
+    for operation in ("V2GetDevice", "V2GetDeviceRoutes", "V2GetDeviceAttributes", "V2ExpireDevice"):
+        api.call(operation, "device")
+    api.call("V2RenameDevice", "device", body={"name": "renamed"})
+    api.call("V2DeleteDevice", "renamed")
+    api.call("V2ListServices", "-")
+
+
+def questions(api: Client) -> None:
+    api.call("ExplainAccess", src="laptop", dst="web:443")
+    api.call("NodeReach", node="web")
+    api.call("PolicyImpact", body={"policy": '{"acls": []}'})
+
+
+def keys(api: Client) -> None:
+    for operation in ("ExpirePreAuthKey", "DeletePreAuthKey"):
+        key = api.call("CreatePreAuthKey", body={"user": "ann", "expiration": FUTURE})["preAuthKey"]
+        api.call(operation, id=key["id"])
+    api.call("ListPreAuthKeys")
+    key = api.call("CreateApiKey", body={"role": "personal", "user": "bob"})["apiKey"]
+    client = api.call("V2CreateKey", "-", body={"keyType": "client", "scopes": ["auth_keys"], "tags": ["tag:web"]})
+    api.call("CreateAccessToken", body={"client_secret": client["key"]})
+    api.call("CreateAccessToken", body={"grant_type": "password"}, status=400)
+    api.call("V2ChangeKey", "-", client["id"], body={"scopes": ["dns"]})
+    auth_key = api.call("V2CreateKey", "-", body={"capabilities": {"devices": {"create": {"tags": ["tag:web"]}}}})
+    api.call("V2GetKey", "-", auth_key["id"])
+    api.call("V2ListKeys", "-", all=True)
+    api.call("ListApiKeys")
+    api.call("V2DeleteKey", "-", auth_key["id"])
+    api.call("ExpireApiKey", body={"prefix": key})
+    api.call("DeleteApiKey", key)
+    own, api.key = api.key, api.call("OpenSession")["token"]
+    api.call("RenewSession")
+    api.call("CloseSession")
+    api.key = "hskey-api-invalid"
+    api.call("OpenSession", status=401)
+    api.key = own
+
+
+def settings(api: Client) -> None:
+    resolvers = [{"address": "192.0.2.53", "useWithExitNode": True}]
+    values: dict[str, Any] = {
+        "Nameservers": {"dns": ["192.0.2.53"]},
+        "SearchPaths": {"searchPaths": ["example.com"]},
+        "SplitDns": {"corp.example.com": ["192.0.2.53"]},
+        "DnsPreferences": {"magicDNS": True},
+        "Dns": {"nameservers": resolvers, "splitDNS": {"corp.example.com": resolvers}},
+    }
+    for name, value in values.items():
+        api.call(f"V2Set{name}", "-", body=value)
+        api.call(f"V2Get{name}", "-")
+    api.call("V2ChangeSplitDns", "-", body={"corp.example.com": None})
+    api.call("V2ChangeSettings", "-", body={"devicesKeyDurationDays": 30, "devicesApprovalOn": None})
+    api.call("V2GetSettings", "-")
+
+
+def reports(api: Client) -> None:
+    for operation in "Health ClusterStatus ListMembers ListRelays ListAudit DiscoverMembers ImportStatus".split():
+        api.call(operation)
+    api.call("Import", body=api.call("Export")["rows"])
+    for after, wanted in ((0, {"change", "online", "status", "waiting"}), (2**40, {"reset"})):
+        for name in api.events(after):
+            wanted.discard(name)
+            if not wanted:
+                break
+
+
+class Receiver(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response_only(204)
+        self.end_headers()
+
+
+def webhooks(api: Client) -> None:
+    with HTTPServer(("127.0.0.1", 0), Receiver) as receiver:
+        threading.Thread(target=receiver.serve_forever, daemon=True).start()
+        webhook = api.call("CreateWebhook", body={"url": f"http://127.0.0.1:{receiver.server_port}/"})
+        api.call("ListWebhooks")
+        api.call("TestWebhook", webhook["id"])
+        api.call("DeleteWebhook", webhook["id"])
+        receiver.shutdown()
+
+
+def drills(api: Client) -> None:
+    api.call("BeginDrill", body={"id": "example", "forSecs": 60})
+    api.call("InjectFault", "example", body={"kind": "slow-disk", "delayMs": 1, "forMs": 30_000})
+    api.call("DrillStatus", hash=True)
+    api.call("HealFaults", "example")
+    api.call("EndDrill", "example")
+    api.call("StopDrill")
+
+
+def cluster(api: Client) -> None:
+    api.call("CreateJoinToken", body={"role": "learner", "from": ["192.0.2.0/24"]})
+    api.call("RevokeJoinToken", api.call("ListJoinTokens")["tokens"][-1]["id"])
+    api.call("ConfirmRecoveryKey", body=api.call("CreateRecoveryKey"))
+    for operation in "BeginScrub SaveBackup CompareStates UpgradeStatus FinalizeUpgrade ScrubStatus".split():
+        api.call(operation)
+    for operation in "RenewCertificate ResealSecrets RotateSealingKey ListCertificates".split():
+        api.call(operation)
+    api.call("TransferLeader", body={"to": "hs1"})
+    api.call("SetMemberDraining", "hs3", body={"draining": True})
+    api.call("SetMemberRole", "hs3", body={"role": "learner"})
+    # Generated requests cannot remove the last member, and so cannot end the run.
+    for name in ("hs3", "hs2"):
+        api.call("RemoveMember", name)
+    api.call("RotateAuthority")
