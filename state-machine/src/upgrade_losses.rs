@@ -1,6 +1,6 @@
 //! Who loses access when the cluster is raised to this program's feature level.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use policy::{Policy, UserRole};
 
@@ -38,8 +38,12 @@ impl State {
                 let oldest = after.users_called(name).next().map_or(row.id, |user| user.id);
                 losses.push(UpgradeLoss::Name { user: row.id, name: name.clone(), oldest });
             }
-            for node in after.nodes_of_user(row.id) {
-                let lost = node.claimed_tags.iter().filter(|tag| !policy.may_own_tag(&will_be, tag));
+            let mut is_lost = BTreeMap::new();
+            for node in self.nodes_of_user(row.id) {
+                let lost = node.tags.intersection(&node.hostinfo.request_tags).filter(|tag| {
+                    let loses = || policy.may_own_tag(&was, tag) && !policy.may_own_tag(&will_be, tag);
+                    *is_lost.entry(*tag).or_insert_with(loses)
+                });
                 let tags: Vec<String> = lost.cloned().collect();
                 if !tags.is_empty() {
                     losses.push(UpgradeLoss::NodeTags { node: node.id, tags });

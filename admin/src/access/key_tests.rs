@@ -65,7 +65,8 @@ async fn the_audit_log_names_the_user_behind_a_key() {
 async fn a_token_has_only_the_scopes_and_tags_that_were_requested() {
     let sample = Sample::new().await;
     let client = json!({ "keyType": "client", "scopes": ["auth_keys", "dns"], "tags": ["tag:stage", "tag:prod"] });
-    let secret = sample.done("POST", KEYS, client).await["key"].as_str().unwrap().to_owned();
+    let client = sample.done("POST", KEYS, client).await;
+    let secret = client["key"].as_str().unwrap();
     let token = async |query: &str, body: String| {
         sample.send("nobody", Request::post(format!("/api/v2/oauth/token{query}")), body.into()).await
     };
@@ -83,8 +84,14 @@ async fn a_token_has_only_the_scopes_and_tags_that_were_requested() {
         }
     }
     for more in ["tags=tag:operator", "scopes=dns"] {
-        assert_eq!(token("", format!("{form}&{more}")).await.0, 400, "{more}");
+        let (status, reply) = token("", format!("{form}&{more}")).await;
+        assert_eq!((status, &reply["error"]), (400, &json!("invalid_request")), "{more}");
     }
+    // A token ends when its client loses the tag.
+    let (_, reply) = token("", format!("{form}&tags=tag:stage&resource=any")).await;
+    let path = format!("{KEYS}/{}", client["id"].as_str().unwrap());
+    sample.done("PUT", &path, json!({ "scopes": ["auth_keys"], "tags": ["tag:prod"] })).await;
+    assert_eq!(sample.ask(reply["access_token"].as_str().unwrap(), "GET", KEYS, json!({})).await.0, 401);
 }
 
 #[tokio::test]

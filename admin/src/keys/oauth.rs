@@ -79,9 +79,13 @@ struct TokenRequest {
     client_secret: String,
     /// Some of the client's scopes, separated by spaces; by default all.
     scope: String,
-    /// Some of the client's tags, separated by spaces; by default all.
+    /// Some of the tags that the client may use, separated by spaces; by default all.
     tags: String,
-    /// Some libraries always send it. A token is good for this cluster only.
+    /// Ignored: a token is good for this cluster only.
+    #[serde(rename = "resource")]
+    #[schemars(with = "String")]
+    _resource: IgnoredAny,
+    /// Ignored, like `resource`.
     #[serde(rename = "audience")]
     #[schemars(with = "String")]
     _audience: IgnoredAny,
@@ -98,11 +102,7 @@ impl<S: Sync> FromRequest<S> for TokenRequest {
         let mut fields = pairs(request.uri().query().unwrap_or_default());
         let Text(body) = Text::from_request(request, state).await?;
         fields.extend(if body.trim_start().starts_with('{') { parsed(body.as_bytes(), false)? } else { pairs(&body) });
-        let request: TokenRequest = from_pairs(&fields)?;
-        match request.unknown.keys().next() {
-            Some(name) => Err(not_understood("field", name)),
-            None => Ok(request),
-        }
+        from_pairs(&fields)
     }
 }
 
@@ -179,6 +179,9 @@ async fn token(
     RemoteAddress(from): RemoteAddress,
     request: TokenRequest,
 ) -> Result<(NoStore, Reply<AccessToken>), TokenError> {
+    if let Some(name) = request.unknown.keys().next() {
+        return Err(TokenError::bad_request("invalid_request", not_understood("field", name).message()));
+    }
     if !matches!(request.grant_type.as_str(), "" | "client_credentials") {
         let why = "only grant_type client_credentials is supported";
         return Err(TokenError::bad_request("unsupported_grant_type", why));
@@ -202,7 +205,7 @@ async fn token(
         return Err(TokenError::bad_request("unauthorized_client", why));
     }
     let scopes = granted_scopes(&request.scope, &key, &caller.rights)?;
-    let tags = granted_tags(&request.tags, &key, &scopes)?;
+    let tags = granted_tags(&api, &request.tags, &key, &scopes)?;
     let scope = scopes.iter().cloned().collect::<Vec<_>>().join(" ");
     let claims = Claims { k: key.prefix.clone(), e: api.now().after(LIFE).0, s: scopes, t: tags };
     let access_token = made(&api, &key, &claims);
@@ -223,16 +226,27 @@ fn granted_scopes(wanted: &str, key: &ApiKey, rights: &Rights) -> Result<BTreeSe
     Ok(if wanted.is_empty() { scopes_of(key, rights) } else { wanted })
 }
 
-fn granted_tags(wanted: &str, key: &ApiKey, scopes: &BTreeSet<String>) -> Result<BTreeSet<String>, TokenError> {
+fn granted_tags(
+    api: &Api,
+    wanted: &str,
+    key: &ApiKey,
+    scopes: &BTreeSet<String>,
+) -> Result<BTreeSet<String>, TokenError> {
     let invalid = |why: String| Err(TokenError::bad_request("invalid_request", why));
     let wanted: BTreeSet<String> = words(wanted).map(str::to_owned).collect();
     if !wanted.is_empty() && scopes.contains("all") {
         return invalid("tags: a token with the scope all may use every tag; ask for fewer scopes".into());
     }
-    match wanted.difference(&key.tags).next() {
+    match wanted.iter().find(|tag| !may_use_tag(api, key, tag)) {
         Some(beyond) => invalid(format!("tags: this client does not have {beyond:?}")),
         None => Ok(wanted),
     }
+}
+
+/// Whether the client has the tag, or one that owns it.
+fn may_use_tag(api: &Api, key: &ApiKey, tag: &String) -> bool {
+    let owners: Vec<String> = key.tags.iter().cloned().collect();
+    key.tags.contains(tag) || api.backend.latest().policy_in_force().is_some_and(|it| it.tags_may_own_tag(&owners, tag))
 }
 
 /// All that a key may do, as scopes.
@@ -277,8 +291,11 @@ pub(crate) async fn prove(api: &Api, text: &str, from: Option<IpAddr>, path: &st
     };
     // A client never has more than its key, whatever the token says.
     let mut rights = rights.limited_to(&Rights::of_scopes(&claims.s));
-    if let Some(tags) = rights.client_tags.as_mut().filter(|_| !claims.t.is_empty()) {
-        tags.retain(|tag| claims.t.contains(tag));
+    if !claims.t.is_empty() {
+        if !claims.t.iter().all(|tag| may_use_tag(api, &key, tag)) {
+            return Err(AuthError::InvalidKey);
+        }
+        rights.client_tags = Some(claims.t);
     }
     Ok(Caller::with_key(by, &key, rights))
 }

@@ -4,7 +4,7 @@ use api::Empty;
 use axum::{
     Extension, Json as Reply,
     extract::{FromRequest, Request},
-    http::{HeaderMap, HeaderValue, StatusCode, header},
+    http::{HeaderMap, HeaderValue, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
 use policy::hujson;
@@ -41,7 +41,6 @@ impl<S: Sync> FromRequest<S> for PolicyText {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
-        refuse_query(request.uri())?;
         Text::from_request(request, state).await.map(|Text(text)| PolicyText(text))
     }
 }
@@ -105,8 +104,10 @@ pub async fn set(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     headers: HeaderMap,
+    uri: Uri,
     PolicyText(requested): PolicyText,
 ) -> Result<PolicyReply, ApiError> {
+    refuse_query(&uri)?;
     // A provider sends nothing for the default (`reset_acl_on_destroy`).
     let requested = if requested.trim().is_empty() { DEFAULT_POLICY.to_owned() } else { requested };
     refuse_in_file_mode(&api)?;

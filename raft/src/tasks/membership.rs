@@ -518,10 +518,11 @@ impl MemberCore {
                 sleep(POLL_INTERVAL).await;
             }
         }
+        // Before a transfer: after one, this member has no view of the others for a while.
+        self.demote_if_needed(id, by).await?;
         if self.leadership.borrow().leader == Some(id) {
             self.transfer_leader(None).await?;
         }
-        self.demote_if_needed(id, by).await?;
         world::failpoint!("member.remove.before");
         let applied = self.propose(self.new_request(), by, Command::RemoveMember { id }).await?;
         world::failpoint!("member.remove.after");

@@ -269,6 +269,9 @@ async fn a_cluster_shrinks_to_one_member() {
         voters(&one, 2).await;
         let (leaving, staying) = if leader_leaves { (&one, &two) } else { (&two, &one) };
         one.remove_member(leaving.me(), false, "test").await.unwrap();
+        // A real member would have stopped by now, so it must have lost its vote before.
+        let row = staying.confirm().await.unwrap().member(leaving.me()).unwrap().clone();
+        assert_eq!((row.role, row.state), (MemberRole::Learner, MemberState::Removed));
         voters(staying, 1).await;
         write(staying, "ann").await;
     }

@@ -62,7 +62,7 @@ impl State {
         }
         let last = self.tables.audit.get_max().map(|(_, row)| row.clone());
         let (number, hash) = last.map_or((1, [0; 32]), |row| (row.number + 1, row.hash));
-        let text = self.audit_text(number, before, entry, changes);
+        let text = self.audit_text(number, entry, changes);
         let row = AuditRow { number, hash: AuditRow::chain(&hash, &text), text: text.into() };
         self.tables.audit.insert(number, Arc::new(row));
         let keep = usize::try_from(self.settings().audit_rows).unwrap_or(usize::MAX).max(1);
@@ -73,7 +73,7 @@ impl State {
         }
     }
 
-    fn audit_text(&self, number: u64, before: &Tables, entry: &LogEntry, mut changes: Vec<Json>) -> String {
+    fn audit_text(&self, number: u64, entry: &LogEntry, mut changes: Vec<Json>) -> String {
         let (by, from) = actor(&entry.by);
         let left_out = changes.len().saturating_sub(CHANGES_MAX) as u64;
         changes.truncate(CHANGES_MAX);
@@ -86,7 +86,7 @@ impl State {
             ("what", Json::Text(command_name(&entry.command))),
             ("changes", Json::List(changes)),
         ];
-        if let Some(user) = person_behind(before, by).filter(|_| self.has(Feature::KeyCreators)) {
+        if let Some(user) = person_behind(self, by) {
             fields.push(("user", Json::Text(user.name.clone())));
         }
         if left_out > 0 {
@@ -97,10 +97,10 @@ impl State {
 }
 
 /// The user who created the caller's key, or else the one for whom it acts.
-fn person_behind<'a>(tables: &'a Tables, by: &str) -> Option<&'a Arc<User>> {
+fn person_behind<'a>(state: &'a State, by: &str) -> Option<&'a Arc<User>> {
     let prefix = by.strip_prefix("api key ").or(by.strip_prefix("oauth client "))?;
-    let key = tables.api_keys.values().find(|key| key.prefix == prefix)?;
-    tables.users.get(&key.creator.as_ref().and_then(|creator| creator.user).or(key.user)?)
+    let key = state.api_key_by_prefix(prefix).filter(|_| state.has(Feature::KeyCreators))?;
+    state.user(key.creator.as_ref().and_then(|creator| creator.user).or(key.user)?)
 }
 
 /// The caller and its address: `api key ab12… from 192.0.2.7`. Callers on the member itself have no address.

@@ -282,15 +282,15 @@ impl State {
         if let Some(has) = active.map(|member| member.feature_level).min().filter(|lowest| *lowest < level) {
             return Err(Refusal::ProgramTooOld { has, needs: level });
         }
+        if !self.has(Feature::TagsFromOneSource) && level >= Feature::TagsFromOneSource.level() {
+            self.record_claimed_tags();
+        }
         self.enter_level(level);
         Ok(Outcome::Done)
     }
 
     pub(crate) fn enter_level(&mut self, level: u32) {
         let had_roles = self.has(Feature::UserRoles);
-        if !self.has(Feature::TagsFromOneSource) && level >= Feature::TagsFromOneSource.level() {
-            self.record_claimed_tags();
-        }
         self.cluster_mut().feature_level = level;
         if !had_roles
             && self.has(Feature::UserRoles)
