@@ -76,9 +76,27 @@ pub fn run_member(cli: Cli, join: Option<JoinArgs>, address: Option<(String, Add
         ..begun
     };
     let reloader = Reloader { cli: &cli, values: config.values, log };
+    let (metrics_address, data_dir) = (options.metrics_listen, options.data_dir.clone());
     let code = threads.main.block_on(run(options, config.shared, join.as_ref(), reloader));
     threads.end();
+    if let (exit::INTEGRITY, Some(address)) = (code, metrics_address) {
+        report_quarantine(address, &data_dir);
+    }
     code
+}
+
+/// On a runtime of its own: the member's have ended, so nothing else is served. A signal ends the wait.
+fn report_quarantine(address: std::net::SocketAddr, data_dir: &std::path::Path) {
+    let Ok(runtime) = Builder::new_current_thread().enable_all().build() else { return };
+    runtime.block_on(async {
+        let Ok(mut signals) = Signals::install() else { return };
+        let world = world::real::world();
+        tokio::select! { biased;
+            _ = signals.terminate.recv() => {}
+            _ = signals.interrupt.recv() => {}
+            () = node::quarantine_notice::serve(address, data_dir, &world) => {}
+        }
+    });
 }
 
 /// What a member of the file becomes when it shall join.

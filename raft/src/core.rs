@@ -266,20 +266,11 @@ impl MemberCore {
         let metrics = &self.metrics;
         metrics.election_timeout.set(self.dialer.timing().election_min().as_secs_f64());
         metrics.term.set(status.term as i64);
-        metrics.leader.set(status.leader.map_or(0, |leader| leader.0 as i64));
-        metrics.is_leader.set(i64::from(status.role == Role::Leader));
         metrics.applied.set(status.applied.unwrap_or(0) as i64);
         metrics.last_log.set(status.last_log.unwrap_or(0) as i64);
         metrics.voters.set(status.voters.len() as i64);
         metrics.learners.set(status.learners.len() as i64);
         metrics.lag_max.set(status.members.values().map(|progress| progress.lag).max().unwrap_or(0) as i64);
-        metrics.voters_silent.set(match status.role {
-            Role::Leader => {
-                let silent = |voter: &&MemberId| **voter != self.me && !status.heard_within(**voter, SILENT);
-                status.voters.iter().filter(silent).count() as i64
-            }
-            _ => 0,
-        });
         metrics.clock_behind.set(self.health.clock_behind_ms().unwrap_or(0));
         metrics.changes_halted.set(i64::from(self.halted.borrow().is_some()));
         metrics.level_possible.set(self.health.able().map_or(0, |(level, _)| i64::from(level)));
@@ -315,6 +306,3 @@ pub fn durable_index(status: &RaftStatus, member: MemberId) -> u64 {
     let matched = status.members.get(&member).and_then(|progress| progress.matched).unwrap_or_default();
     matched.min(status.committed.unwrap_or_default())
 }
-
-/// Silence that counts as an outage (as in `hsraft members`).
-const SILENT: Duration = Duration::from_secs(5);

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Files beside the database: of the log, the checks, and the relay.
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     identity::SEALING_KEY_FILE,
     identity::SEALING_KEY_NEXT_FILE,
     identity::JOINING_KEY_FILE,
@@ -26,6 +26,7 @@ const FILES: [&str; 10] = [
     "reserve",
     "backup.trial",
     "ready.probe",
+    "metrics.scraped",
     QUARANTINE_FILE,
 ];
 const FOLDERS: [&str; 3] = ["db", "snapshots", restart::FOLDER];

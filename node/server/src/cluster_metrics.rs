@@ -1,12 +1,22 @@
 //! Metrics of the cluster's health and of the links to the other members: the same figures as `hsraft status`.
 
+use std::time::Duration;
+
 use prometheus::{GaugeVec, IntGauge, Opts, Registry};
 use raft::Cluster;
+use state_machine::MemberId;
+
+/// Silence that counts as an outage (as in `hsraft members`).
+const SILENT: Duration = Duration::from_secs(5);
 
 pub struct ClusterMetrics {
     can_commit: IntGauge,
     healthy: IntGauge,
     failures_tolerated: IntGauge,
+    leader: IntGauge,
+    is_leader: IntGauge,
+    voters_silent: IntGauge,
+    users_suspended: IntGauge,
     round_trip: GaugeVec,
     throughput: GaugeVec,
     silence: GaugeVec,
@@ -29,6 +39,13 @@ impl ClusterMetrics {
                 "hsraft_cluster_failures_tolerated",
                 "How many more voters can fail; -1 without a quorum, or while that is not known",
             )?,
+            leader: gauge("hsraft_raft_leader", "Id of the leading member; 0 while this member has no quorum")?,
+            is_leader: gauge("hsraft_raft_is_leader", "1 while this member leads and has a quorum")?,
+            voters_silent: gauge(
+                "hsraft_raft_voters_silent",
+                "Voters that have not answered this member for five seconds; 0 at a follower that has a quorum",
+            )?,
+            users_suspended: gauge("hsraft_users_suspended", "Users that are suspended")?,
             round_trip: per_member("hsraft_member_round_trip_seconds", "Round trip from this member to another")?,
             throughput: per_member(
                 "hsraft_member_throughput_bytes_per_second",
@@ -44,7 +61,18 @@ impl ClusterMetrics {
         self.can_commit.set(verdict.can_commit().into());
         self.healthy.set(verdict.is_healthy().into());
         self.failures_tolerated.set(verdict.can_lose.map_or(-1, |count| count as i64));
-        let (state, links) = (cluster.latest(), cluster.links());
+        let (state, status, links) = (cluster.latest(), cluster.status(), cluster.links());
+        // Raft remembers the last leader, also when that has long been down or cut off.
+        let leader = status.leader.filter(|_| verdict.can_commit());
+        self.leader.set(leader.map_or(0, |leader| leader.0 as i64));
+        self.is_leader.set((leader == Some(status.me)).into());
+        let is_silent = |voter: &&MemberId| match leader {
+            _ if **voter == status.me => false,
+            Some(leader) => leader == status.me && !status.heard_within(**voter, SILENT),
+            None => links.get(*voter).is_none_or(|link| Duration::from_millis(link.silent_ms) >= SILENT),
+        };
+        self.voters_silent.set(status.voters.iter().filter(is_silent).count() as i64);
+        self.users_suspended.set(state.users().values().filter(|user| user.suspended).count() as i64);
         for metric in [&self.round_trip, &self.throughput, &self.silence] {
             metric.reset();
         }

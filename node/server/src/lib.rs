@@ -11,6 +11,7 @@
 //! | `preflight.rs` | checks disk and processor before a member is created |
 //! | `public_address.rs` | the address of this member for the others and for clients |
 //! | `wellness.rs` | health checks behind `/readyz` |
+//! | `quarantine_notice.rs` | the last scrape of a quarantined member |
 //! | `reload.rs` | what SIGHUP takes over |
 //! | `fetch.rs` | small HTTP requests |
 //! | `acme.rs` | certificates from an ACME server |
@@ -52,6 +53,7 @@ pub mod preflight;
 mod presence;
 pub mod proxy;
 pub mod public_address;
+pub mod quarantine_notice;
 mod relay;
 pub mod reload;
 mod server;

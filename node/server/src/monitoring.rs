@@ -21,6 +21,7 @@ use crate::{
     },
     node_metrics,
     observe::{self, Metrics},
+    quarantine_notice,
 };
 
 /// Linearizable reads that take longer count as failed.
@@ -29,6 +30,8 @@ const READ_INDEX_MAX: Duration = Duration::from_millis(500);
 const APPLY_LAG_MAX: u64 = 5_000;
 /// What is written to see whether the disk takes anything.
 const PROBE: &str = "ready.probe";
+/// Prometheus' text format.
+pub(crate) const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 
 /// The service behind the metrics port.
 pub struct MonitoringService {
@@ -87,16 +90,10 @@ impl MonitoringService {
                 // The tailnet is counted when somebody looks, not whenever it moves.
                 self.metrics.count(&self.cluster.latest());
                 self.cluster_metrics.update(&self.cluster);
-                let text = observe::render(&self.registry);
-                with_type(StatusCode::OK, "text/plain; version=0.0.4", text.into())
+                quarantine_notice::remember_scrape(request, &self.data_dir, &self.world);
+                with_type(StatusCode::OK, METRICS_TYPE, observe::render(&self.registry).into())
             }
-            "/metrics/nodes" => {
-                let atlas = self.atlas.borrow().clone();
-                match node_metrics::render(&self.cluster.latest(), &atlas) {
-                    Ok(text) => with_type(StatusCode::OK, "text/plain; version=0.0.4", text.into()),
-                    Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
-                }
-            }
+            "/metrics/nodes" => self.nodes(request.uri().query().unwrap_or_default()),
             // Answering is enough, unless the engine has stopped: a full disk or a missing quorum are no reason for a
             // restart.
             "/livez" => match self.engine() {
@@ -114,6 +111,22 @@ impl MonitoringService {
                     ),
                 ),
             },
+        }
+    }
+
+    fn nodes(&self, query: &str) -> ControlResponse {
+        let quorum = self.cluster.quorum();
+        let leads = quorum.can_commit() && self.cluster.leader() == Some(self.cluster.me());
+        let only = url::form_urlencoded::parse(query.as_bytes()).find(|(key, _)| key == "only");
+        match only.as_ref().map(|(_, value)| value.as_ref()) {
+            Some("leader") if !leads => return with_type(StatusCode::OK, METRICS_TYPE, "".into()),
+            Some("leader") | None => {}
+            Some(_) => return text(StatusCode::BAD_REQUEST, "unknown value of only; write only=leader\n"),
+        }
+        let atlas = self.atlas.borrow().clone();
+        match node_metrics::render(&self.cluster.latest(), &atlas, quorum) {
+            Ok(page) => with_type(StatusCode::OK, METRICS_TYPE, page.into()),
+            Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
         }
     }
 

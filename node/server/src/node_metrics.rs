@@ -1,12 +1,13 @@
 //! `/metrics/nodes`: a few series for each node, under the names exporters and alert rules have for them.
 //!
-//! Apart from `/metrics`, because ten thousand nodes are a hundred thousand series: who wants them scrapes this path too,
-//! at one member.
+//! Apart from `/metrics`, because ten thousand nodes are a hundred thousand series: who wants them scrapes this path too.
+//! With `?only=leader` all members can be scraped: the others answer with an empty page, so nothing is counted twice.
 
 use std::collections::BTreeMap;
 
 use netmap::Atlas;
-use prometheus::{GaugeVec, Opts, Registry};
+use prometheus::{GaugeVec, IntGauge, Opts, Registry};
+use raft::Quorum;
 use state_machine::{Node, NodeId, State};
 
 use crate::observe;
@@ -15,7 +16,7 @@ use crate::observe;
 const STAGES: [&str; 8] = ["prod", "production", "staging", "stage", "test", "testing", "dev", "development"];
 
 /// All of them in Prometheus' text form. A node that the atlas does not know yet has no peer count.
-pub fn render(state: &State, atlas: &Atlas) -> Result<String, prometheus::Error> {
+pub fn render(state: &State, atlas: &Atlas, quorum: Quorum) -> Result<String, prometheus::Error> {
     let registry = Registry::new();
     let gauges = |name: &str, help: &str, labels: &[&str]| {
         let metric = GaugeVec::new(Opts::new(name, help), labels)?;
@@ -37,6 +38,12 @@ pub fn render(state: &State, atlas: &Atlas) -> Result<String, prometheus::Error>
     let up = gauges("tailscale_up", "1 while the node is online.", &["hostname", "user", "env"])?;
     let peers = gauges("tailscale_peer_count", "Peers in the node's network map.", &["hostname", "user", "env"])?;
     let warnings = gauges("hsraft_node_warnings", "Problems that the client reports of its machine.", &node)?;
+    let current = IntGauge::new(
+        "hsraft_node_metrics_current",
+        "1 if this page is from a member with a quorum; 0: it may be old.",
+    )?;
+    registry.register(Box::new(current.clone()))?;
+    current.set(quorum.can_commit().into());
 
     let peer_counts = count_peers(atlas);
     let mut primary = BTreeMap::new();
@@ -159,8 +166,11 @@ mod tests {
             let stamp = ApplyContext { at: Timestamp(1_800_000_000_000), revision: Revision(index as u64 + 1) };
             state.apply(stamp, command).unwrap();
         }
-        let text = render(&state, &Atlas::draw(&std::sync::Arc::new(state.clone()))).unwrap();
+        let atlas = Atlas::draw(&std::sync::Arc::new(state.clone()));
+        assert!(render(&state, &atlas, Quorum::LeaderAlone).unwrap().contains("\nhsraft_node_metrics_current 0\n"));
+        let text = render(&state, &atlas, Quorum::Available).unwrap();
         for line in [
+            "hsraft_node_metrics_current 1",
             "tailscale_up{env=\"prod\",hostname=\"web\",user=\"tagged-devices\"} 1",
             "tailscale_peer_count{env=\"prod\",hostname=\"web\",user=\"tagged-devices\"} 1",
             "hsraft_node_warnings{id=\"1\",name=\"web\"} 0",
