@@ -1,15 +1,19 @@
-"""A real tailscaled that can reach its peers only through relays."""
+"""A real tailscaled on a host of its own."""
 
 import json
 import os
 import shlex
 import shutil
-from contextlib import ExitStack
+import signal
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
 from lab import Lab
 from machine import Machine, printed_line
+from network import SERVER_NAME
 from system import ScenarioError, attempt, end, run, start, wait_until
 
 LOGIN_SECS = 60
@@ -26,56 +30,106 @@ RELAY_ONLY = """table inet relay_only {
 
 
 class Client:
-    def __init__(self, lab: Lab, number: int, near: Machine, logs: Path, cleanup: ExitStack) -> None:
+    def __init__(
+        self, lab: Lab, number: int, near: Machine | None, logs: Path, cleanup: ExitStack, relay_only: bool = True
+    ) -> None:
+        """Without `near` it is at a site of its own."""
         self.name = f"c{number}"
-        self.host = lab.network.add_host(self.name, FIRST_HOST_NUMBER + number, near.host.site, cleanup)
+        host_number = FIRST_HOST_NUMBER + number
+        self.host = lab.network.add_host(self.name, host_number, near.host.site if near else host_number, cleanup)
         self._in_namespace = ("ip", "netns", "exec", self.host.namespace)
-        run(*self._in_namespace, "nft", "-f", "-", stdin=RELAY_ONLY)
+        if relay_only:
+            self.run("nft", "-f", "-", stdin=RELAY_ONLY)
 
-        folder = lab.folder / self.name
-        (folder / "etc").mkdir(parents=True)
-        cleanup.callback(shutil.rmtree, folder)
-        (folder / "etc/resolv.conf").write_text(f"nameserver {lab.network.gateway}\n")
-        (folder / "etc/passwd").write_text("root:x:0:0::/:\n")
-        socket = folder / "socket"
-        self._tailscale = (*self._in_namespace, str(lab.options.tailscale_folder / "tailscale"), f"--socket={socket}")
+        self._lab = lab
+        self._log = logs / f"{self.name}.log"
+        self._folder = lab.folder / self.name
+        self._socket = self._folder / "socket"
+        self._tailscale = (*self._in_namespace, lab.options.tailscale_folder / "tailscale", f"--socket={self._socket}")
+        (self._folder / "etc").mkdir(parents=True)
+        cleanup.callback(shutil.rmtree, self._folder)
+        (self._folder / "etc/resolv.conf").write_text(f"nameserver {lab.network.gateway}\n")
+        (self._folder / "etc/passwd").write_text("root:x:0:0::/:\n")
+        self._daemon: subprocess.Popen[bytes] | None = None
+        cleanup.callback(self._stop)
+        self.restart()
 
+    def restart(self, state_of: "Client | None" = None) -> None:
+        """Kills the daemon and starts it again, if wanted with a copy of another client's state file."""
+        self._stop()
+        if state_of is not None:
+            shutil.copy(state_of._folder / "tailscaled.state", self._folder)
         environment = [
             f"PATH={os.environ['PATH']}",
-            f"SSL_CERT_FILE={lab.authority}",
-            f"TS_LOGS_DIR={folder}",
+            f"SSL_CERT_FILE={self._lab.authority}",
+            f"TS_LOGS_DIR={self._folder}",
             "TS_NO_LOGS_NO_SUPPORT=true",
             "TS_DISABLE_PORTMAPPER=true",
             "TS_DEBUG_FIREWALL_MODE=nftables",
         ]
         # With an /etc and a /run of its own, it can neither use nor change this system's DNS.
         with_own_folders = 'mount --bind "$0" /etc && mount -t tmpfs none /run && exec "$@"'
-        daemon = start(
+        self._daemon = start(
             *(*self._in_namespace, "env", "-i", *environment),
-            *("unshare", "--mount", "sh", "-c", with_own_folders, folder / "etc"),
-            *(lab.options.tailscale_folder / "tailscaled", f"--socket={socket}", f"--statedir={folder}"),
-            log=logs / f"{self.name}.log",
+            *("unshare", "--mount", "sh", "-c", with_own_folders, self._folder / "etc"),
+            *(self._lab.options.tailscale_folder / "tailscaled", f"--socket={self._socket}"),
+            f"--statedir={self._folder}",
+            log=self._log,
         )
-        cleanup.callback(end, daemon)
-        wait_until(f"{self.name} runs", lambda: None if socket.exists() else "it has no socket", 30, every_secs=0.05)
+        wait_until(f"{self.name} runs", lambda: None if self._socket.exists() else "no socket", 30, every_secs=0.05)
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Meanwhile the daemon does nothing, while its kernel still acknowledges packets."""
+        assert self._daemon is not None
+        self._daemon.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._daemon.send_signal(signal.SIGCONT)
+
+    def resolve_to(self, members: Sequence[Machine]) -> None:
+        """Fixes the order of the server's addresses, as the client's DNS cache does for ten minutes.
+
+        That cache skips private addresses like the lab's, and the lab's DNS rotates its answers.
+        """
+        (self._folder / "etc/hosts").write_text("".join(f"{m.host.address} {SERVER_NAME}\n" for m in members))
 
     def log_in(self, member: Machine) -> None:
         """Creates a key at the member and types the line that is printed with it."""
-        line = printed_line(member.run("hsraft preauthkeys create --user alice"), "tailscale up")
-        options = (f"--hostname={self.name}", "--accept-dns=false", "--netfilter-mode=off", f"--timeout={LOGIN_SECS}s")
-        result = attempt(*self._tailscale, *shlex.split(line)[1:], *options)
+        result = self.attempt_login(new_login_line(member, "--user alice"))
         if result.returncode != 0:
             raise ScenarioError(f"{self.name} cannot log in:\n{result.stdout}")
 
+    def attempt_login(self, line: str, *flags: str, within_secs: int = LOGIN_SECS) -> subprocess.CompletedProcess[str]:
+        options = (f"--hostname={self.name}", "--accept-dns=false", "--netfilter-mode=off", f"--timeout={within_secs}s")
+        return attempt(*self._tailscale, *shlex.split(line)[1:], *options, *flags)
+
+    def tailscale(self, *arguments: str) -> str:
+        return run(*self._tailscale, *arguments)
+
+    def run(self, *command: str, stdin: str = "") -> str:
+        """Runs a command in the network of its host."""
+        return run(*self._in_namespace, *command, stdin=stdin)
+
+    def status(self) -> Any:
+        return json.loads(self.tailscale("status", "--json"))
+
     def tailnet_address(self) -> str:
-        return str(self._own_status()["TailscaleIPs"][0])
+        return str(self.status()["Self"]["TailscaleIPs"][0])
 
     def home_relay(self) -> str:
         """The region code, which is the name of a member; empty until it has chosen one."""
-        return str(self._own_status()["Relay"])
+        return str(self.status()["Self"]["Relay"])
 
     def reaches(self, address: str, within_secs: int) -> bool:
         return attempt(*self._in_namespace, "ping", "-qc1", f"-w{within_secs}", address).returncode == 0
 
-    def _own_status(self) -> Any:
-        return json.loads(run(*self._tailscale, "status", "--json", "--peers=false"))["Self"]
+    def _stop(self) -> None:
+        if self._daemon is not None:
+            end(self._daemon)
+        self._socket.unlink(missing_ok=True)
+
+
+def new_login_line(member: Machine, key_options: str) -> str:
+    return printed_line(member.run(f"hsraft preauthkeys create {key_options}"), "tailscale up")

@@ -1,5 +1,6 @@
 """One machine of machines.sh, and the member on it."""
 
+import http.client
 import os
 import shlex
 import shutil
@@ -13,12 +14,13 @@ from typing import Any
 
 from admin_api import AdminConnection
 from network import Host
-from system import ScenarioError, attempt, run
+from system import ScenarioError, attempt, inside, run
 
 CONFIG = "/etc/hsraft/config.yaml"
 DATA = "/var/lib/hsraft"
 SOCKET = "/run/hsraft/hsraft.sock"
 SERVICE_ENVIRONMENT = "/etc/default/hsraft"
+METRICS_PORT = 9090
 
 
 class MachinesScript:
@@ -106,6 +108,13 @@ class Machine:
     def status(self) -> Any:
         """What `hsraft status` shows, without the cost of a process."""
         return self.get("/cluster/status")
+
+    def metric(self, name: str) -> float:
+        """The sum over its labels; 0 when it is not exported."""
+        with inside(self.host.namespace), closing(http.client.HTTPConnection("127.0.0.1", METRICS_PORT, 10)) as server:
+            server.request("GET", "/metrics")
+            lines = server.getresponse().read().decode().splitlines()
+        return sum(float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{")))
 
     def member_process_id(self) -> int:
         with closing(self.connect()) as connection:

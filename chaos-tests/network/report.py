@@ -43,6 +43,9 @@ class Results:
     def count(self, what: str, value: int, goal: int | None = None) -> None:
         self._add(Measurement(self.scenario, what, value, "", goal))
 
+    def rate(self, what: str, value: float, unit: str, goal: float | None = None) -> None:
+        self._add(Measurement(self.scenario, what, value, unit, goal))
+
     def _add(self, measurement: Measurement) -> None:
         self.measurements.append(measurement)
         verdict = "  MISSED" if measurement.misses_goal else ""

@@ -23,18 +23,39 @@ from types import FrameType
 from admin_api import ApiError
 from lab import Lab, Options
 from report import Results, render
-from scenarios import bad_address, create, failover, health, learned_address, round_trip, slow_links, upgrade
+from scenarios import (
+    bad_address,
+    client_cost,
+    create,
+    failover,
+    health,
+    learned_address,
+    lost_member,
+    lost_quorum,
+    round_trip,
+    routers,
+    slow_links,
+    upgrade,
+)
 from scenarios.context import Context
+from scenarios.tailnet import VARIANTS, in_all_variants
 from system import ScenarioError
 
 # The longest come first, so that parallel jobs end at about the same time.
 SCENARIOS: dict[str, Callable[[Context], None]] = {
+    **in_all_variants("vanished-host", lost_member.vanish),
+    **in_all_variants("subnet-router", routers.lose_primary),
+    **in_all_variants("isolated-member", lost_member.isolate),
+    **in_all_variants("idle-client", client_cost.idle),
+    **in_all_variants("exit-node", routers.lose_exit_node),
     "round-trip": round_trip.run,
     "failover": failover.lose_leader,
     "create": create.run,
     "both-limits": slow_links.run_at_both_limits,
     "partial-partition": failover.cut_leader_from_two,
     "far-member": failover.lose_near_member,
+    **in_all_variants("lost-quorum", lost_quorum.run),
+    **in_all_variants("clone", client_cost.clone),
     "bad-address": bad_address.run,
     "backup": slow_links.upload_backup,
     "relay": slow_links.fill_uplink_with_relay_traffic,
@@ -65,7 +86,7 @@ TOOLS = {
 def main() -> int:
     arguments = parse_arguments()
     options = Options(arguments.deb, arguments.old_deb, arguments.tailscale, arguments.runs)
-    names = [name for name in SCENARIOS if {name, "all"} & set(arguments.scenarios)] * arguments.repeat
+    names = [name for name in SCENARIOS if is_chosen(name, arguments.scenarios)] * arguments.repeat
     folder = Path(tempfile.mkdtemp(prefix="hsraft-network-", dir=arguments.work))
     print(f"journals, commands and the clients' logs go to {folder}/logs", flush=True)
 
@@ -79,11 +100,18 @@ def main() -> int:
     return 0 if all(results.passed for results in all_results) else 1
 
 
+def is_chosen(name: str, wanted: list[str]) -> bool:
+    """A scenario's name stands for all its variants, but `all` takes only the first."""
+    scenario, _, variant = name.partition(":")
+    return name in wanted or scenario in wanted or ("all" in wanted and variant in ("", next(iter(VARIANTS))))
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
-    choices = [*SCENARIOS, "all"]
-    add("scenarios", nargs="+", choices=choices, metavar="SCENARIO", help=", ".join(choices))
+    plain = [*dict.fromkeys(name.partition(":")[0] for name in SCENARIOS), "all"]
+    summary = f"{', '.join(plain)}; one variant is NAME:{'|'.join(VARIANTS)}"
+    add("scenarios", nargs="+", choices=sorted({*plain, *SCENARIOS}), metavar="SCENARIO", help=summary)
     add("--deb", type=existing_path, required=True, metavar="FILE", help="the package to test")
     add("--old-deb", type=existing_path, metavar="FILE", help="the package that `upgrade` and `join-older` start from")
     add("--tailscale", type=existing_path, required=True, metavar="DIR", help="has tailscaled and tailscale")

@@ -1,0 +1,95 @@
+"""Real TCP connections through the tailnet, which show what its clients do rather than what they were told."""
+
+import math
+import socket
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+
+from client import Client
+from system import inside, wait_until
+
+# Before the kernel repeats a SYN, so that an attempt tells of the moment at which it began.
+ATTEMPT_SECS = 0.95
+INTERVAL_SECS = 0.2
+BLOCKED_ATTEMPTS = 3
+
+
+@contextmanager
+def answering(client: Client, port: int) -> Iterator[None]:
+    """Meanwhile each connection to that port of the client's host is told the client's name."""
+    with inside(client.host.namespace):
+        listener = socket.create_server(("", port))
+
+    def answer() -> None:
+        # Shutting the listener down makes `accept` fail.
+        with suppress(OSError):
+            while True:
+                with listener.accept()[0] as connection, suppress(ConnectionError):
+                    connection.sendall(client.name.encode())
+
+    thread = threading.Thread(target=answer, daemon=True)
+    thread.start()
+    with listener:
+        try:
+            yield
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)
+            thread.join()
+
+
+@dataclass(frozen=True)
+class Probe:
+    source: Client
+    address: str
+    port: int
+
+    def ask(self) -> str | None:
+        """The name of the client that answers a new connection."""
+        with inside(self.source.host.namespace):
+            connection = socket.socket()
+        with connection:
+            connection.settimeout(ATTEMPT_SECS)
+            try:
+                connection.connect((self.address, self.port))
+                return connection.recv(64).decode() or None
+            except OSError:
+                return None
+
+    def expect(self, client: Client, within_secs: float = 40) -> None:
+        def obstacle() -> str | None:
+            return None if (name := self.ask()) == client.name else f"{name or 'nobody'} answers"
+
+        what = f"{self.source.name} reaches {client.name} at {self.address}:{self.port}"
+        wait_until(what, obstacle, within_secs, every_secs=0.05)
+
+    def first_answer(self, client: Client, within_secs: float) -> float:
+        """The moment at which that client first answers, or infinity. Attempts overlap, so timeouts add nothing."""
+        moments: list[float] = []
+
+        def attempt() -> None:
+            if self.ask() == client.name:
+                moments.append(time.monotonic())
+
+        deadline = time.monotonic() + within_secs
+        with ThreadPoolExecutor(max_workers=16) as pool:
+            while not moments and time.monotonic() < deadline:
+                pool.submit(attempt)
+                time.sleep(INTERVAL_SECS)
+        return min(moments, default=math.inf)
+
+    def first_blocked(self, witness: "Probe", within_secs: float) -> float:
+        """The moment from which connections fail, or infinity.
+
+        `witness` leads to an open port of the same client. Failures count only while it works, so that a broken
+        tunnel does not pass for an enforced policy.
+        """
+        deadline = time.monotonic() + within_secs
+        while (began := time.monotonic()) < deadline:
+            if all(self.ask() is None and witness.ask() is not None for _ in range(BLOCKED_ATTEMPTS)):
+                return began
+            time.sleep(INTERVAL_SECS)
+        return math.inf

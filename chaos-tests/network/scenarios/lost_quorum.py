@@ -1,0 +1,104 @@
+"""Two of three members are down. The survivor sends its clients away again and again, which must not harm them."""
+
+import itertools
+import math
+import re
+import socket
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from client import Client
+from machine import Machine
+from scenarios.tailnet import Tailnet
+from system import ScenarioError, inside
+
+OUTAGE_SECS = 150
+PINGS_PER_SEC = 5
+ROUNDS = 2
+MAP_SECS = 15
+WARNING_SECS = 10
+GIVE_UP_SECS = 40
+
+
+def run(tailnet: Tailnet) -> None:
+    """Here the victim is the one that survives."""
+    results, survivor = tailnet.context.results, tailnet.victim
+    with tailnet.fresh() as cleanup, ThreadPoolExecutor(max_workers=8) as background:
+        source, direct, rebooting = (tailnet.add_client(number, survivor) for number in (1, 2, 3))
+        # A relay that dies costs packets with or without a quorum, so these two know only the survivor's.
+        relayed = [tailnet.start_client(number, survivor, relay_only=True) for number in (4, 5)]
+        for client in relayed:
+            tailnet.network.cut(client.host, [member.host for member in tailnet.others])
+            tailnet.log_in(client, survivor)
+        paths = {"direct": (source, direct.tailnet_address()), "relayed": (relayed[0], relayed[1].tailnet_address())}
+        for path, (client, address) in paths.items():
+            if not client.reaches(address, 30):
+                raise ScenarioError(f"the {path} tunnel does not work without a fault")
+        source.tailscale("ping", "--until-direct", direct.tailnet_address())
+        tailnet.confirm([source, direct, rebooting, *relayed])
+
+        lost = {path: background.submit(_count_lost_pings, *ends) for path, ends in paths.items()}
+        rounds = background.submit(_count_closings, source, survivor)
+        warning = background.submit(_longest_warning, tailnet, relayed[0])
+        began = time.monotonic()
+        for member in tailnet.others:
+            cleanup.enter_context(member.member_killed())
+
+        reboots = tailnet.context.lab.options.runs
+        for index in range(reboots):
+            time.sleep(max(0, began + 5 + index * (OUTAGE_SECS - 20) / reboots - time.monotonic()))
+            results.seconds("until a rebooted client has its map", _time_reboot(rebooting), MAP_SECS)
+        for path, count in lost.items():
+            results.count(f"lost pings of {OUTAGE_SECS * PINGS_PER_SEC}, {path}", count.result(), goal=0)
+        results.seconds("longest health warning of a client", warning.result(), WARNING_SECS)
+        results.count(f"times the client port closes in {OUTAGE_SECS} s", rounds.result())
+        if survivor.status()["verdict"] in ("healthy", "degraded"):
+            raise ScenarioError("the survivor still has a quorum")
+        if rounds.result() < ROUNDS:
+            raise ScenarioError("the survivor does not send its clients away repeatedly")
+
+
+def _count_lost_pings(client: Client, address: str) -> int:
+    count = OUTAGE_SECS * PINGS_PER_SEC
+    # Its exit code says only whether any was answered.
+    output = client.run("sh", "-c", f"ping -q -c {count} -i {1 / PINGS_PER_SEC} {address} || true")
+    return count - int(re.findall(r"(\d+) received", output)[0])
+
+
+def _count_closings(client: Client, member: Machine) -> int:
+    refused = [False]
+    deadline = time.monotonic() + OUTAGE_SECS
+    while time.monotonic() < deadline:
+        with inside(client.host.namespace), socket.socket() as connection:
+            connection.settimeout(2)
+            refused.append(connection.connect_ex((member.host.address, 443)) != 0)
+        time.sleep(0.5)
+    return sum(after and not before for before, after in itertools.pairwise(refused))
+
+
+def _longest_warning(tailnet: Tailnet, client: Client) -> float:
+    """The longest time in which `tailscale status` shows a warning that it did not show at first."""
+    usual, seen = set(client.status()["Health"] or ()), set()
+    longest, last_clear = 0.0, time.monotonic()
+    deadline = last_clear + OUTAGE_SECS
+    while time.monotonic() < deadline:
+        if warnings := set(client.status()["Health"] or ()) - usual:
+            longest = max(longest, time.monotonic() - last_clear)
+            seen |= warnings
+        else:
+            last_clear = time.monotonic()
+        time.sleep(1)
+    tailnet.context.results.say(f"warnings of {client.name}: {sorted(seen)}; before the fault: {sorted(usual)}")
+    return longest
+
+
+def _time_reboot(client: Client) -> float:
+    began = time.monotonic()
+    client.restart()
+    while time.monotonic() < began + GIVE_UP_SECS:
+        status = client.status()
+        # Its own node is online only while a map stream is open, so a map from its disk does not count.
+        if status["Self"]["Online"] and status["Peer"]:
+            return time.monotonic() - began
+        time.sleep(0.25)
+    return math.inf
