@@ -95,6 +95,13 @@ class Client:
         """
         (self._folder / "etc/hosts").write_text("".join(f"{m.host.address} {SERVER_NAME}\n" for m in members))
 
+    def choose_relay_among(self, members: Sequence[Machine]) -> None:
+        """Drops its STUN requests to all other members. Replaces an earlier choice."""
+        addresses = ", ".join(member.host.address for member in members)
+        rule = f"udp dport 3478 ip daddr != {{ {addresses} }} drop"
+        chain = f"chain output {{ type filter hook output priority filter; {rule}; }}"
+        self.run("nft", "-f", "-", stdin=f"add table ip stun\nflush table ip stun\ntable ip stun {{\n{chain}\n}}\n")
+
     def log_in(self, member: Machine) -> None:
         """Creates a key at the member and types the line that is printed with it."""
         result = self.attempt_login(new_login_line(member, "--user alice"))

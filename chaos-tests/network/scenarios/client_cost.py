@@ -30,18 +30,18 @@ COUNTERS = """table ip control {{
     chain output {{
         type filter hook output priority filter
         ip daddr {member} meta l4proto tcp counter name sent
-        ip daddr {member} udp dport 3478 drop
     }}
 }}
 """
 
 
 def idle(tailnet: Tailnet) -> None:
-    """The only client of a tailnet. It gets no STUN from its member, so its relay's packets go to another one."""
+    """The only client of a tailnet. Its relay is at another member, whose packets are not counted."""
     results = tailnet.context.results
     with tailnet.fresh():
         client = tailnet.start_client(1, tailnet.victim)
         client.run("nft", "-f", "-", stdin=COUNTERS.format(member=tailnet.victim.host.address))
+        client.choose_relay_among(tailnet.others)
         tailnet.log_in(client, tailnet.victim)
         time.sleep(SETTLE_SECS)
         if client.home_relay() in ("", tailnet.victim.name):

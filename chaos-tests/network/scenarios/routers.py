@@ -46,11 +46,12 @@ def lose_primary(tailnet: Tailnet) -> None:
             measure("router vanishes", routers, began)
         with _two_routers(tailnet) as routers, routers.primary.frozen():
             measure("router freezes", routers, time.monotonic())
-        with _two_routers(tailnet) as routers:
-            began = time.monotonic()
-            tailnet.network.isolate(tailnet.victim.host)
-            tailnet.network.isolate(routers.primary.host)
-            measure("router and its member vanish", routers, began)
+        for what, relay_at_victim in (("router and its member vanish", False), ("also the standby's relay", True)):
+            with _two_routers(tailnet, relay_at_victim) as routers:
+                began = time.monotonic()
+                tailnet.network.isolate(tailnet.victim.host)
+                tailnet.network.isolate(routers.primary.host)
+                measure(what, routers, began)
     with _two_routers(tailnet) as routers:
         _flap(tailnet, routers)
 
@@ -67,7 +68,8 @@ def lose_exit_node(tailnet: Tailnet) -> None:
             offer("tag:c2", "tag:c3")
             exits = {}
             for number, member in enumerate(tailnet.others, start=2):
-                router = _add_router(tailnet, number, member, ON_INTERNET, "--advertise-exit-node", cleanup)
+                router = _start_router(tailnet, number, member, ON_INTERNET, cleanup)
+                tailnet.log_in(router, member, "--advertise-exit-node")
                 tailnet.write("POST", f"/node/{tailnet.node(router)['id']}/tags", {"tags": [f"tag:{router.name}"]})
                 _approve(tailnet, router, "0.0.0.0/0", "::/0")
                 exits[router.name] = router
@@ -91,28 +93,34 @@ def lose_exit_node(tailnet: Tailnet) -> None:
 
 
 @contextmanager
-def _two_routers(tailnet: Tailnet) -> Iterator[Routers]:
+def _two_routers(tailnet: Tailnet, relay_at_victim: bool = False) -> Iterator[Routers]:
+    """The viewer has not talked to the standby yet, so its first handshake goes through the standby's relay."""
     with tailnet.fresh() as cleanup:
         viewer = tailnet.add_client(1, tailnet.others[0], "--accept-routes")
         probe = Probe(viewer, IN_SUBNET, PORT)
-        primary = _add_router(tailnet, 2, tailnet.victim, IN_SUBNET, f"--advertise-routes={SUBNET}", cleanup)
-        _approve(tailnet, primary, SUBNET)
-        standby = _add_router(tailnet, 3, tailnet.others[1], IN_SUBNET, f"--advertise-routes={SUBNET}", cleanup)
-        _approve(tailnet, standby, SUBNET)
+        primary = _start_router(tailnet, 2, tailnet.victim, IN_SUBNET, cleanup)
+        standby = _start_router(tailnet, 3, tailnet.others[1], IN_SUBNET, cleanup)
+        standby.choose_relay_among([tailnet.victim] if relay_at_victim else tailnet.others)
+        for router, member in ((primary, tailnet.victim), (standby, tailnet.others[1])):
+            tailnet.log_in(router, member, f"--advertise-routes={SUBNET}")
+            _approve(tailnet, router, SUBNET)
         probe.expect(primary)
         # At random, so that faults do not keep step with the members' probes.
         time.sleep(random.uniform(4, 7))
         probe.expect(primary, within_secs=2)
+        standby.choose_relay_among(tailnet.members)
+        if (standby.home_relay() == tailnet.victim.name) != relay_at_victim:
+            raise ScenarioError(f"the standby's relay is `{standby.home_relay()}`")
         tailnet.confirm([primary])
         yield Routers(primary, standby, probe)
 
 
-def _add_router(tailnet: Tailnet, number: int, at: Machine, address: str, flag: str, cleanup: ExitStack) -> Client:
+def _start_router(tailnet: Tailnet, number: int, at: Machine, address: str, cleanup: ExitStack) -> Client:
     router = tailnet.start_client(number, at)
     router.run("sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
     router.run("ip", "address", "add", f"{address}/32", "dev", "lo")
     cleanup.enter_context(answering(router, PORT))
-    return tailnet.log_in(router, at, flag)
+    return router
 
 
 def _approve(tailnet: Tailnet, router: Client, *routes: str) -> None:
