@@ -325,11 +325,13 @@ pub struct MemberStateHash {
 pub struct WebhookInfo {
     pub id: String,
     pub url: String,
-    /// Empty: all there are.
+    /// Empty: the default events.
     pub events: Vec<String>,
+    pub format: state_machine::WebhookFormat,
     #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
-    /// Entries of the audit log that were not delivered yet, including those it does not subscribe to.
+    /// What was not delivered yet: entries of the audit log, including those it does not subscribe to, and its events
+    /// of presence and key expiry.
     pub behind: u64,
 }
 
@@ -345,6 +347,7 @@ pub struct WebhookList {
 #[serde(default)]
 pub struct NewWebhook {
     pub id: String,
+    /// Empty for chat services, which have their own.
     pub secret: String,
 }
 

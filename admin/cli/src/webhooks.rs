@@ -1,5 +1,7 @@
 //! `webhooks`: URLs that are notified of changes.
 
+use std::path::PathBuf;
+
 use api::{
     client::escape,
     cluster::{NewWebhook, Tried, WebhookList as List},
@@ -7,6 +9,7 @@ use api::{
 };
 use clap::Subcommand;
 use serde_json::{Value, json};
+use state_machine::Webhook;
 
 use super::{
     context::CommandContext,
@@ -21,14 +24,21 @@ pub enum WebhookCommand {
     List,
     /// Create a webhook; prints the signing secret, only once
     #[command(
-        after_help = "Example:\n  hsraft webhooks create https://hooks.example.com/tailnet --events nodeCreated,nodeNeedsApproval"
+        after_help = "Example:\n  hsraft webhooks create https://hooks.example.com/tailnet --events nodeCreated,nodeNeedsApproval\n  hsraft webhooks create https://chat.example.com/robot --format dingtalk --secret-file robot.txt --events all"
     )]
     Create {
         url: String,
-        /// Events to send: nodeCreated, nodeNeedsApproval, nodeApproved, nodeDeleted, policyUpdate, userCreated,
-        /// userDeleted [default: all]
+        /// Events to send: all, default (nodeCreated, nodeNeedsApproval, nodeApproved, nodeDeleted, policyUpdate,
+        /// userCreated, userDeleted), nodeOffline, nodeOnline, nodeKeyExpiringInSevenDays, nodeKeyExpiringInOneDay,
+        /// nodeKeyExpired, userSuspended, userRestored
         #[arg(long, value_delimiter = ',')]
         events: Vec<String>,
+        /// Send text messages to a chat service instead of signed JSON
+        #[arg(long, value_parser = ["json", "slack", "wecom", "dingtalk", "feishu"])]
+        format: Option<String>,
+        /// File with the signing secret of a DingTalk or Feishu robot; - for standard input
+        #[arg(long, value_name = "FILE")]
+        secret_file: Option<PathBuf>,
     },
     /// Send a test event from this member and show the reply
     #[command(after_help = "Example:\n  hsraft webhooks test 0a1b2c3d")]
@@ -43,24 +53,38 @@ pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Probl
         WebhookCommand::List => {
             let reply: List = ctx.client.get("/api/v1/cluster/webhooks").await?;
             ctx.output.show_native(&reply.webhooks, || {
-                let mut table = Table::new(["ID", "URL", "Events", "Behind", "Created"]);
+                let mut table = Table::new(["ID", "URL", "Events", "Behind", "Created", "Format"]);
                 for row in &reply.webhooks {
                     table.row([
                         row.id.clone(),
                         row.url.clone(),
-                        if row.events.is_empty() { "all".into() } else { row.events.join(", ") },
+                        describe_events(&row.events),
                         row.behind.to_string(),
                         moment(row.created_at).unwrap_or_default(),
+                        row.format.to_string(),
                     ]);
                 }
                 table.render()
             })
         }
-        WebhookCommand::Create { url, events } => {
-            let request = json!({ "url": url, "events": events });
+        WebhookCommand::Create { url, events, format, secret_file } => {
+            // Older members refuse fields that they do not know, so unused ones are left out.
+            let mut request = json!({ "url": url, "events": events });
+            if let Some(format) = format {
+                request["format"] = format.into();
+            }
+            if let Some(file) = secret_file {
+                request["secret"] = super::policy::read(&file)?.trim().into();
+            }
             let new: NewWebhook = ctx.client.post("/api/v1/cluster/webhooks", request).await?;
-            ctx.output.show_native(&new, || {
-                format!("Webhook {} created. Its secret, shown only once:\n{}\n", new.id, new.secret)
+            let id = &new.id;
+            ctx.output.show_native(&new, || match new.secret.as_str() {
+                "" if events.is_empty() => format!(
+                    "Webhook {id} created, without events for offline nodes and expiring keys (--events all has \
+                     them). Try it: hsraft webhooks test {id}\n"
+                ),
+                "" => format!("Webhook {id} created. Try it: hsraft webhooks test {id}\n"),
+                secret => format!("Webhook {id} created. Its secret, shown only once:\n{secret}\n"),
             })
         }
         WebhookCommand::Test { id } => {
@@ -73,5 +97,13 @@ pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Probl
             ctx.client.delete::<Value>(&format!("/api/v1/cluster/webhooks/{}", escape(&id))).await?;
             ctx.output.done("Webhook deleted")
         }
+    }
+}
+
+fn describe_events(events: &[String]) -> String {
+    match events {
+        [] => "default".into(),
+        _ if events.iter().map(String::as_str).eq(Webhook::all_events()) => "all".into(),
+        _ => events.join(", "),
     }
 }

@@ -10,7 +10,7 @@ use api::{
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, codes};
+use state_machine::{Command, Feature, Refusal, State, Webhook, WebhookFormat, codes};
 
 use crate::{
     Api,
@@ -21,13 +21,20 @@ use crate::{
 
 /// What the secret of a webhook starts with.
 const SECRET: &str = api::secrets::WEBHOOK;
+/// DingTalk's signing secrets have 67 characters, Feishu's 22.
+const CHAT_SECRET_BYTES_MAX: usize = 256;
 
 /// Where to, and of what.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct CreateWebhookRequest {
     url: String,
+    /// Event types, `default` or `all`. Empty: `default`.
     events: BTreeSet<String>,
+    /// Absent: `json`.
+    format: Option<WebhookFormat>,
+    /// The signing secret of a DingTalk or Feishu robot, if it has one.
+    secret: Option<String>,
 }
 
 /// `GET /cluster/webhooks`. URLs may be secrets of their receivers, so this is for administrators.
@@ -35,12 +42,14 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
     // A member without a quorum may have missed that the caller's key was deleted.
     let state = if api.options.trusted { api.read(&query).await? } else { api.current().await? };
     let newest = state.audit_log().get_max().map_or(0, |(number, _)| *number);
-    let view = |row: &state_machine::Webhook| WebhookInfo {
+    let view = |row: &Webhook| WebhookInfo {
         id: row.id.clone(),
         url: row.url.clone(),
         events: row.events.iter().cloned().collect(),
+        format: row.format,
         created_at: Some(row.created_at),
-        behind: newest.saturating_sub(row.delivered),
+        behind: newest.saturating_sub(row.delivered)
+            + state.node_events().values().filter(|event| row.awaits(event)).count() as u64,
     };
     Ok(Reply(WebhookList { webhooks: state.webhooks().values().map(|row| view(row)).collect() }))
 }
@@ -51,23 +60,28 @@ pub(crate) async fn create(
     Extension(caller): Extension<Caller>,
     Json(request): StrictJson<CreateWebhookRequest>,
 ) -> Result<Reply<NewWebhook>, ApiError> {
-    url::Url::parse(&request.url).map_err(|why| ApiError::invalid(format!("{:?} is not a URL: {why}", request.url)))?;
+    let url = url::Url::parse(&request.url)
+        .map_err(|why| ApiError::invalid(format!("{:?} is not a URL: {why}", request.url)))?;
+    let format = choose_format(&url, request.format)?;
+    let events = expand_events(request.events, &*api.current().await?)?;
     let mut id = [0; 4];
     api.random(&caller, "webhook")(&mut id);
     let id = hex::encode(id);
-    let secret = format!("{SECRET}{}", key_format::letters(key_format::SECRET_LEN, &*api.options.random));
-    let sealed = api.backend.seal(&state_machine::Webhook::secret(&id), secret.as_bytes())?;
-    let webhook = state_machine::Webhook {
-        id: id.clone(),
-        url: request.url,
-        events: request.events,
-        ..state_machine::Webhook::default()
+    let secret = match request.secret {
+        Some(secret) => check_chat_secret(format, secret)?,
+        None if format.is_json() => {
+            format!("{SECRET}{}", key_format::letters(key_format::SECRET_LEN, &*api.options.random))
+        }
+        None => String::new(),
     };
+    let sealed = api.backend.seal(&Webhook::secret(&id), secret.as_bytes())?;
+    let webhook = Webhook { id: id.clone(), url: request.url, events, format, ..Webhook::default() };
     api.propose(&caller, Command::CreateWebhook { webhook, secret: sealed }).await?;
     // A repeated request shows what its first try stored.
-    let stored = api.backend.secret(&state_machine::Webhook::secret(&id));
+    let stored = api.backend.secret(&Webhook::secret(&id));
     let stored = stored.ok_or_else(|| ApiError::not_found("the webhook was deleted in the meantime"))?;
-    Ok(Reply(NewWebhook { id, secret: String::from_utf8_lossy(&stored).into_owned() }))
+    let secret = if format.is_json() { String::from_utf8_lossy(&stored).into_owned() } else { String::new() };
+    Ok(Reply(NewWebhook { id, secret }))
 }
 
 /// `POST /cluster/webhooks/{id}/test`: sent by this member, whether it leads or not; not retried and not recorded.
@@ -94,4 +108,82 @@ pub(crate) async fn delete(
 ) -> Result<Reply<Empty>, ApiError> {
     api.propose(&caller, Command::DeleteWebhook { id }).await?;
     Ok(Reply(Empty {}))
+}
+
+/// Chat services take no JSON events, and some still answer 200, so a forgotten format would go unnoticed.
+fn choose_format(url: &url::Url, format: Option<WebhookFormat>) -> Result<WebhookFormat, ApiError> {
+    if let Some(format) = format {
+        return Ok(format);
+    }
+    let needed = match url.host_str().unwrap_or_default() {
+        "hooks.slack.com" => WebhookFormat::Slack,
+        "qyapi.weixin.qq.com" => WebhookFormat::WeCom,
+        "oapi.dingtalk.com" => WebhookFormat::DingTalk,
+        "open.feishu.cn" | "open.larksuite.com" => WebhookFormat::Feishu,
+        _ => return Ok(WebhookFormat::Json),
+    };
+    Err(ApiError::invalid(format!("this URL belongs to a chat service, which needs its own format: --format {needed}")))
+}
+
+/// Replaces `all` and `default` by the names they stand for today, so that an upgrade changes no subscription.
+fn expand_events(mut events: BTreeSet<String>, state: &State) -> Result<BTreeSet<String>, ApiError> {
+    let all = Webhook::all_events();
+    if events.remove("all") {
+        events.extend(all.iter().map(|event| (*event).to_owned()));
+    }
+    if events.remove("default") && !events.is_empty() {
+        events.extend(Webhook::DEFAULT_EVENTS.map(str::to_owned));
+    }
+    let is_newer = |event: &String| all.contains(event.as_str()) && !Webhook::DEFAULT_EVENTS.contains(&event.as_str());
+    if events.iter().any(is_newer) && !state.has(Feature::WebhookAlerts) {
+        return Err(Refusal::LevelTooLow { needs: Feature::WebhookAlerts.level(), at: state.feature_level() }.into());
+    }
+    Ok(events)
+}
+
+fn check_chat_secret(format: WebhookFormat, secret: String) -> Result<String, ApiError> {
+    if !matches!(format, WebhookFormat::DingTalk | WebhookFormat::Feishu) {
+        let why = format!("the format {format} takes no signing secret, only dingtalk and feishu do: leave it out");
+        return Err(ApiError::invalid(why));
+    }
+    if !(1..=CHAT_SECRET_BYTES_MAX).contains(&secret.len()) || !secret.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(ApiError::invalid(format!(
+            "a signing secret is one word of at most {CHAT_SECRET_BYTES_MAX} ASCII characters: copy it from the \
+             robot's security settings"
+        )));
+    }
+    Ok(secret)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_url_of_a_chat_service_needs_a_format() {
+        let choose = |url: &str, format| choose_format(&url.parse().unwrap(), format);
+        let refusal = choose("https://qyapi.weixin.qq.com/x", None).unwrap_err();
+        assert!(refusal.message().contains("--format wecom"), "{}", refusal.message());
+        assert_eq!(choose("https://qyapi.weixin.qq.com/x", Some(WebhookFormat::Json)).ok(), Some(WebhookFormat::Json));
+        assert_eq!(choose("https://hooks.example.com/x", None).ok(), Some(WebhookFormat::Json));
+    }
+
+    #[test]
+    fn newer_events_wait_for_the_upgrade() {
+        let expand = |event: &str| expand_events([event.to_owned()].into(), &State::default());
+        assert_eq!(expand("default").ok(), Some(BTreeSet::new()));
+        assert!(expand("nodeCreated").is_ok());
+        for event in ["nodeOffline", "userSuspended", "all"] {
+            assert_eq!(expand(event).unwrap_err().hsr().number, codes::LEVEL_TOO_LOW.number, "{event}");
+        }
+    }
+
+    #[test]
+    fn only_dingtalk_and_feishu_take_a_secret() {
+        assert!(check_chat_secret(WebhookFormat::DingTalk, "SEC0a1b".into()).is_ok());
+        assert!(check_chat_secret(WebhookFormat::WeCom, "SEC0a1b".into()).is_err());
+        for secret in ["", "two words", &"x".repeat(257)] {
+            assert!(check_chat_secret(WebhookFormat::Feishu, secret.into()).is_err(), "{secret}");
+        }
+    }
 }

@@ -1,7 +1,10 @@
-//! Webhooks. They deliver the audit log; each stores how far it was delivered, so that another leader can continue from
-//! there.
+//! Webhooks. They deliver the audit log and node events; each stores how far both were delivered, so that another
+//! leader can continue from there.
+
+mod node_events;
 
 use crate::{
+    Feature,
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     state::State,
@@ -15,7 +18,7 @@ const URL_BYTES_MAX: usize = 2_048;
 impl State {
     pub(super) fn create_webhook(&mut self, webhook: Webhook, secret: SealedSecret) -> CommandResult {
         let refuse = |why: String| Err(invalid(ObjectKind::Webhook, why));
-        let Webhook { id, url, events, .. } = webhook;
+        let Webhook { id, url, events, format, .. } = webhook;
         if id.len() != 8 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return refuse("an id has 8 hexadecimal digits".into());
         }
@@ -30,8 +33,13 @@ impl State {
         if !host.is_some_and(|host| !host.is_empty() && !host.starts_with('/') && !host.contains(char::is_whitespace)) {
             return refuse("the URL must start with https:// or http:// and name a host".into());
         }
-        if let Some(unknown) = events.iter().find(|event| !Webhook::EVENTS.contains(&event.as_str())) {
-            let known = Webhook::EVENTS.join(", ");
+        // An older program can read a command with newer events, and refuses it with these words.
+        let known = match self.has(Feature::WebhookAlerts) {
+            true => Vec::from_iter(Webhook::all_events()),
+            false => Webhook::DEFAULT_EVENTS.to_vec(),
+        };
+        if let Some(unknown) = events.iter().find(|event| !known.contains(&event.as_str())) {
+            let known = known.join(", ");
             return refuse(format!("{unknown:?} never happens; there are {known}"));
         }
         let name = Webhook::secret(&id);
@@ -39,7 +47,8 @@ impl State {
         self.check_seal(&secret)?;
         let delivered = self.audit_log().get_max().map_or(0, |(number, _)| *number);
         self.put_secret(name, secret);
-        self.put_webhook(Webhook { id, url, events, created_at: self.now(), delivered });
+        let delivered_node_event = self.tables.cluster.last_node_event;
+        self.put_webhook(Webhook { id, url, events, created_at: self.now(), delivered, format, delivered_node_event });
         Ok(Outcome::Done)
     }
 
@@ -47,17 +56,23 @@ impl State {
         self.webhooks().get(id).ok_or_else(|| not_found(ObjectKind::Webhook, id))?;
         self.drop_webhook(id);
         self.drop_secret(&Webhook::secret(id));
+        self.drop_unawaited_node_events(..);
         Ok(Outcome::Done)
     }
 
     /// Never lowered: a previous leader may report late.
-    pub(super) fn record_webhook_delivery(&mut self, id: &str, through: u64) -> CommandResult {
+    pub(super) fn record_webhook_delivery(&mut self, id: &str, through: u64, node_event: u64) -> CommandResult {
         let webhook = self.webhooks().get(id).cloned().ok_or_else(|| not_found(ObjectKind::Webhook, id))?;
         let newest = self.audit_log().get_max().map_or(0, |(number, _)| *number);
-        if through <= webhook.delivered || through > newest {
+        let advance = |old: u64, new: u64, newest: u64| if new > newest { old } else { old.max(new) };
+        let delivered = advance(webhook.delivered, through, newest);
+        let delivered_node_event =
+            advance(webhook.delivered_node_event, node_event, self.tables.cluster.last_node_event);
+        if (delivered, delivered_node_event) == (webhook.delivered, webhook.delivered_node_event) {
             return Ok(Outcome::Unchanged);
         }
-        self.put_webhook(Webhook { delivered: through, ..(*webhook).clone() });
+        self.put_webhook(Webhook { delivered, delivered_node_event, ..(*webhook).clone() });
+        self.drop_unawaited_node_events(webhook.delivered_node_event..=delivered_node_event);
         Ok(Outcome::Done)
     }
 }

@@ -1,8 +1,12 @@
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::time::Timestamp;
+use super::{
+    ids::{NodeId, Revision},
+    time::Timestamp,
+};
 
 /// A webhook: a URL to which changes are reported. Its secret is sealed under the name [`Webhook::secret`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,16 +16,21 @@ pub struct Webhook {
     pub id: String,
     /// `https://…` or `http://…`. May contain a secret of the receiver, so it is shown only to administrators.
     pub url: String,
-    /// Names from [`Webhook::EVENTS`]; empty: all.
+    /// Names from [`Webhook::all_events`]; empty: [`Webhook::DEFAULT_EVENTS`].
     pub events: BTreeSet<String>,
     pub created_at: Timestamp,
     /// The number of the last audit row that was delivered, or that is older than the webhook.
     pub delivered: u64,
+    #[serde(skip_serializing_if = "WebhookFormat::is_json")]
+    pub format: WebhookFormat,
+    /// The number of the last [`NodeEvent`] that was delivered, or that is older than the webhook.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub delivered_node_event: u64,
 }
 
 impl Webhook {
-    /// The event types, with Tailscale's names.
-    pub const EVENTS: [&str; 7] = [
+    /// What a webhook without a list of events gets. It never grows: receivers were written for these.
+    pub const DEFAULT_EVENTS: [&str; 7] = [
         "nodeApproved",
         "nodeCreated",
         "nodeDeleted",
@@ -31,6 +40,12 @@ impl Webhook {
         "userDeleted",
     ];
 
+    /// Every event type; with Tailscale's name where it has one.
+    pub fn all_events() -> BTreeSet<&'static str> {
+        let of_nodes = NodeEventKind::ALL.map(NodeEventKind::name);
+        Webhook::DEFAULT_EVENTS.into_iter().chain(of_nodes).chain(["userRestored", "userSuspended"]).collect()
+    }
+
     /// The name of a webhook's secret among the sealed secrets.
     pub fn secret(id: &str) -> String {
         format!("webhook.{id}")
@@ -38,7 +53,12 @@ impl Webhook {
 
     /// Whether it subscribes to this event.
     pub fn wants(&self, event: &str) -> bool {
-        self.events.is_empty() || self.events.contains(event)
+        if self.events.is_empty() { Webhook::DEFAULT_EVENTS.contains(&event) } else { self.events.contains(event) }
+    }
+
+    /// Whether it subscribes to this event and has not received it yet.
+    pub fn awaits(&self, event: &NodeEvent) -> bool {
+        event.number > self.delivered_node_event && self.wants(event.kind.name())
     }
 
     /// The URL without what may be secret: only scheme and host.
@@ -50,4 +70,94 @@ impl Webhook {
             None => &self.url[..end],
         }
     }
+}
+
+/// What the requests of a webhook look like: signed JSON in Tailscale's form, or a text message for a chat service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum WebhookFormat {
+    #[default]
+    Json,
+    Slack,
+    WeCom,
+    DingTalk,
+    Feishu,
+}
+
+impl WebhookFormat {
+    /// Whether it is the default format.
+    pub fn is_json(&self) -> bool {
+        *self == WebhookFormat::Json
+    }
+}
+
+impl fmt::Display for WebhookFormat {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            WebhookFormat::Json => "json",
+            WebhookFormat::Slack => "slack",
+            WebhookFormat::WeCom => "wecom",
+            WebhookFormat::DingTalk => "dingtalk",
+            WebhookFormat::Feishu => "feishu",
+        })
+    }
+}
+
+/// Something that happened to a node and that the audit log does not have. Stored only while a webhook awaits it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeEvent {
+    /// Starts at 1; never reused.
+    pub number: u64,
+    /// The log entry that caused it.
+    pub index: Revision,
+    pub at: Timestamp,
+    pub kind: NodeEventKind,
+    pub node: NodeId,
+    /// The node's name at that time: it may be deleted before the event is delivered.
+    pub name: String,
+    /// When its key expires.
+    pub expiry: Option<Timestamp>,
+}
+
+impl NodeEvent {
+    /// How many are stored; beyond that the oldest is lost. Room for 10,000 nodes that leave and return twice.
+    pub const STORED_MAX: usize = 50_000;
+}
+
+/// What happened to a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeEventKind {
+    Offline,
+    Online,
+    KeyExpiringInSevenDays,
+    KeyExpiringInOneDay,
+    KeyExpired,
+}
+
+impl NodeEventKind {
+    /// Every kind.
+    pub const ALL: [NodeEventKind; 5] = [
+        NodeEventKind::Offline,
+        NodeEventKind::Online,
+        NodeEventKind::KeyExpiringInSevenDays,
+        NodeEventKind::KeyExpiringInOneDay,
+        NodeEventKind::KeyExpired,
+    ];
+
+    /// The event type that webhooks subscribe to.
+    pub fn name(self) -> &'static str {
+        match self {
+            NodeEventKind::Offline => "nodeOffline",
+            NodeEventKind::Online => "nodeOnline",
+            NodeEventKind::KeyExpiringInSevenDays => "nodeKeyExpiringInSevenDays",
+            NodeEventKind::KeyExpiringInOneDay => "nodeKeyExpiringInOneDay",
+            NodeEventKind::KeyExpired => "nodeKeyExpired",
+        }
+    }
+}
+
+/// For counters of a later feature level, which are not written while they are unused.
+pub(crate) fn is_zero(number: &u64) -> bool {
+    *number == 0
 }

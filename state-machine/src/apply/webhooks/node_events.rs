@@ -1,0 +1,121 @@
+//! The queue of [`NodeEvent`]s: nodes that go offline or return, and keys that expire.
+//!
+//! They are kept apart from the audit log, where they would displace the changes made by people. The entry that causes
+//! an event stores it, and only if a webhook subscribes to it; it is deleted when the last subscriber has received it.
+
+use std::{
+    ops::{Bound, RangeBounds},
+    sync::Arc,
+    time::Duration,
+};
+
+use crate::{model::*, state::State};
+
+const DAY_SECS: u64 = 24 * 3600;
+
+/// The events of a key, each with how long before the expiry it happens.
+const KEY_EVENTS: [(NodeEventKind, Duration); 3] = [
+    (NodeEventKind::KeyExpiringInSevenDays, Duration::from_secs(7 * DAY_SECS)),
+    (NodeEventKind::KeyExpiringInOneDay, Duration::from_secs(DAY_SECS)),
+    (NodeEventKind::KeyExpired, Duration::ZERO),
+];
+
+/// A key with less time left gets no warning: "expire it now" comes with the time of a clock that may be ahead.
+const WARNING_MIN: Duration = Duration::from_secs(60);
+
+impl State {
+    /// After `online` of a node has changed.
+    pub(crate) fn record_presence_event(&mut self, node: &Node, online: bool) {
+        self.record_node_event(if online { NodeEventKind::Online } else { NodeEventKind::Offline }, node);
+    }
+
+    /// After a node has changed. A key that is valid for less than a warning's period from the start gets no such
+    /// warning, or every login would cause one.
+    pub(crate) fn record_expiry_change(&mut self, old: &Node, new: &Node) {
+        for (kind, lead) in KEY_EVENTS {
+            let limit = self.now().after(lead);
+            if new.is_expired(limit) && !old.is_expired(limit) {
+                self.record_key_event(kind, new);
+            }
+        }
+    }
+
+    /// After the time has advanced from `before`, while the index still has the keys that expired meanwhile.
+    pub(crate) fn record_expiries_since(&mut self, before: Timestamp) {
+        for (kind, lead) in KEY_EVENTS {
+            if !self.is_subscribed(kind) {
+                continue;
+            }
+            let limit = self.now().after(lead);
+            let due = self.expiries_after(before.after(lead)).take_while(|(expiry, _)| *expiry <= limit);
+            let nodes: Vec<Arc<Node>> = due.filter_map(|(_, id)| self.node(id).cloned()).collect();
+            nodes.iter().for_each(|node| self.record_key_event(kind, node));
+        }
+    }
+
+    /// When the time has to advance next, so that a webhook hears of a key that expires soon.
+    pub(crate) fn next_expiry_warning(&self) -> Option<(Timestamp, &'static str)> {
+        let warnings = KEY_EVENTS.into_iter().filter(|(kind, lead)| !lead.is_zero() && self.is_subscribed(*kind));
+        let times = warnings.filter_map(|(_, lead)| {
+            let (expiry, _) = self.expiries_after(self.now().after(lead)).next()?;
+            Some(Timestamp(expiry.0 - lead.as_secs() * 1000))
+        });
+        times.min().map(|at| (at, "a node key expires soon"))
+    }
+
+    pub(super) fn drop_unawaited_node_events(&mut self, numbers: impl RangeBounds<u64>) {
+        let events = self.node_events().range(numbers).map(|(_, event)| event);
+        let unawaited = events.filter(|event| !self.webhooks().values().any(|webhook| webhook.awaits(event)));
+        for number in unawaited.map(|event| event.number).collect::<Vec<_>>() {
+            self.tables.node_events.remove(&number);
+        }
+    }
+
+    fn expiries_after(&self, at: Timestamp) -> impl Iterator<Item = (Timestamp, NodeId)> {
+        let later = (Bound::Excluded((at, NodeId(u64::MAX))), Bound::Unbounded);
+        self.indexes.expiries.range(later).map(|(key, ())| *key)
+    }
+
+    fn is_subscribed(&self, kind: NodeEventKind) -> bool {
+        self.webhooks().values().any(|webhook| webhook.wants(kind.name()))
+    }
+
+    fn record_key_event(&mut self, kind: NodeEventKind, node: &Node) {
+        if kind == NodeEventKind::KeyExpired || !node.is_expired(self.now().after(WARNING_MIN)) {
+            self.record_node_event(kind, node);
+        }
+    }
+
+    /// Ephemeral nodes come and go by design. Below `Feature::WebhookAlerts` no webhook can subscribe.
+    fn record_node_event(&mut self, kind: NodeEventKind, node: &Node) {
+        if node.ephemeral || !self.is_subscribed(kind) {
+            return;
+        }
+        let number = self.tables.cluster.last_node_event + 1;
+        self.cluster_mut().last_node_event = number;
+        let (index, at, name) = (self.revision(), self.now(), node.given_name.clone());
+        let event = NodeEvent { number, index, at, kind, node: node.id, name, expiry: node.expiry };
+        self.tables.node_events.insert(number, Arc::new(event));
+        if self.tables.node_events.len() > NodeEvent::STORED_MAX
+            && let Some((oldest, _)) = self.tables.node_events.get_min().cloned()
+        {
+            self.tables.node_events.remove(&oldest);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_queue_loses_its_oldest_event() {
+        let mut state = State::default();
+        state.put_webhook(Webhook { events: ["nodeOffline".to_owned()].into(), ..Webhook::default() });
+        for _ in 0..NodeEvent::STORED_MAX + 2 {
+            state.record_presence_event(&Node::default(), false);
+        }
+        assert_eq!(state.node_events().len(), NodeEvent::STORED_MAX);
+        assert_eq!(state.node_events().keys().next(), Some(&3));
+    }
+}
