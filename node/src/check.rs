@@ -100,12 +100,11 @@ async fn look(args: &CheckArgs, global: &GlobalOptions, place: &CheckTarget, wor
             }
             CheckKind::Disk => lines.push(findings::disk(&place.data_dir, world.disk.free_bytes(&place.data_dir))),
             CheckKind::Dns => lines.extend(dns(place, world, status.as_ref().ok()).await),
-            CheckKind::Certs => lines.extend(findings::certs(
-                place.client_certificate.as_ref(),
-                place.has_cluster_certificate,
-                &status,
-                now(world),
-            )),
+            CheckKind::Certs => {
+                let client = place.client_certificate.as_ref();
+                lines.extend(findings::certs(client, place.has_cluster_certificate, &status, now(world)));
+                lines.extend(findings::plain_server_url(&place.server_url));
+            }
             CheckKind::Clock => lines.extend(findings::clock(&status)),
             CheckKind::Backup => {
                 lines.extend(findings::backup(place.backup.is_some(), &status, now(world)));

@@ -144,6 +144,11 @@ impl Cluster {
         self.core.health.report_service(service, failure);
     }
 
+    /// Reports the nodes that run on several machines, for `hsraft status`.
+    pub fn report_duplicated_nodes(&self, nodes: impl Iterator<Item = state_machine::NodeId>) {
+        self.core.health.report_duplicated_nodes(nodes);
+    }
+
     /// Remaining validity of this member's certificate.
     pub fn member_certificate_left(&self) -> Duration {
         let tls = &self.core.dialer.tls;

@@ -26,7 +26,7 @@ pub const SESSION_MAX: Duration = Duration::from_secs(60);
 pub const FAULT_MAX: Duration = Duration::from_secs(300);
 /// Longest delay of a sync.
 pub const SLOW_MAX: Duration = Duration::from_secs(10);
-/// Delay before the process ends, so that the response can be sent.
+/// Delay before the process ends or vanishes, so that the response can be sent.
 pub const CRASH_AFTER: Duration = Duration::from_millis(50);
 
 /// A fault of a member.
@@ -36,6 +36,9 @@ pub enum Fault {
     Crash,
     /// No traffic from and to these members; empty: all of them.
     Cut(BTreeSet<MemberId>),
+    /// No traffic from and to members and clients, and no connection is closed. The driver cannot reach the member
+    /// either, so the session lasts as long as this fault.
+    Vanish,
     /// Adds this delay to every sync.
     SlowDisk(Duration),
     /// The disk is reported full.
@@ -43,11 +46,12 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// `crash`, `cut`, `slow-disk` or `full-disk`.
+    /// `crash`, `cut`, `vanish`, `slow-disk` or `full-disk`.
     pub fn name(&self) -> &'static str {
         match self {
             Fault::Crash => "crash",
             Fault::Cut(_) => "cut",
+            Fault::Vanish => "vanish",
             Fault::SlowDisk(_) => "slow-disk",
             Fault::FullDisk => "full-disk",
         }
@@ -182,11 +186,22 @@ impl DrillController {
             });
             return Ok(());
         }
-        inner.faults.retain(|(other, _)| other.name() != fault.name());
-        inner.faults.push((fault, Instant::now() + within));
-        shared.any.store(true, Ordering::Release);
+        let (shared, id) = (shared.clone(), id.to_owned());
+        if fault == Fault::Vanish {
+            tasks.spawn(async move {
+                tokio::time::sleep(CRASH_AFTER).await;
+                {
+                    let mut inner = shared.now();
+                    let Some(session) = inner.session.as_mut().filter(|session| session.id == id) else { return };
+                    session.until += within;
+                    shared.add(&mut inner, fault, within);
+                }
+                shared.watch().await;
+            });
+            return Ok(());
+        }
+        shared.add(&mut inner, fault, within);
         drop(inner);
-        let shared = shared.clone();
         tasks.spawn(async move { shared.watch().await });
         Ok(())
     }
@@ -234,6 +249,7 @@ impl DrillController {
     pub fn holds_up(&self, peer: Option<MemberId>, context: &Context<'_>) -> bool {
         let Some(mut inner) = self.broken() else { return false };
         let cut = inner.faults.iter().any(|(fault, _)| match (fault, peer) {
+            (Fault::Vanish, _) => true,
             (Fault::Cut(from), _) if from.is_empty() => true,
             (Fault::Cut(from), Some(peer)) => from.contains(&peer),
             _ => false,
@@ -262,6 +278,11 @@ impl DrillController {
         })
     }
 
+    /// Whether connections of clients are to stand still.
+    pub fn has_vanished(&self) -> bool {
+        self.broken().is_some_and(|inner| inner.faults.iter().any(|(fault, _)| *fault == Fault::Vanish))
+    }
+
     /// Whether the disk is to be reported full.
     pub fn disk_is_full(&self) -> bool {
         self.broken().is_some_and(|inner| inner.faults.iter().any(|(fault, _)| *fault == Fault::FullDisk))
@@ -287,6 +308,12 @@ impl Inner {
 }
 
 impl Shared {
+    fn add(&self, inner: &mut Inner, fault: Fault, within: Duration) {
+        inner.faults.retain(|(other, _)| other.name() != fault.name());
+        inner.faults.push((fault, Instant::now() + within));
+        self.any.store(true, Ordering::Release);
+    }
+
     /// The current state, without expired faults.
     fn now(&self) -> MutexGuard<'_, Inner> {
         let mut inner = self.inner.lock().expect("nobody panics while holding the faults");

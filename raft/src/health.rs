@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use state_machine::MemberId;
+use state_machine::{MemberId, NodeId};
 use tokio::time::Instant;
 
 use crate::{
@@ -31,6 +31,8 @@ pub use reports::{
 const FRESH: Duration = Duration::from_secs(5);
 /// Why a service fails is partly its own text, and is sent every second.
 const FAILURE_CHARS_MAX: usize = 400;
+/// A report is sent every second; the metrics name all.
+const DUPLICATED_NODES_MAX: usize = 20;
 /// Samples, one a second, over which a rate is computed.
 const SAMPLES: usize = 10;
 
@@ -67,6 +69,7 @@ pub struct Inner {
     pub client_certificate: Option<ClientCertificate>,
     pub client_port_closed: Option<String>,
     failing_services: BTreeMap<String, String>,
+    duplicated_nodes: Vec<NodeId>,
     /// Set by calls from other members; cleared once a second.
     called: bool,
 }
@@ -161,6 +164,14 @@ impl HealthTracker {
             Some(why) => self.inner().failing_services.insert(service.to_owned(), line(why)),
             None => self.inner().failing_services.remove(service),
         };
+    }
+
+    pub fn report_duplicated_nodes(&self, nodes: impl Iterator<Item = NodeId>) {
+        self.inner().duplicated_nodes = nodes.take(DUPLICATED_NODES_MAX).collect();
+    }
+
+    pub fn duplicated_nodes(&self) -> Vec<NodeId> {
+        self.inner().duplicated_nodes.clone()
     }
 
     pub fn failing_services(&self) -> BTreeMap<String, String> {

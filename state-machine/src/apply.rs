@@ -110,6 +110,7 @@ impl State {
             }
             Command::FailCertificate { name, error, retry_at } => self.fail_certificate(&name, error, retry_at),
             Command::SetDerpRegions { regions } => self.set_derp_regions(regions),
+            Command::RegionHealth { region, responds } => self.set_region_health(region, responds),
 
             Command::CreateUser { name, display_name, email, profile_pic_url } => {
                 self.create_user(name, display_name, email, profile_pic_url)
@@ -150,6 +151,7 @@ impl State {
             }
             Command::Report { reports } => self.take_reports(reports),
             Command::Presence { member, changes } => self.change_presence(member, &changes),
+            Command::RouterHealth { node, session, responds } => self.set_router_health(node, session, responds),
             Command::ForgetSessions { member } => self.forget_sessions_of(member),
             Command::MemberSilence { member, silent } => self.member_silence(member, silent),
 
@@ -170,7 +172,7 @@ impl State {
 
             Command::CreateWebhook { webhook, secret } => self.create_webhook(webhook, secret),
             Command::DeleteWebhook { id } => self.delete_webhook(&id),
-            Command::WebhookTold { id, through } => self.record_webhook_delivery(&id, through),
+            Command::WebhookTold { id, through, node_event } => self.record_webhook_delivery(&id, through, node_event),
 
             Command::BeginSignIn { id, subject, provider } => self.begin_sign_in(id, subject, provider),
             Command::ProveSignIn { id, identity, confirm_sha256 } => self.prove_sign_in(&id, identity, confirm_sha256),

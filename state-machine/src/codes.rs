@@ -90,6 +90,7 @@ table! {
     NOT_SERVED 1403, "this server does not support that", "it is not part of a control server, or a service of Tailscale's own network", "nothing: clients work without it; a browser needs https://SERVER/";
 
     CERT_DNS_SILENT 1404, "the DNS server did not accept the node's TXT record", "it is down, unreachable from the leader, or refuses the update; or there is no leader", "the leader's log has the reason, hsraft_cert_dns_failures_total counts: runbook cert-dns; the client may try again";
+    NODE_DUPLICATED 1405, "too many machines use the keys of one node", "a machine was cloned together with its tailscaled.state", "on each copy: stop tailscaled, delete tailscaled.state, start it and log in again";
 
     NO_QUORUM 2001, "no majority of the members answers", "too many members are down or cannot reach each other; nothing changed", "hsraft status names those that do not answer; start them. If they are lost for good: runbook backup-and-disaster";
     UNKNOWN_RESULT 2002, "no answer came in time", "the leader failed while it worked; the change may or may not have happened", "check the result before you try again";
@@ -116,7 +117,7 @@ table! {
     DRILL_SETUP 2306, "a drill does not reach every member by itself", "cluster.client_url is missing or no URL on one of them", "set it on the member the message names and restart that member";
     DRILL_HALTED 2307, "the drill could not continue", "a step failed; the message says which", "see the timeline in its report, and the log of the member that it names";
     DRILL_STOPPED 2308, "somebody stopped the drill", "Ctrl-C, or hsraft drill stop", "nothing: all faults were removed first";
-    WEBHOOK_DEAF 2401, "a webhook could not be delivered", "its URL is unreachable from this member, its certificate is not trusted, or the answer is not 2xx", "correct it, then: hsraft webhooks test ID";
+    WEBHOOK_DEAF 2401, "a webhook could not be delivered", "its URL is unreachable from this member, its certificate is not trusted, or the answer is not 2xx or has an error code", "correct it, then: hsraft webhooks test ID";
 
     START_OPTION 3002, "the configuration cannot be used, or there is nothing to continue", "a value contradicts another, or the data folder is empty", "the message names file, line and value; check with: hsraft configtest";
     START_NOTHING 3003, "there is nothing to continue", "the data folder is empty, and neither founding nor joining was requested", "hsraft join …, or a configuration that founds: cluster.data_dir names the folder";

@@ -167,6 +167,11 @@ pub enum Command {
     SetDerpRegions {
         regions: Vec<DerpRegion>,
     },
+    /// The relays of an external DERP region stopped answering probes, or answer again.
+    RegionHealth {
+        region: u32,
+        responds: bool,
+    },
 
     // users
     CreateUser {
@@ -294,6 +299,13 @@ pub enum Command {
         member: MemberId,
         changes: Vec<PresenceChange>,
     },
+    /// A subnet router stopped answering probes, or answers again. Counts only while `session` is its known stream;
+    /// none: it has no stream.
+    RouterHealth {
+        node: NodeId,
+        session: Option<SessionId>,
+        responds: bool,
+    },
     /// A member has restarted: its streams are gone, and its nodes get the longer grace period.
     ForgetSessions {
         member: MemberId,
@@ -379,10 +391,12 @@ pub enum Command {
     DeleteWebhook {
         id: String,
     },
-    /// Everything up to this audit row was delivered.
+    /// Everything up to this audit row, and up to this node event, was delivered.
     WebhookTold {
         id: String,
         through: u64,
+        #[serde(default, skip_serializing_if = "crate::model::is_zero")]
+        node_event: u64,
     },
 
     // people who prove themselves at a login provider

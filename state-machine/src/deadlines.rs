@@ -46,7 +46,7 @@ impl State {
     pub fn next_deadline(&self) -> Option<(Timestamp, &'static str)> {
         let due = self.indexes.deadlines.get_min().map(|((at, due), ())| (*at, due.why()));
         let expiry = self.indexes.expiries.get_min().map(|((at, _), ())| (*at, "a node key expires"));
-        [due, expiry].into_iter().flatten().min()
+        [due, expiry, self.next_expiry_warning()].into_iter().flatten().min()
     }
 }
 

@@ -159,6 +159,8 @@ fn check_primaries(state: &State) {
         for route in primaries::subnet_routes(node) {
             let primary = tables.primaries.get(&route).expect("a route that somebody can serve is served");
             assert!(state.is_online(*primary), "{route} is served by one who can");
+            let is_unresponsive = state.presence(*primary).is_some_and(|presence| presence.unresponsive);
+            assert!(!is_unresponsive || !state.responds(*id), "{route} is served by one who responds");
         }
     }
 }
@@ -218,6 +220,11 @@ fn check_webhooks(tables: &Tables) {
         assert!(tables.secrets.contains_key(&Webhook::secret(id)), "webhook {id} can sign");
         let newest = tables.audit.get_max().map_or(0, |(number, _)| *number);
         assert!(webhook.delivered <= newest, "webhook {id} was told what happened");
+    }
+    assert!(tables.node_events.len() <= NodeEvent::STORED_MAX, "node events are bounded");
+    for (number, event) in &tables.node_events {
+        assert!(*number <= tables.cluster.last_node_event, "node event {number} was counted");
+        assert!(tables.webhooks.values().any(|webhook| webhook.awaits(event)), "node event {number} is awaited");
     }
 }
 

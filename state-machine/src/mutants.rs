@@ -26,6 +26,8 @@ pub const ALL: &[(&str, &str)] = &[
     ("late-goodbye", "the end of an old stream ends a newer one"),
     ("goodbye-lost", "the end of a stream is not reported"),
     ("delta-dropped", "a session skips the delta after a jump of its member"),
+    ("connections-reused", "connections of clients get no GOAWAY, so they poll again on a dead one"),
+    ("isolated-keeps-clients", "a member without a quorum keeps its clients"),
     ("authority-settles-early", "the old CA is removed before every member uses the new one"),
     ("backup-skips-an-entry", "a log segment is archived without its last entry"),
     ("policy-not-told", "maps are not updated when the policy changes"),

@@ -1,9 +1,11 @@
 //! Chooses the primary of a subnet route.
 //!
-//! Several nodes may offer the same subnet. One is the primary: the current one while it is online; otherwise the
+//! Several nodes may offer the same subnet. One is the primary: the current one while it is online and answers its
+//! probes; otherwise the lowest id that has a stream and answers. Failing that, it is the current one if online, or the
 //! lowest id that is online; and if none is online, the current one stays. Peers keep the route in that case, because
-//! packets for the subnet would otherwise leave by another way. A node with an expired key serves nothing. The choice
-//! is stored in a table because it depends on history. Exit routes have no primary: clients choose an exit node.
+//! packets for the subnet would otherwise leave by another way. A router that recovers does not get its routes back,
+//! and a node with an expired key serves nothing. The choice is stored in a table because it depends on history. Exit
+//! routes have no primary: clients choose an exit node.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +23,25 @@ pub(crate) fn subnet_routes(node: &Node) -> BTreeSet<IpNet> {
     node.enabled_routes().filter(|route| !is_exit_route(route)).collect()
 }
 
+/// What the choice of a primary reads of a presence: online, connected, unresponsive.
+pub(crate) fn standing(presence: Option<&Presence>) -> [bool; 3] {
+    presence.map_or([false; 3], |presence| [presence.online, presence.session.is_some(), presence.unresponsive])
+}
+
 impl State {
+    /// The online routers that share a subnet with another online router.
+    pub fn routers_with_standby(&self) -> BTreeSet<NodeId> {
+        let offers: Vec<_> = self.indexes.routes.keys().filter(|(_, node)| self.is_online(*node)).collect();
+        let shared = offers.chunk_by(|one, next| one.0 == next.0).filter(|routers| routers.len() > 1);
+        shared.flatten().map(|(_, node)| *node).collect()
+    }
+
+    /// Whether the node has a stream and fails no probe.
+    pub(crate) fn responds(&self, node: NodeId) -> bool {
+        self.is_online(node)
+            && self.presence(node).is_some_and(|presence| presence.session.is_some() && !presence.unresponsive)
+    }
+
     /// Chooses the primaries of these routes again.
     pub(crate) fn elect(&mut self, routes: impl IntoIterator<Item = IpNet>) {
         for route in routes {
@@ -39,11 +59,13 @@ impl State {
         let serves = |node: &NodeId| self.is_online(*node);
         let may_serve = |node: &NodeId| !self.has(Feature::ExpiredRoutersOffline) || !self.is_expired(*node);
         let now = now.filter(offers).filter(may_serve);
-        if now.as_ref().is_some_and(serves) {
-            return now;
+        let online = now.filter(serves);
+        if online.and_then(|node| self.presence(node)).is_some_and(|presence| !presence.unresponsive) {
+            return online;
         }
         let range = (route, NodeId(0))..=(route, NodeId(u64::MAX));
-        let mut candidates = self.indexes.routes.range(range).map(|((_, node), ())| *node);
-        candidates.find(serves).or(now)
+        let candidates = || self.indexes.routes.range(range.clone()).map(|((_, node), ())| *node);
+        let responding = candidates().find(|node| self.has(Feature::HealthProbes) && self.responds(*node));
+        responding.or(online).or_else(|| candidates().find(serves)).or(now)
     }
 }

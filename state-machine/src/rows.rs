@@ -42,6 +42,7 @@ macro_rules! every_table {
             21 "text_records" text_records;
             24 "authorities" authorities;
             25 "certificates" certificates;
+            26 "node_events" node_events;
         }
     };
 }
@@ -296,6 +297,7 @@ rows_with_ids! {
     SignIn.id: String;
     AuditRow.number: u64;
     Webhook.id: String;
+    NodeEvent.number: u64;
     DerpRegion.id: u32;
     CertificateAuthority.generation: u64;
 }

@@ -53,6 +53,7 @@ pub(crate) struct Tables {
     pub sign_ins: OrdMap<String, Arc<SignIn>>,
     pub audit: OrdMap<u64, Arc<AuditRow>>,
     pub webhooks: OrdMap<String, Arc<Webhook>>,
+    pub node_events: OrdMap<u64, Arc<NodeEvent>>,
     pub text_records: OrdMap<String, Arc<TextRecord>>,
 }
 
@@ -77,6 +78,8 @@ pub(crate) struct ClusterRow {
     pub last_pre_auth_key: u64,
     pub last_api_key: u64,
     pub last_policy: u64,
+    #[serde(skip_serializing_if = "is_zero")]
+    pub last_node_event: u64,
     /// The last DERP region given to a member.
     pub last_region: u32,
     /// The last sequentially assigned address; the next search starts after it.
@@ -99,6 +102,7 @@ impl Default for ClusterRow {
             last_pre_auth_key: 0,
             last_api_key: 0,
             last_policy: 0,
+            last_node_event: 0,
             last_region: OTHER_REGIONS_MAX,
             last_ipv4: None,
             last_ipv6: None,
@@ -326,6 +330,11 @@ impl State {
     /// The latest entries of the audit log, by number; limited by the settings.
     pub fn audit_log(&self) -> &OrdMap<u64, Arc<AuditRow>> {
         &self.tables.audit
+    }
+
+    /// The events of nodes that a webhook still awaits, by number.
+    pub fn node_events(&self) -> &OrdMap<u64, Arc<NodeEvent>> {
+        &self.tables.node_events
     }
 
     /// Webhooks by id.

@@ -16,7 +16,8 @@ impl State {
         if at <= self.tables.clock.now {
             return;
         }
-        self.tables.clock.now = at;
+        let before = std::mem::replace(&mut self.tables.clock.now, at);
+        self.record_expiries_since(before);
         while let Some(((expiry, id), ())) = self.indexes.expiries.get_min().cloned()
             && expiry <= at
         {
@@ -72,6 +73,9 @@ impl State {
         let node = Arc::new(node);
         let old = self.tables.nodes.insert(id, node.clone());
         self.reindex_node(id, old.as_deref(), Some(&node));
+        if let Some(old) = old.filter(|old| old.expiry != node.expiry) {
+            self.record_expiry_change(&old, &node);
+        }
         self.indexes.node_deadlines(due, deadlines::node_deadline(&self.tables, id));
     }
 
@@ -107,7 +111,12 @@ impl State {
         let old = self.tables.presences.insert(id, presence.clone());
         self.indexes.presence(id, old.as_deref(), Some(&presence));
         self.indexes.node_deadlines(due, deadlines::node_deadline(&self.tables, id));
-        if old.is_some_and(|old| old.online) != presence.online
+        if old.as_ref().is_some_and(|old| old.online) != presence.online
+            && let Some(node) = self.tables.nodes.get(&id).cloned()
+        {
+            self.record_presence_event(&node, presence.online);
+        }
+        if primaries::standing(old.as_deref()) != primaries::standing(Some(&presence))
             && let Some(node) = self.tables.nodes.get(&id).cloned()
         {
             self.elect(primaries::subnet_routes(&node));

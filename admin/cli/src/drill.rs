@@ -12,6 +12,7 @@
 mod canary;
 mod catalogue;
 mod certificates;
+mod clients;
 mod criteria;
 mod dead_record;
 mod disaster;
@@ -215,6 +216,8 @@ fn settings(args: &RunArgs, drill: &Drill, stage: Option<&DrillCluster>) -> Sett
     let hold = match drill.act {
         FaultAction::SlowDisk => Duration::from_secs(25),
         FaultAction::CutLeader | FaultAction::FullDisk | FaultAction::KillFollower => Duration::from_secs(10),
+        FaultAction::IsolateMember => Duration::from_secs(45),
+        FaultAction::VanishHost => Duration::from_secs(130),
         _ => Duration::from_secs(1),
     };
     let in_lab = stage.is_some_and(|stage| stage.lab.is_some());

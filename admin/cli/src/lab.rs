@@ -3,6 +3,7 @@
 //! Every member is a process with its own folder. This module writes their configuration files, starts them, lets them
 //! join, and records that in `lab.json`, so that a second `up` continues.
 
+pub mod balancer;
 pub mod layout;
 pub mod memory;
 pub mod process;

@@ -47,6 +47,9 @@ pub enum LabCommand {
         #[arg(long, value_parser = duration::parse)]
         after: Duration,
     },
+    /// Forward connections to the members; used by `up`
+    #[command(hide = true)]
+    Balance(LabDirArgs),
     /// Run a member in a session of its own; used by `up` and `start`
     #[command(hide = true)]
     Detach {
@@ -133,6 +136,7 @@ pub async fn run(word: LabCommand, output: &Output) -> Result<i32, Problem> {
             }
             Ok(exit::OK)
         }
+        LabCommand::Balance(place) => Err(lab::balancer::run(&lab::open(&place.dir)?.0).await),
         LabCommand::Detach { words } => Err(process::detach(&words)),
     }
 }
@@ -190,8 +194,12 @@ async fn down(place: LabDirArgs, output: &Output) -> Result<i32, Problem> {
             process::ended(place, Duration::from_secs(2)).await;
         }
     }
+    let balancer = layout.balancer();
+    if process::kill(&balancer)? {
+        process::ended(&balancer, Duration::from_secs(2)).await;
+    }
     // Also for members that were killed before: a process that waits to restart them sees that they are stopped.
-    for place in &places {
+    for place in places.iter().chain([&balancer]) {
         files::remove(&place.pid).ok();
     }
     let message = match signalled.len() {
@@ -237,9 +245,8 @@ fn welcome(report: &LabReport) -> String {
     let servers: Vec<String> =
         report.members.iter().map(|member| format!("  {:<4} {}", member.name, member.url)).collect();
     format!(
-        "\nYour cluster is running: {count} members on this machine.\n\nLogin servers (any of them \
-         works):\n{servers}\n\nConsole, in a browser:\n  {console}\n\nAPI key to sign in there, valid for a \
-         year:\n  {api_key}\n\nConnect a device:\n  {up}\n\nPre-auth key of user {user}, reusable, valid for a \
+        "\nYour cluster is running: {count} members on this machine.\n\nMembers:\n{servers}\n\nConsole, in a browser:\n  {console}\n\nAPI key to sign in there, valid for a \
+         year:\n  {api_key}\n\nConnect a device (through a load balancer, so any member may fail):\n  {up}\n\nPre-auth key of user {user}, reusable, valid for a \
          year:\n  {key}\n\nUse the cluster:\n  {program} --socket {socket} nodes list\n  {program} lab status --dir \
          {dir}\n  {program} lab kill hs1 --dir {dir}      and later: lab start hs1\n\nData and logs:\n  \
          {dir}/hs1/data, {dir}/hs1/hsraft.log, and so on\n\nStop it (the data stays):\n  {program} lab down --dir \

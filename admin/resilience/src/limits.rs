@@ -11,7 +11,7 @@ pub const R3: Limits = Limits::typical("R3", 1_500, 3_000);
 /// A process is killed: its clients have a map from another member.
 pub const R4: Limits = Limits::typical("R4", 3_000, 10_000);
 /// A host vanishes: its clients have a map elsewhere, which their own watchdog decides.
-pub const R5: Limits = Limits::all("R5", 95_000, 125_000, 140_000);
+pub const R5: Limits = Limits::max("R5", 125_000);
 /// A host vanishes: the other clients have a map without its relay.
 pub const R5_RELAY: Limits = Limits::max("R5", 10_000);
 /// The leader is restarted as planned: writes pause.
@@ -38,5 +38,9 @@ pub const R11: Limits = Limits::max("R11", 300_000);
 pub const R11_LOSS: Limits = Limits::max("R11", 15_000);
 /// A wrong policy or a mass deletion is taken back.
 pub const R12: Limits = Limits::max("R12", 120_000);
+/// A member is cut off from the others: its clients have a map from another member.
+pub const R13: Limits = Limits::max("R13", 15_000);
+/// The quorum is lost: a client that the survivor sent away has its map again.
+pub const R14: Limits = Limits::max("R14", 15_000);
 /// A disk is full: writes are back.
 pub const FULL_DISK: Limits = Limits::max("fault matrix 13", 5_000);

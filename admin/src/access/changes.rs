@@ -101,6 +101,8 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::ExpireSooner { .. }
         | Command::Report { .. }
         | Command::Presence { .. }
+        | Command::RouterHealth { .. }
+        | Command::RegionHealth { .. }
         | Command::ForgetSessions { .. }
         | Command::MemberSilence { .. }
         | Command::CreateWebhook { .. }

@@ -118,7 +118,7 @@ pub(crate) async fn begin(
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct InjectFaultRequest {
-    #[schemars(extend("enum" = ["crash", "cut", "slow-disk", "full-disk"]))]
+    #[schemars(extend("enum" = ["crash", "cut", "vanish", "slow-disk", "full-disk"]))]
     kind: String,
     for_ms: u64,
     /// Of a cut: names or ids; none: all members.
@@ -141,10 +141,13 @@ pub(crate) async fn inject(
             let named = request.members.iter().map(|name| super::members::find(&state, name));
             Fault::Cut(named.collect::<Result<BTreeSet<MemberId>, ApiError>>()?)
         }
+        "vanish" => Fault::Vanish,
         "slow-disk" => Fault::SlowDisk(Duration::from_millis(request.delay_ms)),
         "full-disk" => Fault::FullDisk,
         other => {
-            return Err(ApiError::invalid(format!("kind is {other:?}; it can be crash, cut, slow-disk or full-disk")));
+            return Err(ApiError::invalid(format!(
+                "kind is {other:?}; it can be crash, cut, vanish, slow-disk or full-disk"
+            )));
         }
     };
     tracing::warn!(by = caller.by, drill = id, fault = fault.name(), "injecting a fault");

@@ -98,6 +98,7 @@ impl Backend for Cluster {
             feature_level: seen.report.as_ref().map(|report| report.feature_level),
             certificate: seen.report.as_ref().and_then(|report| report.certificate.clone()),
             client_certificate: seen.report.as_ref().and_then(|report| report.client_certificate.clone()),
+            duplicated_nodes: seen.report.as_ref().map(|report| report.duplicated_nodes.clone()).unwrap_or_default(),
             failing_services: seen.report.as_ref().map(|report| report.failing_services.clone()).unwrap_or_default(),
             client_port_closed: seen.report.as_ref().and_then(|report| report.client_port_closed.clone()),
             certificate_ends: seen.report.as_ref().map(|report| Timestamp(report.certificate_ends_ms)),

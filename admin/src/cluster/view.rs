@@ -114,6 +114,8 @@ pub struct MemberContact {
     pub client_port_closed: Option<String>,
     /// Services outside the cluster that fail for it, and why.
     pub failing_services: BTreeMap<String, String>,
+    /// Nodes that it sees on several machines.
+    pub duplicated_nodes: Vec<state_machine::NodeId>,
 }
 
 /// The state of a member's backup, as the API has it.
@@ -321,6 +323,7 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         );
     }
     warnings.extend(failing_services(state, raft_view));
+    warnings.extend(super::tailnet_warnings::warnings(state, raft_view));
     warnings.extend(super::certificates::warnings(state, raft_view));
     warnings.extend(crate::policies::questions::warnings(state));
     warnings.extend(state.policy_in_force().and_then(|policy| super::upgrade::loss_warning(state, policy)));

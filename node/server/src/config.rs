@@ -12,6 +12,7 @@ pub mod keys;
 pub mod member_address;
 pub mod migrate;
 mod oidc;
+mod probes;
 #[cfg(test)]
 mod reference;
 mod relay;
@@ -271,6 +272,7 @@ fn member_options(
         service_manager: Default::default(),
         backup_bucket: None,
         snapshot_every: d.parsed("cluster.snapshot_every").unwrap_or(0).max(100),
+        router_probes: probes::router_probes(d),
         limits: ServerLimits::default(),
         raft_runtime: None,
         relay_runtime: None,

@@ -7,7 +7,9 @@
 //! | `register.rs` | `/machine/register`: login, logout, and waiting for approval |
 //! | `map.rs`, `session.rs`, `wire.rs` | `/machine/map`: reports in, maps out |
 //! | `reports.rs` | what clients report, many of them in one command |
-//! | `pings.rs` | detects clients that are gone |
+//! | `connection.rs`, `redial.rs` | HTTP/2: pings that detect frozen clients, GOAWAY, and who can take it |
+//! | `streams.rs` | the open map streams |
+//! | `isolation.rs` | without a quorum, lets clients look for a better member |
 //! | `set_dns.rs` | `/machine/set-dns`: TXT records for certificates of nodes |
 //! | `ssh.rs` | `/machine/ssh/action/…`: SSH connections that wait for approval |
 //! | `c2n.rs` | `/machine/c2n/…`: health reports that the server requests from nodes |
@@ -15,16 +17,19 @@
 
 pub mod body;
 mod c2n;
+pub mod connection;
+pub mod isolation;
 pub mod key;
 mod map;
 mod misc;
 pub mod noise;
-mod pings;
+pub mod redial;
 pub mod register;
 pub mod reports;
 mod session;
 mod set_dns;
 mod ssh;
+pub mod streams;
 pub mod ts2021;
 pub mod wire;
 
@@ -33,9 +38,9 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
+use h2::RecvStream;
 use http::{Method, Request, StatusCode};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
-use hyper::body::Incoming;
 use netmap::{Atlas, FrameTime};
 use raft::Cluster;
 use state_machine::{State, Timestamp, codes};
@@ -49,7 +54,7 @@ use crate::{
     atlas::FirstMapQueue, listen::ConnectionSlot, observe::Metrics, options::ServerLimits, presence::Presence,
 };
 use body::{ControlResponse, error_response};
-use pings::LastFrame;
+use connection::ClientLink;
 use reports::Reports;
 
 /// `headscale` 0.29 draws the line at the same place: Tailscale 1.80.
@@ -62,6 +67,8 @@ pub struct Control {
     /// What open streams follow: [`crate::atlas::pace`].
     pub paced_atlas: watch::Receiver<Atlas>,
     pub first_maps: FirstMapQueue,
+    pub streams: streams::OpenStreams,
+    pub isolation: isolation::Isolation,
     /// See [`ServerLimits::unread_maps_max`].
     unread_maps: Arc<Semaphore>,
     pub presence: Presence,
@@ -117,8 +124,7 @@ pub struct NoisePeer {
     /// Anybody can complete a handshake with a temporary key: the connection counts as unauthenticated until a node
     /// uses it.
     pub slot: Arc<ConnectionSlot>,
-    /// Notified of every frame of the map stream: pings are sent together with them.
-    pub last_frame: LastFrame,
+    pub link: ClientLink,
 }
 
 impl Control {
@@ -143,6 +149,8 @@ impl Control {
             token_key: crate::keys::derived(&parts.noise_private, "hsraft access tokens 1"),
             drain: CancellationToken::new(),
             away: Mutex::default(),
+            streams: streams::OpenStreams::default(),
+            isolation: isolation::Isolation::default(),
             cut: parts.cut,
             tasks: TaskTracker::new(),
             cluster: parts.cluster,
@@ -170,8 +178,11 @@ impl Control {
     /// The time over which the current clients are disconnected: two milliseconds each, so that the other members can
     /// compute maps for them (500 a second), and at most so long that all are gone in time.
     fn spread(&self) -> Duration {
-        let sessions = u64::try_from(self.metrics.sessions.get()).unwrap_or_default();
-        Duration::from_millis(2 * sessions).min(self.limits.drain.saturating_sub(2 * ts2021::CLOSE_TIMEOUT))
+        self.spread_of(u64::try_from(self.metrics.sessions.get()).unwrap_or_default())
+    }
+
+    fn spread_of(&self, sessions: u64) -> Duration {
+        Duration::from_millis(2 * sessions).min(self.limits.drain.saturating_sub(2 * connection::CLOSE_TIMEOUT))
     }
 
     /// Our Noise key, the same at every member.
@@ -180,18 +191,21 @@ impl Control {
     }
 
     /// Answers one request inside Noise.
-    pub async fn answer(self: Arc<Control>, peer: NoisePeer, request: Request<Incoming>) -> ControlResponse {
-        let machine_key = peer.machine_key;
+    pub async fn answer(self: Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
+        let (machine_key, link) = (peer.machine_key, peer.link.clone());
         let (path, method) = (request.uri().path().to_owned(), request.method().clone());
-        let (label, answer) = match (method, path.as_str()) {
-            (Method::POST, "/machine/register") => ("register", register::answer(&self, peer, request).await),
+        let (label, answer): (_, BoxFuture<'_, _>) = match (method, path.as_str()) {
+            (Method::POST, "/machine/register") => ("register", Box::pin(register::answer(&self, peer, request))),
             (Method::GET, path) if path.starts_with("/machine/ssh/action/") => {
-                ("ssh", ssh::answer(&self, peer, request).await)
+                ("ssh", Box::pin(ssh::answer(&self, peer, request)))
             }
-            (Method::POST, "/machine/map") => ("map", map::answer(&self, peer, request).await),
-            (Method::POST, "/machine/set-dns") => ("set-dns", set_dns::answer(&self, peer, request).await),
-            (method, path) => ("other", misc::answer(&self, peer, method, path, request).await),
+            (Method::POST, "/machine/map") => ("map", Box::pin(map::answer(&self, peer, request))),
+            (Method::POST, "/machine/set-dns") => ("set-dns", Box::pin(set_dns::answer(&self, peer, request))),
+            (method, path) => ("other", Box::pin(misc::answer(&self, peer, method, path, request))),
         };
+        let has_stream =
+            || self.cluster.latest().nodes_of_machine(&machine_key).iter().any(|node| self.streams.has(node.id));
+        let answer = self.isolation.answer_or_send_away(&link, has_stream, answer).await;
         self.metrics.requests.with_label_values(&[label, answer.status().as_str()]).inc();
         tracing::debug!(machine = ?machine_key, path, status = answer.status().as_u16(), "answered");
         answer
@@ -217,11 +231,11 @@ impl Control {
     }
 
     /// A whole body within the limits.
-    async fn read_body(&self, request: Request<Incoming>) -> Result<bytes::Bytes, ControlResponse> {
-        let body = Limited::new(request.into_body(), self.limits.body_bytes_max);
-        match tokio::time::timeout(self.limits.handshake, body.collect()).await {
-            Ok(Ok(body)) => Ok(body.to_bytes()),
-            Ok(Err(error)) if error.is::<LengthLimitError>() => {
+    async fn read_body(&self, request: Request<RecvStream>) -> Result<bytes::Bytes, ControlResponse> {
+        let body = body::collect(request.into_body(), self.limits.body_bytes_max);
+        match tokio::time::timeout(self.limits.handshake, body).await {
+            Ok(Ok(Some(body))) => Ok(body),
+            Ok(Ok(None)) => {
                 let text_max = format!("request body larger than {} bytes", self.limits.body_bytes_max);
                 Err(error_response(StatusCode::PAYLOAD_TOO_LARGE, &codes::TOO_LARGE, text_max))
             }

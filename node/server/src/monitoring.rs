@@ -49,6 +49,7 @@ pub struct MonitoringService {
     pub noise_key: tailcfg::MachineKey,
     /// Where clients come in.
     pub client_port: watch::Receiver<PortState>,
+    pub is_isolated: watch::Receiver<bool>,
 }
 
 /// One health check.
@@ -134,7 +135,8 @@ impl MonitoringService {
         let query = request.uri().query().unwrap_or_default();
         let asked: Vec<(String, String)> = url::form_urlencoded::parse(query.as_bytes()).into_owned().collect();
         let excluded = |name: &str| asked.iter().any(|(key, value)| key == "exclude" && value == name);
-        let for_clients = asked.iter().any(|(key, value)| key == "mode" && value == "client");
+        let is_mode = |mode: &str| asked.iter().any(|(key, value)| key == "mode" && value == mode);
+        let for_clients = is_mode("client") || is_mode("quorum");
         let mut checks = Vec::new();
         for name in names {
             if !excluded(name) && (!for_clients || CLIENT_CHECKS.contains(name)) {
@@ -144,7 +146,21 @@ impl MonitoringService {
         let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
         let json = asked.iter().any(|(key, value)| key == "format" && value == "json")
             || accept.is_some_and(|accept| accept.contains("application/json"));
-        page(&checks, json)
+        let can_serve = checks.iter().all(|check| check.ok);
+        checks.extend(is_mode("quorum").then(|| self.quorum()));
+        let mut page = page(&checks, json);
+        // HAProxy takes 404 for "no new connections" and keeps the open ones (`http-check disable-on-404`).
+        if can_serve && page.status() != StatusCode::OK {
+            *page.status_mut() = StatusCode::NOT_FOUND;
+        }
+        page
+    }
+
+    /// Unlike `raft_leader`, it does not fail during an election.
+    fn quorum(&self) -> HealthCheck {
+        let ok = !*self.is_isolated.borrow();
+        let reason = if ok { "has a quorum" } else { "no quorum; maps are served, but may be out of date" };
+        HealthCheck { name: "quorum", ok, reason: reason.to_owned() }
     }
 
     async fn check(&self, name: &'static str) -> HealthCheck {

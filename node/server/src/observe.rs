@@ -3,7 +3,8 @@
 use std::io::IsTerminal;
 
 use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry, TextEncoder,
+    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+    TextEncoder,
 };
 use state_machine::{MemberState, State};
 use tracing_subscriber::{EnvFilter, layer::SubscriberExt, reload, util::SubscriberInitExt};
@@ -97,6 +98,14 @@ pub struct Metrics {
     pub first_maps_waiting: IntGauge,
     /// Map streams that ended, by reason.
     pub sessions_ended: IntCounterVec,
+    /// Times the client port was closed for lack of a quorum.
+    pub clients_sent_away: IntCounter,
+    /// Pings that a subnet router did not answer in time.
+    pub router_probes_failed: IntCounter,
+    /// 1 for each node that runs on several machines.
+    pub node_duplicated: IntGaugeVec,
+    /// Whether an external DERP region is in the map; at the leader.
+    pub derp_external_up: IntGaugeVec,
     /// Map frames, by type.
     pub frames: IntCounterVec,
     /// Bytes of map frames, by type, as they went out.
@@ -163,6 +172,11 @@ impl Metrics {
             registry.register(Box::new(metric.clone()))?;
             Ok::<_, prometheus::Error>(metric)
         };
+        let gauges = |name: &str, help: &str, labels: &[&str]| {
+            let metric = IntGaugeVec::new(Opts::new(name, help), labels)?;
+            registry.register(Box::new(metric.clone()))?;
+            Ok::<_, prometheus::Error>(metric)
+        };
         // `rate()` misses whatever a series had counted when it first appeared.
         let counters_from_zero = |name: &str, help: &str, label: &str, values: &[&str]| {
             let metric = counters(name, help, &[label])?;
@@ -213,6 +227,24 @@ impl Metrics {
                 "headscale_mapresponse_ended_total",
                 "Map streams by how they ended.",
                 &["reason"],
+            )?,
+            clients_sent_away: counter(
+                "hsraft_clients_sent_away_total",
+                "Times this member closed its client port for a moment because it has no quorum.",
+            )?,
+            router_probes_failed: counter(
+                "hsraft_router_probes_failed_total",
+                "Probes that a subnet router with a standby did not answer in time.",
+            )?,
+            node_duplicated: gauges(
+                "hsraft_node_duplicated",
+                "1 while this member sees the node on more than one machine.",
+                &["node_id", "node"],
+            )?,
+            derp_external_up: gauges(
+                "hsraft_derp_external_up",
+                "0 while an external DERP region fails its probes and is left out of the map; at the leader.",
+                &["region"],
             )?,
             frames: counters("headscale_mapresponse_sent_total", "Map frames sent.", &["status", "type"])?,
             frame_bytes: counters("hsraft_map_frame_bytes_total", "Bytes of map frames sent.", &["type"])?,

@@ -84,11 +84,20 @@ pub struct Options {
     pub oidc: Option<OidcOptions>,
 
     pub relay: Option<EmbeddedRelayOptions>,
+    pub router_probes: RouterProbes,
     pub limits: ServerLimits,
     /// Where Raft lives; `None`: the runtime that starts the server.
     pub raft_runtime: Option<tokio::runtime::Handle>,
     /// Where the relay lives; `None`: the runtime that starts the server.
     pub relay_runtime: Option<tokio::runtime::Handle>,
+}
+
+/// How subnet routers that have a standby are probed (`node.routes.ha`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RouterProbes {
+    /// Zero: not at all.
+    pub interval: Duration,
+    pub timeout: Duration,
 }
 
 /// Where [`Options::peer_advertise`] comes from.
@@ -292,6 +301,8 @@ pub struct DerpMapOptions {
     pub urls: Vec<Url>,
     /// Between two looks (`derp.update_frequency`).
     pub every: Duration,
+    /// Between two probes of a region (`derp.probe_interval`); zero: none.
+    pub probe_interval: Duration,
     /// A PEM file of authorities to trust instead of the system's (`SSL_CERT_FILE`).
     pub authorities: Option<PathBuf>,
 }
@@ -302,6 +313,7 @@ impl Default for DerpMapOptions {
             fixed: DerpRegionMap::new(),
             urls: Vec::new(),
             every: Duration::from_secs(3 * 3600),
+            probe_interval: Duration::ZERO,
             authorities: None,
         }
     }
@@ -363,6 +375,8 @@ pub struct ServerLimits {
     pub stalled_client: Duration,
     /// First maps that are not written to their socket yet; each holds some hundred kilobytes. Further clients wait.
     pub unread_maps_max: usize,
+    /// How long a client may take to close a map stream that it has replaced. One that stays open is another machine's.
+    pub replaced_stream: Duration,
     /// How long a follow-up waits for a person.
     pub followup_hold: Duration,
     /// How long drain may take.
@@ -385,6 +399,7 @@ impl Default for ServerLimits {
             head_bytes_max: 16 << 10,
             stalled_client: Duration::from_secs(60),
             unread_maps_max: 1_024,
+            replaced_stream: Duration::from_secs(5),
             followup_hold: Duration::from_secs(60),
             drain: Duration::from_secs(8),
             keep_alive: Duration::from_secs(50),
@@ -457,6 +472,7 @@ impl Options {
             oidc: None,
             backup_bucket: None,
             relay: None,
+            router_probes: RouterProbes::default(),
             limits: ServerLimits::default(),
             raft_runtime: None,
             relay_runtime: None,

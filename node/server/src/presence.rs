@@ -5,6 +5,7 @@
 //! was not committed is proposed again.
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -115,8 +116,12 @@ async fn send_changes(cluster: Cluster, by: String, metrics: Metrics, shared: Ar
         metrics.presence_batch.observe(changes.len() as f64);
         let command = Command::Presence { member: cluster.me(), changes };
         // The same batch again and again: order matters, and saying it twice does no harm.
+        let mut is_logged = false;
         while let Err(error) = cluster.propose(&by, command.clone()).await {
-            tracing::warn!(%error, changes = batch.len(), "cannot report opened and closed map streams, retrying");
+            if !std::mem::replace(&mut is_logged, true) {
+                tracing::warn!(%error, changes = batch.len(), "cannot report opened and closed map streams, retrying");
+            }
+            drop_ended_streams(&mut shared.waiting.lock().expect("no panic while locked"));
             tokio::time::sleep(RETRY).await;
         }
         for committed in batch.drain(..).filter_map(|one| one.committed) {
@@ -129,6 +134,16 @@ async fn send_changes(cluster: Cluster, by: String, metrics: Metrics, shared: Ar
     }
 }
 
+/// Forgets streams that began and ended while nothing could be reported. They would pile up, and once reported would
+/// replace the streams that their clients have at other members by now.
+fn drop_ended_streams(waiting: &mut Vec<PendingChange>) {
+    let streams = |here: bool| -> BTreeSet<SessionId> {
+        waiting.iter().filter(|one| one.change.here == here).map(|one| one.change.session).collect()
+    };
+    let ended = &streams(true) & &streams(false);
+    waiting.retain(|one| !ended.contains(&one.change.session));
+}
+
 /// A member that crashed has left streams in the state that no longer exist. Their nodes get the long grace, because
 /// their clients are reconnecting.
 async fn clear_stale_sessions(cluster: &Cluster, by: &str) {
@@ -136,11 +151,14 @@ async fn clear_stale_sessions(cluster: &Cluster, by: &str) {
     let left_behind = |state: &state_machine::State| {
         state.presences().values().any(|presence| presence.session.is_some_and(|session| session.member == member))
     };
+    let mut is_logged = false;
     while left_behind(&cluster.latest()) {
         match cluster.propose(by, Command::ForgetSessions { member }).await {
             Ok(_) => return tracing::info!("cleared stale map streams of the previous run"),
             Err(error) => {
-                tracing::warn!(%error, "cannot clear stale map streams of the previous run, retrying");
+                if !std::mem::replace(&mut is_logged, true) {
+                    tracing::warn!(%error, "cannot clear stale map streams of the previous run, retrying");
+                }
                 tokio::time::sleep(RETRY).await;
             }
         }

@@ -109,7 +109,7 @@ impl Server {
         // With URLs the chore merges; it has the lists it was started with.
         if new.derp.urls.is_empty() {
             let regions = tasks::regions_for(&state, &new.derp.fixed_regions());
-            if !state.derp_regions().values().map(|region| &**region).eq(&regions) {
+            if !tasks::has_regions(&state, &regions) {
                 report.heard("derp.paths", propose(Command::SetDerpRegions { regions }).await);
             }
         }

@@ -10,11 +10,14 @@ mod certificate_orders;
 pub mod client_certificate;
 mod derp_map;
 pub mod draining;
+pub mod duplicated_nodes;
 mod elapse;
 mod member_loss;
 mod policy_drift;
 mod relay_address;
+mod relay_probes;
 mod restart;
+pub mod router_probes;
 mod settings_drift;
 mod text_records;
 pub mod webhooks;
@@ -34,7 +37,7 @@ use crate::{
     options::{MemberStart, Options},
 };
 
-pub use derp_map::regions_for;
+pub use derp_map::{has_regions, regions_for};
 pub use settings_drift::{SettingsFile, differences, differing_keys, shared_settings};
 
 /// After a proposal that failed: nobody leads, or the leader has just changed.
@@ -75,7 +78,7 @@ pub fn start(
     };
     let (has_policy, has_urls) = (options.policy.is_some(), !options.derp.urls.is_empty());
     // The names are labels of hsraft_task_panics_total.
-    let all: [(&'static str, bool, StartTask); 11] = [
+    let all: [(&'static str, bool, StartTask); 12] = [
         ("elapse", true, |it| elapse::run(it.cluster, it.world.clock, it.name).boxed()),
         ("member loss", true, |it| member_loss::run(it.cluster, it.name).boxed()),
         ("news", true, |it| activity_log::run(it.cluster).boxed()),
@@ -96,6 +99,9 @@ pub fn start(
             let http =
                 crate::acme::AcmeHttp { world: it.world, authorities: authorities(&it.options), external_account };
             certificate_orders::run(it.cluster, http, it.name).boxed()
+        }),
+        ("relay probes", !options.derp.probe_interval.is_zero(), |it| {
+            relay_probes::run(it.cluster, it.options.derp.probe_interval, it.world, it.metrics, it.name).boxed()
         }),
         ("derp map", has_urls, |it| derp_map::run(it.cluster, it.options.derp.clone(), it.world, it.name).boxed()),
     ];

@@ -253,6 +253,15 @@ pub fn dns(
 /// Renewed at two thirds of their life, so this few days mean that renewal failed.
 const DAYS_WARN: u64 = 7;
 
+/// A warning for a `server_url` whose clients cannot be moved to another member.
+pub fn plain_server_url(server_url: &str) -> Option<CheckResult> {
+    (server_url.starts_with("http:") && !node::control::redial::url_allows_redial(server_url)).then(|| {
+        let why = "a client that dials twice within two minutes tries only HTTPS from then on, so it may not fail over";
+        let next = "use https in server_url, with a certificate on the members or on a proxy in front of them";
+        line("certs", CheckVerdict::Warn, "server_url is plain HTTP at a name or a public address", why, next)
+    })
+}
+
 pub fn certs(
     client: Option<&Result<Timestamp, String>>,
     has_cluster_certificate: bool,

@@ -62,6 +62,9 @@ pub struct HealthReport {
     /// Services outside the cluster that fail for it, and why.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failing_services: BTreeMap<String, String>,
+    /// Nodes whose older map stream at this member is still in use: several machines have their keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub duplicated_nodes: Vec<state_machine::NodeId>,
     /// Its links to the other members; empty from d730167 and older.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub links: BTreeMap<u64, LinkHealth>,

@@ -64,6 +64,7 @@ pub async fn exchange_reports(core: Arc<MemberCore>, incarnation: u64) {
             certificate: core.member_certificate(),
             client_certificate: core.health.client_certificate(),
             failing_services: core.health.failing_services(),
+            duplicated_nodes: core.health.duplicated_nodes(),
             client_port_closed,
             links: core.dialer.links.map(Link::health).into_iter().map(|(to, link)| (to.0, link)).collect(),
             relay_key,

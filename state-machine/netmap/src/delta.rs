@@ -65,7 +65,7 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
     let shared = latest.inner().deltas.get(known, latest, old, new);
 
     let mut frame = FrameBuilder::new(512);
-    if shared.capabilities_moved || (!Arc::ptr_eq(old, new) && old.self_differs(new)) {
+    if shared.capabilities_moved || shared.exit_node_lost || (!Arc::ptr_eq(old, new) && old.self_differs(new)) {
         frame.page("Node", &new.self_json(latest.state()));
     }
     // The filter contains the addresses of the viewer.
@@ -117,6 +117,9 @@ pub(crate) struct ClassDelta {
     debug: Option<SharedBytes>,
     /// Whether the capabilities of every node changed.
     capabilities_moved: bool,
+    /// Whether a peer is no exit node any more. A client with `--exit-node=auto:any` chooses again only when it rebuilds
+    /// its whole map (`netmap/nodemut.go`), as it does for a frame with its own node.
+    exit_node_lost: bool,
     /// Whether the packet filters of the class changed.
     filters_moved: bool,
     /// The whole body, for viewers that it does not mention.
@@ -200,18 +203,22 @@ impl AtlasComparison<'_> {
         let [viewer_before, viewer_now] = [0, 1].map(|at| self.atlases[at].viewer_of(self.viewers[at]));
         let old = old.filter(|rendered| viewer_before.sees(rendered));
         let new = new.filter(|rendered| viewer_now.sees(rendered));
+        let before = old.map(|old| viewer_before.look(old));
+        let was_exit_node = before.as_ref().is_some_and(PeerView::is_exit_node);
         let Some(new) = new else {
             shared.removed.extend(old.map(|_| id));
+            shared.exit_node_lost |= was_exit_node;
             return;
         };
         let look = viewer_now.look(new);
-        let change = match old {
+        // A peer that is sent whole does not count as going offline, which would make the client choose again.
+        let goes_offline = old.is_some_and(|old| old.facts.online) && !new.facts.online;
+        let change = match old.zip(before) {
             None => NodeDifference::Full,
-            Some(old) => {
-                let before: PeerView = viewer_before.look(old);
-                old.change(new, [&before, &look])
-            }
+            Some((old, before)) => old.change(new, [&before, &look]),
         };
+        shared.exit_node_lost |=
+            was_exit_node && (!look.is_exit_node() || (goes_offline && matches!(change, NodeDifference::Full)));
         match change {
             NodeDifference::Nothing => return,
             NodeDifference::Patch(patch) => shared.patched.push((id, to_bytes(&patch))),

@@ -20,7 +20,8 @@ pub(crate) fn uses_backups(node: &Node) -> bool {
 ///
 /// A silent member is taken out of its region: a client may notice a dead relay only when it receives a map. The region
 /// stays while its backup serves, because Go's netcheck keeps a home that it heard from within 8 seconds, even one that
-/// is not in the map. The last region of the cluster always stays.
+/// is not in the map. The last region of the cluster always stays. An external region that is down is left out, unless
+/// no region would remain.
 pub(crate) fn map(state: &State, with_backups: bool) -> tailcfg::DerpMap {
     let mut own: BTreeMap<u32, tailcfg::DerpRegion> = regions_of(state, with_backups, |member| !member.silent);
     if own.is_empty() {
@@ -28,7 +29,9 @@ pub(crate) fn map(state: &State, with_backups: bool) -> tailcfg::DerpMap {
     }
     let own_names: BTreeSet<&str> = own.values().flat_map(|region| &region.nodes).map(|node| &*node.name).collect();
     let mut regions = BTreeMap::new();
-    for (id, region) in state.derp_regions().iter().filter(|(id, _)| **id != 0 && !own.contains_key(id)) {
+    let external = || state.derp_regions().iter().filter(|(id, _)| **id != 0 && !own.contains_key(id));
+    let is_any_up = !own.is_empty() || external().any(|(_, region)| !region.down);
+    for (id, region) in external().filter(|(_, region)| !region.down || !is_any_up) {
         let mut region = of_others(region);
         region.nodes.retain(|node| !own_names.contains(&*node.name));
         regions.insert(*id, region);

@@ -64,6 +64,12 @@ pub(crate) struct PeerView {
     pub only_ipv6: bool,
 }
 
+impl PeerView {
+    pub(crate) fn is_exit_node(&self) -> bool {
+        self.routes.iter().any(is_exit_route)
+    }
+}
+
 /// The node's bytes for other views. Rendered on demand; not compared.
 #[derive(Default)]
 struct RenderedVariants(Mutex<BTreeMap<PeerView, SharedBytes>>);

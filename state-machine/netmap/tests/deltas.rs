@@ -515,3 +515,24 @@ fn each_region_has_the_next_member_as_its_backup() {
     assert_eq!(regions(&tailnet), ["1", "2", "4"]);
     assert_eq!(regions_sent(&known, &tailnet), Some(3));
 }
+
+#[test]
+fn a_frame_that_takes_an_exit_node_away_makes_the_client_rebuild_its_map() {
+    let exit_routes = || ["0.0.0.0/0", "::/0"].map(|route| route.parse().unwrap()).into();
+    let ways: [fn(NodeId) -> Command; 3] = [
+        |node| Command::DeleteNode { node },
+        |node| Command::ApproveRoutes { node, routes: BTreeSet::new() },
+        |_| Command::SetPolicy { text: r#"{"acls": []}"#.into(), author: "ann".into() },
+    ];
+    for (is_exit_node, way) in ways.into_iter().flat_map(|way| [(true, way), (false, way)]) {
+        let mut fixture = fixture();
+        let bob = fixture.bob;
+        fixture.tailnet.report(bob, |report| report.hostinfo = Some(hostinfo("bob", &["0.0.0.0/0", "::/0"])));
+        if is_exit_node {
+            fixture.tailnet.must(Command::ApproveRoutes { node: bob, routes: exit_routes() });
+        }
+        assert!(fixture.received().0.get("Node").is_none());
+        fixture.tailnet.must(way(bob));
+        assert_eq!(fixture.received().0.get("Node").is_some(), is_exit_node, "{:?}", way(bob));
+    }
+}

@@ -31,6 +31,8 @@ impl State {
             command,
             Command::Report { .. }
                 | Command::Presence { .. }
+                | Command::RouterHealth { .. }
+                | Command::RegionHealth { .. }
                 | Command::ForgetSessions { .. }
                 | Command::MemberSilence { .. }
                 | Command::BeginLogin { .. }

@@ -99,12 +99,24 @@ impl State {
             }
         }
 
-        let new: imbl::OrdMap<u32, Arc<DerpRegion>> =
-            regions.into_iter().map(|region| (region.id, Arc::new(region))).collect();
+        let with_health = |region: DerpRegion| {
+            let down = self.derp_regions().get(&region.id).is_some_and(|old| old.down && old.nodes == region.nodes);
+            (region.id, Arc::new(DerpRegion { down, ..region }))
+        };
+        let new: imbl::OrdMap<u32, Arc<DerpRegion>> = regions.into_iter().map(with_health).collect();
         if *self.derp_regions() == new {
             return Ok(Outcome::Unchanged);
         }
         self.tables.derp_regions = new;
+        Ok(Outcome::Done)
+    }
+
+    pub(super) fn set_region_health(&mut self, id: u32, responds: bool) -> CommandResult {
+        let Some(region) = self.derp_regions().get(&id).filter(|region| region.down == responds) else {
+            return Ok(Outcome::Unchanged);
+        };
+        let region = DerpRegion { down: !responds, ..(**region).clone() };
+        self.tables.derp_regions.insert(id, Arc::new(region));
         Ok(Outcome::Done)
     }
 

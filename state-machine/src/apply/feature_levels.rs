@@ -77,10 +77,14 @@ pub enum Feature {
     SharedSignInRules,
     /// The cluster stores what each member's configuration file last said.
     FileSettings,
+    /// Webhooks have formats for chat services, and events for presence, key expiry and suspended users.
+    WebhookAlerts,
     /// The audit log also has what reports of nodes cause.
     AuditedReports,
     /// The policy does not approve a route again that an administrator has withdrawn.
     WithdrawnRoutes,
+    /// A subnet router that fails its probes loses its routes, and an external DERP region its place in the map.
+    HealthProbes,
 }
 
 impl Feature {
@@ -111,7 +115,9 @@ impl Feature {
             | Feature::TagsFromOneSource
             | Feature::SharedSignInRules
             | Feature::FileSettings
+            | Feature::WebhookAlerts
             | Feature::AuditedReports
+            | Feature::HealthProbes
             | Feature::WithdrawnRoutes => 7,
         }
     }
@@ -131,11 +137,14 @@ impl Command {
             | Command::RestoreUser { .. }
             | Command::RefreshUser { .. }
             | Command::DenyUser { .. } => Feature::UserRoles.level(),
+            Command::RouterHealth { .. } | Command::RegionHealth { .. } => Feature::HealthProbes.level(),
             Command::RecordFileSettings { .. } => Feature::FileSettings.level(),
 
             // A field of a later level: an older program would ignore it, or could not read the entry.
             Command::CreatePreAuthKey { key } => level_of_pre_auth_key(key),
             Command::CreateApiKey { key } => level_of_api_key(key),
+            Command::CreateWebhook { webhook, .. } => level_if(!webhook.format.is_json(), Feature::WebhookAlerts),
+            Command::WebhookTold { node_event, .. } => level_if(*node_event > 0, Feature::WebhookAlerts),
             Command::ProveSignIn { identity, .. } => {
                 level_if(!identity.role.is_member() || identity.email_verified, Feature::UserRoles)
             }
@@ -209,9 +218,7 @@ impl Command {
             | Command::BackfillAddresses { .. }
             | Command::SetPolicy { .. }
             | Command::ReplacePolicy { .. }
-            | Command::CreateWebhook { .. }
             | Command::DeleteWebhook { .. }
-            | Command::WebhookTold { .. }
             | Command::BeginSignIn { .. }
             | Command::FinishSignIn { .. }
             | Command::BeginSshCheck { .. }

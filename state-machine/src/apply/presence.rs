@@ -3,7 +3,7 @@
 //! The newest stream in the log counts, whatever member it is connected to. The end of a stream counts only if it is
 //! the known one, so that a delayed end of an old stream cannot end a newer one.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use crate::{
     command::PresenceChange,
@@ -33,7 +33,8 @@ impl State {
         if self.node(node).is_none() {
             return false;
         }
-        let here = Presence { session: Some(session), online: true, offline_at: None, last_seen: Some(self.now()) };
+        let here =
+            Presence { session: Some(session), online: true, last_seen: Some(self.now()), ..Presence::default() };
         if self.presence(node).is_some_and(|presence| **presence == here) {
             return false;
         }
@@ -70,6 +71,25 @@ impl State {
     fn session_ended(&mut self, node: NodeId, grace_secs: u64) {
         let now = self.now();
         let offline_at = Some(now.after(Duration::from_secs(grace_secs)));
-        self.put_presence(node, Presence { session: None, online: true, offline_at, last_seen: Some(now) });
+        let unresponsive = self.presence(node).is_some_and(|presence| presence.unresponsive);
+        self.put_presence(
+            node,
+            Presence { session: None, online: true, offline_at, last_seen: Some(now), unresponsive },
+        );
+    }
+
+    /// The result of a probe says nothing about a stream that was opened after it.
+    pub(super) fn set_router_health(
+        &mut self,
+        node: NodeId,
+        session: Option<SessionId>,
+        responds: bool,
+    ) -> CommandResult {
+        let is_news = |presence: &&Arc<Presence>| {
+            presence.session.map(|session| session.id) == session && presence.unresponsive == responds
+        };
+        let Some(presence) = self.presence(node).filter(is_news).cloned() else { return changed(0) };
+        self.put_presence(node, Presence { unresponsive: !responds, ..(*presence).clone() });
+        changed(1)
     }
 }

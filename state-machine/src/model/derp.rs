@@ -25,6 +25,9 @@ pub struct DerpRegion {
     /// is preferred as home.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub home_score: Option<u32>,
+    /// Its relays fail their probes, so maps leave it out. Set by `Command::RegionHealth` alone.
+    #[serde(skip_serializing_if = "is_false")]
+    pub down: bool,
 }
 
 impl DerpRegion {
@@ -38,8 +41,13 @@ impl DerpRegion {
                 nodes: self.nodes.clone(),
                 ..DerpRegion::default()
             },
-            false => self.clone(),
+            false => DerpRegion { down: self.down && level >= crate::Feature::HealthProbes.level(), ..self.clone() },
         }
+    }
+
+    /// The region as it was configured.
+    pub fn without_health(&self) -> DerpRegion {
+        DerpRegion { down: false, ..self.clone() }
     }
 }
 

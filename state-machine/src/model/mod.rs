@@ -39,4 +39,5 @@ pub use ssh_check::{SshCheck, SshCheckResult};
 pub use text_record::TextRecord;
 pub use time::Timestamp;
 pub use user::User;
-pub use webhook::Webhook;
+pub(crate) use webhook::is_zero;
+pub use webhook::{NodeEvent, NodeEventKind, Webhook, WebhookFormat};

@@ -164,6 +164,9 @@ pub struct Presence {
     pub offline_at: Option<Timestamp>,
     /// Updated at the start and the end of streams.
     pub last_seen: Option<Timestamp>,
+    /// A subnet router that fails its probes, or has not replaced its stream in time. A new stream clears it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unresponsive: bool,
 }
 
 /// One open map stream.

@@ -157,7 +157,12 @@ impl Generator {
                 let count = self.rng.below(5);
                 Command::Report { reports: (0..count).map(|_| self.report(state)).collect() }
             }
-            61..=72 => {
+            61..=62 => {
+                let node = self.node(state);
+                let session = state.presence(node).and_then(|presence| presence.session).map(|session| session.id);
+                Command::RouterHealth { node, session, responds: self.rng.often(30) }
+            }
+            63..=72 => {
                 let member = self.member(state);
                 let count = 1 + self.rng.below(4);
                 Command::Presence { member, changes: (0..count).map(|_| self.presence_change(state)).collect() }
@@ -184,6 +189,7 @@ impl Generator {
             },
             86 => self.settings(),
             87..=91 => self.membership(state),
+            92 if rng.often(40) => Command::RegionHealth { region: 1, responds: rng.often(40) },
             92 => Command::SetDerpRegions {
                 regions: (0..rng.below(3))
                     .map(|i| DerpRegion { id: 1 + i as u32 * 450, ..DerpRegion::default() })
@@ -223,13 +229,19 @@ impl Generator {
                 Command::SetNodeApproval { node: self.node(state), approved }
             }
             6 => {
-                let webhook =
-                    Webhook { id, url: self.rng.pick(&["https://x.example", "x"]).to_owned(), ..Webhook::default() };
+                let url = self.rng.pick(&["https://x.example", "x"]).to_owned();
+                let wanted = Webhook::all_events().into_iter().filter(|_| state.has(Feature::WebhookAlerts));
+                let events = wanted.filter(|_| self.rng.often(70)).map(str::to_owned).collect();
+                let webhook = Webhook { id, url, events, ..Webhook::default() };
                 let secret = SealedSecret { key_id: 1, nonce: vec![0; 12], ciphertext: vec![1; 40] };
                 Command::CreateWebhook { webhook, secret }
             }
             _ if self.rng.often(30) => Command::DeleteWebhook { id },
-            _ => Command::WebhookTold { id, through: self.rng.below(60) },
+            _ => {
+                let through = self.rng.below(60);
+                let node_event = if state.has(Feature::WebhookAlerts) { through / 8 } else { 0 };
+                Command::WebhookTold { id, through, node_event }
+            }
         }
     }
 

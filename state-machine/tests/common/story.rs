@@ -279,6 +279,11 @@ impl Story {
                     })
                     .collect(),
             },
+            "probe-failed" | "probe-answered" => Command::RouterHealth {
+                node: words.node()?,
+                session: words.number("session")?.map(SessionId),
+                responds: words.verb == "probe-answered",
+            },
             "forget" => Command::ForgetSessions { member: words.id("member").map(MemberId)? },
             "silent" => Command::MemberSilence { member: words.id("member").map(MemberId)?, silent: true },
             "heard" => Command::MemberSilence { member: words.id("member").map(MemberId)?, silent: false },
@@ -307,12 +312,17 @@ impl Story {
                     id: words.first()?.into(),
                     url: words.text("url"),
                     events: words.list("events")?.into_iter().collect(),
+                    format: if words.flag("slack") { WebhookFormat::Slack } else { WebhookFormat::Json },
                     ..Webhook::default()
                 },
                 secret: sealed(words.number("key")?.unwrap_or(1) as u32, "hook"),
             },
             "delete-webhook" => Command::DeleteWebhook { id: words.first()?.into() },
-            "told" => Command::WebhookTold { id: words.first()?.into(), through: words.id("through")? },
+            "told" => Command::WebhookTold {
+                id: words.first()?.into(),
+                through: words.id("through")?,
+                node_event: words.number("event")?.unwrap_or(0),
+            },
             "backfill" => Command::BackfillAddresses { seed: words.number("seed")?.unwrap_or(0) },
             "policy" => {
                 let (text, author) = (words.rest.clone().into(), "cli".to_owned());
@@ -530,6 +540,10 @@ impl Story {
                 let offline = presence.offline_at.map(|at| format!(" until {}", self.ago(at)));
                 let online = if presence.online { "online" } else { "offline" };
                 format!("{id} {online}{} {}", offline.unwrap_or_default(), session.unwrap_or("no session".into()))
+            })),
+            "node-events" => lines.extend(state.node_events().values().map(|event| {
+                let NodeEvent { number, name, index, .. } = &**event;
+                format!("{number} {} {name} in entry {}", event.kind.name(), index.0)
             })),
             "webhooks" => lines.extend(state.webhooks().values().map(|row| {
                 let events: Vec<&str> = row.events.iter().map(String::as_str).collect();

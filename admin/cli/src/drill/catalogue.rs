@@ -37,6 +37,8 @@ pub enum FaultAction {
     KillFollower,
     Transfer,
     CutLeader,
+    IsolateMember,
+    VanishHost,
     SlowDisk,
     FullDisk,
     DeadRecord,
@@ -184,6 +186,18 @@ pub const DRILLS: &[Drill] = &[
         ],
     },
     Drill {
+        name: "isolated-member",
+        act: FaultAction::IsolateMember,
+        risk: Risk::Medium,
+        stage: DrillScope::Cluster,
+        hypothesis: "A member is cut from the other members, but not from its clients: they have a map from another member within 15 s.",
+        does: "drops all traffic between the member with the most clients and the other members, until its clients have moved",
+        heals: "the member itself after the hold time, or after ten seconds without the drill's heartbeat",
+        blast_radius: "one member; its clients reconnect elsewhere, and their tunnels stay up",
+        cadence: "quarterly",
+        goals: &[goal("clients_back", limits::R13), at_most("clients_left", 0, "R13")],
+    },
+    Drill {
         name: "slow-disk",
         act: FaultAction::SlowDisk,
         risk: Risk::Medium,
@@ -211,6 +225,18 @@ pub const DRILLS: &[Drill] = &[
         blast_radius: "one member, which gives up leadership and reports the full disk",
         cadence: "quarterly",
         goals: &[goal("write_rto", limits::FULL_DISK), at_most("left_lead", 15_000, "fault matrix 13")],
+    },
+    Drill {
+        name: "vanished-host",
+        act: FaultAction::VanishHost,
+        risk: Risk::High,
+        stage: DrillScope::Cluster,
+        hypothesis: "A member's host vanishes without closing its connections: its clients have a map from another member within 125 s.",
+        does: "stalls the connections of the member with the most clients, and closes its client port, for the hold time",
+        heals: "the member itself after the hold time; the drill cannot reach it to end the fault earlier",
+        blast_radius: "one member; its clients get no changes for up to two minutes, and those of its relay move to another",
+        cadence: "twice a year",
+        goals: &[goal("clients_back", limits::R5), at_most("clients_left", 0, "R5")],
     },
     Drill {
         name: "node-replace",
@@ -273,6 +299,8 @@ impl Drill {
             FaultAction::KillLeader
                 | FaultAction::KillFollower
                 | FaultAction::CutLeader
+                | FaultAction::IsolateMember
+                | FaultAction::VanishHost
                 | FaultAction::SlowDisk
                 | FaultAction::FullDisk
                 | FaultAction::ReplaceMember

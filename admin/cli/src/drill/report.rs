@@ -391,6 +391,10 @@ pub fn states(report: &Report) -> String {
 /// `write_rto` as people read it.
 pub fn figure_label(figure: &str) -> String {
     match figure {
+        "clients" => "clients of the member".into(),
+        "clients_half" => "half of them had moved after".into(),
+        "clients_back" => "clients had moved after".into(),
+        "clients_left" => "clients that did not move".into(),
         "write_rto" => "writes recovered after".into(),
         "read_rto" => "reads recovered after".into(),
         "register_rto" => "registrations recovered after".into(),

@@ -242,6 +242,7 @@ impl Run<'_> {
             FaultAction::KillFollower => self.kill(follower, repeat).await,
             FaultAction::Transfer => self.transfer(leader, repeat).await,
             FaultAction::CutLeader => self.cut(leader, repeat).await,
+            FaultAction::IsolateMember | FaultAction::VanishHost => super::clients::lose_member(self, repeat).await,
             FaultAction::SlowDisk => self.slow(leader, repeat).await,
             FaultAction::FullDisk => self.full(leader, repeat).await,
             FaultAction::DeadRecord => super::dead_record::race(self, repeat).await,

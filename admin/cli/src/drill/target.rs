@@ -31,6 +31,8 @@ const SESSION: Duration = Duration::from_secs(10);
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of other API calls.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A member without a quorum closes its client port, and with it the API, for moments.
+const PORT_REOPENS_WITHIN: Duration = Duration::from_secs(3);
 /// Lifetime of the API key that a drill creates.
 const KEY_LIFE: Duration = Duration::from_secs(4 * 3600);
 /// A member of a lab cluster that the drill killed is started by another process if the drill is gone for this long.
@@ -161,7 +163,15 @@ impl DrillCluster {
     /// Heals every fault on all members, and starts members of a lab cluster that do not run.
     pub async fn heal(&self) {
         let path = format!("/api/v1/cluster/drill/{}/faults", self.id);
-        futures::future::join_all(self.members.iter().map(|member| member.client.delete::<Value>(&path))).await;
+        let heal = async |member: &DrillMember| {
+            let until = Instant::now() + PORT_REOPENS_WITHIN;
+            while member.client.delete::<Value>(&path).await.is_err() && Instant::now() < until {
+                tokio::time::sleep(Duration::from_millis(250)).await;
+            }
+        };
+        let running = self.members.iter().enumerate();
+        let running = running.filter(|(index, _)| self.place(*index).is_none_or(|at| process::running(&at).is_some()));
+        futures::future::join_all(running.map(|(_, member)| heal(member))).await;
         for target in 0..self.members.len() {
             if let Err(problem) = self.start(target) {
                 tracing::warn!(%problem, "a member was not started");

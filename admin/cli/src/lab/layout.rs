@@ -47,9 +47,16 @@ pub fn absolute(dir: &Path) -> Result<PathBuf, Problem> {
 impl Layout {
     /// The place of member number `index`, counted from 0.
     pub fn place(&self, index: usize) -> MemberLayout {
-        let name = format!("hs{}", index + 1);
+        self.place_at(format!("hs{}", index + 1), self.base_port + 10 * index as u16)
+    }
+
+    /// The folder and the client port of the load balancer: one of the ten ports of the first member.
+    pub fn balancer(&self) -> MemberLayout {
+        self.place_at("balancer".to_owned(), self.base_port + 5)
+    }
+
+    fn place_at(&self, name: String, port: u16) -> MemberLayout {
         let folder = self.dir.join(&name);
-        let port = self.base_port + 10 * index as u16;
         MemberLayout {
             config: folder.join("config.yaml"),
             data: folder.join("data"),
@@ -152,10 +159,11 @@ mod tests {
             .flat_map(|place| {
                 [place.client_port, place.peer_port, place.metrics_port, place.derp_port, place.stun_port]
             })
+            .chain([layout().balancer().client_port])
             .collect();
         ports.sort();
         ports.dedup();
-        assert_eq!(ports.len(), MEMBERS_MAX * 5);
+        assert_eq!(ports.len(), MEMBERS_MAX * 5 + 1);
         assert_eq!(places[1].name, "hs2");
         assert_eq!(places[1].url, "http://127.0.0.1:8090");
         assert_eq!(places[1].stun_port, 8094);

@@ -27,6 +27,8 @@ pub enum StartMode {
     Join { address: String, token: String },
     /// Joins in place of a lost member.
     Replace { address: String, token: String, name: String },
+    /// No member, but the load balancer.
+    Balance,
 }
 
 /// Starts a member in a session of its own, so that it outlives this command and its terminal.
@@ -44,7 +46,9 @@ pub fn start(place: &MemberLayout, begin: StartMode) -> Result<Child, Problem> {
         }
     }
     command.args(["lab", "detach", "--"]);
+    let is_member = !matches!(begin, StartMode::Balance);
     match begin {
+        StartMode::Balance => command.args(["lab", "balance", "--dir", ".."]),
         StartMode::Serve => command.arg("serve"),
         // In the environment, because all users can read the arguments of a process.
         StartMode::Join { address, token } => command.args(["join", &address]).env("HSRAFT_JOIN_TOKEN", token),
@@ -52,7 +56,9 @@ pub fn start(place: &MemberLayout, begin: StartMode) -> Result<Child, Problem> {
             command.args(["join", &address, "--replace", &name]).env("HSRAFT_JOIN_TOKEN", token)
         }
     };
-    command.arg("--config").arg(&place.config);
+    if is_member {
+        command.arg("--config").arg(&place.config);
+    }
     command.current_dir(&place.folder).stdin(Stdio::null()).stdout(log).stderr(errors);
     let child = command.spawn().map_err(|error| failed("this program", error))?;
     files::write(&place.pid, &child.id().to_string()).map_err(|error| failed("its pid file", error))?;

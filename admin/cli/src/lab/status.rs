@@ -13,6 +13,8 @@ pub struct LabReport {
     pub dir: String,
     pub members: Vec<LabMemberStatus>,
     pub login_servers: Vec<String>,
+    /// The load balancer, which reaches any member that runs; a member's own URL if it does not run.
+    pub login_server: String,
     pub user: String,
     pub auth_key: String,
     /// The address of the console, and the API key to sign in with.
@@ -57,11 +59,14 @@ pub async fn report(layout: &Layout, memory: &LabState) -> LabReport {
     }
     let login_servers: Vec<String> = places.iter().map(|place| place.url.clone()).collect();
     let first = login_servers.first().map_or("", String::as_str);
+    let balancer = layout.balancer();
+    let login_server = if process::running(&balancer).is_some() { balancer.url } else { first.to_owned() };
     LabReport {
         dir: layout.dir.display().to_string(),
-        tailscale_up: format!("tailscale up --login-server {first} --auth-key {}", memory.auth_key),
+        tailscale_up: format!("tailscale up --login-server {login_server} --auth-key {}", memory.auth_key),
         console: format!("{first}/console/"),
         login_servers,
+        login_server,
         user: memory.user.clone(),
         auth_key: memory.auth_key.clone(),
         api_key: memory.api_key.clone(),

@@ -43,7 +43,7 @@ pub struct LabStartup<'a> {
     /// The deadline.
     pub deadline: Instant,
     /// Those started now, to notice when one ends at once.
-    children: Vec<(usize, Child)>,
+    children: Vec<(MemberLayout, Child)>,
 }
 
 impl<'a> LabStartup<'a> {
@@ -56,6 +56,7 @@ impl<'a> LabStartup<'a> {
     pub async fn run(&mut self) -> Result<(), Problem> {
         self.prepare()?;
         self.start_known_members()?;
+        self.start_balancer()?;
         let api = self.wait_for_quorum().await?;
         for index in 0..self.memory.members.len() {
             if !self.memory.members[index].joined {
@@ -63,6 +64,10 @@ impl<'a> LabStartup<'a> {
             }
         }
         self.wait_for_voters(&api).await?;
+        let mut time_limit = ProgressTimer::new("waiting for the load balancer");
+        while !super::balancer::accepts(&self.layout).await {
+            self.pause(&mut time_limit).await?;
+        }
         self.ensure_pre_auth_key(&api).await?;
         self.ensure_api_key(&api).await
     }
@@ -111,7 +116,19 @@ impl<'a> LabStartup<'a> {
         let place = self.layout.place(index);
         self.output.notice(&format!("starting {} at {}", place.name, place.url));
         let child = process::start(&place, begin)?;
-        self.children.push((index, child));
+        self.children.push((place, child));
+        Ok(())
+    }
+
+    fn start_balancer(&mut self) -> Result<(), Problem> {
+        let place = self.layout.balancer();
+        if process::running(&place).is_none() {
+            files::create_dir_all(&place.folder).map_err(|error| {
+                Problem::of(&codes::FILE_UNWRITABLE, format!("cannot prepare {}: {error}", place.folder.display()))
+            })?;
+            let child = process::start(&place, StartMode::Balance)?;
+            self.children.push((place, child));
+        }
         Ok(())
     }
 
@@ -231,10 +248,9 @@ impl<'a> LabStartup<'a> {
 
     /// Waits a moment; fails if a member exited or the deadline has passed.
     async fn pause(&mut self, time_limit: &mut ProgressTimer) -> Result<(), Problem> {
-        for (index, child) in &mut self.children {
+        for (place, child) in &mut self.children {
             if let Ok(Some(status)) = child.try_wait() {
-                let place = self.layout.place(*index);
-                return Err(ended_at_once(&place, status));
+                return Err(ended_at_once(place, status));
             }
         }
         if Instant::now() >= self.deadline {

@@ -111,7 +111,8 @@ pub fn derp_maps(d: &mut Document, env: &BTreeMap<String, String>, read: ReadFil
         false => NEVER,
     };
     let authorities = env.get("SSL_CERT_FILE").map(PathBuf::from);
-    DerpMapOptions { fixed: derp_regions(d, read), urls, every, authorities }
+    let probe_interval = super::probes::interval(d, "derp.probe_interval");
+    DerpMapOptions { fixed: derp_regions(d, read), urls, every, probe_interval, authorities }
 }
 
 /// `derp.paths`: a later file wins, a `null` region takes an earlier one away.

@@ -211,6 +211,7 @@ impl RawRegion {
             avoid: self.avoid,
             no_measure_no_home: self.nomeasurenohome,
             // Clients ignore what is not above zero.
+            down: false,
             home_score: scores
                 .get(&id)
                 .filter(|score| **score > 0.0 && **score <= 1e6)

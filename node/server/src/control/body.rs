@@ -104,3 +104,16 @@ pub fn with_type(status: StatusCode, content_type: &'static str, bytes: Bytes) -
     answer.headers_mut().insert(header::CONTENT_TYPE, header::HeaderValue::from_static(content_type));
     answer
 }
+
+/// The body of a request; none if it is longer than `bytes_max`.
+pub(super) async fn collect(mut body: h2::RecvStream, bytes_max: usize) -> Result<Option<Bytes>, h2::Error> {
+    let mut all = Vec::new();
+    while let Some(chunk) = body.data().await.transpose()? {
+        if all.len() + chunk.len() > bytes_max {
+            return Ok(None);
+        }
+        body.flow_control().release_capacity(chunk.len())?;
+        all.extend_from_slice(&chunk);
+    }
+    Ok(Some(all.into()))
+}

@@ -6,8 +6,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use h2::RecvStream;
 use http::{Request, StatusCode};
-use hyper::body::Incoming;
 use serde::Deserialize;
 use state_machine::{Feature, Node, NodeId, NodeReport, codes};
 use tailcfg::PingRequest;
@@ -59,7 +59,7 @@ pub async fn answered(
     control: &Arc<Control>,
     peer: NoisePeer,
     path: &str,
-    request: Request<Incoming>,
+    request: Request<RecvStream>,
 ) -> ControlResponse {
     let body = match control.read_body(request).await {
         Ok(body) => body,

@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use h2::RecvStream;
 use http::{Request, Response, StatusCode, header};
-use hyper::body::Incoming;
 use state_machine::{Node, SessionId, State, codes};
 use tailcfg::{MapRequest, MapRequestKind, from_client_json};
 use tokio::sync::mpsc;
@@ -13,6 +13,7 @@ use super::{
     body::{Body, ControlResponse, empty, error_response, with_type},
     reports,
     session::Session,
+    streams::OpenStream,
     too_old,
     wire::{EncodedFrame, FrameEncoding},
 };
@@ -21,7 +22,7 @@ use super::{
 const REPORT_AGAIN: Duration = Duration::from_secs(1);
 
 /// Answers a map request.
-pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Incoming>) -> ControlResponse {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
     let body = match control.read_body(request).await {
         Ok(body) => body,
         Err(answer) => return answer,
@@ -95,14 +96,22 @@ fn stream(control: &Arc<Control>, peer: NoisePeer, node: Arc<Node>, request: Map
     // One frame in the channel, one in HTTP/2's hands: a client that does not read holds no more than that.
     let (frames, body) = mpsc::channel(1);
     let leaving = peer.leaving.child_token();
+    let id = SessionId(control.entropy.u64());
+    let open = OpenStream { link: peer.link.clone(), leaving: leaving.clone() };
+    let Some(entry) = control.streams.add(node.id, id, open) else {
+        let message =
+            "too many machines use this node's keys; stop tailscaled, delete tailscaled.state and log in again";
+        return error_response(StatusCode::TOO_MANY_REQUESTS, &codes::NODE_DUPLICATED, message);
+    };
     let session = Session {
         control: control.clone(),
         node: node.id,
-        id: SessionId(control.entropy.u64()),
+        id,
+        entry,
         coding: coding(&request),
         frames,
         leaving: leaving.clone(),
-        last_frame: peer.last_frame,
+        link: peer.link,
     };
     if let Some(report) = reports::changed_fields(&node, &request) {
         // The stream does not wait: maps are served while the cluster has no leader.

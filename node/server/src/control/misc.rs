@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
+use h2::RecvStream;
 use http::{Method, Request, StatusCode};
-use hyper::body::Incoming;
 use serde_json::json;
 use state_machine::{Node, Settings, codes};
 use tailcfg::{
@@ -49,7 +49,7 @@ pub async fn answer(
     peer: NoisePeer,
     method: Method,
     path: &str,
-    request: Request<Incoming>,
+    request: Request<RecvStream>,
 ) -> ControlResponse {
     match (method, path) {
         (Method::GET, "/machine/whoami") => {
@@ -93,7 +93,7 @@ fn instead_of(path: &str) -> Option<&'static str> {
 async fn of_node<T: ClientMessage>(
     control: &Control,
     peer: &NoisePeer,
-    request: Request<Incoming>,
+    request: Request<RecvStream>,
     key: impl Fn(&T) -> NodeKey,
 ) -> Result<(T, Arc<Node>), ControlResponse> {
     let body = control.read_body(request).await?;

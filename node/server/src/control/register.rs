@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use api::key_format;
+use h2::RecvStream;
 use http::{Request, StatusCode};
-use hyper::body::Incoming;
 use state_machine::{
     ClientRegistration, Command, LoginId, LoginResult, Node, NodeId, Outcome, Refusal, State, Timestamp,
     codes::{self, ErrorCode},
@@ -50,14 +50,14 @@ enum RegistrationPlan {
 struct ResultLabel(&'static str);
 
 /// Answers a registration, and counts it.
-pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Incoming>) -> ControlResponse {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
     let mut response = register(control, peer, request).await;
     let result = response.extensions_mut().remove::<ResultLabel>().map_or("error", |label| label.0);
     control.metrics.registrations.with_label_values(&[result]).inc();
     response
 }
 
-async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Incoming>) -> ControlResponse {
+async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
     let body = match control.read_body(request).await {
         Ok(body) => body,
         Err(answer) => return answer,

@@ -58,7 +58,7 @@ impl Reports {
 }
 
 async fn batch(cluster: Cluster, by: String, metrics: Metrics, mut waiting: mpsc::Receiver<PendingReport>) {
-    let mut batch = Vec::new();
+    let (mut batch, mut is_failing) = (Vec::new(), false);
     while waiting.recv_many(&mut batch, BATCH_MAX).await > 0 {
         // A client that hung up will send a newer report: the old one must not come after it.
         let mut rest = batch.drain(..).filter(|one| !one.done.is_closed()).peekable();
@@ -83,10 +83,13 @@ async fn batch(cluster: Cluster, by: String, metrics: Metrics, mut waiting: mpsc
             let result = match cluster.propose(&by, Command::Report { reports }).await {
                 Ok(_) => Ok(()),
                 Err(error) => {
-                    tracing::warn!(%error, reports = done.len(), "cannot record client reports");
+                    if !is_failing {
+                        tracing::warn!(%error, reports = done.len(), "cannot record client reports; clients repeat them");
+                    }
                     Err(ReportNotCommitted)
                 }
             };
+            is_failing = result.is_err();
             for one in done {
                 // The client may have hung up meanwhile.
                 let _ = one.send(result);

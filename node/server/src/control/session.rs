@@ -5,6 +5,7 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use netmap::{Atlas, Delta, MapFrame};
 use state_machine::{NodeId, SessionId, mutants};
 use tokio::{
@@ -16,9 +17,13 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Control,
     c2n::HealthPolls,
-    pings::LastFrame,
+    connection::ClientLink,
+    streams::StreamEntry,
     wire::{EncodedFrame, FrameEncoding, WRITE_BYTES_MAX},
 };
+
+/// A replaced stream whose client does not answer a ping within this time is dead.
+const REPLACED_PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One stream of one node.
 pub struct Session {
@@ -29,7 +34,8 @@ pub struct Session {
     pub frames: mpsc::Sender<EncodedFrame>,
     /// Cancelled when the connection or the member leaves, and when the session has ended.
     pub leaving: CancellationToken,
-    pub last_frame: LastFrame,
+    pub link: ClientLink,
+    pub entry: StreamEntry,
 }
 
 /// Why a session ended.
@@ -71,6 +77,11 @@ enum PresenceState {
     Proposed(oneshot::Receiver<()>),
     /// Committed.
     Known,
+    /// The node has a newer stream, and not for the first time. If two machines share its keys, ending this stream would
+    /// only make them take turns. The future tells whether the client still reads it.
+    Contested(BoxFuture<'static, bool>),
+    /// It does: the stream is served beside the newer one.
+    Duplicated,
 }
 
 impl Session {
@@ -108,7 +119,10 @@ impl Session {
             let wake = tokio::select! { biased;
                 () = &mut leaving => return SessionEnd::Drained,
                 () = &mut closed => return SessionEnd::HungUp,
-                () = until_committed(&mut presence_state) => WakeReason::Presence,
+                goes_on = self.until_settled(&mut presence_state) => match goes_on {
+                    true => WakeReason::Presence,
+                    false => return SessionEnd::Superseded,
+                },
                 moved = atlas.changed() => match moved {
                     Ok(()) => WakeReason::Atlas,
                     Err(_) => return SessionEnd::Stopped,
@@ -245,8 +259,8 @@ impl Session {
     fn hand_over(&self, permit: mpsc::Permit<'_, EncodedFrame>, frame: EncodedFrame, kind: &str) {
         self.control.metrics.frames.with_label_values(&["success", kind]).inc();
         self.control.metrics.frame_bytes.with_label_values(&[kind]).inc_by(frame.remaining() as u64);
+        self.link.sending_frame();
         permit.send(frame);
-        self.last_frame.is_now();
     }
 
     /// Ends the session when a newer stream of the node is known, and reports the stream again when the cluster dropped
@@ -256,10 +270,21 @@ impl Session {
             return None;
         }
         let state = self.control.cluster.latest();
+        let is_known = matches!(presence_state, PresenceState::Known);
         match state.presence(self.node).and_then(|presence| presence.session) {
-            Some(session) if session.id == self.id => None,
-            Some(_) => Some(SessionEnd::Superseded),
+            Some(session) if session.id == self.id || !is_known => None,
+            Some(_) if !self.entry.is_replaced_again() => Some(SessionEnd::Superseded),
+            Some(_) => {
+                let (link, wait) = (self.link.clone(), self.control.limits.replaced_stream);
+                *presence_state = PresenceState::Contested(Box::pin(async move {
+                    tokio::time::sleep(wait).await;
+                    tokio::time::timeout(REPLACED_PING_TIMEOUT, link.ping()).await.is_ok()
+                }));
+                None
+            }
             None if state.node(self.node).is_none() => None,
+            // The other machine has left. A new stream tells the peers where this one is.
+            None if !is_known => Some(SessionEnd::Superseded),
             // Just told, and yet not known: the cluster would not take it. Ask again when something has moved.
             None if wake == WakeReason::Presence => None,
             None => {
@@ -268,6 +293,26 @@ impl Session {
             }
         }
     }
+
+    /// Waits for the open question about the stream, for ever if there is none. False: the stream is dead.
+    async fn until_settled(&self, presence_state: &mut PresenceState) -> bool {
+        *presence_state = match presence_state {
+            PresenceState::Proposed(answer) => {
+                // An error means that the presence task has ended, and with it the member.
+                let _ = answer.await;
+                PresenceState::Known
+            }
+            PresenceState::Contested(is_read) => {
+                if !is_read.await {
+                    return false;
+                }
+                self.entry.mark_duplicated();
+                PresenceState::Duplicated
+            }
+            PresenceState::Known | PresenceState::Duplicated => std::future::pending().await,
+        };
+        true
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -275,18 +320,6 @@ enum WakeReason {
     Presence,
     Atlas,
     KeepAlive,
-}
-
-/// Waits for the cluster to know of the stream; for ever once it does.
-async fn until_committed(presence_state: &mut PresenceState) {
-    match presence_state {
-        PresenceState::Proposed(answer) => {
-            // An error means that the presence task has ended, and with it the member.
-            let _ = answer.await;
-            *presence_state = PresenceState::Known;
-        }
-        PresenceState::Known => std::future::pending().await,
-    }
 }
 
 /// Reports the end of the stream, however it ends.

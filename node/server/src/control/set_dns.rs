@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use h2::RecvStream;
 use http::{Request, StatusCode};
-use hyper::body::Incoming;
 use serde_json::json;
 use state_machine::{Command, NodeCertificateMode, Refusal, Revision, State, TextRecord, codes};
 use tailcfg::{SetDnsRequest, from_client_json};
@@ -20,7 +20,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const ELSEWHERE: Duration = Duration::from_secs(25);
 
 /// Answers when the record is visible in DNS.
-pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Incoming>) -> ControlResponse {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
     let body = match control.read_body(request).await {
         Ok(body) => body,
         Err(answer) => return answer,

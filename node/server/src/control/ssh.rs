@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
+use h2::RecvStream;
 use http::{Request, StatusCode};
-use hyper::body::Incoming;
 use netmap::Atlas;
 use policy::{CheckPeriod, SshRule};
 use state_machine::{Command, Node, NodeId, Outcome, SshCheck, SshCheckResult, State, Timestamp, codes};
@@ -35,7 +35,7 @@ struct SshCheckRequest {
 }
 
 /// Answers, perhaps after a while; an error makes the node ask again in ten seconds.
-pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Incoming>) -> ControlResponse {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
     let Some(asked) = read(request.uri().path(), request.uri().query().unwrap_or_default()) else {
         return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "malformed path of an SSH check");
     };

@@ -1,11 +1,11 @@
 //! `/ts2021`: upgrade → Noise → HTTP/2.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
-use hyper::{body::Incoming, server::conn::http2, service::service_fn, upgrade::OnUpgrade};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper::{body::Incoming, upgrade::OnUpgrade};
+use hyper_util::rt::TokioIo;
 use state_machine::codes;
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
@@ -14,17 +14,11 @@ use world::BoxStream;
 use super::{
     Control, NoisePeer,
     body::{Body, ControlResponse, error_response},
+    connection::{self, ClientLink},
     noise::{self, HandshakeError, NoiseError, NoiseStream, handshake::INITIATION_BYTES},
-    pings::{self, LastFrame},
+    redial,
 };
 use crate::listen::{self, ConnectionSlot};
-
-/// For the answer to a ping, where clients are pinged by the clock.
-const PING_TIMEOUT: Duration = Duration::from_secs(15);
-/// Go opens one stream, some updates and answers to pings beside it.
-const STREAMS_MAX: u32 = 64;
-/// Between GOAWAY and closing the connection.
-pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why an upgrade was refused; the text goes to the client.
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -40,7 +34,12 @@ enum UpgradeError {
 }
 
 /// Answers the upgrade and serves the Noise connection in a task of its own, which keeps the connection slot.
-pub fn upgrade(control: &Arc<Control>, mut request: Request<Incoming>, slot: Arc<ConnectionSlot>) -> ControlResponse {
+pub fn upgrade(
+    control: &Arc<Control>,
+    mut request: Request<Incoming>,
+    slot: Arc<ConnectionSlot>,
+    is_tls: bool,
+) -> ControlResponse {
     if control.drain.is_cancelled() {
         return error_response(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -61,9 +60,12 @@ pub fn upgrade(control: &Arc<Control>, mut request: Request<Incoming>, slot: Arc
             return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, refused.to_string());
         }
     };
+    let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let may_redial =
+        is_tls || redial::plain_connection_allows_redial(&control.cluster.latest().settings().server_url, host);
     let upgraded = hyper::upgrade::on(&mut request);
     let opening = PendingUpgrade { upgraded, initiation, is_web_socket: web_socket.is_some() };
-    let (served, cut) = (Box::pin(serve(control.clone(), opening, slot)), control.cut.clone());
+    let (served, cut) = (Box::pin(serve(control.clone(), opening, slot, may_redial)), control.cut.clone());
     control.tasks.spawn(cut.run_until_cancelled_owned(served));
     if let Some(answer) = web_socket {
         return answer;
@@ -110,7 +112,7 @@ fn decoded(text: &[u8]) -> Result<Vec<u8>, UpgradeError> {
     if message.len() == INITIATION_BYTES { Ok(message) } else { Err(UpgradeError::Invalid) }
 }
 
-async fn serve(control: Arc<Control>, opening: PendingUpgrade, slot: Arc<ConnectionSlot>) {
+async fn serve(control: Arc<Control>, opening: PendingUpgrade, slot: Arc<ConnectionSlot>, may_redial: bool) {
     // Boxed, so that the connection does not keep the memory of its handshake.
     let secured = tokio::time::timeout(control.limits.handshake, Box::pin(secure(&control, opening))).await;
     let result = match &secured {
@@ -122,7 +124,7 @@ async fn serve(control: Arc<Control>, opening: PendingUpgrade, slot: Arc<Connect
     };
     control.metrics.handshakes.with_label_values(&[result]).inc();
     match secured {
-        Ok(Ok(stream)) => serve_http2(control, stream, slot).await,
+        Ok(Ok(stream)) => serve_http2(control, stream, slot, ClientLink::new(may_redial)).await,
         Ok(Err(error)) => tracing::debug!(%error, "Noise handshake failed"),
         Err(_) => tracing::debug!("Noise handshake timed out"),
     }
@@ -145,91 +147,37 @@ async fn secure(control: &Control, opening: PendingUpgrade) -> Result<NoiseStrea
 }
 
 /// HTTP/2 until the client leaves or we do.
-async fn serve_http2(control: Arc<Control>, stream: NoiseStream<BoxStream>, slot: Arc<ConnectionSlot>) {
+async fn serve_http2(
+    control: Arc<Control>,
+    stream: NoiseStream<BoxStream>,
+    slot: Arc<ConnectionSlot>,
+    link: ClientLink,
+) {
     let leaving = CancellationToken::new();
     // Whatever ends the connection ends its streams.
     let _ends_streams = leaving.clone().drop_guard();
-    let peer = NoisePeer {
-        machine_key: stream.peer(),
-        version: stream.version(),
-        leaving: leaving.clone(),
-        slot,
-        last_frame: LastFrame::default(),
-    };
+    let peer =
+        NoisePeer { machine_key: stream.peer(), version: stream.version(), leaving: leaving.clone(), slot, link };
     tracing::debug!(machine = ?peer.machine_key, version = peer.version, "Noise connection open");
-    let service = {
-        let (control, peer) = (control.clone(), peer.clone());
-        service_fn(move |request| {
-            let (control, peer) = (control.clone(), peer.clone());
-            // Boxed, so that a map stream does not keep the memory of the largest handler.
-            async move { Ok::<_, std::convert::Infallible>(Box::pin(control.answer(peer, request)).await) }
-        })
-    };
-    let mut server = http2::Builder::new(TokioExecutor::new());
-    server
-        .auto_date_header(false)
-        .max_send_buf_size(super::wire::WRITE_BYTES_MAX)
-        .max_concurrent_streams(STREAMS_MAX)
-        .max_header_list_size(control.limits.head_bytes_max as u32);
-    match control.limits.ping_clients {
-        Some(interval) => {
-            server.timer(TokioTimer::new()).keep_alive_interval(interval).keep_alive_timeout(PING_TIMEOUT);
-        }
-        None => pings::beside_frames(&mut server, &peer.last_frame),
-    }
-    let connection = server.serve_connection(TokioIo::new(stream), service);
-    let mut connection = std::pin::pin!(connection);
     let sent_away = control.sent_away();
-    let ended = tokio::select! { biased;
-        ended = connection.as_mut() => Some(ended),
-        () = control.drain.cancelled() => None,
-        () = sent_away.cancelled() => None,
-    };
-    let ended = match ended {
-        Some(ended) => ended,
-        None => {
-            // All clients of a member that shuts down reconnect elsewhere at once; this spreads them.
-            let wait = control.entropy.jitter(control.spread());
-            let ended = tokio::select! { biased;
-                ended = connection.as_mut() => Some(ended),
-                () = tokio::time::sleep(wait) => None,
-            };
-            match ended {
-                Some(ended) => ended,
-                None => {
-                    leaving.cancel();
-                    connection.as_mut().graceful_shutdown();
-                    tokio::time::timeout(CLOSE_TIMEOUT, connection).await.unwrap_or(Ok(()))
-                }
-            }
+    let closing = async {
+        tokio::select! { biased;
+            () = control.drain.cancelled() => {}
+            () = sent_away.cancelled() => {}
         }
+        // All clients of a member that shuts down reconnect elsewhere at once; this spreads them.
+        tokio::time::sleep(control.entropy.jitter(control.spread())).await;
+        leaving.cancel();
     };
-    if let Err(error) = ended {
-        if is_broken(&error) {
+    let answer = |request| control.clone().answer(peer.clone(), request);
+    if let Err(error) = connection::serve(stream, &peer.link, &control.limits, answer, closing).await {
+        if error.is_broken() {
             control.metrics.connections_broken.inc();
             tracing::debug!(machine = ?peer.machine_key, %error, "Noise connection failed");
         } else {
             tracing::trace!(machine = ?peer.machine_key, %error, "Noise connection ended");
         }
     }
-}
-
-/// Whether the client sent malformed bytes, as opposed to merely disconnecting.
-fn is_broken(error: &hyper::Error) -> bool {
-    let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
-    while let Some(error) = cause {
-        if let Some(io) = error.downcast_ref::<std::io::Error>() {
-            return matches!(io.kind(), std::io::ErrorKind::InvalidData | std::io::ErrorKind::UnexpectedEof);
-        }
-        if let Some(h2) = error.downcast_ref::<h2::Error>() {
-            if let Some(io) = h2.get_io() {
-                return matches!(io.kind(), std::io::ErrorKind::InvalidData | std::io::ErrorKind::UnexpectedEof);
-            }
-            return !h2.is_remote();
-        }
-        cause = error.source();
-    }
-    false
 }
 
 #[cfg(test)]

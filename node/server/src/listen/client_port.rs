@@ -1,8 +1,8 @@
 //! Opens and closes the client port.
 //!
 //! A client that is refused tries the next address at once; one that is accepted and not served waits for ten seconds and
-//! comes back to the same address. So a member that cannot serve closes its port, and opens it when it can. Being without
-//! a leader is no reason: maps are served from what is known. Nor is it a reason when nobody else could serve either.
+//! comes back to the same address. So a member that cannot serve closes its port, and opens it when it can. It stays open
+//! when nobody else could serve either. Without a quorum it closes only for moments (`control/isolation.rs`).
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -27,6 +27,9 @@ const BIND_AGAIN: Duration = Duration::from_millis(200);
 
 /// Why the client port should be closed; `None`: open.
 pub type ClosedReason = Option<&'static str>;
+
+/// The port is closed for a moment, and not reported so: proxies would drop every member of a cluster without a quorum.
+const ISOLATED: &str = "no quorum";
 
 /// The actual state of the port, as distinct from the wanted one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +63,7 @@ impl PortStatusPublisher {
 struct PortConditions {
     engine_stopped: bool,
     key_differs: bool,
+    vanished: bool,
     draining: bool,
     /// Entries this member is behind what the leader last said it has; none: nobody said so lately.
     lag: Option<u64>,
@@ -74,6 +78,9 @@ fn decide(was: ClosedReason, look: PortConditions) -> ClosedReason {
     if look.key_differs {
         return Some("the cluster has another Noise key");
     }
+    if look.vanished {
+        return Some("a drill");
+    }
     if !look.others_serve {
         return None;
     }
@@ -86,26 +93,25 @@ fn decide(was: ClosedReason, look: PortConditions) -> ClosedReason {
 
 /// Keeps `closed_reason` up to date, as long as the member runs.
 pub async fn watch_conditions(cluster: Cluster, control: Arc<Control>, closed_reason: watch::Sender<ClosedReason>) {
-    let mut states = cluster.watch();
+    let (mut states, mut isolated) = (cluster.watch(), control.isolation.port_closed());
+    let mut reason = None;
     loop {
         let state = states.borrow_and_update().clone();
-        let now = decide(*closed_reason.borrow(), look(&cluster, &control, &state));
-        let changed = closed_reason.send_if_modified(|shut| {
-            let changed = *shut != now;
-            *shut = now;
-            changed
-        });
-        if changed {
+        let now = decide(reason, look(&cluster, &control, &state));
+        if now != std::mem::replace(&mut reason, now) {
             match now {
                 Some(why) => tracing::warn!(why, "client port closed; clients use other members"),
                 None => tracing::info!("client port open"),
             }
         }
+        let now = now.or(isolated.borrow_and_update().then_some(ISOLATED));
+        closed_reason.send_if_modified(|shut| std::mem::replace(shut, now) != now);
         // Each evaluation unseals a key and builds the leader's view: too expensive for every log entry.
         let matters =
             |new: &Arc<State>| !new.members().ptr_eq(state.members()) || !new.secrets().ptr_eq(state.secrets());
         tokio::select! { biased;
             moved = states.wait_for(matters) => if moved.is_err() { return },
+            _ = isolated.changed() => {}
             () = tokio::time::sleep(LOOK_EVERY) => {}
         }
     }
@@ -117,6 +123,7 @@ fn look(cluster: &Cluster, control: &Control, state: &State) -> PortConditions {
     PortConditions {
         engine_stopped: status.role == Role::Stopped,
         key_differs: !cluster.secret(keys::NOISE).is_some_and(|key| control.is_private_key(&key)),
+        vanished: cluster.drills().has_vanished(),
         draining: state.member(me).is_some_and(|member| member.draining),
         lag: lag(&cluster_health, me, status.applied),
         others_serve: others_serve(state, &cluster_health, me),
@@ -190,14 +197,21 @@ async fn run_listener(
             is_watched = closed_reason.wait_for(Option::is_some) => is_watched.is_ok(),
         };
         shut.cancel();
-        let why = closed_reason.borrow().unwrap_or("it is being opened");
-        publisher.publish(PortState::Closed(why.to_owned()));
+        let report = |why: ClosedReason| {
+            if let Some(why) = why.filter(|why| *why != ISOLATED) {
+                publisher.publish(PortState::Closed(why.to_owned()));
+            }
+        };
+        report(*closed_reason.borrow());
         serve.await;
         if !is_watched {
             return;
         }
-        let opened =
-            closing.stop.run_until_cancelled(async { closed_reason.wait_for(Option::is_none).await.is_ok() }).await;
+        let is_open = |why: &ClosedReason| {
+            report(*why);
+            why.is_none()
+        };
+        let opened = closing.stop.run_until_cancelled(async { closed_reason.wait_for(is_open).await.is_ok() }).await;
         if opened != Some(true) {
             return;
         }

@@ -100,6 +100,11 @@ impl ServerParts {
             cut: self.closing.cut.clone(),
         }));
         self.run("draining", tasks::draining::watch(cluster.clone(), control.clone()));
+        self.run("isolation", crate::control::isolation::run(control.clone()));
+        self.run("duplicated nodes", tasks::duplicated_nodes::run(control.clone()));
+        if !self.options.router_probes.interval.is_zero() {
+            self.run("router probes", tasks::router_probes::run(control.clone(), self.options.router_probes));
+        }
         control
     }
 
@@ -233,6 +238,7 @@ impl ServerParts {
             certificate: certificate.cloned(),
             noise_key: control.public_key(),
             client_port,
+            is_isolated: control.isolation.is_isolated(),
         });
         let limits = self.options.limits;
         let served = listen::metrics(listener, monitoring, limits, self.tasks.clone(), self.closing.clone());

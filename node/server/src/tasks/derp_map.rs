@@ -71,9 +71,16 @@ pub async fn run(cluster: Cluster, maps: DerpMapOptions, world: World, by: Strin
 
 /// Regions as this cluster can hold them: at its feature level, with ids that no member has or had, ordered by id.
 pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
-    let last = state.members().values().map(|member| member.region_id).fold(FIRST_MEMBER_REGION, u32::max);
+    let of_member =
+        |id: u32| id == FIRST_MEMBER_REGION || state.members().values().any(|member| member.region_id == id);
+    // Clients know a region that was renumbered before by its new id.
+    let is_renumbered = |id: u32| {
+        id > FIRST_MEMBER_REGION
+            && state.derp_regions().contains_key(&id.saturating_add(RENUMBER_BY))
+            && regions.iter().all(|region| region.id != id.saturating_add(RENUMBER_BY))
+    };
     let mut regions: Vec<_> = regions.iter().map(|region| region.as_of(state.feature_level())).collect();
-    for region in regions.iter_mut().filter(|region| (FIRST_MEMBER_REGION..=last).contains(&region.id)) {
+    for region in regions.iter_mut().filter(|region| of_member(region.id) || is_renumbered(region.id)) {
         let (old, new) = (region.id, region.id + RENUMBER_BY);
         tracing::info!(old, new, "a DERP region gets another id, since members use its own");
         region.id = new;
@@ -86,6 +93,11 @@ pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
     }
     regions.sort_by_key(|region| region.id);
     regions
+}
+
+/// Whether these are the cluster's external regions already.
+pub fn has_regions(state: &State, regions: &[DerpRegion]) -> bool {
+    state.derp_regions().values().map(|region| region.without_health()).eq(regions.iter().cloned())
 }
 
 /// Makes the regions what the maps say now.
@@ -104,8 +116,7 @@ async fn take_over(cluster: &Cluster, maps: &DerpMapOptions, world: &World, by: 
     }
     let state = cluster.latest();
     let regions = regions_for(&state, &merged(&fetched, &maps.fixed));
-    let known: Vec<&DerpRegion> = state.derp_regions().values().map(|region| &**region).collect();
-    if known == regions.iter().collect::<Vec<_>>() {
+    if has_regions(&state, &regions) {
         return Ok(());
     }
     let count = regions.len();
@@ -153,6 +164,38 @@ mod tests {
         let fixed = DerpRegionMap::from([(1, None), (9, Some(region(9, "ours")))]);
         let names: Vec<String> = merged(&[first, second], &fixed).into_iter().map(|region| region.name).collect();
         assert_eq!(names, ["B", "c", "ours"]);
+    }
+
+    #[test]
+    fn only_ids_of_members_are_renumbered() {
+        use state_machine::{ApplyContext, FEATURE_LEVEL, JoinToken, Member, MemberId, Revision, Settings, Timestamp};
+        let member = |name: &str| Member {
+            id: MemberId(1),
+            name: name.into(),
+            peer_address: format!("{name}:7443"),
+            feature_level: FEATURE_LEVEL,
+            ..Member::default()
+        };
+        let regions =
+            |ids: &[u32]| ids.iter().map(|id| DerpRegion { id: *id, ..DerpRegion::default() }).collect::<Vec<_>>();
+        let token = JoinToken { id: "ticket".into(), expires_at: Timestamp(60_000), ..JoinToken::default() };
+        let commands = [
+            Command::Found {
+                cluster_id: "c".into(),
+                member: member("hs1"),
+                settings: Settings::default(),
+                secrets: Vec::new(),
+            },
+            Command::SetDerpRegions { regions: regions(&[900, 902, 10_901, 10_905]) },
+            Command::CreateJoinToken { token },
+            Command::AdmitMember { token: "ticket".into(), member: member("hs2"), replaces: String::new() },
+        ];
+        let mut state = State::default();
+        for (revision, command) in (1..).zip(commands) {
+            state.apply(ApplyContext { at: Timestamp(1), revision: Revision(revision) }, command).unwrap();
+        }
+        let renumbered = regions_for(&state, &regions(&[900, 901, 902, 903, 904, 905]));
+        assert_eq!(renumbered, regions(&[900, 902, 904, 10_901, 10_903, 10_905]));
     }
 
     /// What a server answers with these bytes makes of a fetched map.

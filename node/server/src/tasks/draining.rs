@@ -1,15 +1,12 @@
 //! Moves the clients of a member that an operator drained to other members, once. Clients that come back are served:
 //! the name they dial may resolve to no other member.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use raft::Cluster;
 use state_machine::State;
 
-use crate::control::Control;
-
-/// The client port closes within this time. Clients disconnected earlier would reconnect here.
-const PORT_CLOSES_WITHIN: Duration = Duration::from_millis(200);
+use crate::control::{Control, isolation::PORT_CLOSES_WITHIN};
 
 /// Watches the State for as long as the member runs.
 pub async fn watch(cluster: Cluster, control: Arc<Control>) {

@@ -157,11 +157,12 @@ impl Machine {
         let key = member.server.noise_key();
         let stream =
             within(noise::connect(stream, &addr, &self.private, &key, VERSION, &member.world.entropy)).await.unwrap();
-        let (requests, driver) = within(h2::client::handshake(stream)).await.unwrap();
-        let driver = tokio::spawn(async move {
-            let _ = driver.await;
-        });
-        Connection { requests, driver }
+        Connection::over(stream).await
+    }
+
+    /// A connection that introduces itself as those of `tailscaled` do.
+    pub async fn dial_as_go(&self, member: &Member) -> Connection {
+        Connection { agent: "Go-http-client/2.0", ..self.dial(member).await }
     }
 
     pub fn registration(&self) -> Value {
@@ -198,11 +199,22 @@ impl Machine {
 pub struct Connection {
     pub requests: h2::client::SendRequest<Bytes>,
     pub driver: tokio::task::JoinHandle<()>,
+    pub agent: &'static str,
 }
 
 impl Connection {
+    pub async fn over(
+        stream: impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + 'static,
+    ) -> Connection {
+        let (requests, driver) = within(h2::client::handshake(stream)).await.unwrap();
+        let driver = tokio::spawn(async move {
+            let _ = driver.await;
+        });
+        Connection { requests, driver, agent: "" }
+    }
+
     pub async fn send(&mut self, path: &str, body: Bytes) -> (StatusCode, h2::RecvStream) {
-        let request = Request::post(format!("https://unused{path}")).body(()).unwrap();
+        let request = Request::post(format!("https://unused{path}")).header("user-agent", self.agent).body(()).unwrap();
         let mut requests = self.requests.clone().ready().await.unwrap();
         let (answer, mut sending) = requests.send_request(request, false).unwrap();
         sending.send_data(body, true).unwrap();

@@ -125,7 +125,7 @@ async fn clients_in_a_browser_are_served() {
     let server = member.server.noise_key();
     let stream = noise::connect(stream, "x", &ann.private, &server, VERSION, &member.world.entropy);
     let (requests, driver) = within(h2::client::handshake(within(stream).await.unwrap())).await.unwrap();
-    let mut connection = Connection { requests, driver: tokio::spawn(async move { drop(driver.await) }) };
+    let mut connection = Connection { requests, driver: tokio::spawn(async move { drop(driver.await) }), agent: "" };
     ann.enter(&mut connection, &key).await;
     let mut maps = connection.stream(&ann, "").await;
     assert_eq!(maps.next().await.unwrap()["Node"]["Name"], json!("page.example.ts.net."));

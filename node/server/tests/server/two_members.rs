@@ -22,7 +22,7 @@ async fn two_with(change: impl Fn(&mut node::Options)) -> (Member, Member) {
     (first, second)
 }
 
-async fn joined(first: &Member, name: &str, change: impl Fn(&mut node::Options)) -> Member {
+pub async fn joined(first: &Member, name: &str, change: impl Fn(&mut node::Options)) -> Member {
     let cluster = first.server.cluster();
     let token = cluster.create_join_token(Duration::from_secs(60), "", MemberRole::Voter, "test").await.unwrap();
     let address = cluster.latest().member(cluster.me()).unwrap().peer_address.clone();

@@ -202,7 +202,8 @@ impl AuditFields for SealedSecret {
 impl AuditFields for Webhook {
     /// Webhook URLs may contain secrets, so only the host is logged.
     fn facts(&self) -> FieldList {
-        vec![("to", text(self.origin())), ("events", list(&self.events))]
+        let format = Some(self.format).filter(|format| !format.is_json());
+        vec![("to", text(self.origin())), ("events", list(&self.events)), ("format", shown(format))]
     }
 }
 

@@ -1,0 +1,27 @@
+//! Warnings of `hsraft status` about nodes and relays that the members have found to be faulty.
+
+use std::collections::BTreeSet;
+
+use state_machine::State;
+
+use super::view::RaftView;
+
+pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
+    let duplicated: BTreeSet<_> = raft_view.contacts.values().flat_map(|contact| &contact.duplicated_nodes).collect();
+    let duplicated = duplicated.into_iter().filter_map(|id| state.node(*id)).map(|node| {
+        format!(
+            "node {} ({}) runs on more than one machine, probably a cloned one, and peers reach only one of them; on \
+             each copy, stop tailscaled, delete tailscaled.state, start it and log in again",
+            node.id, node.given_name
+        )
+    });
+    let regions = state.derp_regions().values().filter(|region| region.down).map(|region| {
+        format!(
+            "external DERP region {} ({}) does not answer, and clients use the other regions; start its relay, or \
+             remove it from derp.paths or derp.urls",
+            region.id,
+            api::terminal::clean_line(&region.code)
+        )
+    });
+    duplicated.chain(regions).collect()
+}

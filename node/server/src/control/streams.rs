@@ -1,0 +1,139 @@
+//! The map streams that are open at this member, for the tasks that probe clients or move them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use state_machine::{NodeId, SessionId};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::connection::ClientLink;
+
+/// Streams of one node. It has several while a dead one is not noticed yet, or when its machine was cloned.
+const STREAMS_PER_NODE_MAX: usize = 16;
+/// A node whose streams are replaced twice within this time may be on two machines.
+const REPLACED_AGAIN: Duration = Duration::from_secs(60);
+
+/// Cheap to clone.
+#[derive(Clone, Default)]
+pub struct OpenStreams(Arc<Mutex<Table>>);
+
+#[derive(Default)]
+struct Table {
+    streams: BTreeMap<(NodeId, SessionId), OpenStream>,
+    duplicated: BTreeSet<(NodeId, SessionId)>,
+    /// When a newer stream of the node last replaced one at this member.
+    replaced_at: BTreeMap<NodeId, Instant>,
+}
+
+#[derive(Clone)]
+pub struct OpenStream {
+    pub link: ClientLink,
+    /// Ends the stream.
+    pub leaving: CancellationToken,
+}
+
+/// Lists a stream until it is dropped.
+pub struct StreamEntry {
+    all: OpenStreams,
+    key: (NodeId, SessionId),
+}
+
+impl OpenStreams {
+    /// None: the node has too many streams.
+    pub fn add(&self, node: NodeId, id: SessionId, stream: OpenStream) -> Option<StreamEntry> {
+        let mut table = self.table();
+        if table.count(node) >= STREAMS_PER_NODE_MAX {
+            return None;
+        }
+        table.streams.insert((node, id), stream);
+        Some(StreamEntry { all: self.clone(), key: (node, id) })
+    }
+
+    pub fn has(&self, node: NodeId) -> bool {
+        self.table().count(node) > 0
+    }
+
+    pub fn link(&self, node: NodeId, id: SessionId) -> Option<ClientLink> {
+        self.table().streams.get(&(node, id)).map(|stream| stream.link.clone())
+    }
+
+    /// The streams whose clients can be sent to another member.
+    pub fn movable(&self) -> Vec<(NodeId, CancellationToken)> {
+        let table = self.table();
+        let movable = table.streams.iter().filter(|(_, stream)| stream.link.can_move());
+        movable.map(|((node, _), stream)| (*node, stream.leaving.clone())).collect()
+    }
+
+    /// The nodes that run on several machines.
+    pub fn duplicated(&self) -> BTreeSet<NodeId> {
+        self.table().duplicated.iter().map(|(node, _)| *node).collect()
+    }
+
+    pub fn forget_old_replacements(&self) {
+        self.table().replaced_at.retain(|_, at| at.elapsed() < REPLACED_AGAIN);
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Table {
+    fn count(&self, node: NodeId) -> usize {
+        self.streams.range((node, SessionId(0))..=(node, SessionId(u64::MAX))).count()
+    }
+}
+
+impl StreamEntry {
+    /// Notes that the node has a newer stream. True if that happened to another of its streams a moment ago.
+    pub fn is_replaced_again(&self) -> bool {
+        let before = self.all.table().replaced_at.insert(self.key.0, Instant::now());
+        before.is_some_and(|at| at.elapsed() < REPLACED_AGAIN)
+    }
+
+    /// The client still reads this stream, although the node has a newer one.
+    pub fn mark_duplicated(&self) {
+        self.all.table().duplicated.insert(self.key);
+    }
+}
+
+impl Drop for StreamEntry {
+    fn drop(&mut self) {
+        let mut table = self.all.table();
+        table.streams.remove(&self.key);
+        table.duplicated.remove(&self.key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add(streams: &OpenStreams, node: u64, id: u64) -> Option<StreamEntry> {
+        let stream = OpenStream { link: ClientLink::new(true), leaving: CancellationToken::new() };
+        streams.add(NodeId(node), SessionId(id), stream)
+    }
+
+    #[tokio::test]
+    async fn the_streams_of_a_node_are_limited() {
+        let streams = OpenStreams::default();
+        let mut open: Vec<_> = (0..100).filter_map(|id| add(&streams, 1, id)).collect();
+        assert_eq!(open.len(), STREAMS_PER_NODE_MAX);
+        assert!(add(&streams, 2, 0).is_some());
+        open.pop();
+        assert!(add(&streams, 1, 100).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_replacement_is_remembered_for_a_minute() {
+        let streams = OpenStreams::default();
+        let replace = |node| add(&streams, node, 0).unwrap().is_replaced_again();
+        assert_eq!([replace(1), replace(2), replace(1)], [false, false, true]);
+        tokio::time::sleep(REPLACED_AGAIN).await;
+        assert!(!replace(1));
+    }
+}

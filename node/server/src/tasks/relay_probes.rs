@@ -1,0 +1,146 @@
+//! Takes external DERP regions out of the map while none of their relays answers.
+//!
+//! Every member probes, so that a new leader knows which relays it used to reach. Only the leader takes a region out,
+//! and only one that it has reached before: a relay may be open to clients and closed to members. Any member that
+//! reaches it puts it back.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::{join_all, select_ok};
+use raft::Cluster;
+use state_machine::{Command, DerpNode, DerpRegion, Feature};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::{Instant, sleep_until, timeout},
+};
+use world::World;
+
+use crate::observe::Metrics;
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+/// Probes in a row that take a region out, or put it back. With the default interval that is longer than the 8 seconds
+/// for which Go's netcheck keeps a home that is not in the map.
+const IN_A_ROW: u32 = 3;
+
+pub async fn run(cluster: Cluster, interval: Duration, world: World, metrics: Metrics, by: String) {
+    let mut histories: BTreeMap<u32, History> = BTreeMap::new();
+    let mut next = Instant::now() + interval;
+    loop {
+        sleep_until(next).await;
+        next = Instant::now() + interval;
+        let state = cluster.latest();
+        let is_probed = |region: &&Arc<DerpRegion>| state.has(Feature::HealthProbes) && probed(region).next().is_some();
+        let regions: Vec<_> = state.derp_regions().values().filter(is_probed).collect();
+        histories.retain(|id, history| regions.iter().any(|region| region.id == *id && region.nodes == history.nodes));
+        let answers = join_all(regions.iter().map(|region| answers(region, &world))).await;
+        let leads = cluster.is_leader();
+        metrics.derp_external_up.reset();
+        for (region, responds) in regions.into_iter().zip(answers) {
+            let history = histories.entry(region.id).or_insert_with(|| History::new(region));
+            let is_news = history.note(responds, region.down, leads);
+            if leads {
+                metrics.derp_external_up.with_label_values(&[&region.id.to_string()]).set((!region.down).into());
+            }
+            if is_news && cluster.quorum().can_commit() {
+                match cluster.propose(&by, Command::RegionHealth { region: region.id, responds }).await {
+                    Ok(_) if responds => tracing::info!(region = region.id, "an external DERP region answers again"),
+                    Ok(_) => tracing::warn!(region = region.id, "an external DERP region does not answer"),
+                    Err(error) => tracing::debug!(%error, "cannot record the result of a relay's probe"),
+                }
+            }
+        }
+    }
+}
+
+/// What this member has seen of a region with these relays.
+struct History {
+    nodes: Vec<DerpNode>,
+    was_reached: bool,
+    responded: bool,
+    in_a_row: u32,
+}
+
+impl History {
+    fn new(region: &DerpRegion) -> History {
+        History { nodes: region.nodes.clone(), was_reached: false, responded: false, in_a_row: 0 }
+    }
+
+    /// Adds a probe. True if the cluster should be told its result.
+    fn note(&mut self, responds: bool, is_down: bool, leads: bool) -> bool {
+        self.in_a_row = if responds == self.responded { self.in_a_row.saturating_add(1) } else { 1 };
+        self.responded = responds;
+        // If another member puts the region back, this one's own link is at fault, and it does not take it out again.
+        self.was_reached = responds || (self.was_reached && !is_down);
+        self.in_a_row >= IN_A_ROW && if responds { is_down } else { !is_down && leads && self.was_reached }
+    }
+}
+
+/// Tailscale watches its own relays, and removes them from its map.
+fn probed(region: &DerpRegion) -> impl Iterator<Item = &DerpNode> {
+    region.nodes.iter().filter(|node| !node.stun_only && !node.host_name.ends_with(".tailscale.com"))
+}
+
+/// Whether any relay of the region answers at any of its addresses.
+async fn answers(region: &DerpRegion, world: &World) -> bool {
+    let targets = probed(region).flat_map(|node| addresses(node).into_iter().map(move |address| (node, address)));
+    let probes: Vec<_> = targets.map(|(node, address)| Box::pin(probe(node, address, world))).collect();
+    !probes.is_empty() && matches!(timeout(ANSWER_WITHIN, select_ok(probes)).await, Ok(Ok(_)))
+}
+
+/// As clients choose them: a family without an address is looked up in DNS.
+fn addresses(node: &DerpNode) -> Vec<String> {
+    let port = if node.derp_port == 0 { 443 } else { node.derp_port };
+    let literal = |text: &String| text.parse::<IpAddr>().ok().map(|ip| SocketAddr::new(ip, port).to_string());
+    let named = (node.ipv4.is_empty() || node.ipv6.is_empty())
+        .then(|| literal(&node.host_name).unwrap_or_else(|| format!("{}:{port}", node.host_name)));
+    [literal(&node.ipv4), literal(&node.ipv6), named].into_iter().flatten().collect()
+}
+
+async fn probe(node: &DerpNode, address: String, world: &World) -> io::Result<()> {
+    // Nothing secret is sent, and this machine need not trust the CA that clients trust.
+    let mut stream = api::client::unverified_tls(&node.host_name, world.net.connect(&address).await?).await?;
+    let request = format!("HEAD /derp/probe HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", node.host_name);
+    stream.write_all(request.as_bytes()).await?;
+    stream.flush().await?;
+    let mut start = [0; 10];
+    stream.read_exact(&mut start).await?;
+    // A proxy in front of a dead relay answers 502.
+    match start.starts_with(b"HTTP/1.") && start[9] != b'5' {
+        true => Ok(()),
+        false => Err(io::ErrorKind::InvalidData.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether the region is down after each probe (`+`: answered). At `!` another member puts it back.
+    fn follow(probes: &str, leads: bool, mut is_down: bool) -> String {
+        let mut history = History::new(&DerpRegion::default());
+        let step = |probe| {
+            is_down &= probe != '!';
+            if history.note(probe == '+', is_down, leads) {
+                is_down = probe != '+';
+            }
+            if is_down { 'D' } else { '.' }
+        };
+        probes.chars().map(step).collect()
+    }
+
+    #[test]
+    fn only_the_leader_removes_a_region_and_only_one_that_it_reached() {
+        assert_eq!(follow("+----+-+++---", true, false), "...DDDDDD...D");
+        assert_eq!(follow("+--+--+--+", true, false), "..........");
+        assert_eq!(follow("------", true, false), "......");
+        assert_eq!(follow("+-----", false, false), "......");
+        assert_eq!(follow("-++++", false, true), "DDD..");
+        assert_eq!(follow("+----!----", true, false), "...DD.....");
+    }
+}
