@@ -1,4 +1,4 @@
-//! Torture of real members, and the report on the goals R1 to R12.
+//! Torture of real members, and the report on the goals R1 to R14.
 //!
 //! `torture all` is what `make torture` runs; each part can be had alone: `torture kills --rounds 200`,
 //! `torture goals R1 R7 --repeats 50`. As root it runs in its own network, mount and process namespaces, and leaves

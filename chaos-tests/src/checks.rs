@@ -26,6 +26,7 @@ pub mod policy_is_obeyed;
 pub mod presence_settles;
 pub mod reads_are_current;
 pub mod relays_are_distinct;
+pub mod revocations_arrive;
 pub mod rollback_is_noticed;
 
 use std::{
@@ -56,6 +57,8 @@ pub struct Observation<'a> {
     pub liveness: majority_commits::Liveness,
     /// The machines whose member reports "healthy".
     pub healthy: &'a BTreeSet<u64>,
+    /// What has become of the stream of each Go device.
+    pub stream_fates: &'a BTreeMap<u64, revocations_arrive::StreamFate>,
     /// How many writes each member answered after everything was healed.
     pub acknowledged_when_healed: &'a BTreeMap<u64, u64>,
     pub history: &'a History,
@@ -93,6 +96,7 @@ pub fn checkers() -> Vec<Box<dyn Checker>> {
         Box::new(reads_are_current::ReadsAreCurrent),
         Box::new(deltas_gap_free::DeltasGapFree),
         Box::new(policy_is_obeyed::PolicyIsObeyed::default()),
+        Box::new(revocations_arrive::RevocationsArrive::default()),
         Box::new(rollback_is_noticed::RollbackIsNoticed),
         Box::new(invariants_hold::InvariantsHold::default()),
         Box::new(acked_writes_survive::AckedWritesSurvive),

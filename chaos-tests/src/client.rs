@@ -4,6 +4,7 @@
 //! server's types would agree with the server's mistakes.
 
 pub mod dial;
+pub mod go;
 pub mod noise;
 pub mod stream;
 
@@ -11,6 +12,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
+use futures::FutureExt;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper_util::rt::TokioIo;
@@ -74,6 +76,8 @@ pub enum RegisterOutcome {
 pub struct Connection {
     requests: h2::client::SendRequest<Bytes>,
     authority: String,
+    /// Whether it introduces itself as Go does, and waits for answers as long.
+    is_go: bool,
     /// The pumps and the driver of HTTP/2; they die with the connection.
     _tasks: JoinSet<()>,
 }
@@ -118,10 +122,29 @@ impl Connection {
             // Ends with the connection; a pending request gets the error.
             let _ = driver.await;
         });
-        Ok(Connection { requests, authority: server.to_string(), _tasks: tasks })
+        Ok(Connection { requests, authority: server.to_string(), is_go: false, _tasks: tasks })
     }
 
-    /// The same for a new device, which must be let in.
+    /// As a connection of `tailscaled`: the server answers its first request with GOAWAY.
+    pub fn of_go_client(self) -> Connection {
+        Connection { is_go: true, ..self }
+    }
+
+    /// `host:port`, as it was dialled.
+    pub fn server(&self) -> &str {
+        &self.authority
+    }
+
+    /// False after GOAWAY, and once it is known to be closed. That the other end is gone may not be known.
+    pub fn takes_requests(&self) -> bool {
+        !matches!(self.requests.clone().ready().now_or_never(), Some(Err(_)))
+    }
+
+    fn timeout(&self) -> Duration {
+        if self.is_go { stream::WATCHDOG } else { TIMEOUT }
+    }
+
+    /// [`Connection::open`] for a new device, which must be let in.
     pub async fn open_registered(world: &World, server: &str, identity: &Identity, key: &str) -> Result<Connection> {
         let connection = Connection::open(world, server, identity).await?;
         connection.register_with(identity, key).await?;
@@ -198,7 +221,7 @@ impl Connection {
             "OmitPeers": false,
             "Hostinfo": identity.hostinfo(),
         });
-        let response = tokio::time::timeout(TIMEOUT, self.send("/machine/map", &request))
+        let response = tokio::time::timeout(self.timeout(), self.send("/machine/map", &request))
             .await
             .context("the map stream did not start in time")??;
         let status = response.status();
@@ -221,12 +244,15 @@ impl Connection {
             }
             Ok(body)
         };
-        tokio::time::timeout(TIMEOUT, answer).await.with_context(|| format!("{path} did not answer in time"))?
+        tokio::time::timeout(self.timeout(), answer).await.with_context(|| format!("{path} did not answer in time"))?
     }
 
     async fn send(&self, path: &str, request: &Value) -> Result<Response<h2::RecvStream>> {
         let body = Bytes::from(serde_json::to_vec(request)?);
-        let head = Request::post(format!("https://{}{path}", self.authority)).body(())?;
+        let mut head = Request::post(format!("https://{}{path}", self.authority)).body(())?;
+        if self.is_go {
+            head.headers_mut().insert(http::header::USER_AGENT, http::HeaderValue::from_static("Go-http-client/2.0"));
+        }
         let mut requests = self.requests.clone().ready().await?;
         let (response, mut send) = requests.send_request(head, false)?;
         send.send_data(body, true)?;

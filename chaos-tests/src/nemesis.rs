@@ -168,7 +168,11 @@ impl FaultGenerator {
             0..18 => (Fault::Distance { round_trip: self.round_trip() }, self.span(1000, 10_000)),
             18..26 => (Fault::FarMember { round_trip: self.span(60, 251) }, self.span(1000, 10_000)),
             26..36 => (Fault::Kill { down: lasting }, lasting),
-            36..44 => (Fault::PowerLoss { torn: false, down: lasting }, lasting),
+            36..44 => {
+                // A long one outlasts the watchdogs of the machine's clients.
+                let down = if lasting.as_secs() < 60 { lasting } else { lasting.max(Duration::from_secs(135)) };
+                (Fault::PowerLoss { torn: false, down }, down)
+            }
             44..54 => (Fault::Isolate { devices: false, lasting }, lasting),
             54..68 if members == 5 => (Fault::PartialPartition { lasting }, lasting),
             54..72 => (Fault::Divide { lasting }, lasting),

@@ -31,6 +31,7 @@ pub mod object_store;
 pub mod plan;
 mod rolling_restart;
 mod run;
+mod streams;
 pub mod trace;
 pub mod wide_area;
 

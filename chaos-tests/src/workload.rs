@@ -58,6 +58,10 @@ pub struct SimulationContext {
 }
 
 impl SimulationContext {
+    pub fn restarts_of(&self, machine: u64) -> u64 {
+        self.restarts.borrow().get(&machine).copied().unwrap_or_default()
+    }
+
     /// Counts a maintenance task.
     pub fn count_maintenance(&self, what: &'static str) {
         *self.upkeep.borrow_mut().entry(what).or_default() += 1;

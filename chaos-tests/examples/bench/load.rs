@@ -108,9 +108,11 @@ impl LoadRun<'_> {
         self.table.record("at rest: share of a core", format!("{:.2} %", rest * 100.0));
 
         // Everybody sees the first node.
-        let (mover, connection) = (&clients[0].identity, clients[0].connect().await?);
-        let report =
-            async |round: usize| connection.update(mover, &[([192, 0, 2, 1], 2000 + round as u16).into()], 901).await;
+        let mover = &clients[0];
+        let report = async |round: usize| {
+            let endpoint = ([192, 0, 2, 1], 2000 + round as u16).into();
+            mover.connect().await?.update(&mover.identity, &[endpoint], 901).await
+        };
         report(0).await?;
         self.change("an endpoint changes", rest, &report).await?;
         let last = self.arguments.rounds;

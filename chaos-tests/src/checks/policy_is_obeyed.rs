@@ -2,7 +2,8 @@
 //!
 //! Maps are on their way for a while, and a member that is cut off serves the policy it knows. So a device may show a
 //! peer that the policy of some running member allowed within [`DELIVERY_LAG_MAX`]; all else is a violation. One user
-//! ("alone") is in no policy at all: no device may ever see its nodes.
+//! ("alone") is in no policy at all: no device may ever see its nodes. How long a device may stay with an old policy is
+//! the subject of `revocations_arrive.rs`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -24,6 +24,13 @@ impl DnsName {
         DnsName { records, answer: None }
     }
 
+    /// A name whose answer begins with the record at `first`.
+    pub fn starting_at(records: Vec<String>, first: usize) -> DnsName {
+        let mut answer = records.clone();
+        answer.rotate_left(first);
+        DnsName { records, answer: Some((Instant::now(), answer)) }
+    }
+
     /// Asks DNS: the records, turned round.
     pub fn ask(&self, rng: &Entropy) -> Vec<String> {
         let mut answer = self.records.clone();

@@ -74,12 +74,14 @@ impl Simulation<'_> {
         }
     }
 
+    pub fn reach_each_other(&self, one: u64, other: u64) -> bool {
+        let (one, other) = (&self.machines[&one].name, &self.machines[&other].name);
+        !self.repairs.iter().any(|(_, repair)| repair.parts(one, other) || repair.holds(one, other))
+    }
+
     /// Whether some running members all reach each other, and each of them takes them for a majority.
     fn has_connected_majority(&self, statuses: &BTreeMap<u64, RaftStatus>) -> bool {
-        let reach = |one: &u64, other: &u64| {
-            let (one, other) = (&self.machines[one].name, &self.machines[other].name);
-            !self.repairs.iter().any(|(_, repair)| repair.parts(one, other) || repair.holds(one, other))
-        };
+        let reach = |one: &u64, other: &u64| self.reach_each_other(*one, *other);
         (1..1_u32 << self.plan.machines()).any(|set| {
             let chosen = || statuses.iter().filter(move |(machine, _)| set & (1 << (**machine - 1)) != 0);
             let is_majority = |status: &RaftStatus| {

@@ -1,6 +1,6 @@
 //! One member's process on a simulated machine, from its start to its end.
 
-use std::{cell::RefCell, net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
+use std::{net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
 
 use node::{
     Server, StartError,
@@ -13,7 +13,7 @@ use world::World;
 
 use super::{host::Machine, net::SHARED_NAME, trace};
 use crate::{
-    client::{Identity, dial::DnsName},
+    client::Identity,
     workload::{
         SimulationContext,
         device::SimulatedClient,
@@ -288,7 +288,7 @@ fn how_to_start(machine: &Machine, shared: &SimulationContext) -> Option<MemberS
 
 fn options(machine: &Machine, start: MemberStart, shared: &SimulationContext) -> Options {
     let anywhere = |port| SocketAddr::from(([0, 0, 0, 0], port));
-    let options = Options {
+    let mut options = Options {
         start,
         peer_listen: anywhere(PEER_PORT),
         peer_advertise: format!("{}:{PEER_PORT}", machine.name),
@@ -300,6 +300,8 @@ fn options(machine: &Machine, start: MemberStart, shared: &SimulationContext) ->
         limits: ServerLimits { ping_clients: Some(Duration::from_secs(20)), ..ServerLimits::default() },
         ..Options::new(&machine.name, "/data")
     };
+    // As behind a proxy that ends TLS: clients of plain HTTP cannot be made to dial again.
+    options.settings.server_url = format!("https://127.0.0.1:{CLIENT_PORT}");
     if machine.is_behind_nat() { behind_nat(options, machine) } else { options }
 }
 
@@ -311,7 +313,7 @@ fn behind_nat(mut options: Options, machine: &Machine) -> Options {
         Some(resident) if resident.address_is_learned => (resident.address, AddressSource::Learned),
         _ => (format!("refusing:{PEER_PORT}"), AddressSource::Guessed),
     };
-    options.settings.server_url = format!("http://{SHARED_NAME}:{CLIENT_PORT}");
+    options.settings.server_url = format!("https://{SHARED_NAME}:{CLIENT_PORT}");
     let relay = EmbeddedRelayOptions {
         listen: None,
         stun_listen: None,
@@ -367,7 +369,6 @@ pub async fn run_device(
         let device = devices.get_mut(&machine.number).expect("every device is entered before it runs");
         device.identity.get_or_insert_with(|| Identity::new(&world.entropy, &machine.name)).clone()
     };
-    let name = RefCell::new(DnsName::new(records));
-    let daemon = SimulatedClient { number: machine.number, name, identity, world, shared, chatty };
+    let daemon = SimulatedClient { number: machine.number, records, identity, world, shared, chatty };
     daemon.run().await.map_err(|error| error.to_string().into())
 }

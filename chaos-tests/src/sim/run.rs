@@ -293,6 +293,7 @@ impl Simulation<'_> {
         }
         // A removed member that lost power stays off, so only their watchdog frees its devices.
         self.wait_for("devices stay with a machine that is off", TIMEOUT, Self::devices_left_dead_machines)?;
+        self.wait_for_keep_alive_probes()?;
         self.isolate_follower();
         self.run_for(HEALED_WORK)?;
         self.settled = true;
@@ -466,6 +467,7 @@ impl Simulation<'_> {
             members: &self.membership.expected(self.plan.founders()),
             liveness: self.liveness(&statuses),
             healthy: &self.healthy,
+            stream_fates: &self.stream_fates(),
             settled: self.settled,
             acknowledged_when_healed: &self.acknowledged_when_healed,
             history: &history,

@@ -4,7 +4,8 @@
 //! From the client's sources: the next address is dialled 300 ms after the one before (`net/dnscache`, fallbackDelay);
 //! a stream in which nothing came for 120 s is given up (`control/controlclient/direct.go`, watchdogTimeout); between
 //! attempts it waits n² · 10 ms, give or take half, 30 s at most (`util/backoff`); its sockets probe a silent host after
-//! 30 s, every 15 s, nine times (`net/netknob`, and Go's defaults), so the watchdog is first.
+//! 30 s, every 15 s, nine times (`net/netknob`, and Go's defaults), so the watchdog is first. The poll after it
+//! reuses the connection unless that has received GOAWAY (`client/go.rs`).
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,7 +19,7 @@ use tokio::{
 use world::{World, real::KeepAlivePolicy};
 
 use super::process_cluster::{ProcessCluster, TIMEOUT};
-use crate::client::{Connection, Identity, back_off};
+use crate::client::{Connection, Identity, back_off, dial::DnsName, go::GoClient};
 
 /// After so long the next address is tried as well.
 const NEXT_ADDRESS: Duration = Duration::from_millis(300);
@@ -109,10 +110,11 @@ impl EmulatedClients {
         for (client_index, identity) in identities.into_iter().enumerate() {
             let (world, addresses, events) = (world.clone(), addresses.clone(), events.clone());
             let after = span.mul_f64(client_index as f64 / many as f64);
-            let first = (!span.is_zero()).then(|| addresses[client_index % addresses.len()].clone());
+            let first = client_index % addresses.len();
+            let pool = GoClient::new(world.clone(), identity.clone(), DnsName::starting_at(addresses, first));
             tasks.spawn(async move {
                 sleep(after).await;
-                keep_connected(world, addresses, first, identity, client_index, events).await;
+                keep_connected(pool, world, identity, client_index, events).await;
             });
         }
         let mut clients = EmulatedClients { news, homes: vec![None; many], _tasks: tasks };
@@ -176,17 +178,15 @@ impl EmulatedClients {
 }
 
 async fn keep_connected(
+    pool: GoClient,
     world: World,
-    addresses: Vec<String>,
-    mut first: Option<String>,
     identity: Identity,
     client_index: usize,
     events: mpsc::UnboundedSender<ClientEvent>,
 ) {
     let mut failures = 0;
     loop {
-        let whom = first.take().map_or_else(|| addresses.clone(), |first| vec![first]);
-        let _ = hold(&world, &whom, &identity, client_index, &events, &mut failures).await;
+        let _ = hold(&pool, &identity, client_index, &events, &mut failures).await;
         if events.send(ClientEvent::Broken { client_index, at: Instant::now() }).is_err() {
             return;
         }
@@ -196,14 +196,13 @@ async fn keep_connected(
 }
 
 async fn hold(
-    world: &World,
-    addresses: &[String],
+    pool: &GoClient,
     identity: &Identity,
     client_index: usize,
     events: &mpsc::UnboundedSender<ClientEvent>,
     failures: &mut u32,
 ) -> Result<()> {
-    let (connection, address) = connect(world, addresses, identity).await?;
+    let connection = pool.connection().await?;
     let mut stream = connection.stream(identity, true).await?;
     let mut first = true;
     loop {
@@ -211,7 +210,7 @@ async fn hold(
         let at = Instant::now();
         if first {
             *failures = 0;
-            events.send(ClientEvent::Polled { client_index, address: address.clone(), at })?;
+            events.send(ClientEvent::Polled { client_index, address: connection.server().to_owned(), at })?;
             first = false;
         }
         // Only a frame that has them is worth reading.

@@ -2,23 +2,23 @@
 //!
 //! Odd ones behave as `tailscaled` does, even ones as the crate `tailscale`; their timers are the true ones.
 
-use std::{cell::RefCell, net::SocketAddr, rc::Rc, time::Duration};
+use std::{net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use netmap::client_map::ClientMap;
 use state_machine::NodeId;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use world::World;
 
 use super::SimulationContext;
 use crate::{
-    client::{Connection, Identity, RegisterOutcome, back_off, dial, fetch_key_over},
+    client::{Connection, Identity, RegisterOutcome, back_off, dial, fetch_key_over, go::GoClient},
     sim::trace,
 };
 
-/// What Go gives dial and handshake together (`control/ts2021`).
-const DIAL_AND_HANDSHAKE: Duration = Duration::from_secs(10);
+/// Go's sockets probe a silent connection after the first time, and then at the second (`net/netknob`).
+const TCP_KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(15));
 /// The crate's supervisor restarts it at once, but only so often in so long; then it stops for good.
 const RESTARTS: usize = 5;
 const RESTARTS_WITHIN: Duration = Duration::from_secs(5);
@@ -37,6 +37,8 @@ pub struct DeviceState {
     pub streams: u64,
     /// The machine it has a stream to, from the first frame to the end of the stream.
     pub connected: Option<u64>,
+    /// How often that machine had been restarted when the stream began.
+    pub server_restarts: u64,
     /// What its disk holds once it was switched on.
     pub identity: Option<Identity>,
     /// It has no power.
@@ -58,7 +60,8 @@ impl DeviceState {
 /// One device at work.
 pub struct SimulatedClient {
     pub number: u64,
-    pub name: RefCell<dial::DnsName>,
+    /// The addresses of the name that it dials.
+    pub records: Vec<String>,
     pub identity: Identity,
     pub world: World,
     pub shared: Rc<SimulationContext>,
@@ -66,9 +69,20 @@ pub struct SimulatedClient {
     pub chatty: bool,
 }
 
+/// Whether the device with this number behaves as `tailscaled` does.
+pub fn is_go(device: u64) -> bool {
+    device % 2 == 1
+}
+
+/// Where the connection for a request comes from.
+enum Transport<'a> {
+    Pool(&'a GoClient),
+    One(Arc<Connection>),
+}
+
 impl SimulatedClient {
     fn is_go(&self) -> bool {
-        self.number % 2 == 1
+        is_go(self.number)
     }
 
     /// Connects, listens, and connects again, until the simulation ends.
@@ -82,31 +96,13 @@ impl SimulatedClient {
         }
     }
 
-    /// `tailscaled`: the key is fetched once, failures wait n² · 10 ms, a map sets n back.
+    /// `tailscaled`: failures wait n² · 10 ms, a map sets n back.
     async fn as_go(&self) -> Result<()> {
-        let (mut failures, mut key) = (0, None);
+        let pool = GoClient::new(self.world.clone(), self.identity.clone(), dial::DnsName::new(self.records.clone()));
+        let mut failures = 0;
         loop {
             let before = self.streams();
-            let addresses = self.name.borrow_mut().cached(&self.world.entropy);
-            let session = async {
-                let control_key = match key {
-                    Some(key) => key,
-                    None => {
-                        let (server, stream) = dial::connect_racing(&self.world, &addresses).await?;
-                        let fetched = timeout(DIAL_AND_HANDSHAKE, fetch_key_over(stream, &server)).await??;
-                        *key.insert(fetched)
-                    }
-                };
-                let connect = async {
-                    let (server, stream) = dial::connect_racing(&self.world, &addresses).await?;
-                    let connection = Connection::over(stream, &server, &control_key, &self.identity).await?;
-                    Ok::<_, anyhow::Error>((server, connection))
-                };
-                let (server, connection) =
-                    timeout(DIAL_AND_HANDSHAKE, connect).await.context("no server in time")??;
-                self.session(&server, connection).await
-            };
-            let ended = session.await;
+            let ended = self.session(&Transport::Pool(&pool)).await;
             self.over(ended);
             failures = if self.streams() > before { 1 } else { failures + 1 };
             sleep(back_off(failures, &self.world.entropy)).await;
@@ -117,14 +113,14 @@ impl SimulatedClient {
     async fn as_rust(&self) -> Result<()> {
         let mut restarts: Vec<Instant> = Vec::new();
         loop {
-            let addresses = self.name.borrow().ask(&self.world.entropy);
+            let addresses = dial::DnsName::new(self.records.clone()).ask(&self.world.entropy);
             let session = async {
                 let (server, stream) = dial::one_by_one(&self.world, &addresses).await?;
                 let key = self.unless_reset(&server, fetch_key_over(stream, &server)).await?;
                 let (server, stream) = dial::one_by_one(&self.world, &addresses).await?;
                 let opened = Connection::over(stream, &server, &key, &self.identity);
                 let connection = self.unless_reset(&server, opened).await?;
-                self.session(&server, connection).await
+                self.session(&Transport::One(Arc::new(connection))).await
             };
             let ended = session.await;
             self.over(ended);
@@ -140,10 +136,9 @@ impl SimulatedClient {
     /// A request to a machine that lost power is retransmitted by the system, and the machine, started again, resets
     /// the unknown connection. A client that only reads gets no reset; that is what its watchdog is for.
     async fn unless_reset<T>(&self, server: &str, asked: impl Future<Output = Result<T>>) -> Result<T> {
-        let restarts = || machine(server).and_then(|number| self.shared.restarts.borrow().get(&number).copied());
-        let before = restarts();
+        let before = self.restarts_of(server);
         let reset = async {
-            while restarts() == before {
+            while self.restarts_of(server) == before {
                 sleep(REPEATED).await;
             }
         };
@@ -153,22 +148,47 @@ impl SimulatedClient {
         }
     }
 
+    fn restarts_of(&self, server: &str) -> u64 {
+        machine(server).map_or(0, |number| self.shared.restarts_of(number))
+    }
+
+    /// Makes a request, and returns its connection with the answer.
+    async fn request<T>(
+        &self,
+        transport: &Transport<'_>,
+        ask: impl AsyncFnOnce(&Connection) -> Result<T>,
+    ) -> Result<(Arc<Connection>, T)> {
+        let connection = match transport {
+            Transport::Pool(pool) => pool.connection().await?,
+            Transport::One(connection) => return Ok((connection.clone(), ask(connection).await?)),
+        };
+        let before = self.restarts_of(connection.server());
+        let answer = self.unless_reset(connection.server(), ask(&connection)).await;
+        if self.restarts_of(connection.server()) != before {
+            return Err(transport.reset(&connection).await);
+        }
+        Ok((connection, answer?))
+    }
+
     fn over(&self, ended: Result<()>) {
         self.shared.devices.borrow_mut().get_mut(&self.number).expect("entered before it runs").connected = None;
         trace::event("session ended", self.number, &[]);
         tracing::debug!(device = self.number, ?ended, "session ended");
     }
 
-    async fn session(&self, server: &str, connection: Connection) -> Result<()> {
+    async fn session(&self, transport: &Transport<'_>) -> Result<()> {
         if self.shared.devices.borrow()[&self.number].node.is_none() {
             let Some(key) = self.shared.objects.borrow().key_for(self.number) else { bail!("no key on the board yet") };
-            match connection.register(&self.identity, Some(&key.text())).await? {
+            let register = async |connection: &Connection| connection.register(&self.identity, Some(&key.text())).await;
+            match self.request(transport, register).await?.1 {
                 RegisterOutcome::Accepted => {}
                 other => bail!("not let in: {other:?}"),
             }
         }
-        let mut stream = connection.stream(&self.identity, self.is_go()).await?;
-        let server = machine(server);
+        let poll = async |connection: &Connection| connection.stream(&self.identity, self.is_go()).await;
+        let (connection, mut stream) = self.request(transport, poll).await?;
+        let (server, restarts) = (machine(connection.server()), self.restarts_of(connection.server()));
+        let mut probe_at = Instant::now() + TCP_KEEP_ALIVE.0;
         let mut first = true;
         let period = Duration::from_millis(700 + self.world.entropy.below(2500));
         let mut next_news = Instant::now();
@@ -178,8 +198,15 @@ impl SimulatedClient {
             tokio::select! { biased;
                 // The stream's own watchdog starts again whenever another branch ends.
                 frame = timeout_at(heard_at + crate::client::stream::WATCHDOG, stream.next()) => {
-                    self.remember(&frame.context("the stream fell silent")??, first, server)?;
+                    self.remember(&frame.context("the stream fell silent")??, first, server, restarts)?;
                     (first, heard_at) = (false, Instant::now());
+                    probe_at = heard_at + TCP_KEEP_ALIVE.0;
+                }
+                () = sleep_until(probe_at), if self.is_go() => {
+                    if self.restarts_of(connection.server()) != restarts {
+                        return Err(transport.reset(&connection).await);
+                    }
+                    probe_at += TCP_KEEP_ALIVE.1;
                 }
                 output = async { telling.as_mut().expect("looked at only while there is one").await }, if telling.is_some() => {
                     telling = None;
@@ -190,8 +217,8 @@ impl SimulatedClient {
                         tracing::debug!(device = self.number, %error, "an update failed");
                     }
                 }
-                () = tokio::time::sleep_until(next_news), if telling.is_none() && self.may_tell(first) => {
-                    telling = Some(Box::pin(self.report(&connection)));
+                () = sleep_until(next_news), if telling.is_none() && self.may_tell(first) => {
+                    telling = Some(Box::pin(self.report(transport)));
                 }
             }
         }
@@ -201,7 +228,7 @@ impl SimulatedClient {
         !first && self.chatty && !self.shared.quiet.get()
     }
 
-    fn remember(&self, frame: &[u8], first: bool, server: Option<u64>) -> Result<()> {
+    fn remember(&self, frame: &[u8], first: bool, server: Option<u64>, restarts: u64) -> Result<()> {
         trace::event("frame", self.number, &(frame.len() as u64).to_le_bytes());
         let mut devices = self.shared.devices.borrow_mut();
         let device = devices.get_mut(&self.number).expect("every device is entered before it runs");
@@ -209,7 +236,7 @@ impl SimulatedClient {
         if first {
             device.mirror = ClientMap::default();
             device.streams += 1;
-            device.connected = server;
+            (device.connected, device.server_restarts) = (server, restarts);
         }
         if let Err(violation) = device.mirror.apply(frame) {
             history.gap(self.number, &violation.to_string());
@@ -225,14 +252,25 @@ impl SimulatedClient {
         Ok(())
     }
 
-    async fn report(&self, connection: &Connection) -> Result<()> {
+    async fn report(&self, transport: &Transport<'_>) -> Result<()> {
         let rng = self.world.entropy.u64();
         let endpoint = SocketAddr::from(([192, 0, 2, rng as u8], 1024 + (rng >> 8) as u16 % 50_000));
-        connection.update(&self.identity, &[endpoint], 901 + (rng >> 32) as u32 % 3).await
+        let home = 901 + (rng >> 32) as u32 % 3;
+        let update = async |connection: &Connection| connection.update(&self.identity, &[endpoint], home).await;
+        self.request(transport, update).await.map(drop)
     }
 
     fn streams(&self) -> u64 {
         self.shared.devices.borrow()[&self.number].streams
+    }
+}
+
+impl Transport<'_> {
+    async fn reset(&self, connection: &Arc<Connection>) -> anyhow::Error {
+        if let Transport::Pool(pool) = self {
+            pool.reset(connection).await;
+        }
+        anyhow!("{} has reset the connection", connection.server())
     }
 }
 

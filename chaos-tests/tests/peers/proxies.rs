@@ -225,6 +225,52 @@ async fn haproxy_ends_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn haproxy_prefers_members_with_a_quorum() {
+    let test = "haproxy_prefers_members_with_a_quorum";
+    let Some(haproxy) = find("haproxy") else { return skip(test, "haproxy is not installed") };
+    let trio = Trio::up(None).await;
+    let (secrets, port) = (Secrets::new(&trio.world), free_port(&trio.world).await);
+    let config = write(&trio.world, &secrets, "haproxy.cfg", sample("haproxy.cfg", &trio, port, &secrets));
+    let _proxy = Proxy::start(&haproxy, &["-db", "-f", &config], port, &secrets, &trio.world).await;
+    let world = through_tls(&trio.world, &secrets);
+    let devices: Vec<_> = (0..7).map(|number| Identity::new(&world.entropy, &format!("device-{number}"))).collect();
+    for device in &devices[1..] {
+        poll(&world, port, device, Some(&trio.auth_key)).await;
+    }
+    let _first = poll(&world, port, &devices[0], Some(&trio.auth_key)).await;
+    let isolated = trio.serving("device-0", None).await;
+
+    trio.isolate(isolated).await;
+    // With six more streams the least loaded member would get some, until HAProxy has seen the check.
+    let deadline = Instant::now() + trio::TIMEOUT;
+    loop {
+        let mut streams = Vec::new();
+        for device in &devices[1..] {
+            streams.push(poll(&world, port, device, None).await);
+        }
+        if trio.sessions(isolated) == 1.0 {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{} streams at the member without a quorum", trio.sessions(isolated));
+        drop(streams);
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+
+    tokio::join!(trio.isolate((isolated + 1) % 3), trio.isolate((isolated + 2) % 3));
+    // Longer than the interval of the checks.
+    let deadline = Instant::now() + Duration::from_secs(3);
+    while Instant::now() < deadline {
+        assert!(trio.sessions(isolated) >= 1.0, "open streams stay when no member has a quorum");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    poll(&world, port, &devices[1], None).await;
+    for member in trio.members.iter().flatten() {
+        member.cluster().drills().end("").unwrap();
+    }
+    trio.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn haproxy_passes_tls_on() {
     let Some(haproxy) = find("haproxy") else { return skip("haproxy_passes_tls_on", "haproxy is not installed") };
     let world = world::real::world();

@@ -9,6 +9,7 @@ use std::{
 };
 
 use chaos_tests::{
+    lab_cluster::LabCluster,
     programs::{self, TailscalePrograms},
     skip::skip,
     torture::{
@@ -182,6 +183,49 @@ async fn the_dial_plan_survives_a_dead_address() {
     tokio::time::sleep(Duration::from_secs(8)).await;
     assert_eq!(trio.sessions(third), 0.0, "a plan that was taken back is not followed");
     trio.end().await;
+}
+
+/// The line that `lab up` prints, with the drill for an isolated member and the loss of every member in turn.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_of_the_lab_survives_any_member() {
+    let Some(TailscalePrograms { daemon, cli }) = isolate("a_client_of_the_lab_survives_any_member") else { return };
+    let lab = LabCluster::up(3).await.unwrap();
+    let dir = lab.dir();
+    let json = async |words: &[&str]| -> serde_json::Value {
+        let output = lab.execute(&[words, &["-o", "json"]].concat()).await.unwrap();
+        serde_json::from_str(&output.printed).unwrap_or_else(|error| panic!("{error}: {}", output.complaint))
+    };
+    let holder = async |but: &str| {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        loop {
+            let status = json(&["lab", "status", "--dir", &dir]).await;
+            let mut members = status["cluster"]["members"].as_array().into_iter().flatten();
+            if let Some(member) = members.find(|member| member["nodes"] == 1 && member["name"] != but) {
+                return member["name"].as_str().unwrap().to_owned();
+            }
+            assert!(Instant::now() < deadline, "the client has no stream: {status:#}");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let status = json(&["lab", "status", "--dir", &dir]).await;
+    let line: Vec<&str> = status["tailscaleUp"].as_str().unwrap().split(' ').collect();
+    let ["tailscale", "up", "--login-server", url, "--auth-key", key] = line[..] else { panic!("{line:?}") };
+    let _daemon = Daemon::log_in_at(&daemon, &cli, "laptop", url, key, &[]).await;
+
+    let isolated = holder("").await;
+    let report = json(&["drill", "run", "isolated-member", "--lab", &dir, "--steady", "1s", "--yes"]).await;
+    let figures = &report["measured"]["figures"];
+    if report["verdict"] != "ABORTED" {
+        assert_eq!((&figures["clients"]["max"], &figures["clients_left"]["max"]), (&1.into(), &0.into()), "{report:#}");
+        holder(&isolated).await;
+    }
+    println!("tailscaled: left an isolated member after {} ms", figures["clients_back"]["max"]);
+
+    for member in ["hs1", "hs2", "hs3"] {
+        lab.run(&["lab", "kill", member, "--dir", &dir]).await.unwrap();
+        holder(member).await;
+        lab.run(&["lab", "up", "--dir", &dir]).await.unwrap();
+    }
 }
 
 async fn start(members: usize) -> ProcessCluster {

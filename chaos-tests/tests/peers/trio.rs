@@ -42,6 +42,7 @@ impl Trio {
             let mut options = Options::new(&name, folder.path().join(&name));
             let ip = address(number);
             options.start = start;
+            options.drills = true;
             options.timing = raft::Timing::cautious();
             options.client_listen = SocketAddr::new(ip, client_port);
             options.client_tls.clone_from(&tls);
@@ -106,6 +107,26 @@ impl Trio {
         let text = node::observe::render(server.registry());
         let line = text.lines().find_map(|line| line.strip_prefix("hsraft_map_sessions_open "));
         line.and_then(|value| value.trim().parse().ok()).unwrap_or_default()
+    }
+
+    /// Cuts a member from the others, and waits until it says that it has no quorum.
+    pub async fn isolate(&self, number: usize) {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let (cluster, minute) = (self.members[number].as_ref().expect("it runs").cluster(), Duration::from_secs(60));
+        cluster.drills().begin("cut", "test", minute).unwrap();
+        cluster.inject("cut", raft::Fault::Cut(Default::default()), minute).unwrap();
+        let metrics = SocketAddr::new(address(number), self.metrics_port).to_string();
+        let is_isolated = async {
+            let mut page = String::new();
+            while !page.starts_with("HTTP/1.1 404") {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                let mut stream = self.world.net.connect(&metrics).await.unwrap();
+                stream.write_all(b"GET /readyz?mode=quorum HTTP/1.1\r\nConnection: close\r\n\r\n").await.unwrap();
+                page.clear();
+                stream.read_to_string(&mut page).await.unwrap();
+            }
+        };
+        tokio::time::timeout(TIMEOUT, is_isolated).await.expect("it notices");
     }
 
     /// A graceful shutdown, as after SIGTERM.

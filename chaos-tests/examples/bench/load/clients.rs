@@ -52,7 +52,7 @@ impl LoadClient {
             let stream = self.context.world.net.connect(&self.server).await?;
             Connection::over(stream, &self.server, &self.context.server_key, &self.identity).await
         };
-        timeout(DIAL_TIMEOUT, connect).await?
+        Ok(timeout(DIAL_TIMEOUT, connect).await??.of_go_client())
     }
 
     pub async fn register(self) -> Result<()> {

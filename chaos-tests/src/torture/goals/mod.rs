@@ -1,10 +1,11 @@
-//! The goals R1 to R12: each with its own members, its own fault, and at least fifty repetitions.
+//! The goals R1 to R14: each with its own members, its own fault, and at least fifty repetitions.
 //!
 //! What load would disturb runs alone; what mostly waits (a watchdog of two minutes, a backup's period) runs together.
 
 mod clients;
 mod disaster;
 mod disk;
+mod isolation;
 mod network;
 mod restart;
 
@@ -20,7 +21,8 @@ use super::{
 };
 
 /// What can be asked for.
-pub const ALL: [&str; 14] = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10", "R11", "R12", "F13", "N16"];
+pub const ALL: [&str; 16] =
+    ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10", "R11", "R12", "R13", "R14", "F13", "N16"];
 
 /// Options of a run.
 #[derive(Clone, Copy)]
@@ -92,6 +94,9 @@ pub async fn run_exclusive(names: &[String], options: GoalRequest<'_>, report: &
     if asks(names, "R4") {
         add(report, "R4", timed(clients::reconnect_after_kill(options)).await);
     }
+    if asks(names, "R13") {
+        add(report, "R13", timed(isolation::isolated_member(options)).await);
+    }
     if asks(names, "F13") {
         add(report, "F13", timed(disk::full_disk(options)).await);
     }
@@ -103,14 +108,15 @@ pub async fn run_exclusive(names: &[String], options: GoalRequest<'_>, report: &
 
 /// Those that wait more than they work, at the same time.
 pub async fn run_concurrent(names: &[String], options: GoalRequest<'_>, report: &mut Report) {
-    let (r5, r8, r10, r11, r12) = tokio::join!(
+    let (r5, r8, r10, r11, r12, r14) = tokio::join!(
         when(asks(names, "R5"), clients::reconnect_after_vanished_host(options)),
         when(asks(names, "R8"), disaster::damaged_database(options)),
         when(asks(names, "R10"), disaster::quorum_loss(options)),
         when(asks(names, "R11"), disaster::total_loss(options)),
         when(asks(names, "R12"), disaster::policy_rollback(options)),
+        when(asks(names, "R14"), isolation::lost_quorum(options)),
     );
-    for (name, figures) in [("R5", r5), ("R8", r8), ("R10", r10), ("R11", r11), ("R12", r12)] {
+    for (name, figures) in [("R5", r5), ("R8", r8), ("R10", r10), ("R11", r11), ("R12", r12), ("R14", r14)] {
         if let Some(figures) = figures {
             add(report, name, figures);
         }
