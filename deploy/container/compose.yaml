@@ -36,7 +36,9 @@ services:
       # For the other members alone: let the firewall say so.
       - "7443:7443"
       - "7444:7444"
-      - "127.0.0.1:9090:9090"
+      # Metrics, without authentication. For a Prometheus on another machine, set METRICS_IP in .env to this machine's
+      # address in MEMBERS.
+      - "${METRICS_IP:-127.0.0.1}:9090:9090"
     volumes:
       - data:/var/lib/hsraft
       - ./join.pem:/etc/hsraft/join/join.pem:ro

@@ -8,7 +8,7 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "no member has archived anything", runbook: "backup-and-disaster.md#once" }
       - alert: HsraftBackupBehind
-        expr: max(hsraft_backup_rpo_seconds) > 60
+        expr: max(hsraft_backup_rpo_seconds unless on (instance) hsraft_raft_leader == 0) > 60
         for: 1m
         labels: { severity: page }
         annotations: { summary: "more than a minute of writes is in no backup", runbook: "backup-and-disaster.md#now-and-then" }
@@ -18,12 +18,12 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "the last attempt to archive failed", runbook: "backup-and-disaster.md#now-and-then" }
       - alert: HsraftBackupFullOld
-        expr: max(hsraft_backup_full_age_seconds) > 7200
+        expr: max(hsraft_backup_full_age_seconds unless on (instance) hsraft_raft_leader == 0) > 7200
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "the newest full backup is older than two hours", runbook: "backup-and-disaster.md#now-and-then" }
       - alert: HsraftBackupUntried
-        expr: max(hsraft_backup_verified_age_seconds) > 8 * 86400
+        expr: max(hsraft_backup_verified_age_seconds unless on (instance) hsraft_raft_leader == 0) > 8 * 86400
         for: 1h
         labels: { severity: warning }
         annotations: { summary: "no backup was restored on trial for a week", runbook: "backup-and-disaster.md#now-and-then" }
@@ -37,8 +37,9 @@ groups:
         expr: max(hsraft_state_hash_mismatches) > 0
         labels: { severity: page }
         annotations: { summary: "members came to different states", runbook: "backup-and-disaster.md#states-differ" }
+      # The member says so in one last scrape and exits. The alert ends when it is replaced or removed.
       - alert: HsraftQuarantined
-        expr: max(hsraft_quarantined) > 0
+        expr: last_over_time(hsraft_quarantined[1d]) > 0 and on (instance) up{job="hsraft"}
         labels: { severity: page }
         annotations: { summary: "a member stopped because its disk or state is wrong", runbook: "backup-and-disaster.md#a-member-is-quarantined" }
       - alert: HsraftDiskShort

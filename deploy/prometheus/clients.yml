@@ -13,17 +13,24 @@ groups:
         labels: { severity: page }
         annotations: { summary: "the certificate for clients ends within two days, or has ended", runbook: "monitoring.md#the-certificate-for-clients-ends" }
       - alert: HsraftCertificateOrderFails
-        expr: max(hsraft_certificate_orders_failing) > 0
+        expr: max(hsraft_certificate_orders_failing unless on (instance) hsraft_raft_leader == 0) > 0
         for: 1h
         labels: { severity: warning }
         annotations: { summary: "an authority gives no certificate", runbook: "certificates.md#a-certificate-from-an-authority-acme" }
   - name: hsraft-clients
     rules:
+      # A member without a quorum closes the port now and then on purpose.
       - alert: HsraftClientPortClosed
-        expr: hsraft_client_port_open == 0
+        expr: hsraft_client_port_open == 0 unless on (instance) hsraft_raft_leader == 0
         for: 15m
         labels: { severity: warning }
         annotations: { summary: "a member takes no clients", runbook: "clients-and-proxies.md#when-a-client-does-not-come-back" }
+      # For losses of the quorum that are too short for the alerts about it, but keep coming.
+      - alert: HsraftClientsSentAway
+        expr: increase(hsraft_clients_sent_away_total[30m]) > 3 unless on () count_over_time(ALERTS{alertname=~"HsraftNoQuorum|HsraftMemberCutOff", alertstate="firing"}[30m])
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "a member loses its quorum again and again, and sends its clients away", runbook: "monitoring.md#a-member-is-cut-off" }
       - alert: HsraftClientsTurnedAway
         expr: sum(rate(hsraft_client_connections_refused_total[5m])) > 1
         for: 5m
@@ -62,10 +69,23 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "a member's policy file is not the policy in force", runbook: "policy.md#changing-the-policy" }
       - alert: HsraftRelayWithdrawn
-        expr: max(hsraft_members_silent) > 0
+        expr: max(hsraft_members_silent unless on (instance) hsraft_raft_leader == 0) > 0
         for: 2m
         labels: { severity: warning }
         annotations: { summary: "a silent member's relay was left out of the DERP map", runbook: "monitoring.md#a-relay-is-left-out" }
+      - alert: HsraftExternalRelayDown
+        expr: min by (region) (hsraft_derp_external_up unless on (instance) hsraft_raft_is_leader == 0) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations: { summary: "an external relay of region {{ $labels.region }} was left out of the DERP map", runbook: "monitoring.md#a-relay-is-left-out" }
+      - alert: HsraftNodeDuplicated
+        expr: max by (node_id, node) (max_over_time(hsraft_node_duplicated[5m])) > 0
+        labels: { severity: warning }
+        annotations: { summary: "two machines share the state file of node {{ $labels.node }}", runbook: "nodes.md#cloned-machines" }
+      - alert: HsraftRouterProbesFail
+        expr: sum(increase(hsraft_router_probes_failed_total[30m])) > 5
+        labels: { severity: warning }
+        annotations: { summary: "subnet routers that have a standby fail their probes", runbook: "monitoring.md#router-probes-fail" }
       - alert: HsraftRelayRefuses
         expr: sum by (instance) (rate(derp_refused[5m])) > 1
         for: 10m

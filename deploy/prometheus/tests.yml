@@ -1,5 +1,5 @@
-# What the rules do with made-up measurements. Run: promtool test rules deploy/prometheus/tests.yml
-rule_files: [backup-and-integrity.yml, cluster.yml, clients.yml]
+# What the rules do with made-up measurements; recorded/ has real ones. Run: promtool test rules deploy/prometheus/tests.yml
+rule_files: [backup-and-integrity.yml, cluster.yml, clients.yml, nodes.yml]
 evaluation_interval: 1m
 tests:
   # Nothing was ever archived (-1), by anybody.
@@ -78,7 +78,7 @@ tests:
         alertname: HsraftNoQuorum
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "fewer than a majority of the members answer: no changes are taken", runbook: "bad-days.md#no-majority" }
+            exp_annotations: { summary: "no member that Prometheus reaches has a quorum: no changes are taken", runbook: "bad-days.md#no-majority" }
       - { eval_time: 19m, alertname: HsraftNoLeader }
       - eval_time: 22m
         alertname: HsraftNoLeader
@@ -91,6 +91,7 @@ tests:
       - { series: 'hsraft_raft_voters{instance="hs1"}', values: "3x30" }
       - { series: 'hsraft_raft_voters_silent{instance="hs1"}', values: "0x9 1x20" }
       - { series: 'hsraft_raft_voters_silent{instance="hs2"}', values: "0x30" }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="hs1"}', values: "1x9 0x20" }
     alert_rule_test:
       - { eval_time: 10m, alertname: HsraftVoterSilent }
       - eval_time: 12m
@@ -108,6 +109,7 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'hsraft_raft_voters{instance="hs1"}', values: "5x30" }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="hs1"}', values: "2x9 1x20" }
       - { series: 'hsraft_raft_voters_silent{instance="hs1"}', values: "0x9 1x20" }
     alert_rule_test:
       - { eval_time: 30m, alertname: HsraftOneMoreLossStopsWrites }
@@ -278,12 +280,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations: { summary: "a silent member's relay was left out of the DERP map", runbook: "monitoring.md#a-relay-is-left-out" }
-  # Backups that get old, and one that cannot be restored; a place on the disk that shrinks, and a member that is out.
+  # Backups that get old, and one that cannot be restored.
   - interval: 1m
     input_series:
       - { series: 'hsraft_backup_full_age_seconds{instance="hs1"}', values: "0+60x200" }
       - { series: 'hsraft_backup_trial_failed{instance="hs1"}', values: "0x9 1x190" }
-      - { series: 'hsraft_quarantined{instance="hs3"}', values: "0x9 1x190" }
     alert_rule_test:
       - { eval_time: 120m, alertname: HsraftBackupFullOld }
       - eval_time: 127m
@@ -297,9 +298,184 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations: { summary: "a backup could not be restored on trial", runbook: "backup-and-disaster.md#now-and-then" }
+  # Both say so in one last scrape. hs2 is removed, hs3 is replaced at its address.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_quarantined{instance="hs2"}', values: "0x9 1 stale" }
+      - { series: 'up{job="hsraft", instance="hs2"}', values: "1x10 0x9 stale" }
+      - { series: 'hsraft_quarantined{instance="hs3"}', values: "0x9 1 stale _x48 0x5" }
+      - { series: 'up{job="hsraft", instance="hs3"}', values: "1x10 0x48 1x5" }
+    alert_rule_test:
       - { eval_time: 9m, alertname: HsraftQuarantined }
-      - eval_time: 11m
+      - eval_time: 59m
         alertname: HsraftQuarantined
         exp_alerts:
-          - exp_labels: { severity: page }
+          - exp_labels: { instance: hs3, severity: page }
             exp_annotations: { summary: "a member stopped because its disk or state is wrong", runbook: "backup-and-disaster.md#a-member-is-quarantined" }
+      - { eval_time: 61m, alertname: HsraftQuarantined }
+  # A cluster of one never tolerates a failure.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_raft_voters{instance="hs1"}', values: "1x10" }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="hs1"}', values: "0x10" }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: HsraftOneMoreLossStopsWrites }
+  # One pod is deleted and takes its series along, then the other two.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="hsraft", instance="hs1"}', values: "1x19 stale" }
+      - { series: 'up{job="hsraft", instance="hs2"}', values: "1x19 stale" }
+      - { series: 'up{job="hsraft", instance="hs3"}', values: "1x9 stale" }
+      - { series: 'hsraft_raft_leader{instance="hs1"}', values: "1x19 stale" }
+      - { series: 'hsraft_raft_voters{instance="hs1"}', values: "3x19 stale" }
+      - { series: 'hsraft_raft_learners{instance="hs1"}', values: "0x19 stale" }
+    alert_rule_test:
+      - { eval_time: 11m, alertname: HsraftMemberNotScraped }
+      - eval_time: 12m
+        alertname: HsraftMemberNotScraped
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "the cluster has more members than Prometheus has targets", runbook: "monitoring.md#targets-are-missing" }
+      - { eval_time: 19m, alertname: HsraftNoQuorum }
+      - { eval_time: 19m, alertname: HsraftTargetsMissing }
+      - eval_time: 21m
+        alertname: HsraftNoQuorum
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations: { summary: "no member that Prometheus reaches has a quorum: no changes are taken", runbook: "bad-days.md#no-majority" }
+      - eval_time: 21m
+        alertname: HsraftTargetsMissing
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations: { summary: "Prometheus knows of no member: the cluster is down, or discovery fails", runbook: "monitoring.md#targets-are-missing" }
+  # hs1 is cut off for half an hour. Its view of the backups gets old, and it keeps closing its client port.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_raft_leader{instance="hs1"}', values: "1x4 0x29 2x40" }
+      - { series: 'hsraft_raft_leader{instance="hs2"}', values: "1x4 2x70" }
+      - { series: 'hsraft_backup_rpo_seconds{instance="hs1"}', values: "1x4 60+60x29 1x40" }
+      - { series: 'hsraft_backup_rpo_seconds{instance="hs2"}', values: "1x75" }
+      - { series: 'hsraft_client_port_open{instance="hs1"}', values: "1x4 0x29 1x40" }
+      - { series: 'hsraft_clients_sent_away_total{instance="hs1"}', values: "0x4 2+2x29 60x40" }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: HsraftMemberCutOff }
+      - eval_time: 7m
+        alertname: HsraftMemberCutOff
+        exp_alerts:
+          - exp_labels: { instance: hs1, severity: warning }
+            exp_annotations: { summary: "a member runs without a quorum while the others have one", runbook: "monitoring.md#a-member-is-cut-off" }
+      - { eval_time: 34m, alertname: HsraftNoQuorum }
+      - { eval_time: 34m, alertname: HsraftBackupBehind }
+      - { eval_time: 34m, alertname: HsraftClientPortClosed }
+      - { eval_time: 34m, alertname: HsraftClientsSentAway }
+      - { eval_time: 50m, alertname: HsraftClientsSentAway }
+      - { eval_time: 70m, alertname: HsraftClientsSentAway }
+  # A member loses its quorum between the scrapes, once a minute.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_raft_leader{instance="hs1"}', values: "1x30" }
+      - { series: 'hsraft_clients_sent_away_total{instance="hs1"}', values: "0x9 1+1x20" }
+    alert_rule_test:
+      - { eval_time: 14m, alertname: HsraftClientsSentAway }
+      - eval_time: 20m
+        alertname: HsraftClientsSentAway
+        exp_alerts:
+          - exp_labels: { instance: hs1, severity: warning }
+            exp_annotations: { summary: "a member loses its quorum again and again, and sends its clients away", runbook: "monitoring.md#a-member-is-cut-off" }
+  # A machine is cloned, a router fails its probes, and an external relay is down. A former leader says so of another.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_node_duplicated{instance="hs1", node_id="7", node="web"}', values: "_x10 1x4 stale" }
+      - { series: 'hsraft_node_duplicated{instance="hs2", node_id="7", node="web"}', values: "_x10 1x4 stale" }
+      - { series: 'hsraft_router_probes_failed_total{instance="hs1"}', values: "0x9 1+1x20" }
+      - { series: 'hsraft_raft_is_leader{instance="hs1"}', values: "1x30" }
+      - { series: 'hsraft_raft_is_leader{instance="hs2"}', values: "0x30" }
+      - { series: 'hsraft_derp_external_up{instance="hs1", region="fra"}', values: "1x9 0x20" }
+      - { series: 'hsraft_derp_external_up{instance="hs2", region="ams"}', values: "0x30" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: HsraftNodeDuplicated }
+      - eval_time: 11m
+        alertname: HsraftNodeDuplicated
+        exp_alerts:
+          - exp_labels: { node_id: "7", node: web, severity: warning }
+            exp_annotations: { summary: "two machines share the state file of node web", runbook: "nodes.md#cloned-machines" }
+      - { eval_time: 21m, alertname: HsraftNodeDuplicated }
+      - { eval_time: 12m, alertname: HsraftRouterProbesFail }
+      - eval_time: 17m
+        alertname: HsraftRouterProbesFail
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "subnet routers that have a standby fail their probes", runbook: "monitoring.md#router-probes-fail" }
+      - { eval_time: 11m, alertname: HsraftExternalRelayDown }
+      - eval_time: 13m
+        alertname: HsraftExternalRelayDown
+        exp_alerts:
+          - exp_labels: { region: fra, severity: warning }
+            exp_annotations: { summary: "an external relay of region fra was left out of the DERP map", runbook: "monitoring.md#a-relay-is-left-out" }
+  # Two of four nodes go offline. No member sends node metrics in minute 13, and the alerts do not start over.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_node_metrics_current', values: "1x12 stale 1x10" }
+      - { series: 'tailscale_up{hostname="db", user="alice", env="prod"}', values: "1x9 0x2 stale 0x10" }
+      - { series: 'tailscale_up{hostname="laptop", user="alice"}', values: "1x9 0x2 stale 0x10" }
+      - { series: 'tailscale_up{hostname="web", user="alice", env="prod"}', values: "1x12 stale 1x10" }
+      - { series: 'tailscale_up{hostname="phone", user="alice"}', values: "1x12 stale 1x10" }
+    alert_rule_test:
+      - { eval_time: 11m, alertname: HsraftProductionNodeDown }
+      - eval_time: 13m
+        alertname: HsraftProductionNodeDown
+        exp_alerts:
+          - exp_labels: { hostname: db, user: alice, env: prod, severity: page }
+            exp_annotations: { summary: "production node db is offline", runbook: "monitoring.md#nodes-are-offline" }
+      - { eval_time: 14m, alertname: HsraftNodeDown }
+      - eval_time: 15m
+        alertname: HsraftNodeDown
+        exp_alerts:
+          - exp_labels: { hostname: laptop, user: alice, severity: warning }
+            exp_annotations: { summary: "node laptop is offline", runbook: "monitoring.md#nodes-are-offline" }
+      - { eval_time: 14m, alertname: HsraftManyNodesOffline }
+      - eval_time: 15m
+        alertname: HsraftManyNodesOffline
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "50% of the nodes are offline", runbook: "monitoring.md#nodes-are-offline" }
+  # An ephemeral node goes offline and is deleted.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_node_metrics_current', values: "1x20" }
+      - { series: 'tailscale_up{hostname="job", user="alice", env="prod"}', values: "1x9 0 stale" }
+    alert_rule_test:
+      - { eval_time: 12m, alertname: HsraftProductionNodeDown }
+  # Keys that have expired, that have seven days left in minute 10, and that have a month.
+  - interval: 1m
+    input_series:
+      - { series: 'headscale_nodes_expiry_timestamp{id="1", name="old"}', values: "60x30" }
+      - { series: 'headscale_nodes_expiry_timestamp{id="2", name="soon"}', values: "605400x30" }
+      - { series: 'headscale_nodes_expiry_timestamp{id="3", name="later"}', values: "2592000x30" }
+    alert_rule_test:
+      - { eval_time: 15m, alertname: HsraftNodeKeyExpires }
+      - eval_time: 17m
+        alertname: HsraftNodeKeyExpires
+        exp_alerts:
+          - exp_labels: { id: "2", name: soon, severity: warning }
+            exp_annotations: { summary: "the key of node soon expires within seven days", runbook: "monitoring.md#a-nodes-key-expires" }
+  # Node metrics come from a member without a quorum, then from nobody, and at last the quorum is lost.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_raft_leader{instance="hs2"}', values: "2x29 0x10" }
+      - { series: 'hsraft_node_metrics_current', values: "1x9 0x9 stale" }
+      - { series: 'tailscale_up{hostname="db", user="alice", env="prod"}', values: "1x9 0x9 stale" }
+    alert_rule_test:
+      - { eval_time: 11m, alertname: HsraftNodeMetricsMissing }
+      - eval_time: 13m
+        alertname: HsraftNodeMetricsMissing
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "Prometheus gets no current node metrics, so no alert about a node can fire", runbook: "monitoring.md#targets-are-missing" }
+      - { eval_time: 15m, alertname: HsraftProductionNodeDown }
+      - eval_time: 29m
+        alertname: HsraftNodeMetricsMissing
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "Prometheus gets no current node metrics, so no alert about a node can fire", runbook: "monitoring.md#targets-are-missing" }
+      - { eval_time: 35m, alertname: HsraftNodeMetricsMissing }

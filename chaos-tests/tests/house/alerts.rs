@@ -8,9 +8,17 @@ use std::{
 };
 
 /// Where metrics get their names.
-const SOURCES: [&str; 3] = ["raft/src/metrics.rs", "node/server/src/observe.rs", "derp/src/metrics.rs"];
+const SOURCES: [&str; 5] = [
+    "raft/src/metrics.rs",
+    "node/server/src/observe.rs",
+    "node/server/src/cluster_metrics.rs",
+    "node/server/src/node_metrics.rs",
+    "derp/src/metrics.rs",
+];
 /// Of Prometheus itself.
-const NOT_OURS: [&str; 1] = ["up"];
+const NOT_OURS: [&str; 2] = ["up", "ALERTS"];
+/// In deploy/prometheus/recorded, by chaos-tests/network/scenarios/monitoring.py.
+const OUTAGES: [&str; 7] = ["one-down", "two-down", "all-down", "partition", "cut-off", "learner-down", "quarantine"];
 
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -28,12 +36,15 @@ struct Rule {
     runbook: String,
 }
 
-fn rules() -> Vec<Rule> {
+fn rule_files() -> Vec<String> {
     let configuration = text("deploy/prometheus/prometheus.yml");
-    let files =
-        configuration.lines().filter_map(|line| line.strip_prefix("  - ")).filter(|line| line.ends_with(".yml"));
+    let items = configuration.lines().filter_map(|line| line.strip_prefix("  - "));
+    items.filter(|item| item.ends_with(".yml")).map(str::to_owned).collect()
+}
+
+fn rules() -> Vec<Rule> {
     let mut rules = Vec::new();
-    for file in files {
+    for file in rule_files() {
         let text = text(format!("deploy/prometheus/{file}"));
         for rule in text.split("- alert: ").skip(1) {
             let (name, rest) = rule.split_once('\n').unwrap();
@@ -70,7 +81,8 @@ pub fn headings(page: &str) -> BTreeSet<String> {
 
 /// Names in an expression that are neither functions, labels, values nor words of the language.
 fn metrics_of(expr: &str) -> BTreeSet<String> {
-    const WORDS: [&str; 5] = ["and", "by", "instance", "le", "sum"];
+    const WORDS: [&str; 13] =
+        ["and", "by", "id", "instance", "le", "max", "min", "name", "node", "node_id", "region", "sum", "unless"];
     let mut outside = String::new();
     let mut depth = 0;
     for letter in expr.chars() {
@@ -81,7 +93,7 @@ fn metrics_of(expr: &str) -> BTreeSet<String> {
             _ => {}
         }
     }
-    let is_part = |letter: char| letter.is_alphanumeric() || letter == '_';
+    let is_part = |letter: char| letter.is_alphanumeric() || letter == '_' || letter == ':';
     let mut names = BTreeSet::new();
     let mut rest = outside.as_str();
     while let Some(start) = rest.find(|letter: char| letter.is_alphabetic()) {
@@ -101,6 +113,7 @@ fn every_alert_has_a_page_a_test_and_something_to_measure() {
     let rules = rules();
     assert!(rules.len() >= 20, "an operator needs more than {}", rules.len());
     let sources: String = SOURCES.map(text).concat();
+    let rule_texts: String = rule_files().iter().map(|file| text(format!("deploy/prometheus/{file}"))).collect();
     let tests = text("deploy/prometheus/tests.yml") + &text("deploy/prometheus/tests-days.yml");
     let mut pages: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     let mut wrong = Vec::new();
@@ -119,7 +132,8 @@ fn every_alert_has_a_page_a_test_and_something_to_measure() {
         }
         for metric in measured.iter().filter(|metric| !NOT_OURS.contains(&metric.as_str())) {
             let of_histogram = metric.strip_suffix("_bucket").unwrap_or(metric);
-            if !sources.contains(&format!("\"{of_histogram}\"")) {
+            let is_recorded = rule_texts.contains(&format!("- record: {metric}\n"));
+            if !is_recorded && !sources.contains(&format!("\"{of_histogram}\"")) {
                 wrong.push(format!("{name} uses {metric}, which no member exports"));
             }
         }
@@ -144,13 +158,24 @@ fn promtool_agrees() {
         Ok(output) if output.status.success() => {}
         _ => return chaos_tests::skip::skip("promtool_agrees", "promtool is not installed"),
     }
+    let (files, recorded) = (rule_files(), OUTAGES.map(|outage| format!("recorded/{outage}.yml")));
     for words in [
-        &["check", "rules", "backup-and-integrity.yml", "cluster.yml", "clients.yml"][..],
-        &["test", "rules", "tests.yml", "tests-days.yml"],
+        vec!["check", "config", "--syntax-only", "prometheus.yml"],
+        ["check", "rules"].into_iter().chain(files.iter().map(String::as_str)).collect(),
+        vec!["test", "rules", "tests.yml", "tests-days.yml"],
+        ["test", "rules"].into_iter().chain(recorded.iter().map(String::as_str)).collect(),
     ] {
-        let output = run(words).unwrap();
+        let output = run(&words).unwrap();
         let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "promtool {words:?}: {printed}");
+    }
+}
+
+#[test]
+fn the_chart_has_every_rule_file() {
+    for file in rule_files() {
+        let in_chart = text(format!("deploy/kubernetes/hsraft/rules/{file}"));
+        assert!(in_chart == text(format!("deploy/prometheus/{file}")), "{file} differs in the chart");
     }
 }
 

@@ -16,18 +16,22 @@ spec:
       app.kubernetes.io/component: members
   endpoints:
     - port: metrics
-      interval: 15s
+      interval: 10s
+      scrapeTimeout: 5s
       relabelings:
         # The rules and boards know members by these.
         - { targetLabel: job, replacement: hsraft }
         - { sourceLabels: [__meta_kubernetes_pod_name], targetLabel: member }
-    # A few series for each node of the tailnet, from one member alone: all would tell the same.
+    # A few series for each node of the tailnet. All members are asked, and only a leader with a quorum sends them.
     - port: metrics
       path: /metrics/nodes
+      params: { only: [leader] }
       interval: 30s
       relabelings:
-        - { sourceLabels: [__meta_kubernetes_pod_name], regex: {{ $name }}-0, action: keep }
         - { targetLabel: job, replacement: hsraft-nodes }
+      metricRelabelings:
+        # The series stay the same when another member leads.
+        - { regex: instance|pod, action: labeldrop }
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -1,0 +1,225 @@
+# A learner loses power, then a voter too.
+# Recorded by chaos-tests/network/scenarios/monitoring.py; record it again instead of editing it.
+rule_files: [../backup-and-integrity.yml, ../cluster.yml, ../clients.yml, ../nodes.yml]
+evaluation_interval: 10s
+tests:
+  - interval: 10s
+    input_series:
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="GET",path="/api/v1/cluster/prometheus/members",status="200"}', values: _x2 1x3 2x1 3x2 4 5x4 6x3 7x4 8 9x1 10 11x4 12x3 13x4 14 15x4 16 17x4 18 19x2 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="GET",path="/api/v1/cluster/prometheus/nodes",status="200"}', values: 1x16 2x5 3x5 4x5 5x5 6x18 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="GET",path="/api/v1/cluster/status",status="200"}', values: 37 42x58 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/apikey",status="200"}', values: 1x59 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/cluster/policy/check",status="200"}', values: 1x59 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/cluster/transfer-leader",status="200"}', values: _ 1x58 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/node/{id}/tags",status="200"}', values: 1x59 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/preauthkey",status="200"}', values: 3x59 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/user",status="200"}', values: 1x59 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",method="PUT",path="/api/v1/policy",status="200"}', values: 1x59 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",method="GET",path="/api/v1/cluster/prometheus/members",status="200"}', values: _x5 1x9 2x4 3x3 4x8 5x4 6x3 7x4 8 9x4 10 11x4 12 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",method="GET",path="/api/v1/cluster/prometheus/nodes",status="200"}', values: _x5 1x5 2x35 3x5 4x5 5 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",method="GET",path="/api/v1/cluster/status",status="200"}', values: 13 18x58 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",method="GET",path="/api/v1/cluster/prometheus/members",status="200"}', values: _x4 1x5 2x3 3x4 4x3 5x8 6x4 7x3 8 stale _x17 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",method="GET",path="/api/v1/cluster/status",status="200"}', values: 6 8 9x39 stale _x17 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",method="GET",path="/api/v1/cluster/prometheus/members",status="200"}', values: 2x4 stale _x54 }
+      - { series: 'headscale_api_requests_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",method="GET",path="/api/v1/cluster/status",status="200"}', values: 1 4x3 stale _x54 }
+      - { series: 'headscale_nodes_info{ephemeral="false",hostname="c1",id="1",ip_addresses="100.64.0.1,fd7a:115c:a1e0::1",job="hsraft-nodes",name="c1",os="linux",tags="tag:prod",user="tagged-devices",version="1.102.5"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'headscale_nodes_info{ephemeral="false",hostname="c2",id="2",ip_addresses="100.64.0.2,fd7a:115c:a1e0::2",job="hsraft-nodes",name="c2",os="linux",user="alice",version="1.102.5"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'headscale_nodes_info{ephemeral="false",hostname="c3",id="3",ip_addresses="100.64.0.3,fd7a:115c:a1e0::3",job="hsraft-nodes",name="c3",os="linux",user="alice",version="1.102.5"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'headscale_nodes_online{id="1",job="hsraft-nodes",name="c1"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'headscale_nodes_online{id="2",job="hsraft-nodes",name="c2"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'headscale_nodes_online{id="3",job="hsraft-nodes",name="c3"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'hsraft_backup_failing{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_backup_failing{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_backup_failing{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_backup_failing{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_backup_full_age_seconds{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 20 4 14 24 34 44 54 64 74 84 94 104 114 124 134 143 153 163 173 183 193 203 213 223 233 243 253 263 273 283 293 303 313 323 334 344 354 364 374 384 394 404 414 424 434 444 453 463 473 483 493 503 513 523 533 543 553 563 573 583 }
+      - { series: 'hsraft_backup_full_age_seconds{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 19 3 13 23 33 43 53 63 73 82 92 102 112 122 132 142 152 162 172 182 192 202 212 222 232 242 252 262 272 282 292 302 312 322 332 342 352 362 372 383 393 403 413 423 433 443 453 462 472 482 492 503 512 522 532 542 552 562 572 582 }
+      - { series: 'hsraft_backup_full_age_seconds{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 14 24 8 18 28 38 48 59 69 79 89 99 109 119 129 139 148 158 168 178 188 198 208 218 228 238 248 258 268 278 288 298 308 318 328 338 348 358 368 378 388 398 stale _x17 }
+      - { series: 'hsraft_backup_full_age_seconds{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 16 0 10 20 30 stale _x54 }
+      - { series: 'hsraft_backup_rpo_seconds{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 10 4x13 3x22 4x7 3x13 }
+      - { series: 'hsraft_backup_rpo_seconds{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 9 3x7 2x33 3x3 2x3 3 2x7 }
+      - { series: 'hsraft_backup_rpo_seconds{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 4x1 8x7 9x5 8x25 stale _x17 }
+      - { series: 'hsraft_backup_rpo_seconds{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 6 0x3 stale _x54 }
+      - { series: 'hsraft_backup_trial_failed{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_backup_trial_failed{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_backup_trial_failed{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_backup_trial_failed{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_cert_dns_failures_total{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_cert_dns_failures_total{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_cert_dns_failures_total{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_cert_dns_failures_total{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_changes_halted{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_changes_halted{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_changes_halted{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_changes_halted{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_client_certificate_seconds_left{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 7775829 7775819 7775809 7775799 7775789 7775779 7775769 7775759 7775749 7775739 7775729 7775719 7775709 7775699 7775689 7775679 7775669 7775659 7775648 7775638 7775628 7775618 7775608 7775598 7775588 7775578 7775568 7775558 7775548 7775538 7775528 7775518 7775508 7775498 7775488 7775478 7775468 7775458 7775448 7775438 7775428 7775418 7775408 7775398 7775388 7775378 7775368 7775358 7775348 7775338 7775328 7775318 7775308 7775298 7775288 7775278 7775268 7775258 7775248 7775238 }
+      - { series: 'hsraft_client_certificate_seconds_left{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 7775835 7775825 7775815 7775805 7775795 7775785 7775775 7775765 7775755 7775745 7775735 7775725 7775715 7775705 7775695 7775685 7775675 7775665 7775655 7775645 7775635 7775625 7775615 7775605 7775595 7775585 7775575 7775565 7775555 7775545 7775535 7775524 7775514 7775504 7775494 7775484 7775474 7775464 7775454 7775444 7775434 7775424 7775414 7775404 7775394 7775384 7775374 7775364 7775354 7775344 7775334 7775324 7775314 7775304 7775294 7775284 7775274 7775264 7775254 7775244 }
+      - { series: 'hsraft_client_certificate_seconds_left{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 7775831 7775821 7775811 7775801 7775791 7775781 7775771 7775761 7775751 7775741 7775731 7775721 7775711 7775701 7775691 7775681 7775671 7775661 7775651 7775641 7775631 7775621 7775611 7775601 7775591 7775581 7775571 7775561 7775551 7775541 7775531 7775521 7775511 7775501 7775491 7775481 7775471 7775461 7775451 7775441 7775431 7775421 stale _x17 }
+      - { series: 'hsraft_client_certificate_seconds_left{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 7775837 7775827 7775817 7775807 7775797 stale _x54 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",reason="address"}', values: 0x59 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",reason="all"}', values: 0x59 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",reason="address"}', values: 0x59 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",reason="all"}', values: 0x59 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",reason="address"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",reason="all"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",reason="address"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",reason="all"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_clients_sent_away_total{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_clients_sent_away_total{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_clients_sent_away_total{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_clients_sent_away_total{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_clock_behind_milliseconds{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: -4 -1 -3 -1x2 -3 -2x1 -5 -2x1 -1 -2x1 -3 -1x1 0 -6 -3 -1x1 -3 -1 -3x1 -1x1 -2 -1 -2x2 -1x1 -2 -3 -4 -2x1 -4 0x17 }
+      - { series: 'hsraft_clock_behind_milliseconds{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0 -2 0x1 -1 -2x1 -1 -3 0 -6 -4 -2x1 -1 0 -1 -4 -1 -2 -1 -2 -4x1 -2x1 -3 0x1 -5 -4 -3 -8 -4 0 -1 -4 -1 -7 -1 -3x1 0x17 }
+      - { series: 'hsraft_clock_behind_milliseconds{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: -4 -2 -1x1 -2x2 -5 -1 -3 -2 0 -2 -3 0 -1 -2x1 -3 -2 -4 -2 -6 -4 0x1 -2 -5x1 -14 -2x1 0 -1 -3 -1 0 -1 0 -4 0 -4 stale _x17 }
+      - { series: 'hsraft_clock_behind_milliseconds{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0 -3x1 -1 -2 stale _x54 }
+      - { series: 'hsraft_cluster_can_commit{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 1x59 }
+      - { series: 'hsraft_cluster_can_commit{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 1x59 }
+      - { series: 'hsraft_cluster_can_commit{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 1x41 stale _x17 }
+      - { series: 'hsraft_cluster_can_commit{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 1x4 stale _x54 }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 1x41 0x17 }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 1x41 0x17 }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 1x41 stale _x17 }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 1x4 stale _x54 }
+      - { series: 'hsraft_disk_short{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_disk_short{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_disk_short{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_disk_short{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_members_silent{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x4 1x36 2x17 }
+      - { series: 'hsraft_members_silent{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x4 1x36 2x17 }
+      - { series: 'hsraft_members_silent{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x5 1x35 stale _x17 }
+      - { series: 'hsraft_members_silent{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_node_metrics_current{job="hsraft-nodes"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'hsraft_quarantined{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_quarantined{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_quarantined{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_quarantined{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_raft_is_leader{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0 1x58 }
+      - { series: 'hsraft_raft_is_leader{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 1 0x58 }
+      - { series: 'hsraft_raft_is_leader{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_raft_is_leader{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_raft_lag_max{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x3 2 3x6 4x29 7x17 }
+      - { series: 'hsraft_raft_lag_max{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_raft_lag_max{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_raft_lag_max{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_raft_leader{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 10 1x58 }
+      - { series: 'hsraft_raft_leader{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 10 1x58 }
+      - { series: 'hsraft_raft_leader{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 10 1x40 stale _x17 }
+      - { series: 'hsraft_raft_leader{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 10 1x3 stale _x54 }
+      - { series: 'hsraft_raft_learners{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 1x59 }
+      - { series: 'hsraft_raft_learners{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 1x59 }
+      - { series: 'hsraft_raft_learners{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 1x41 stale _x17 }
+      - { series: 'hsraft_raft_learners{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 1x4 stale _x54 }
+      - { series: 'hsraft_raft_proposal_failures_total{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_raft_proposal_failures_total{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_raft_proposal_failures_total{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_raft_proposal_failures_total{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_raft_stepped_aside_total{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_raft_stepped_aside_total{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_raft_stepped_aside_total{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_raft_stepped_aside_total{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_raft_term{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 3 4x58 }
+      - { series: 'hsraft_raft_term{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 3 4x58 }
+      - { series: 'hsraft_raft_term{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 3 4x40 stale _x17 }
+      - { series: 'hsraft_raft_term{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 3 4x3 stale _x54 }
+      - { series: 'hsraft_raft_voters{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 3x59 }
+      - { series: 'hsraft_raft_voters{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 3x59 }
+      - { series: 'hsraft_raft_voters{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 3x41 stale _x17 }
+      - { series: 'hsraft_raft_voters{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 3x4 stale _x54 }
+      - { series: 'hsraft_raft_voters_silent{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x41 1x17 }
+      - { series: 'hsraft_raft_voters_silent{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_raft_voters_silent{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_raft_voters_silent{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_router_probes_failed_total{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_router_probes_failed_total{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_router_probes_failed_total{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_router_probes_failed_total{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_state_hash_mismatches{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_state_hash_mismatches{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_state_hash_mismatches{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_state_hash_mismatches{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="addresses"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="atlas"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="elapse"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="member loss"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="news"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="orders"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="relay address"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="relay probes"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="restart"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="text records"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.1:9090",job="hsraft",member="hs1",task="webhooks"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="addresses"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="atlas"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="elapse"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="member loss"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="news"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="orders"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="relay address"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="relay probes"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="restart"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="text records"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.2:9090",job="hsraft",member="hs2",task="webhooks"}', values: 0x59 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="addresses"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="atlas"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="elapse"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="member loss"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="news"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="orders"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="relay address"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="relay probes"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="restart"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="text records"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.3:9090",job="hsraft",member="hs3",task="webhooks"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="addresses"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="atlas"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="elapse"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="member loss"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="news"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="orders"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="relay address"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="relay probes"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="restart"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="text records"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.127.4:9090",job="hsraft",member="hs4",task="webhooks"}', values: 0x4 stale _x54 }
+      - { series: 'hsraft_webhook_failures_total{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 0x59 }
+      - { series: 'hsraft_webhook_failures_total{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 0x59 }
+      - { series: 'hsraft_webhook_failures_total{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 0x41 stale _x17 }
+      - { series: 'hsraft_webhook_failures_total{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 0x4 stale _x54 }
+      - { series: 'tailscale_up{env="prod",hostname="c1",job="hsraft-nodes",user="tagged-devices"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'tailscale_up{hostname="c2",job="hsraft-nodes",user="alice"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'tailscale_up{hostname="c3",job="hsraft-nodes",user="alice"}', values: 1x1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'up{instance="10.77.127.1:9090",job="hsraft",member="hs1"}', values: 1x59 }
+      - { series: 'up{instance="10.77.127.1:9090",job="hsraft-nodes"}', values: _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+      - { series: 'up{instance="10.77.127.2:9090",job="hsraft",member="hs2"}', values: 1x59 }
+      - { series: 'up{instance="10.77.127.2:9090",job="hsraft-nodes"}', values: 1 _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 }
+      - { series: 'up{instance="10.77.127.3:9090",job="hsraft",member="hs3"}', values: 1x41 0x17 }
+      - { series: 'up{instance="10.77.127.3:9090",job="hsraft-nodes"}', values: 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 }
+      - { series: 'up{instance="10.77.127.4:9090",job="hsraft",member="hs4"}', values: 1x4 0x54 }
+      - { series: 'up{instance="10.77.127.4:9090",job="hsraft-nodes"}', values: 1 _ 1 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 }
+    promql_expr_test:
+      # healthy
+      - eval_time: 32s
+        expr: group by (alertname, member, hostname, name) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      # learner down
+      - eval_time: 404s
+        expr: group by (alertname, member, hostname, name) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HsraftMemberDown", member="hs4"}', value: 1 }
+          - { labels: '{alertname="HsraftRelayWithdrawn"}', value: 1 }
+      # learner and voter down
+      - eval_time: 597s
+        expr: group by (alertname, member, hostname, name) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HsraftMemberDown", member="hs3"}', value: 1 }
+          - { labels: '{alertname="HsraftMemberDown", member="hs4"}', value: 1 }
+          - { labels: '{alertname="HsraftRelayWithdrawn"}', value: 1 }
+          - { labels: '{alertname="HsraftVoterSilent"}', value: 1 }
+      # no other alert fired at any time
+      - eval_time: 597s
+        expr: group by (alertname, member, hostname, name) (last_over_time(ALERTS{alertstate="firing"}[1h]))
+        exp_samples:
+          - { labels: '{alertname="HsraftMemberDown", member="hs3"}', value: 1 }
+          - { labels: '{alertname="HsraftMemberDown", member="hs4"}', value: 1 }
+          - { labels: '{alertname="HsraftRelayWithdrawn"}', value: 1 }
+          - { labels: '{alertname="HsraftVoterSilent"}', value: 1 }

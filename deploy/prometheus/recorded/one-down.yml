@@ -1,0 +1,251 @@
+# The leader's host vanishes, then two nodes go offline.
+# Recorded by chaos-tests/network/scenarios/monitoring.py; record it again instead of editing it.
+rule_files: [../backup-and-integrity.yml, ../cluster.yml, ../clients.yml, ../nodes.yml]
+evaluation_interval: 10s
+tests:
+  - interval: 10s
+    input_series:
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="GET",path="/api/v1/cluster/prometheus/members",status="200"}', values: 1 2x2 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="GET",path="/api/v1/cluster/prometheus/nodes",status="200"}', values: 1x3 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="GET",path="/api/v1/cluster/status",status="200"}', values: 7 10x2 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/apikey",status="200"}', values: 1x3 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/cluster/policy/check",status="200"}', values: 1x3 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/cluster/transfer-leader",status="200"}', values: _ 1x2 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/node/{id}/tags",status="200"}', values: 1x3 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/preauthkey",status="200"}', values: 3x3 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="POST",path="/api/v1/user",status="200"}', values: 1x3 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",method="PUT",path="/api/v1/policy",status="200"}', values: 1x3 stale _x76 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",method="GET",path="/api/v1/cluster/prometheus/members",status="200"}', values: 1x4 2x2 3x3 4x10 5x2 6x8 7x2 8x3 9x10 10x2 11x8 12x2 13x3 14x8 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",method="GET",path="/api/v1/cluster/prometheus/nodes",status="200"}', values: _x17 1x11 2x17 3x11 4x17 5x3 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",method="GET",path="/api/v1/cluster/status",status="200"}', values: 2 5x79 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",method="POST",path="/api/v1/node/{id}/expire",status="200"}', values: _x42 1x38 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",method="GET",path="/api/v1/cluster/prometheus/members",status="200"}', values: _x3 1x2 2x3 3 4x2 5 6x1 7x1 8 9 10x2 11x3 12 13x1 14 15 16x2 17x3 18 19x2 20 21x1 22x1 23 24 25x2 26x3 27 28x1 29 30 31x2 32x3 33 34x2 35 36x1 37x1 38 39 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",method="GET",path="/api/v1/cluster/prometheus/nodes",status="200"}', values: _x7 1x3 2x13 3x11 4x3 5x13 6x11 7x3 8x9 }
+      - { series: 'headscale_api_requests_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",method="GET",path="/api/v1/cluster/status",status="200"}', values: 1 4x79 }
+      - { series: 'headscale_nodes_expiry_timestamp{id="3",job="hsraft-nodes",name="c3"}', values: _x44 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 _x2 518801 }
+      - { series: 'headscale_nodes_info{ephemeral="false",hostname="c1",id="1",ip_addresses="100.64.0.1,fd7a:115c:a1e0::1",job="hsraft-nodes",name="c1",os="linux",tags="tag:prod",user="tagged-devices",version="1.102.5"}', values: _x3 1 _ 1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 }
+      - { series: 'headscale_nodes_info{ephemeral="false",hostname="c1",id="1",ip_addresses="100.64.0.1,fd7a:115c:a1e0::1",job="hsraft-nodes",name="c1",os="linux",user="alice",version="1.102.5"}', values: 1 _ stale _x78 }
+      - { series: 'headscale_nodes_info{ephemeral="false",hostname="c2",id="2",ip_addresses="100.64.0.2,fd7a:115c:a1e0::2",job="hsraft-nodes",name="c2",os="linux",user="alice",version="1.102.5"}', values: 1 _ stale 1 _ 1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 }
+      - { series: 'headscale_nodes_info{ephemeral="false",hostname="c3",id="3",ip_addresses="100.64.0.3,fd7a:115c:a1e0::3",job="hsraft-nodes",name="c3",os="linux",user="alice",version="1.102.5"}', values: 1 _ stale 1 _ 1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 }
+      - { series: 'headscale_nodes_online{id="1",job="hsraft-nodes",name="c1"}', values: 1 _ stale 1 _ 1 stale _ 1 _x2 0 _x2 0 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 }
+      - { series: 'headscale_nodes_online{id="2",job="hsraft-nodes",name="c2"}', values: 1 _ stale 1 _ 1 stale _ 1 _x2 0 _x2 0 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 }
+      - { series: 'headscale_nodes_online{id="3",job="hsraft-nodes",name="c3"}', values: 1 _ stale 1 _ 1 stale _ 1 _x2 0 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 }
+      - { series: 'hsraft_backup_failing{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_backup_failing{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_backup_failing{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_backup_full_age_seconds{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 17 1 11 21 stale _x76 }
+      - { series: 'hsraft_backup_full_age_seconds{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 12 22 5 15 25 62 72 82 91 101 111 121 131 141 151 161 171 181 191 201 211 221 231 241 251 261 271 281 291 301 311 321 331 341 351 361 371 381 392 402 412 422 432 442 452 462 472 482 492 501 511 521 531 541 551 561 571 581 591 601 611 621 631 641 651 661 671 681 691 702 712 722 732 742 752 762 772 781 791 801 811 }
+      - { series: 'hsraft_backup_full_age_seconds{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 11 20 4 14 24 60 70 80 90 100 110 120 130 140 150 160 170 180 190 200 211 221 231 241 251 261 271 281 291 301 311 321 331 341 351 361 371 381 391 401 411 420 431 440 450 460 470 480 490 500 510 520 530 540 550 560 571 581 591 601 611 621 631 641 651 661 671 681 691 701 711 721 730 740 750 761 770 780 790 800 810 }
+      - { series: 'hsraft_backup_rpo_seconds{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 7 1x2 stale _x76 }
+      - { series: 'hsraft_backup_rpo_seconds{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 1 2 5x2 2x2 1x40 0 1x26 0x2 1 }
+      - { series: 'hsraft_backup_rpo_seconds{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 1 10 4 3x1 0x25 1x9 10 1 10x6 0x15 1x5 10x2 1 10x3 0 }
+      - { series: 'hsraft_backup_trial_failed{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_backup_trial_failed{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_backup_trial_failed{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_cert_dns_failures_total{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_cert_dns_failures_total{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_cert_dns_failures_total{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_changes_halted{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_changes_halted{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_changes_halted{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_client_certificate_seconds_left{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 7775868 7775858 7775848 7775838 stale _x76 }
+      - { series: 'hsraft_client_certificate_seconds_left{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 7775875 7775865 7775855 7775845 7775835 7775825 7775815 7775805 7775795 7775785 7775775 7775765 7775755 7775745 7775735 7775725 7775715 7775705 7775695 7775685 7775675 7775665 7775655 7775645 7775635 7775625 7775615 7775605 7775595 7775585 7775575 7775565 7775555 7775545 7775535 7775525 7775515 7775505 7775495 7775485 7775475 7775465 7775455 7775445 7775435 7775425 7775415 7775405 7775395 7775385 7775375 7775365 7775355 7775345 7775335 7775325 7775315 7775305 7775295 7775285 7775275 7775265 7775255 7775245 7775235 7775225 7775215 7775205 7775195 7775185 7775175 7775165 7775155 7775145 7775135 7775125 7775115 7775105 7775095 7775085 7775075 }
+      - { series: 'hsraft_client_certificate_seconds_left{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 7775882 7775872 7775862 7775852 7775842 7775832 7775822 7775812 7775802 7775792 7775782 7775772 7775762 7775752 7775742 7775732 7775722 7775712 7775702 7775692 7775682 7775672 7775662 7775652 7775642 7775632 7775622 7775612 7775602 7775592 7775582 7775572 7775562 7775552 7775542 7775532 7775522 7775512 7775502 7775492 7775482 7775472 7775462 7775452 7775442 7775432 7775422 7775412 7775402 7775392 7775382 7775372 7775362 7775352 7775342 7775332 7775322 7775312 7775302 7775292 7775282 7775272 7775262 7775252 7775242 7775232 7775222 7775212 7775202 7775192 7775182 7775172 7775162 7775152 7775142 7775132 7775122 7775112 7775102 7775092 7775082 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",reason="address"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",reason="all"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",reason="address"}', values: 0x80 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",reason="all"}', values: 0x80 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",reason="address"}', values: 0x80 }
+      - { series: 'hsraft_client_connections_refused_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",reason="all"}', values: 0x80 }
+      - { series: 'hsraft_clients_sent_away_total{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_clients_sent_away_total{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_clients_sent_away_total{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_clock_behind_milliseconds{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: -9 0x1 -3 stale _x76 }
+      - { series: 'hsraft_clock_behind_milliseconds{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: -4 -2 0 -1 -3 0x75 }
+      - { series: 'hsraft_clock_behind_milliseconds{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: -2 -6 -1 -6 -4 0x75 }
+      - { series: 'hsraft_cluster_can_commit{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 1x3 stale _x76 }
+      - { series: 'hsraft_cluster_can_commit{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 1x80 }
+      - { series: 'hsraft_cluster_can_commit{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 1x80 }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 1x3 stale _x76 }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 1x4 0x75 }
+      - { series: 'hsraft_cluster_failures_tolerated{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 1x4 0x75 }
+      - { series: 'hsraft_disk_short{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_disk_short{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_disk_short{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_members_silent{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_members_silent{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x4 1x75 }
+      - { series: 'hsraft_members_silent{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x5 1x74 }
+      - { series: 'hsraft_node_metrics_current{job="hsraft-nodes"}', values: 1 _ stale 1 _ 1 stale _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 }
+      - { series: 'hsraft_noise_handshakes_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",result="ok"}', values: 5x3 stale _x76 }
+      - { series: 'hsraft_noise_handshakes_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",result="ok"}', values: 3 4x4 5x6 6x2 7x5 8x58 }
+      - { series: 'hsraft_noise_handshakes_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",result="ok"}', values: 3 4x14 5x4 6 7x58 }
+      - { series: 'hsraft_quarantined{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_quarantined{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_quarantined{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_is_leader{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0 1x2 stale _x76 }
+      - { series: 'hsraft_raft_is_leader{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 1 0x3 1x75 }
+      - { series: 'hsraft_raft_is_leader{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_lag_max{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_raft_lag_max{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x4 66 67x5 68 69x2 71x25 74 76x37 }
+      - { series: 'hsraft_raft_lag_max{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_leader{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 10 1x2 stale _x76 }
+      - { series: 'hsraft_raft_leader{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 10 1x3 10x75 }
+      - { series: 'hsraft_raft_leader{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 10 1x3 10x75 }
+      - { series: 'hsraft_raft_learners{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_raft_learners{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_raft_learners{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_proposal_failures_total{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_raft_proposal_failures_total{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_raft_proposal_failures_total{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_stepped_aside_total{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_raft_stepped_aside_total{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_raft_stepped_aside_total{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="+Inf",member="hs1"}', values: 31 36x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0001",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0002",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0004",member="hs1"}', values: 1x3 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0008",member="hs1"}', values: 3 4x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0016",member="hs1"}', values: 5 6x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0032",member="hs1"}', values: 15 19x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0064",member="hs1"}', values: 23 28x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0128",member="hs1"}', values: 28 33x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0256",member="hs1"}', values: 29 34x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.0512",member="hs1"}', values: 31 36x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.1024",member="hs1"}', values: 31 36x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.2048",member="hs1"}', values: 31 36x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.4096",member="hs1"}', values: 31 36x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="0.8192",member="hs1"}', values: 31 36x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="1.6384",member="hs1"}', values: 31 36x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.1:9090",job="hsraft",le="3.2768",member="hs1"}', values: 31 36x2 stale _x76 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="+Inf",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0001",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0002",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0004",member="hs2"}', values: 0x4 2x75 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0008",member="hs2"}', values: 0 1x3 3x7 4x2 5x26 6x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0016",member="hs2"}', values: 4 6x2 7 10 11x4 12x1 13x2 15x26 16x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0032",member="hs2"}', values: 14 16x2 17 21 22x4 23x1 24x2 26x25 28 29x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0064",member="hs2"}', values: 19 22x2 23 27 28x4 29x1 30x2 32x25 35 37x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0128",member="hs2"}', values: 26 31x2 32 36 37x4 38x1 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0256",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.0512",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.1024",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.2048",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.4096",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="0.8192",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="1.6384",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.2:9090",job="hsraft",le="3.2768",member="hs2"}', values: 29 34x2 35 39 40x4 41x1 42x2 44x25 47 49x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="+Inf",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0001",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0002",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0004",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0008",member="hs3"}', values: 2 3x10 4x3 6x25 8x38 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0016",member="hs3"}', values: 9 10x3 11x6 12 13x2 15x25 17x38 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0032",member="hs3"}', values: 14 16x2 17 19x6 20 21x2 23x25 26 28x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0064",member="hs3"}', values: 22 27x2 28 31 33x5 34 35x2 37x25 40 42x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0128",member="hs3"}', values: 25 30x2 31 34 36x5 37 38x2 40x25 43 45x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0256",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.0512",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.1024",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.2048",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.4096",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="0.8192",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="1.6384",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_sync_seconds_bucket{instance="10.77.126.3:9090",job="hsraft",le="3.2768",member="hs3"}', values: 26 31x2 32 35 37x5 38 39x2 41x25 44 46x37 }
+      - { series: 'hsraft_raft_term{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 3 4x2 stale _x76 }
+      - { series: 'hsraft_raft_term{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 3 4x3 5x75 }
+      - { series: 'hsraft_raft_term{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 3 4x3 5x75 }
+      - { series: 'hsraft_raft_voters{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 3x3 stale _x76 }
+      - { series: 'hsraft_raft_voters{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 3x80 }
+      - { series: 'hsraft_raft_voters{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 3x80 }
+      - { series: 'hsraft_raft_voters_silent{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_raft_voters_silent{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x4 1x75 }
+      - { series: 'hsraft_raft_voters_silent{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_router_probes_failed_total{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_router_probes_failed_total{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_router_probes_failed_total{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_state_hash_mismatches{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_state_hash_mismatches{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_state_hash_mismatches{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="addresses"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="atlas"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="elapse"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="member loss"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="news"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="orders"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="relay address"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="relay probes"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="restart"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="text records"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.1:9090",job="hsraft",member="hs1",task="webhooks"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="addresses"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="atlas"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="elapse"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="member loss"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="news"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="orders"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="relay address"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="relay probes"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="restart"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="text records"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.2:9090",job="hsraft",member="hs2",task="webhooks"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="addresses"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="atlas"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="elapse"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="member loss"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="news"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="orders"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="relay address"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="relay probes"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="restart"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="text records"}', values: 0x80 }
+      - { series: 'hsraft_task_panics_total{instance="10.77.126.3:9090",job="hsraft",member="hs3",task="webhooks"}', values: 0x80 }
+      - { series: 'hsraft_webhook_failures_total{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 0x3 stale _x76 }
+      - { series: 'hsraft_webhook_failures_total{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 0x80 }
+      - { series: 'hsraft_webhook_failures_total{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 0x80 }
+      - { series: 'tailscale_up{env="prod",hostname="c1",job="hsraft-nodes",user="tagged-devices"}', values: _x3 1 _ 1 stale _ 1 _x2 0 _x2 0 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 }
+      - { series: 'tailscale_up{hostname="c1",job="hsraft-nodes",user="alice"}', values: 1 _ stale _x78 }
+      - { series: 'tailscale_up{hostname="c2",job="hsraft-nodes",user="alice"}', values: 1 _ stale 1 _ 1 stale _ 1 _x2 0 _x2 0 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 }
+      - { series: 'tailscale_up{hostname="c3",job="hsraft-nodes",user="alice"}', values: 1 _ stale 1 _ 1 stale _ 1 _x2 0 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 }
+      - { series: 'up{instance="10.77.126.1:9090",job="hsraft",member="hs1"}', values: 1x3 0x76 }
+      - { series: 'up{instance="10.77.126.1:9090",job="hsraft-nodes"}', values: 1 _x2 1 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 0 _x2 }
+      - { series: 'up{instance="10.77.126.2:9090",job="hsraft",member="hs2"}', values: 1x80 }
+      - { series: 'up{instance="10.77.126.2:9090",job="hsraft-nodes"}', values: 1 _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 }
+      - { series: 'up{instance="10.77.126.3:9090",job="hsraft",member="hs3"}', values: 1x80 }
+      - { series: 'up{instance="10.77.126.3:9090",job="hsraft-nodes"}', values: _ 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _x2 1 _ }
+    promql_expr_test:
+      # healthy
+      - eval_time: 31s
+        expr: group by (alertname, member, hostname, name) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      # one member down
+      - eval_time: 402s
+        expr: group by (alertname, member, hostname, name) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HsraftMemberDown", member="hs1"}', value: 1 }
+          - { labels: '{alertname="HsraftOneMoreLossStopsWrites"}', value: 1 }
+          - { labels: '{alertname="HsraftRelayWithdrawn"}', value: 1 }
+          - { labels: '{alertname="HsraftVoterSilent"}', value: 1 }
+      # two nodes offline, a key expires in six days
+      - eval_time: 804s
+        expr: group by (alertname, member, hostname, name) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="HsraftManyNodesOffline"}', value: 1 }
+          - { labels: '{alertname="HsraftMemberDown", member="hs1"}', value: 1 }
+          - { labels: '{alertname="HsraftNodeDown", hostname="c2"}', value: 1 }
+          - { labels: '{alertname="HsraftNodeKeyExpires", name="c3"}', value: 1 }
+          - { labels: '{alertname="HsraftOneMoreLossStopsWrites"}', value: 1 }
+          - { labels: '{alertname="HsraftProductionNodeDown", hostname="c1"}', value: 1 }
+          - { labels: '{alertname="HsraftRelayWithdrawn"}', value: 1 }
+          - { labels: '{alertname="HsraftVoterSilent"}', value: 1 }
+      # no other alert fired at any time
+      - eval_time: 804s
+        expr: group by (alertname, member, hostname, name) (last_over_time(ALERTS{alertstate="firing"}[1h]))
+        exp_samples:
+          - { labels: '{alertname="HsraftManyNodesOffline"}', value: 1 }
+          - { labels: '{alertname="HsraftMemberDown", member="hs1"}', value: 1 }
+          - { labels: '{alertname="HsraftNodeDown", hostname="c2"}', value: 1 }
+          - { labels: '{alertname="HsraftNodeKeyExpires", name="c3"}', value: 1 }
+          - { labels: '{alertname="HsraftOneMoreLossStopsWrites"}', value: 1 }
+          - { labels: '{alertname="HsraftProductionNodeDown", hostname="c1"}', value: 1 }
+          - { labels: '{alertname="HsraftRelayWithdrawn"}', value: 1 }
+          - { labels: '{alertname="HsraftVoterSilent"}', value: 1 }
