@@ -2,7 +2,8 @@
 """The boards for Grafana, from one description in two languages.
 
 boards.py                writes dashboards/en and dashboards/zh
-boards.py --check        fails when a file is behind the description, or a query names what no member tells
+boards.py --check        fails when a file is behind the description, a query names what no member tells, or a panel
+                         shows the wrong thing during a recorded outage
 boards.py --ask URL      asks a Prometheus all queries and lists those without an answer
 """
 
@@ -18,10 +19,11 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
+RECORDED = HERE.parent / "prometheus/recorded"
 LANGUAGES = ("en", "zh")
 
 # What others than hsraft tell: Prometheus itself, and tailscaled on the nodes (README.md says how to collect it).
-OTHERS = {"up", "ALERTS"} | {
+OTHERS = {"up", "ALERTS", "hsraft:rules_loaded"} | {
     "tailscaled_" + name
     for name in (
         "health_messages",
@@ -32,9 +34,14 @@ OTHERS = {"up", "ALERTS"} | {
     )
 }
 
-OR_ZERO = " or on () vector(0)"
+# An empty answer is good news only while the source of the data is there.
+MEMBERS_ANSWER = "hsraft_raft_leader"
+NODES_ARE_KNOWN = "hsraft_node_metrics_current == 1"
+NODES_ANSWER = "tailscaled_outbound_bytes_total"
+OR_ZERO = " or on () 0 * count("
 
-GREEN, YELLOW, RED, BLUE, GREY = "green", "yellow", "red", "blue", "text"
+GREEN, YELLOW, ORANGE, RED, BLUE, GREY = "green", "yellow", "orange", "red", "blue", "text"
+NO_DATA = ("no data", "无数据")
 
 
 def rate(metric, labels=""):
@@ -45,9 +52,14 @@ def quantile(share, metric, by=""):
     return f"histogram_quantile({share}, sum by ({by}le) ({rate(metric + '_bucket')}))"
 
 
-def or_zero(query):
+def or_zero(query, source=MEMBERS_ANSWER):
     """For counters that appear with the first thing they count."""
-    return query + OR_ZERO
+    return f"{query}{OR_ZERO}{source})"
+
+
+def current(metric):
+    """The highest value among the members with a quorum. What the others say of the cluster is old."""
+    return f"max({metric} and on (instance) hsraft_raft_leader > 0)"
 
 
 def by_member(metric):
@@ -72,8 +84,12 @@ def lines(title, queries, **more):
     return panel("timeseries", title, queries, **more)
 
 
-def bars(title, query, legend, **more):
-    return panel("bargauge", title, [(query, legend)], now=True, **more)
+def bars(title, query, legend, none=None, source=NODES_ARE_KNOWN, found=None, **more):
+    """`none` is shown while `source` is there and `found`, by default the query, is empty."""
+    queries = [(query, legend)]
+    if none:
+        queries.append((f"0 * count({source}) unless on () ({found or query})", none))
+    return panel("bargauge", title, queries, now=True, has_none=bool(none), **more)
 
 
 def states(title, query, legend, words, **more):
@@ -90,29 +106,30 @@ OVERVIEW = dict(
     name="overview",
     title=("Overview", "总览"),
     panels=[
-        number(("Nodes online", "在线节点"), "max(headscale_connected_nodes)"),
-        number(("Nodes offline", "离线节点"), "max(hsraft_nodes) - max(headscale_connected_nodes)"),
-        number(("Expired keys", "密钥已过期的节点"), "max(hsraft_nodes_expired)", from_here={1: YELLOW}),
+        number(("Nodes online", "在线节点"), current("headscale_connected_nodes")),
+        number(("Nodes offline", "离线节点"), current("(hsraft_nodes - headscale_connected_nodes)")),
+        number(("Expired keys", "密钥已过期的节点"), current("hsraft_nodes_expired"), from_here={1: YELLOW}),
         number(
             ("Members that answer", "有响应的成员"),
             'sum(up{job="hsraft"})',
+            from_here={0: RED, 1: GREY},
             runbook="bad-days.md#a-member-is-gone",
         ),
         number(
             ("Changes are taken", "可写入"),
-            "(max(hsraft_raft_leader) > bool 0) * (1 - max(hsraft_changes_halted))",
+            or_zero("max(hsraft_cluster_can_commit) * (1 - max(hsraft_changes_halted))", 'up{job="hsraft"}'),
             words=YES_NO,
             runbook="bad-days.md#no-majority",
         ),
         number(
             ("Alerts", "告警"),
-            or_zero('count(ALERTS{alertname=~"Hsraft.+", alertstate="firing"})'),
+            or_zero('count(ALERTS{alertname=~"Hsraft.+", alertstate="firing"})', "hsraft:rules_loaded"),
             from_here={0: GREEN, 1: RED},
             runbook="monitoring.md#rules-that-wake-somebody",
         ),
         lines(
             ("Nodes", "节点数"),
-            [("max(headscale_connected_nodes)", ("online", "在线")), ("max(hsraft_nodes)", ("all", "全部"))],
+            [(current("headscale_connected_nodes"), ("online", "在线")), (current("hsraft_nodes"), ("all", "全部"))],
         ),
         lines(("Clients by member", "各成员的客户端"), [(by_member("hsraft_map_sessions_open"), "{{member}}")], stacked=True),
         lines(
@@ -177,7 +194,7 @@ RELAYS = dict(
         ),
         number(
             ("Relays left out", "已摘除的中继"),
-            "max(hsraft_members_silent)",
+            current("hsraft_members_silent"),
             from_here={0: GREEN, 1: RED},
             runbook="monitoring.md#a-relay-is-left-out",
         ),
@@ -230,8 +247,18 @@ RELAYS = dict(
     ],
 )
 
-NODE = 'name=~"$node"'
-HOST = 'hostname=~"$node"'
+CHOSEN = 'headscale_nodes_info{name=~"$node", user=~"$user"} and on () ' + NODES_ARE_KNOWN
+
+
+def by_node(metric):
+    """Only `headscale_nodes_info` says whose a node is."""
+    return f"max by (name) ({metric} and on (name) ({CHOSEN}))"
+
+
+def of_chosen_hosts(series):
+    """The same for what the nodes export themselves."""
+    return series + ' and on (hostname) tailscale_up{hostname=~"$node", user=~"$user"}'
+
 
 NODES = dict(
     name="nodes",
@@ -243,7 +270,7 @@ NODES = dict(
     panels=[
         states(
             ("Who is online", "节点在线状态"),
-            f"max by (name) (headscale_nodes_online{{{NODE}}})",
+            by_node("headscale_nodes_online"),
             "{{name}}",
             {1: (GREEN, ("online", "在线")), 0: (RED, ("offline", "离线"))},
             width=24,
@@ -251,70 +278,74 @@ NODES = dict(
         ),
         bars(
             ("Offline nodes, last seen ago", "离线节点：距上次在线"),
-            f"sort_desc((time() - max by (name) (headscale_nodes_last_seen_timestamp{{{NODE}}}))"
-            f" and on (name) max by (name) (headscale_nodes_online{{{NODE}}}) == 0)",
+            f"sort_desc(time() - {by_node('headscale_nodes_last_seen_timestamp')}"
+            " and on (name) headscale_nodes_online == 0)",
             "{{name}}",
             unit="dtdurations",
-            nothing=("all are online", "全部在线"),
+            from_here={0: RED},
+            none=("all are online", "全部在线"),
+            found=by_node("headscale_nodes_online") + " == 0",
         ),
         bars(
             ("Keys end in", "密钥剩余有效期"),
-            f"bottomk(20, max by (name) (headscale_nodes_expiry_timestamp{{{NODE}}}) - time())",
+            f"bottomk(20, {by_node('headscale_nodes_expiry_timestamp')} - time())",
             "{{name}}",
             unit="dtdurations",
             from_here={0: RED, 7 * 86400: YELLOW, 30 * 86400: GREEN},
-            nothing=("none ends", "均不过期"),
+            none=("none ends", "均不过期"),
         ),
         bars(
             ("Versions of the clients", "客户端版本"),
-            f"sort_desc(count by (version) (max by (id, version) (headscale_nodes_info{{{NODE}}})))",
+            f"sort_desc(count by (version) (max by (id, version) ({CHOSEN})))",
             "{{version}}",
             width=8,
         ),
         bars(
             ("Systems", "操作系统"),
-            f"sort_desc(count by (os) (max by (id, os) (headscale_nodes_info{{{NODE}}})))",
+            f"sort_desc(count by (os) (max by (id, os) ({CHOSEN})))",
             "{{os}}",
             width=8,
         ),
         bars(
             ("Routes that wait for approval", "待批准的路由"),
-            f"max by (name) (headscale_nodes_available_routes{{{NODE}}})"
-            f" - max by (name) (headscale_nodes_approved_routes{{{NODE}}}) > 0",
+            f"{by_node('headscale_nodes_available_routes')}"
+            f" - {by_node('headscale_nodes_approved_routes')} > 0",
             "{{name}}",
             width=8,
-            nothing=("none", "无"),
+            from_here={1: YELLOW},
+            none=("none", "无"),
             runbook="nodes.md#routers-that-are-away",
         ),
         bars(
             ("What machines find wrong with themselves", "节点自报的问题"),
-            f"topk(20, max by (name) (hsraft_node_warnings{{{NODE}}}))",
+            f"topk(20, {by_node('hsraft_node_warnings')})",
             "{{name}}",
             width=24,
+            from_here={1: YELLOW},
             runbook="nodes.md#what-a-machine-finds-wrong-with-itself",
         ),
         lines(
             ("Received by nodes", "节点接收流量"),
-            [(f"topk(10, sum by (hostname) ({rate('tailscaled_inbound_bytes_total', HOST)}))", "{{hostname}}")],
+            [(f"topk(10, sum by (hostname) ({of_chosen_hosts(rate('tailscaled_inbound_bytes_total'))}))", "{{hostname}}")],
             unit="Bps",
             of_nodes=True,
         ),
         lines(
             ("Sent by nodes", "节点发送流量"),
-            [(f"topk(10, sum by (hostname) ({rate('tailscaled_outbound_bytes_total', HOST)}))", "{{hostname}}")],
+            [(f"topk(10, sum by (hostname) ({of_chosen_hosts(rate('tailscaled_outbound_bytes_total'))}))", "{{hostname}}")],
             unit="Bps",
             of_nodes=True,
         ),
         lines(
             ("Ways that packets take", "数据路径（直连或中继）"),
-            [(f"sum by (path) ({rate('tailscaled_outbound_bytes_total', HOST)})", "{{path}}")],
+            [(f"sum by (path) ({of_chosen_hosts(rate('tailscaled_outbound_bytes_total'))})", "{{path}}")],
             unit="Bps",
             stacked=True,
             of_nodes=True,
         ),
         lines(
             ("Warnings of the clients", "客户端健康告警"),
-            [(f"sum by (hostname) (tailscaled_health_messages{{{HOST}}})", "{{hostname}}")],
+            [(f"sum by (hostname) ({of_chosen_hosts('tailscaled_health_messages')})", "{{hostname}}")],
             of_nodes=True,
         ),
     ],
@@ -391,7 +422,8 @@ ACCESS = dict(
                     or_zero(
                         "topk(10, sum by (hostname) ("
                         + rate("tailscaled_inbound_dropped_packets_total", 'reason="acl"')
-                        + "))"
+                        + "))",
+                        NODES_ANSWER,
                     ),
                     "{{hostname}}",
                 )
@@ -403,7 +435,7 @@ ACCESS = dict(
         lines(
             # Never because of the policy: only the receiver applies it.
             ("Dropped at the node that called, by reason", "发起访问的节点丢弃的数据包（按原因）"),
-            [(or_zero(f"sum by (reason) ({rate('tailscaled_outbound_dropped_packets_total')})"), "{{reason}}")],
+            [(or_zero(f"sum by (reason) ({rate('tailscaled_outbound_dropped_packets_total')})", NODES_ANSWER), "{{reason}}")],
             unit="pps",
             of_nodes=True,
         ),
@@ -444,28 +476,26 @@ CLUSTER = dict(
         number(
             ("Leader", "领导者"),
             [("max by (member) (hsraft_raft_is_leader) == 1", "{{member}}")],
-            now=True,
             by_name=True,
-            nothing=("nobody", "无"),
+            nothing=("none known", "未知"),
             runbook="bad-days.md#no-majority",
         ),
         number(
             ("Members that may still fail", "还可失去的成员"),
-            "(max(hsraft_raft_voters) - max(hsraft_raft_voters_silent) - floor(max(hsraft_raft_voters) / 2) - 1)"
-            " * (max(hsraft_raft_leader) > bool 0) - (max(hsraft_raft_leader) == bool 0)",
+            "max(hsraft_cluster_failures_tolerated)",
             words={-1: (RED, ("no majority", "失去多数"))},
             from_here={-1: RED, 0: YELLOW, 1: GREEN},
             runbook="bad-days.md#a-member-is-gone",
         ),
         number(
             ("Slowest member behind", "最慢成员落后条目"),
-            "max(hsraft_raft_lag_max)",
+            current("hsraft_raft_lag_max"),
             from_here={0: GREEN, 1000: RED},
             runbook="monitoring.md#a-member-lags",
         ),
         number(
             ("In no backup yet", "尚未备份的时长"),
-            "max(hsraft_backup_rpo_seconds)",
+            current("hsraft_backup_rpo_seconds"),
             unit="s",
             words={-1: (RED, ("no backup", "没有备份"))},
             from_here={-1: RED, 0: GREEN, 60: RED},
@@ -486,12 +516,13 @@ CLUSTER = dict(
         ),
         states(
             ("Members", "成员"),
-            'sum by (member) (up{job="hsraft"}) + sum by (member) (hsraft_raft_is_leader)'
-            ' or sum by (member) (up{job="hsraft"})',
+            "max by (member) (1 + hsraft_cluster_can_commit + hsraft_raft_is_leader)"
+            ' or max by (member) (up{job="hsraft"})',
             "{{member}}",
             {
-                2: (BLUE, ("leads", "领导者")),
-                1: (GREEN, ("follows", "跟随者")),
+                3: (BLUE, ("leads", "领导者")),
+                2: (GREEN, ("follows", "跟随者")),
+                1: (ORANGE, ("has no quorum", "失去多数")),
                 0: (RED, ("does not answer", "无响应")),
             },
             width=24,
@@ -514,7 +545,7 @@ CLUSTER = dict(
         ),
         lines(
             ("Entries the slowest member is behind", "最慢成员落后条目"),
-            "max(hsraft_raft_lag_max)",
+            current("hsraft_raft_lag_max"),
             runbook="monitoring.md#a-member-lags",
         ),
         lines(
@@ -528,9 +559,9 @@ CLUSTER = dict(
         lines(
             ("Age of the backups", "备份时效"),
             [
-                ("max(hsraft_backup_rpo_seconds)", ("oldest write in none", "最早的未备份写入")),
-                ("max(hsraft_backup_full_age_seconds)", ("newest full", "最新完整备份")),
-                ("max(hsraft_backup_verified_age_seconds)", ("last restored on trial", "最近一次试恢复")),
+                (current("hsraft_backup_rpo_seconds"), ("oldest write in none", "最早的未备份写入")),
+                (current("hsraft_backup_full_age_seconds"), ("newest full", "最新完整备份")),
+                (current("hsraft_backup_verified_age_seconds"), ("last restored on trial", "最近一次试恢复")),
             ],
             unit="s",
             about=("-1: never.", "-1 表示从未。"),
@@ -566,7 +597,10 @@ CLUSTER = dict(
             ("Must be zero", "必须为零"),
             [
                 ("max(hsraft_state_hash_mismatches)", ("states that differ", "状态不一致")),
-                ("max(hsraft_quarantined)", ("members out of order", "已隔离的成员")),
+                (
+                    or_zero('sum(last_over_time(hsraft_quarantined[1d]) and on (instance) up{job="hsraft"}) > 0'),
+                    ("members quarantined", "已隔离的成员"),
+                ),
                 ("max(hsraft_disk_short)", ("disks almost full", "磁盘将满")),
                 ("max(hsraft_backup_failing)", ("backup fails", "备份失败")),
                 (or_zero("sum(hsraft_task_panics_total)"), ("faults of the program", "程序故障")),
@@ -579,8 +613,8 @@ CLUSTER = dict(
         number(
             ("Feature level, and what all programs can do", "功能级别，及所有程序可达级别"),
             [
-                ("max(hsraft_feature_level)", ("now", "当前")),
-                ("max(hsraft_feature_level_possible)", ("possible", "可达")),
+                (current("hsraft_feature_level"), ("now", "当前")),
+                (current("hsraft_feature_level_possible"), ("possible", "可达")),
             ],
             width=12,
             runbook="upgrade.md#the-end-of-it",
@@ -591,7 +625,8 @@ CLUSTER = dict(
             "{{member}}",
             unit="dtdurations",
             height=4,
-            nothing=("not since they were made", "尚未校验"),
+            none=("not since they were made", "尚未校验"),
+            source=MEMBERS_ANSWER,
             runbook="backup-and-disaster.md#a-member-is-quarantined",
         ),
     ],
@@ -602,6 +637,11 @@ BOARDS = [OVERVIEW, RELAYS, NODES, ACCESS, CLUSTER]
 # ---- From the description to Grafana's JSON. ----
 
 DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
+COLORS = {
+    "timeseries": {"mode": "palette-classic"},
+    # With thresholds, a state timeline replaces each value by its range and ignores the mappings.
+    "state-timeline": {"mode": "fixed", "fixedColor": GREY},
+}
 
 
 def said(words, language):
@@ -609,9 +649,9 @@ def said(words, language):
 
 
 def steps(from_here):
-    """Colours from a value on; the first one also counts below."""
+    """Colours from a value on; the first one also counts below. Green is kept for what is known to be good."""
     if not from_here:
-        return [{"color": GREEN, "value": None}]
+        return [{"color": BLUE, "value": None}]
     first, *rest = sorted(from_here)
     if first > 0:
         return [{"color": GREEN, "value": None}] + [{"color": from_here[at], "value": at} for at in sorted(from_here)]
@@ -691,19 +731,36 @@ def described(one, language):
     return "\n\n".join(notes)
 
 
+def overrides(one, language):
+    """The bar that says that there is nothing to list has no number."""
+    if not one.get("has_none"):
+        return []
+    properties = [
+        {"id": "displayName", "value": said(one["queries"][1][1], language)},
+        {"id": "mappings", "value": mappings({0: (GREY, "–")}, language)},
+    ]
+    return [{"matcher": {"id": "byFrameRefID", "options": "B"}, "properties": properties}]
+
+
 def drawn(one, number_, place, language):
     if one["kind"] == "text":
         return {"id": number_, "type": "text", "gridPos": place, "options": options(one, language), "transparent": True}
+    no_data = said(one.get("nothing", NO_DATA), language)
     defaults = {
-        "color": {"mode": "palette-classic" if one["kind"] == "timeseries" else "thresholds"},
+        "color": COLORS.get(one["kind"], {"mode": "thresholds"}),
         "custom": custom(one),
         "thresholds": {"mode": "absolute", "steps": steps(one.get("from_here"))},
         "unit": one.get("unit", "short"),
+        "noValue": no_data,
+        "mappings": mappings(one["words"], language) if "words" in one else [],
     }
-    if "words" in one:
-        defaults["mappings"] = mappings(one["words"], language)
-    if "nothing" in one:
-        defaults["noValue"] = said(one["nothing"], language)
+    if one["kind"] in ("stat", "bargauge"):
+        # Otherwise "no data" has the colour of the lowest threshold.
+        result = {"color": ORANGE, "text": no_data}
+        defaults["mappings"].append({"type": "special", "options": {"match": "null+nan", "result": result}})
+    if one["kind"] == "bargauge":
+        # Without it, Grafana leaves out the name of a single bar.
+        defaults["displayName"] = one["queries"][0][1].replace("{{", "${__field.labels.").replace("}}", "}")
     return {
         "id": number_,
         "type": one["kind"],
@@ -711,7 +768,7 @@ def drawn(one, number_, place, language):
         "description": described(one, language),
         "datasource": DATASOURCE,
         "gridPos": place,
-        "fieldConfig": {"defaults": defaults, "overrides": []},
+        "fieldConfig": {"defaults": defaults, "overrides": overrides(one, language)},
         "options": options(one, language),
         "targets": [target(one, index, language) for index in range(len(one["queries"]))],
     }
@@ -749,7 +806,7 @@ def variables(board, language):
             "multi": True,
             "includeAll": True,
             # Otherwise "All" spells out every name in every query.
-            "allValue": ".+",
+            "allValue": ".*",
             "current": {"selected": True, "text": ["All"], "value": ["$__all"]},
         }
         for name, label, query in board.get("variables", [])
@@ -808,7 +865,7 @@ def metrics_of(query):
     """Names in a query that are neither functions, labels nor words of the language."""
     bare = re.sub(r"\{[^}]*\}|\[[^\]]*\]", "", query)
     bare = re.sub(r"\b(by|on|without|ignoring|group_left|group_right)\s*\([^)]*\)", "", bare)
-    words = re.findall(r"[A-Za-z_][A-Za-z0-9_]*(?!\w*\s*\()", bare)
+    words = re.findall(r"[A-Za-z_][A-Za-z0-9_:]*(?!\w*\s*\()", bare)
     return set(words) - {"and", "or", "unless", "bool", "offset"}
 
 
@@ -839,9 +896,10 @@ def wrong(metrics):
             yield f"{path.relative_to(SOURCES)} is behind its description: run {Path(__file__).relative_to(SOURCES)}"
 
 
-def as_asked(query):
+def as_asked(query, user=".*"):
     """As Grafana sends it."""
-    for name, value in {"$__rate_interval": "1m", "$__interval": "1m", "$__range": "15m", "$node": ".+", "$user": ".+"}.items():
+    values = {"$__rate_interval": "1m", "$__interval": "1m", "$__range": "15m", "$node": ".*", "$user": user}
+    for name, value in values.items():
         query = query.replace(name, value)
     return query
 
@@ -861,6 +919,68 @@ def misspelt():
         yield told.stdout + told.stderr
 
 
+def queries_of(title):
+    return next(one["queries"] for board in BOARDS for one in board["panels"] if one["title"][0] == title)
+
+
+def replay(recording, moment, shown):
+    """A test for promtool: what panels show at a moment of a recorded outage. `shown`: query and values by labels."""
+    series, expectations = (RECORDED / f"{recording}.yml").read_text(encoding="utf-8").split("    promql_expr_test:\n")
+    at = re.search(rf"# {re.escape(moment)}\n +- eval_time: (\w+)", expectations)[1]
+    tests = [
+        {"expr": query, "eval_time": at, "exp_samples": [{"labels": key, "value": value} for key, value in rows.items()]}
+        for query, rows in shown
+    ]
+    return f"{series[series.index('evaluation_interval:') :]}    promql_expr_test: {json.dumps(tests)}\n"
+
+
+def replays():
+    def shown(title, rows, index=0, user=".*"):
+        return as_asked(queries_of(title)[index][0], user), rows
+
+    def by(label, **values):
+        return {f'{{{label}="{name}"}}': value for name, value in values.items()}
+
+    queries = [query for board in BOARDS for one in board["panels"] for query, _ in one["queries"]]
+    nothing = [{"expr": as_asked(query), "eval_time": "5m"} for query in queries]
+    yield "without any data", json.dumps({"tests": [{"interval": "1m", "promql_expr_test": nothing}]})
+    for recording, moment, can_commit, may_fail, members in (
+        ("two-down", "healthy", 1, 1, by("member", hs1=3, hs2=2, hs3=2)),
+        ("two-down", "two members down", 0, -1, by("member", hs1=0, hs2=0, hs3=1)),
+        ("partition", "full partition", 0, -1, by("member", hs1=1, hs2=1, hs3=1)),
+    ):
+        panels = [
+            shown("Changes are taken", {"{}": can_commit}),
+            shown("Members that may still fail", {"{}": may_fail}),
+            shown("Members", members),
+            shown("Leader", by("member", hs1=1) if can_commit else {}),
+        ]
+        if not can_commit:
+            panels += [shown("Offline nodes, last seen ago", {}, index=1)]
+        yield f"{recording}, {moment}", replay(recording, moment, panels)
+    panels = [shown("Offline nodes, last seen ago", {"{}": 0}, index=1), shown("Members that may still fail", {"{}": 0})]
+    yield "one-down, one member down", replay("one-down", "one member down", panels)
+    panels = [
+        shown("Who is online", by("name", c1=0, c2=0, c3=1)),
+        shown("Who is online", by("name", c2=0, c3=1), user="alice"),
+        shown("Offline nodes, last seen ago", {}, index=1),
+    ]
+    yield "one-down, nodes offline", replay("one-down", "two nodes offline, a key expires in six days", panels)
+
+
+def misleading():
+    """Panels that show something without data, or the wrong thing during the outages that were recorded."""
+    if not shutil.which("promtool"):
+        return
+    for name, test in replays():
+        with tempfile.NamedTemporaryFile("w", suffix=".yml", encoding="utf-8") as file:
+            file.write(test)
+            file.flush()
+            told = subprocess.run(["promtool", "test", "rules", file.name], capture_output=True, text=True, check=False)
+        if told.returncode != 0:
+            yield f"{name}: {told.stdout}{told.stderr}"
+
+
 def answer(url, query):
     """The series that Prometheus has for it now."""
     query = as_asked(query)
@@ -874,12 +994,14 @@ def ask(url):
     asked = silent = zero = 0
     for board in BOARDS:
         for one in board["panels"]:
-            for query, _ in one["queries"]:
+            # Such a panel has an answer if one of its two queries has.
+            queries = [query for query, _ in one["queries"]]
+            for query in [" or ".join(f"({query})" for query in queries)] if one.get("has_none") else queries:
                 asked += 1
                 if not answer(url, query):
                     silent += 1
                     print(f"{board['name']}: {one['title'][0]}: nothing for {query}")
-                elif query.endswith(OR_ZERO) and not answer(url, query.removesuffix(OR_ZERO)):
+                elif OR_ZERO in query and not answer(url, query.partition(OR_ZERO)[0]):
                     zero += 1
                     print(f"{board['name']}: {one['title'][0]}: shows 0, because nothing was counted yet")
     print(f"{asked} queries: {asked - silent - zero} answered with data, {zero} with 0, {silent} not at all")
@@ -894,7 +1016,7 @@ def main(words):
                 path.write_text(text_, encoding="utf-8")
             return True
         case ["--check"]:
-            found = [*wrong(names_in_sources()), *misspelt()]
+            found = [*wrong(names_in_sources()), *misspelt(), *misleading()]
             print("\n".join(found) or f"{len(BOARDS)} boards in {len(LANGUAGES)} languages are as described")
             return not found
         case ["--ask", url]:

@@ -52,7 +52,8 @@ def draw(axes, panel, series):
     def number(value, _position=None):
         return format_value(value, defaults["unit"])
 
-    words = {float(value): word for mapping in defaults.get("mappings", []) for value, word in mapping["options"].items()}
+    mappings = [mapping["options"] for mapping in defaults["mappings"] if mapping["type"] == "value"]
+    words = {float(value): word for mapping in mappings for value, word in mapping.items()}
     axes.set_title(panel["title"], loc="left", fontsize=10, fontweight="bold")
     axes.tick_params(labelsize=8)
     match panel["type"] if series else "empty":
