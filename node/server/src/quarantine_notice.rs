@@ -9,12 +9,13 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use http::{Request, StatusCode};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
+use state_machine::codes;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use world::{BoxStream, World};
 
 use crate::{
-    control::body::{text, with_type},
+    control::body::{error_response, with_type},
     monitoring::METRICS_TYPE,
 };
 
@@ -86,7 +87,11 @@ async fn answer(stream: BoxStream) -> bool {
                 }
                 with_type(StatusCode::OK, METRICS_TYPE, PAGE.into())
             }
-            _ => text(StatusCode::SERVICE_UNAVAILABLE, "this member is quarantined; see quarantine.txt\n"),
+            _ => error_response(
+                StatusCode::SERVICE_UNAVAILABLE,
+                &codes::START_INTEGRITY,
+                "this member is quarantined; see quarantine.txt",
+            ),
         };
         std::future::ready(Ok::<_, Infallible>(response))
     });
