@@ -98,7 +98,7 @@ impl Presence {
 }
 
 async fn send_changes(cluster: Cluster, by: String, metrics: Metrics, shared: Arc<PresenceQueue>) {
-    clear_stale_sessions(&cluster, &by).await;
+    clear_stale_sessions(&cluster, &by, &shared).await;
     loop {
         let mut batch: Vec<PendingChange> = {
             let mut waiting = shared.waiting.lock().expect("no panic while locked");
@@ -146,7 +146,7 @@ fn drop_ended_streams(waiting: &mut Vec<PendingChange>) {
 
 /// A member that crashed has left streams in the state that no longer exist. Their nodes get the long grace, because
 /// their clients are reconnecting.
-async fn clear_stale_sessions(cluster: &Cluster, by: &str) {
+async fn clear_stale_sessions(cluster: &Cluster, by: &str, shared: &PresenceQueue) {
     let member = cluster.me();
     let left_behind = |state: &state_machine::State| {
         state.presences().values().any(|presence| presence.session.is_some_and(|session| session.member == member))
@@ -159,6 +159,7 @@ async fn clear_stale_sessions(cluster: &Cluster, by: &str) {
                 if !std::mem::replace(&mut is_logged, true) {
                     tracing::warn!(%error, "cannot clear stale map streams of the previous run, retrying");
                 }
+                drop_ended_streams(&mut shared.waiting.lock().expect("no panic while locked"));
                 tokio::time::sleep(RETRY).await;
             }
         }

@@ -100,7 +100,7 @@ pub fn start(
                 crate::acme::AcmeHttp { world: it.world, authorities: authorities(&it.options), external_account };
             certificate_orders::run(it.cluster, http, it.name).boxed()
         }),
-        ("relay probes", !options.derp.probe_interval.is_zero(), |it| {
+        ("relay probes", true, |it| {
             relay_probes::run(it.cluster, it.options.derp.probe_interval, it.world, it.metrics, it.name).boxed()
         }),
         ("derp map", has_urls, |it| derp_map::run(it.cluster, it.options.derp.clone(), it.world, it.name).boxed()),

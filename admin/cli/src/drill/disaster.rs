@@ -56,6 +56,7 @@ struct DisasterLab<'a> {
 
 impl Drop for DisasterLab<'_> {
     fn drop(&mut self) {
+        let _ = process::kill(&self.layout.balancer());
         for index in 0..MEMBERS {
             // The folder is removed next; a member that does not run needs no signal.
             let _ = process::kill(&self.layout.place(index));

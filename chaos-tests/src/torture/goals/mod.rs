@@ -97,6 +97,9 @@ pub async fn run_exclusive(names: &[String], options: GoalRequest<'_>, report: &
     if asks(names, "R13") {
         add(report, "R13", timed(isolation::isolated_member(options)).await);
     }
+    if asks(names, "R14") {
+        add(report, "R14", timed(isolation::lost_quorum(options)).await);
+    }
     if asks(names, "F13") {
         add(report, "F13", timed(disk::full_disk(options)).await);
     }
@@ -108,15 +111,14 @@ pub async fn run_exclusive(names: &[String], options: GoalRequest<'_>, report: &
 
 /// Those that wait more than they work, at the same time.
 pub async fn run_concurrent(names: &[String], options: GoalRequest<'_>, report: &mut Report) {
-    let (r5, r8, r10, r11, r12, r14) = tokio::join!(
+    let (r5, r8, r10, r11, r12) = tokio::join!(
         when(asks(names, "R5"), clients::reconnect_after_vanished_host(options)),
         when(asks(names, "R8"), disaster::damaged_database(options)),
         when(asks(names, "R10"), disaster::quorum_loss(options)),
         when(asks(names, "R11"), disaster::total_loss(options)),
         when(asks(names, "R12"), disaster::policy_rollback(options)),
-        when(asks(names, "R14"), isolation::lost_quorum(options)),
     );
-    for (name, figures) in [("R5", r5), ("R8", r8), ("R10", r10), ("R11", r11), ("R12", r12), ("R14", r14)] {
+    for (name, figures) in [("R5", r5), ("R8", r8), ("R10", r10), ("R11", r11), ("R12", r12)] {
         if let Some(figures) = figures {
             add(report, name, figures);
         }

@@ -107,6 +107,7 @@ fn stream(control: &Arc<Control>, peer: NoisePeer, node: Arc<Node>, request: Map
         control: control.clone(),
         node: node.id,
         id,
+        node_key: node.node_key,
         entry,
         coding: coding(&request),
         frames,

@@ -30,6 +30,8 @@ pub struct Session {
     pub control: Arc<Control>,
     pub node: NodeId,
     pub id: SessionId,
+    /// The key with which the stream was opened.
+    pub node_key: tailcfg::NodeKey,
     pub coding: FrameEncoding,
     pub frames: mpsc::Sender<EncodedFrame>,
     /// Cancelled when the connection or the member leaves, and when the session has ended.
@@ -271,6 +273,10 @@ impl Session {
         }
         let state = self.control.cluster.latest();
         let is_known = matches!(presence_state, PresenceState::Known);
+        // A login with a new key must lock a copy out.
+        if !is_known && state.node(self.node).is_some_and(|node| node.node_key != self.node_key) {
+            return Some(SessionEnd::Superseded);
+        }
         match state.presence(self.node).and_then(|presence| presence.session) {
             Some(session) if session.id == self.id || !is_known => None,
             Some(_) if !self.entry.is_replaced_again() => Some(SessionEnd::Superseded),

@@ -14,21 +14,25 @@ use std::{
 
 use futures::future::{join_all, select_ok};
 use raft::Cluster;
-use state_machine::{Command, DerpNode, DerpRegion, Feature};
+use state_machine::{Command, DerpNode, DerpRegion, Feature, State};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 use world::World;
 
 use crate::observe::Metrics;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+const RESTORE_EVERY: Duration = Duration::from_secs(5);
 /// Probes in a row that take a region out, or put it back. With the default interval that is longer than the 8 seconds
 /// for which Go's netcheck keeps a home that is not in the map.
 const IN_A_ROW: u32 = 3;
 
 pub async fn run(cluster: Cluster, interval: Duration, world: World, metrics: Metrics, by: String) {
+    if interval.is_zero() {
+        return restore_regions(&cluster, &by).await;
+    }
     let mut histories: BTreeMap<u32, History> = BTreeMap::new();
     let mut next = Instant::now() + interval;
     loop {
@@ -54,6 +58,19 @@ pub async fn run(cluster: Cluster, interval: Duration, world: World, metrics: Me
                     Err(error) => tracing::debug!(%error, "cannot record the result of a relay's probe"),
                 }
             }
+        }
+    }
+}
+
+/// Without probes nothing else would put back a region that was taken out before.
+async fn restore_regions(cluster: &Cluster, by: &str) {
+    let down = |state: &State| state.derp_regions().values().find(|region| region.down).map(|region| region.id);
+    loop {
+        sleep(RESTORE_EVERY).await;
+        if let Some(region) = down(&cluster.latest()).filter(|_| cluster.is_leader())
+            && let Err(error) = cluster.propose(by, Command::RegionHealth { region, responds: true }).await
+        {
+            tracing::debug!(%error, "cannot put an external DERP region back");
         }
     }
 }

@@ -7,7 +7,7 @@ use node::{control::noise, options::RouterProbes};
 use raft::drills::Fault;
 use serde_json::{Value, json};
 use state_machine::{Command, DerpNode, DerpRegion, NodeId, State};
-use tailcfg::DiscoKey;
+use tailcfg::{DiscoKey, NodeKey};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::{
@@ -178,6 +178,14 @@ async fn clones_keep_their_streams_and_are_reported() {
     connection.driver.abort();
     drop((connection, of_original));
     while of_clone.next().await.is_some() {}
+
+    // A new node key locks a copy out, although the node has a stream all the time.
+    let (_connection, mut of_clone) = open(&clone).await;
+    let (mut connection, _of_original) = open(&original).await;
+    let mut renewal = Machine { node_key: NodeKey([7; 32]), ..original.clone() }.registration();
+    (renewal["OldNodeKey"], renewal["Auth"]) = (json!(original.node_key.to_string()), json!({ "AuthKey": key }));
+    assert_eq!(connection.register(&renewal).await["MachineAuthorized"], true);
+    while of_clone.next().await.is_some() {}
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -231,4 +239,13 @@ async fn an_external_relay_that_dies_leaves_the_map() {
     assert!(member.server.cluster().latest().derp_regions()[&10].down, "a reload does not bring it back");
     status.send_replace(200);
     assert_eq!(next_regions().await, ["10", "11"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_probes_a_region_that_was_down_returns() {
+    let member = Member::start().await;
+    member.done(Command::SetDerpRegions { regions: vec![DerpRegion { id: 10, ..DerpRegion::default() }] }).await;
+    let outcome = member.done(Command::RegionHealth { region: 10, responds: false }).await;
+    assert_eq!(outcome, state_machine::Outcome::Done);
+    until(&member, |state| !state.derp_regions()[&10].down).await;
 }

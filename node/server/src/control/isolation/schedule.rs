@@ -18,6 +18,8 @@ const FIRST_ROUND_PEERS: usize = 400_000;
 const SAMPLE: usize = 8;
 /// A client that finds no other member is back within this time: a dial to a vanished host takes 10 s.
 const BACK_WITHIN: Duration = Duration::from_secs(13);
+/// A round is not judged so soon after one of its clients came back.
+const STILL_RETURNING: Duration = Duration::from_secs(5);
 /// After clients came back: the first pause, and the longest.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(15), Duration::from_secs(45));
 /// Where no member has a quorum and all are cut from each other, clients stay away too. They do not all move more often.
@@ -38,6 +40,7 @@ pub struct Schedule {
 struct Trial {
     sent: BTreeSet<NodeId>,
     stayed_here: usize,
+    most_back: usize,
 }
 
 impl Schedule {
@@ -54,14 +57,20 @@ impl Schedule {
         }
     }
 
-    /// Judges the last round once its time is over. `in_company`: another member without a quorum sends its clients too,
-    /// so one of theirs counts for one of ours.
+    /// Judges the last round once its time is over. `in_company`: another member without a quorum sends its clients too.
     pub fn observe(&mut self, connected: &BTreeSet<NodeId>, in_company: bool, now: Instant) {
-        let Some(Trial { sent, stayed_here }) = self.trial.take_if(|_| now >= self.next_at) else { return };
-        let back = match in_company {
-            true => connected.len().saturating_sub(stayed_here).min(sent.len()),
-            false => sent.intersection(connected).count(),
+        let Some(trial) = &mut self.trial else { return };
+        // Other clients that arrive have found no better member either; among few, that may be chance.
+        let back = match in_company || trial.sent.len() > SAMPLE {
+            true => connected.len().saturating_sub(trial.stayed_here).min(trial.sent.len()),
+            false => trial.sent.intersection(connected).count(),
         };
+        // An overloaded member takes its clients back slowly, and must not send all the others after them.
+        if back > trial.most_back {
+            trial.most_back = back;
+            self.next_at = self.next_at.max(now + STILL_RETURNING);
+        }
+        let Some(Trial { sent, .. }) = self.trial.take_if(|_| now >= self.next_at) else { return };
         self.came_back = back * 2 >= sent.len();
         if !self.came_back {
             (self.size, self.pause) = (usize::MAX, PAUSE.0);
@@ -84,7 +93,7 @@ impl Schedule {
 
     /// The clients to send away now, those first that have waited longest.
     pub fn choose(&mut self, connected: &BTreeSet<NodeId>, now: Instant) -> BTreeSet<NodeId> {
-        if now < self.next_at || connected.is_empty() {
+        if now < self.next_at || self.trial.is_some() || connected.is_empty() {
             return BTreeSet::new();
         }
         self.sent_at.retain(|_, at| now < *at + ALL_MOVE_EVERY);
@@ -93,7 +102,7 @@ impl Schedule {
         let fresh = queue.iter().take_while(|(sent_at, _)| sent_at.is_none()).count();
         let sent: BTreeSet<_> = queue.iter().take(fresh.min(self.size).max(SAMPLE)).map(|(_, node)| *node).collect();
         self.sent_at.extend(sent.iter().map(|node| (*node, now)));
-        self.trial = Some(Trial { stayed_here: connected.len() - sent.len(), sent: sent.clone() });
+        self.trial = Some(Trial { stayed_here: connected.len() - sent.len(), sent: sent.clone(), most_back: 0 });
         self.next_at = now + BACK_WITHIN;
         sent
     }
@@ -142,6 +151,19 @@ mod tests {
         assert!((900..900 + 13 + 45 + 13).contains(last), "{sent:?}");
         let moved: usize = sent.iter().filter(|(second, _)| *second >= 900).map(|(_, clients)| clients).sum();
         assert_eq!(moved, 3_333);
+    }
+
+    #[tokio::test]
+    async fn clients_that_return_slowly_are_not_taken_for_gone() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(1_000, start);
+        assert_eq!(schedule.choose(&(0..1_000).map(NodeId).collect(), start).len(), 400);
+        for second in 1..120 {
+            let (now, back) = (start + Duration::from_secs(second), (0..400).take(5 * second as usize));
+            let connected = back.chain(400..1_000).map(NodeId).collect();
+            schedule.observe(&connected, false, now);
+            assert!(schedule.choose(&connected, now).len() <= SAMPLE, "at {second} s");
+        }
     }
 
     #[tokio::test]
