@@ -1,4 +1,4 @@
-# hsraft without Helm. Written by render.sh from chart 8ea661dcc8814da6; change the chart, or a copy of this.
+# hsraft without Helm. Written by render.sh from chart aef7a107f102ff3c; change the chart, or a copy of this.
 # README.md says what to put in place of hs.example.com, and which two Secrets come first.
 ---
 # The members' own ports are for members.
@@ -23,6 +23,7 @@ spec:
               app.kubernetes.io/name: hsraft
               app.kubernetes.io/instance: hsraft
     - ports: [{ port: clients }, { port: metrics }, { port: 3478, protocol: UDP }]
+
 ---
 # Whoever empties nodes takes one member at a time, so the others keep their majority.
 apiVersion: policy/v1
@@ -66,6 +67,7 @@ data:
     hsraft-0.hsraft-members:7443
     hsraft-1.hsraft-members:7443
     hsraft-2.hsraft-members:7443
+
 ---
 # Members among themselves, also while they start; and Prometheus.
 apiVersion: v1
@@ -167,6 +169,7 @@ spec:
   ports:
     - { name: derp, port: 443, targetPort: clients }
     - { name: stun, port: 3478, targetPort: stun, protocol: UDP }
+
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -245,7 +248,7 @@ spec:
             httpGet: { path: /livez, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
-          # Whether clients are served: not while it is drained or far behind, but also without a majority.
+          # Whether clients are served: not while it is drained or far behind. mode=client also passes without a quorum.
           readinessProbe:
             httpGet: { path: "/readyz?mode=client", port: metrics }
             periodSeconds: 3

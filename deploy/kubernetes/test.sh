@@ -37,10 +37,13 @@ render default --set "$url"
 render five --set "$url,replicas=5,spread=Preferred,tls.issuer=letsencrypt,monitoring.enabled=true,monitoring.labels.release=x"
 render ports --set "$url,relays.expose=HostPort,clients.type=NodePort,storage.className=local,secretEnv=more"
 render proxy --set "$url,tls.enabled=false,relays.expose=None,clients.type=ClusterIP,config.derp.urls={https://derp.example.com/map}"
+render quorum --set "$url,clients.type=ClusterIP,clients.preferQuorum=true"
+grep -q 'mode=quorum' "$work/quorum.yaml" || fail "clients.preferQuorum does not change the readiness probe"
+refuses 'needs an Ingress' --set "$url,clients.preferQuorum=true"
 refuses 'serverUrl is missing' --set replicas=3
 refuses "replicas" --set "$url,replicas=2"
 refuses 'relays speak TLS' --set "$url,tls.enabled=false"
-[ "$(grep -c 'alert: ' "$work/five.yaml")" = "$(cat ../prometheus/{backup-and-integrity,clients,cluster}.yml | grep -c 'alert: ')" ] || fail "rules are missing"
+[ "$(grep -c 'alert: ' "$work/five.yaml")" = "$(cat ../prometheus/{backup-and-integrity,clients,cluster,nodes}.yml | grep -c 'alert: ')" ] || fail "rules are missing"
 
 command -v kubernetes-validate >/dev/null || { echo "skipped: kubernetes-validate is not installed; rendered and not validated"; exit 0; }
 for version in 1.26 1.37; do

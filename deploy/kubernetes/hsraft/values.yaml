@@ -24,6 +24,9 @@ tls:
 clients:
   type: LoadBalancer
   annotations: {}
+  # true: a pod without a quorum is not ready, and the Service <name>-any has all pods. Only with an Ingress that falls back to
+  # that Service. false: such a pod stays ready, and sends its clients to the others by itself.
+  preferQuorum: false
 
 # Clients reach the relay of each member by itself (TCP for DERP, UDP 3478 for STUN).
 relays:

@@ -3,6 +3,9 @@
 {{- if and (not .Values.tls.enabled) (ne $expose "None") }}
 {{- fail "relays speak TLS themselves: with tls.enabled=false say relays.expose=None, and name other relays in config.derp.urls" }}
 {{- end }}
+{{- if and .Values.clients.preferQuorum (ne .Values.clients.type "ClusterIP") }}
+{{- fail "clients.preferQuorum needs an Ingress that falls back when no pod has a quorum: set clients.type=ClusterIP" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -100,9 +103,9 @@ spec:
             httpGet: { path: /livez, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
-          # Whether clients are served: not while it is drained or far behind, but also without a majority.
+          # Whether clients are served: not while it is drained or far behind. mode=client also passes without a quorum.
           readinessProbe:
-            httpGet: { path: "/readyz?mode=client", port: metrics }
+            httpGet: { path: "/readyz?mode={{ ternary "quorum" "client" (not (empty .Values.clients.preferQuorum)) }}", port: metrics }
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 2

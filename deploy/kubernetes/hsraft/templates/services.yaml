@@ -35,6 +35,20 @@ spec:
   selector: {{- include "selector" . | nindent 4 }}
   ports:
     - { name: clients, port: {{ $port }}, targetPort: clients }
+{{- if .Values.clients.preferQuorum }}
+---
+# What an Ingress falls back to when no member has a quorum.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-any
+  labels: {{- include "labels" . | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true
+  selector: {{- include "selector" . | nindent 4 }}
+  ports:
+    - { name: clients, port: {{ $port }}, targetPort: clients }
+{{- end }}
 {{- if eq .Values.relays.expose "LoadBalancer" }}
 {{- range until (int .Values.replicas) }}
 ---
@@ -52,6 +66,10 @@ metadata:
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
+  {{- if $.Values.clients.preferQuorum }}
+  # A relay needs no quorum.
+  publishNotReadyAddresses: true
+  {{- end }}
   selector:
     {{- include "selector" $ | nindent 4 }}
     statefulset.kubernetes.io/pod-name: {{ $name }}-{{ . }}
