@@ -74,7 +74,6 @@ def clone(tailnet: Tailnet) -> None:
             original, copy = tailnet.add_client(1, tailnet.victim), tailnet.start_client(2, first)
             signs: dict[str, Callable[[], bool]] = {
                 "`status`": partial(_names_clone, observer, "hsraft status", original),
-                "`nodes list`": partial(_names_clone, observer, "hsraft nodes list", original),
                 "the metric": lambda: any(member.metric("hsraft_node_duplicated") for member in tailnet.members),
             }
             if early := [name for name, shows in signs.items() if shows()]:

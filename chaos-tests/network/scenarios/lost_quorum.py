@@ -39,7 +39,7 @@ def run(tailnet: Tailnet) -> None:
 
         lost = {path: background.submit(_count_lost_pings, *ends) for path, ends in paths.items()}
         rounds = background.submit(_count_closings, source, survivor)
-        warning = background.submit(_longest_warning, tailnet, relayed[0])
+        watched = background.submit(_watch_status, tailnet, relayed[0])
         began = time.monotonic()
         for member in tailnet.others:
             cleanup.enter_context(member.member_killed())
@@ -50,7 +50,9 @@ def run(tailnet: Tailnet) -> None:
             results.seconds("until a rebooted client has its map", _time_reboot(rebooting), MAP_SECS)
         for path, count in lost.items():
             results.count(f"lost pings of {OUTAGE_SECS * PINGS_PER_SEC}, {path}", count.result(), goal=0)
-        results.seconds("longest health warning of a client", warning.result(), WARNING_SECS)
+        warned, offline = watched.result()
+        results.seconds("longest health warning of a client", warned, WARNING_SECS)
+        results.seconds("its longest time without a map stream", offline, MAP_SECS)
         results.count(f"times the client port closes in {OUTAGE_SECS} s", rounds.result())
         if survivor.status()["verdict"] in ("healthy", "degraded"):
             raise ScenarioError("the survivor still has a quorum")
@@ -76,20 +78,25 @@ def _count_closings(client: Client, member: Machine) -> int:
     return sum(after and not before for before, after in itertools.pairwise(refused))
 
 
-def _longest_warning(tailnet: Tailnet, client: Client) -> float:
-    """The longest time in which `tailscale status` shows a warning that it did not show at first."""
+def _watch_status(tailnet: Tailnet, client: Client) -> tuple[float, float]:
+    """The longest times in which `tailscale status` shows a new warning, and shows that it has no map stream.
+
+    The warning about a missing stream appears only after eight minutes, so the first alone would say little.
+    """
     usual, seen = set(client.status()["Health"] or ()), set()
-    longest, last_clear = 0.0, time.monotonic()
-    deadline = last_clear + OUTAGE_SECS
-    while time.monotonic() < deadline:
-        if warnings := set(client.status()["Health"] or ()) - usual:
-            longest = max(longest, time.monotonic() - last_clear)
-            seen |= warnings
-        else:
-            last_clear = time.monotonic()
+    longest_warning = longest_offline = 0.0
+    last_clear = last_online = began = time.monotonic()
+    while time.monotonic() < began + OUTAGE_SECS:
+        status, now = client.status(), time.monotonic()
+        warnings = set(status["Health"] or ()) - usual
+        seen |= warnings
+        last_clear = last_clear if warnings else now
+        last_online = now if status["Self"]["Online"] else last_online
+        longest_warning = max(longest_warning, now - last_clear)
+        longest_offline = max(longest_offline, now - last_online)
         time.sleep(1)
     tailnet.context.results.say(f"warnings of {client.name}: {sorted(seen)}; before the fault: {sorted(usual)}")
-    return longest
+    return longest_warning, longest_offline
 
 
 def _time_reboot(client: Client) -> float:

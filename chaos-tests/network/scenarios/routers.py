@@ -19,8 +19,10 @@ IN_SUBNET = "192.168.77.1"
 ON_INTERNET = "198.51.100.1"
 
 FAILOVER_SECS = 8
-EXIT_NODE_SECS = 5
+# The client may rebind its sockets as it switches, and WireGuard repeats a lost handshake after 5 s.
+EXIT_NODE_SECS = 8
 GIVE_UP_SECS = 30
+SET_UP_ATTEMPTS = 3
 FLAPS = 3
 FLAP_SECS = 10
 
@@ -95,24 +97,28 @@ def lose_exit_node(tailnet: Tailnet) -> None:
 @contextmanager
 def _two_routers(tailnet: Tailnet, relay_at_victim: bool = False) -> Iterator[Routers]:
     """The viewer has not talked to the standby yet, so its first handshake goes through the standby's relay."""
-    with tailnet.fresh() as cleanup:
-        viewer = tailnet.add_client(1, tailnet.others[0], "--accept-routes")
-        probe = Probe(viewer, IN_SUBNET, PORT)
-        primary = _start_router(tailnet, 2, tailnet.victim, IN_SUBNET, cleanup)
-        standby = _start_router(tailnet, 3, tailnet.others[1], IN_SUBNET, cleanup)
-        standby.choose_relay_among([tailnet.victim] if relay_at_victim else tailnet.others)
-        for router, member in ((primary, tailnet.victim), (standby, tailnet.others[1])):
-            tailnet.log_in(router, member, f"--advertise-routes={SUBNET}")
-            _approve(tailnet, router, SUBNET)
-        probe.expect(primary)
-        # At random, so that faults do not keep step with the members' probes.
-        time.sleep(random.uniform(4, 7))
-        probe.expect(primary, within_secs=2)
-        standby.choose_relay_among(tailnet.members)
-        if (standby.home_relay() == tailnet.victim.name) != relay_at_victim:
-            raise ScenarioError(f"the standby's relay is `{standby.home_relay()}`")
-        tailnet.confirm([primary])
-        yield Routers(primary, standby, probe)
+    for _ in range(SET_UP_ATTEMPTS):
+        with tailnet.fresh() as cleanup:
+            viewer = tailnet.add_client(1, tailnet.others[0], "--accept-routes")
+            probe = Probe(viewer, IN_SUBNET, PORT)
+            primary = _start_router(tailnet, 2, tailnet.victim, IN_SUBNET, cleanup)
+            standby = _start_router(tailnet, 3, tailnet.others[1], IN_SUBNET, cleanup)
+            standby.choose_relay_among([tailnet.victim] if relay_at_victim else tailnet.others)
+            for router, member in ((primary, tailnet.victim), (standby, tailnet.others[1])):
+                tailnet.log_in(router, member, f"--advertise-routes={SUBNET}")
+                _approve(tailnet, router, SUBNET)
+            probe.expect(primary)
+            # At random, so that faults do not keep step with the members' probes.
+            time.sleep(random.uniform(4, 7))
+            probe.expect(primary, within_secs=2)
+            standby.choose_relay_among(tailnet.members)
+            if (standby.home_relay() == tailnet.victim.name) != relay_at_victim:
+                # On a busy machine STUN can time out, and the client then measures all relays over HTTPS.
+                continue
+            tailnet.confirm([primary])
+            yield Routers(primary, standby, probe)
+            return
+    raise ScenarioError("the standby does not choose the intended relay")
 
 
 def _start_router(tailnet: Tailnet, number: int, at: Machine, address: str, cleanup: ExitStack) -> Client:

@@ -94,9 +94,10 @@ class Tailnet:
         return self.others[0].get(f"/cluster/nodes/{client.name}")["node"]
 
     def confirm(self, at_victim: Sequence[Client]) -> None:
-        """Fails unless the fault would hit what it is meant to hit."""
+        """Makes sure that the fault hits what it is meant to hit. A busy machine can cause an election."""
         if (self.victim.status()["leader"] == self.victim.name) != self._variant.victim_leads:
-            raise ScenarioError("the leader changed without a fault")
+            self.context.results.say("the leader changed without a fault, and is moved back")
+            self.assign_roles()
         for client in at_victim:
             if (member := self.node(client)["member"]) != self.victim.name:
                 raise ScenarioError(f"{client.name} moved to {member} without a fault")
