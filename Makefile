@@ -66,6 +66,7 @@ NETWORK ?= --jobs 2 --report network.md all
 OLD_RELEASE ?= d730167
 OLD_DEB ?= $(if $(filter all upgrade join-older,$(NETWORK)),dist/old/$(OLD_RELEASE).deb)
 NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \
+	promtool=prometheus \
 	nft=nftables ping=iputils-ping openssl=openssl pgrep=procps
 
 network: $(OLD_DEB)

@@ -19,6 +19,8 @@ IN_SUBNET = "192.168.77.1"
 ON_INTERNET = "198.51.100.1"
 
 FAILOVER_SECS = 8
+# The first handshake with the standby goes to its dead relay, and WireGuard repeats it only after 5 s.
+FAILOVER_WITHOUT_RELAY_SECS = 15
 # The client may rebind its sockets as it switches, and WireGuard repeats a lost handshake after 5 s.
 EXIT_NODE_SECS = 8
 GIVE_UP_SECS = 30
@@ -37,9 +39,9 @@ class Routers:
 def lose_primary(tailnet: Tailnet) -> None:
     """The primary's stream is at the victim; the standby's and the viewer's are at the two other members."""
 
-    def measure(what: str, routers: Routers, began: float) -> None:
+    def measure(what: str, routers: Routers, began: float, goal: float = FAILOVER_SECS) -> None:
         moment = routers.probe.first_answer(routers.standby, GIVE_UP_SECS)
-        tailnet.context.results.seconds(f"until the standby carries traffic: {what}", moment - began, FAILOVER_SECS)
+        tailnet.context.results.seconds(f"until the standby carries traffic: {what}", moment - began, goal)
 
     for _ in range(tailnet.context.lab.options.runs):
         with _two_routers(tailnet) as routers:
@@ -53,7 +55,7 @@ def lose_primary(tailnet: Tailnet) -> None:
                 began = time.monotonic()
                 tailnet.network.isolate(tailnet.victim.host)
                 tailnet.network.isolate(routers.primary.host)
-                measure(what, routers, began)
+                measure(what, routers, began, FAILOVER_WITHOUT_RELAY_SECS if relay_at_victim else FAILOVER_SECS)
     with _two_routers(tailnet) as routers:
         _flap(tailnet, routers)
 
