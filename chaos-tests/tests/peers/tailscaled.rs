@@ -208,7 +208,7 @@ async fn a_client_of_the_lab_survives_any_member() {
         }
     };
     let status = json(&["lab", "status", "--dir", &dir]).await;
-    let line: Vec<&str> = status["tailscaleUp"].as_str().unwrap().split(' ').collect();
+    let line: Vec<&str> = status["tailscale_up"].as_str().unwrap().split(' ').collect();
     let ["tailscale", "up", "--login-server", url, "--auth-key", key] = line[..] else { panic!("{line:?}") };
     let _daemon = Daemon::log_in_at(&daemon, &cli, "laptop", url, key, &[]).await;
 
