@@ -29,8 +29,8 @@ pub struct RevocationsArrive {
     policy: u64,
     /// When the first policy was committed that a device has missed.
     behind_since: BTreeMap<u64, Duration>,
-    /// When a device's stream died, until it has a current one.
-    dead_since: BTreeMap<u64, Duration>,
+    /// When a device's stream died, until it has a current one; with the streams and frames it had received by then.
+    dead_since: BTreeMap<u64, (Duration, [u64; 2])>,
     had_no_majority_at: Duration,
 }
 
@@ -54,12 +54,16 @@ impl Checker for RevocationsArrive {
                 self.behind_since.entry(*device).or_insert(sight.at);
             }
             if *fate == StreamFate::Dead {
-                self.dead_since.entry(*device).or_insert(sight.at);
+                // The watchdog starts again with another stream that dies, and with a frame that was under way.
+                let received = sight.devices.get(device).map_or([0; 2], |it| [it.streams, it.mirror.frames()]);
+                if self.dead_since.get(device).is_none_or(|(_, known)| *known != received) {
+                    self.dead_since.insert(*device, (sight.at, received));
+                }
             }
         }
         for (device, since) in &self.behind_since {
             let due = *since.max(&sight.liveness.undisturbed_from).max(&self.had_no_majority_at) + WITHIN;
-            if sight.at > self.dead_since.get(device).map_or(due, |died| due.max(*died + DEAD_STREAM_WITHIN)) {
+            if sight.at > self.dead_since.get(device).map_or(due, |(died, _)| due.max(*died + DEAD_STREAM_WITHIN)) {
                 let (late, fate) = (sight.at - *since, sight.stream_fates[device]);
                 return Err(format!("device {device} lacks a policy of {late:.0?} ago; its stream is {fate:?}"));
             }
