@@ -204,6 +204,8 @@ impl SimulatedClient {
                 }
                 () = sleep_until(probe_at), if self.is_go() => {
                     if self.restarts_of(connection.server()) != restarts {
+                        // An update that is dialling holds the pool.
+                        drop(telling);
                         return Err(transport.reset(&connection).await);
                     }
                     probe_at += TCP_KEEP_ALIVE.1;
