@@ -55,7 +55,7 @@ enum TortureCommand {
         #[arg(long, default_value_t = 200)]
         rounds: usize,
     },
-    /// The goals R1 to R12, or some of them.
+    /// The goals R1 to R14, or some of them.
     Goals {
         /// R1 R7 …; none: all.
         names: Vec<String>,

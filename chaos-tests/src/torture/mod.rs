@@ -11,7 +11,7 @@
 //! | `kills.rs` | rounds of kill, freeze, and all at once, in an order a seed decides |
 //! | `failpoints.rs` | members stopped at every named point of the code, one after the other |
 //! | `corruption.rs` | damaged, emptied and rolled back folders |
-//! | `goals/` | the times of R1 to R12, each measured at least fifty times |
+//! | `goals/` | the times of R1 to R14, each measured at least fifty times |
 //! | `report.rs` | measurements, goals, verdicts |
 //!
 //! A run in which too little was written proves nothing: it is VOID and fails. What is not possible on a machine is
