@@ -27,7 +27,7 @@ help:
 	@echo "make stop   stop that cluster; its data stays in $(LAB_DIR)/"
 	@echo "make test   set up and run the tests; ends with the list of those that this machine had to skip"
 	@echo "make lint   formatting and lints"
-	@echo "make package  a .deb, an .rpm and a .tar.gz for machines like this one, in dist/"
+	@echo "make package  a .deb, an .rpm and a .tar.gz in dist/; ARCH=arm64 or ARCH=amd64 for other machines than this"
 	@echo "make network  the package on machines with delay, NAT and slow links, with real clients (root; long)"
 	@echo "make bench  measure 10,000 clients and the relay on one core (minutes)"
 	@echo "make torture  kill, isolate and corrupt real members; measurements against goals in torture.txt (an hour)"
@@ -57,8 +57,7 @@ lint-scripts:
 	deploy/build/lint-scripts.sh
 
 package:
-	@prepared="$$(deploy/build/prepare.sh dpkg-deb=dpkg rpmbuild=rpm)"; eval "$$prepared"; \
-	deploy/package/build.sh
+	@deploy/package/build.sh $(ARCH)
 
 # The scenarios of chaos-tests/network/README.md: NETWORK="--runs 2 failover relay" chooses some. The scenario `upgrade`
 # begins with the package of OLD_RELEASE, which is built once from the history; OLD_DEB=FILE names another.
@@ -95,8 +94,8 @@ bench:
 	@$(PREPARE); \
 	$(BUILD) --example bench; \
 	if [ -z "$${HSRAFT_BIN:-}" ]; then \
-		cargo build --release -p node --bin hsraft; \
-		export HSRAFT_BIN="$$(cd "$(TARGET)" && pwd)/release/hsraft"; \
+		HSRAFT_BIN="$$(deploy/build/release.sh)"; \
+		export HSRAFT_BIN; \
 	fi; \
 	ulimit -n "$$(ulimit -H -n)"; \
 	for what in $(BENCH); do "$(TARGET)/debug/examples/bench" $$what; done

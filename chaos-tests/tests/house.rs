@@ -4,6 +4,8 @@
 mod alerts;
 #[path = "house/operators.rs"]
 mod operators;
+#[path = "house/packages.rs"]
+mod packages;
 #[path = "house/translations.rs"]
 mod translations;
 

@@ -11,13 +11,13 @@ exempt=(
     deploy/build/{prepare,rocksdb,rustc}.sh
     deploy/container/{build,orders,rootfs,test}.sh
     deploy/kubernetes/{render,test}.sh
-    deploy/package/{build,pack,steps}.sh
+    deploy/package/{pack,steps}.sh
 )
 mapfile -t scripts < <(
     find admin chaos-tests deploy derp node raft state-machine -name node_modules -prune -o -name '*.sh' -print |
         grep -vxFf <(printf '%s\n' "${exempt[@]}")
 )
-shellcheck .ci/run chaos-tests/tailscale/unprivileged/id "${scripts[@]}"
+shellcheck --external-sources .ci/run chaos-tests/tailscale/unprivileged/id "${scripts[@]}"
 
 tools=$(deploy/build/python-tools.sh lint deploy/build/lint-requirements.txt)
 "$tools/bin/ruff" format --check --no-cache chaos-tests/network chaos-tests/openapi

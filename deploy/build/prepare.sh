@@ -3,6 +3,7 @@
 #
 #   eval "$(deploy/build/prepare.sh)"                  # to build
 #   eval "$(deploy/build/prepare.sh rpmbuild=rpm)"     # another command that is needed, and the package that has it
+#   eval "$(deploy/build/prepare.sh --zig x86_64-linux-gnu.2.28)"     # to build with cargo-zigbuild for that target
 #
 # Installs what is missing (g++, libclang, make) with apt-get, through sudo when not root, and compiles RocksDB once
 # into a cache outside the target folder: every profile and every target folder would compile it again otherwise.
@@ -14,6 +15,13 @@ say() { printf 'hsraft: %s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
 
 command -v cargo >/dev/null || die "Rust is missing. Install it (Debian's rustup package, or your mirror of rustup), then run this again."
+
+zig_target=""
+if [ "${1:-}" = --zig ]; then
+    zig_target=${2:?--zig needs a target}
+    shift 2
+    set -- "$@" pip3=python3-pip
+fi
 
 # libclang-cpp is another library: Debian brings it along with much else, and bindgen cannot use it.
 have_libclang() {
@@ -58,13 +66,24 @@ writable "$cache" || cache=$PWD/target/cache
 writable "$cache" || die "no folder to build RocksDB in; set HSRAFT_CACHE to one that can be written"
 
 lib=$cache/rocksdb-$version/lib
+lock=$cache/rocksdb.lock
+if [ -n "$zig_target" ]; then
+    tools=$(deploy/build/python-tools.sh package deploy/build/package-requirements.txt)
+    export PATH=$tools/ziglang:$tools/bin:$PATH ZIG_GLOBAL_CACHE_DIR=$cache/zig
+    printf 'export PATH=%q ZIG_GLOBAL_CACHE_DIR=%q\n' "$PATH" "$ZIG_GLOBAL_CACHE_DIR"
+    # cargo-zigbuild would prefer any ziglang that Python can import.
+    printf 'export PYTHONPATH=%q\n' "$tools"
+    # Each version of zig brings its own C++ runtime, and the library fits only that one.
+    lib=$cache/rocksdb-$version/$zig_target-zig-$(zig version)
+    lock=$cache/rocksdb-$zig_target.lock
+fi
 if [ ! -s "$lib/librocksdb.a" ]; then
-    exec 9>"$cache/rocksdb.lock"
+    exec 9>"$lock"
     flock 9
 fi
 if [ ! -s "$lib/librocksdb.a" ]; then
     say "compiling RocksDB once (librocksdb-sys $version) into $lib"
-    deploy/build/rocksdb.sh "$lib" || die "RocksDB did not compile; the lines above say why"
+    deploy/build/rocksdb.sh "$lib" ${zig_target:+"$zig_target"} || die "RocksDB did not compile; the lines above say why"
 fi
 
 printf 'export ROCKSDB_LIB_DIR=%q\n' "$lib"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Compiles the RocksDB that Cargo.lock names into a static library: rocksdb.sh FOLDER makes FOLDER/librocksdb.a.
+# rocksdb.sh FOLDER ZIG_TARGET compiles it with the zig on the PATH, for a target such as aarch64-linux-gnu.2.28.
 #
 # The crate librocksdb-sys would compile 343 sources one by one, and every one reads the same headers again. Here
 # neighbours are compiled in units, which takes a quarter of the time. How far it is goes to standard error.
@@ -8,6 +9,14 @@ cd "$(dirname "$0")/../.."
 mkdir -p "$1"
 target=$(cd "$1" && pwd)/librocksdb.a
 per_unit=${ROCKSDB_UNIT:-20}
+if [ $# -gt 1 ]; then
+    # Unless told otherwise, zig writes debug information and keeps frame pointers. It takes -O1 for -O2.
+    compiler="zig c++ -target $2 -g0 -fomit-frame-pointer" archiver=(zig ar) machine=${2%%-*}
+    arm_checksum_flags=-mcpu=generic+crc+crypto
+else
+    compiler=${CXX:-g++} archiver=(ar) machine=$(uname -m)
+    arm_checksum_flags=-march=armv8-a+crc+crypto
+fi
 
 # Where Cargo keeps the sources, whatever registry or mirror they came from.
 manifest=$(cargo metadata --locked --format-version 1 | grep -o '"manifest_path":"[^"]*/librocksdb-sys-[^"]*"' | head -n 1 | cut -d '"' -f 4)
@@ -24,9 +33,9 @@ flags=(-std=c++20 -O1 -fPIC -w -ffunction-sections -fdata-sections -include cstd
     -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT)
 # Checksums use the processor's instructions. Only their own sources may: the rest runs before anybody has looked whether
 # the processor knows them.
-case $(uname -m) in
+case $machine in
 x86_64) checksum_flags="-msse4.2 -mpclmul" ;;
-aarch64) checksum_flags="-march=armv8-a+crc+crypto" ;;
+aarch64) checksum_flags=$arm_checksum_flags ;;
 *) checksum_flags="" ;;
 esac
 
@@ -35,14 +44,16 @@ echo build_version.cc >>"$work/sources"
 grep '/crc32c' "$work/sources" >"$work/unit.checksums"
 grep -v '/crc32c' "$work/sources" | split -l "$per_unit" -d -a 3 - "$work/unit."
 
-export work flags_text="${flags[*]}" checksum_flags
+# zig would keep a copy of every object, which no later build can use.
+export ZIG_LOCAL_CACHE_DIR=$work/zig
+export work compiler flags_text="${flags[*]}" checksum_flags
 compile() { # sources that do not go together are compiled by halves
     local list=$1 count extra=""
     count=$(wc -l <"$list")
     case $list in */unit.checksums*) extra="-O2 $checksum_flags" ;; esac
     sed "s#.*#\#include \"$PWD/&\"#" "$list" >"$list.cc"
     # shellcheck disable=SC2086 # several flags in one text
-    if ${CXX:-g++} $flags_text $extra -c "$list.cc" -o "$list.o" 2>"$list.log"; then
+    if $compiler $flags_text $extra -c "$list.cc" -o "$list.o" 2>"$list.log"; then
         echo "$count"
         return
     fi
@@ -65,5 +76,5 @@ done | sort -rn | cut -d ' ' -f 2 | xargs -P "$(nproc)" -I{} bash -c 'compile {}
         printf 'hsraft: RocksDB %d of %d sources, %d s\n' "$done" "$all" $((SECONDS - began)) >&2
     done
 }
-ar crs "$target.tmp" "$work"/*.o
+"${archiver[@]}" crs "$target.tmp" "$work"/*.o
 mv "$target.tmp" "$target"

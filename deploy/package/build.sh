@@ -1,7 +1,16 @@
 #!/usr/bin/env bash
-# Builds the released program and writes the packages of this machine's architecture into dist/.
+# Builds the released program and writes its packages into dist/: build.sh [amd64|arm64].
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-# Symbols are kept for the file beside the packages: whoever reads a crash needs them, whoever runs a member does not.
-cargo rustc --release -p node --bin hsraft -- -C strip=none
-deploy/package/pack.sh "${CARGO_TARGET_DIR:-target}/release/hsraft" dist
+# shellcheck source=deploy/package/architecture.sh
+source deploy/package/architecture.sh
+set_architecture "${1:-$(uname -m)}"
+
+tools=(dpkg-deb=dpkg rpmbuild=rpm)
+if [ "$machine" != "$(uname -m)" ]; then
+    # pack.sh strips the program, and runs it for its manual.
+    tools+=("$machine-linux-gnu-objcopy=binutils-${machine/_/-}-linux-gnu" "qemu-$machine=qemu-user"
+        "/usr/$machine-linux-gnu$loader=libc6-$debian-cross")
+fi
+program=$(deploy/build/release.sh "$debian" "${tools[@]}")
+deploy/package/pack.sh --portable "$program" dist

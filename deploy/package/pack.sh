@@ -1,7 +1,13 @@
 #!/usr/bin/env bash
 # Packs a program: pack.sh PROGRAM FOLDER [KIND …] writes a .deb, an .rpm, a .tar.gz (or those of them that are named: deb,
 # rpm, tar) and the program's symbols into FOLDER. All hold the same tree and do the same steps (steps.sh).
+# The packages depend on what the program needs (needs.sh). pack.sh --portable … refuses a program that needs more than the
+# oldest supported system has.
 set -euo pipefail
+if [ "$1" = --portable ]; then
+    shift
+    "$(dirname "$0")/needs.sh" portable "$1"
+fi
 program=$(realpath "$1")
 mkdir -p "$2"
 dist=$(cd "$2" && pwd)
@@ -18,27 +24,33 @@ release=$version
 if ! git describe --exact-match --match "v$version" >/dev/null 2>&1; then
     release=$version+$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M --format=%cd.%h 2>/dev/null || echo local)
 fi
-machine=$(uname -m)
+# shellcheck source=deploy/package/architecture.sh
+source "$here/architecture.sh"
+set_architecture_of "$program"
 name=hsraft-$release-$machine
+run=("$program") binutils=""
+if [ "$machine" != "$(uname -m)" ]; then
+    run=("qemu-$machine" -L "/usr/$machine-linux-gnu" "$program") binutils=$machine-linux-gnu-
+fi
 
 # The tree.
 tree=$work/tree
 install -D -m 0755 "$program" "$tree/usr/bin/hsraft"
 if readelf -S "$program" | grep -q '\.debug_line'; then
-    objcopy --only-keep-debug --compress-debug-sections "$program" "$dist/$name.debug"
-    strip "$tree/usr/bin/hsraft"
-    objcopy --add-gnu-debuglink="$dist/$name.debug" "$tree/usr/bin/hsraft"
+    "${binutils}objcopy" --only-keep-debug --compress-debug-sections "$program" "$dist/$name.debug"
+    "${binutils}strip" "$tree/usr/bin/hsraft"
+    "${binutils}objcopy" --add-gnu-debuglink="$dist/$name.debug" "$tree/usr/bin/hsraft"
 fi
 install -D -m 0644 deploy/systemd/hsraft.service "$tree/usr/lib/systemd/system/hsraft.service"
 install -D -m 0644 "$here/sysusers.conf" "$tree/usr/lib/sysusers.d/hsraft.conf"
 install -D -m 0644 "$here/tmpfiles.conf" "$tree/usr/lib/tmpfiles.d/hsraft.conf"
 mkdir -p "$tree/usr/share/man/man1"
-"$program" manual "$tree/usr/share/man/man1" >/dev/null
+"${run[@]}" manual "$tree/usr/share/man/man1" >/dev/null
 gzip -9n "$tree"/usr/share/man/man1/*.1
 for shell in bash:bash-completion/completions/hsraft zsh:zsh/site-functions/_hsraft fish:fish/vendor_completions.d/hsraft.fish; do
     file=$tree/usr/share/${shell#*:}
     mkdir -p "$(dirname "$file")"
-    "$program" completion "${shell%%:*}" >"$file"
+    "${run[@]}" completion "${shell%%:*}" >"$file"
 done
 doc=$tree/usr/share/doc/hsraft
 mkdir -p "$doc"
@@ -53,24 +65,24 @@ if [[ $kinds = *" tar "* ]]; then
     cp -r "$tree/usr" "$work/$name/"
     {
         cat "$here/steps.sh"
-        printf '\ncp -r "$(dirname "$0")/usr" /\nafter_install first\n'
+        # A program that runs cannot be written to, only replaced.
+        printf '\numask 022\ncp -r --remove-destination "$(dirname "$0")/usr" /\nafter_install first\n'
     } | sed '1i #!/bin/sh\n# Installs this archive, as root. Run again with a newer one to upgrade.\nset -e\n' >"$work/$name/install.sh"
     chmod 0755 "$work/$name/install.sh"
     tar -C "$work" --owner=0 --group=0 --numeric-owner -czf "$dist/$name.tar.gz" "$name"
 fi
 
-# Which C library it needs is read off the program.
-glibc=$(objdump -T "$program" | grep -o 'GLIBC_[0-9.]*' | sort -Vu | tail -n 1 | cut -d _ -f 2)
 about="Control server for Tailscale clients that does not go down: three or five members replicate the tailnet by Raft."
 
 if [[ $kinds = *" deb "* ]]; then
+    depends=$("$here/needs.sh" deb "$program")
     mkdir -p "$tree/DEBIAN"
     cat >"$tree/DEBIAN/control" <<CONTROL
 Package: hsraft
 Version: $release
-Architecture: $(dpkg --print-architecture)
+Architecture: $debian
 Maintainer: hsraft
-Depends: libc6 (>= $glibc), libstdc++6, libgcc-s1
+Depends: $depends
 Recommends: ca-certificates
 Section: net
 Priority: optional
@@ -96,11 +108,13 @@ remove) after_remove ;;
 purge) after_purge ;;
 esac
 STEPS
-    dpkg-deb --root-owner-group -Zxz --build "$tree" "$dist/hsraft_${release}_$(dpkg --print-architecture).deb" >/dev/null
+    # Debian 11's dpkg does not read zstd, which Ubuntu's would choose.
+    dpkg-deb --root-owner-group -Zxz --build "$tree" "$dist/hsraft_${release}_$debian.deb" >/dev/null
     rm -r "$tree/DEBIAN"
 fi
 
 if [[ $kinds = *" rpm "* ]]; then
+    requires=$("$here/needs.sh" rpm "$program")
     section() { printf '\n%%%s\n' "$1"; cat "$here/steps.sh"; printf '\n%s\n' "$2"; }
     {
         cat <<SPEC
@@ -109,6 +123,10 @@ Version: ${release//-/_}
 Release: 1
 Summary: Tailscale control server on several machines
 License: MIT OR Apache-2.0
+AutoReqProv: no
+Requires: $requires
+Requires(post): coreutils, (systemd or shadow-utils)
+Recommends: ca-certificates
 %description
 $about
 %install
@@ -129,7 +147,9 @@ SPEC
         section preun 'if [ "$1" = 0 ]; then before_remove; fi'
         section postun 'if [ "$1" = 0 ]; then after_remove; fi'
     } >"$work/hsraft.spec"
-    rpmbuild -bb --quiet --define "_topdir $work/rpm" --define '_build_id_links none' \
+    # Format and compression are those that the rpm 4.14 of EL 8 reads, whatever this machine's would choose.
+    rpmbuild -bb --quiet --target "$machine-linux" --define "_topdir $work/rpm" --define '_build_id_links none' \
+        --define '_rpmformat 4' --define '_binary_payload w6.xzdio' --define '_binary_filedigest_algorithm 8' \
         --define '__os_install_post %{nil}' --define 'debug_package %{nil}' "$work/hsraft.spec"
     cp "$work"/rpm/RPMS/*/*.rpm "$dist/"
 fi
