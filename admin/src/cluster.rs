@@ -6,6 +6,7 @@ pub mod certificates;
 mod discovery;
 pub mod drills;
 mod events;
+mod links;
 pub(crate) mod live;
 mod members;
 mod raft_backend;

@@ -1,6 +1,7 @@
 //! Settings that all members share: DNS, and those of the tailnet.
 
 mod dns;
+mod records;
 mod tailnet;
 
 use crate::{
@@ -23,6 +24,8 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v2/tailnet/{tailnet}/dns/preferences" => dns::set_preferences, write(Dns), "V2SetDnsPreferences", "Enable or disable MagicDNS";
     GET "/api/v2/tailnet/{tailnet}/dns/configuration" => dns::configuration, read(Dns), "V2GetDns", "Show the whole DNS configuration";
     POST "/api/v2/tailnet/{tailnet}/dns/configuration" => dns::set_configuration, write(Dns), "V2SetDns", "Replace the whole DNS configuration";
+    GET "/api/v1/cluster/dns/records" => records::list, read(Dns), "ListDnsRecords", "List the extra DNS records";
+    PATCH "/api/v1/cluster/dns/records" => records::edit, write(Dns), "ChangeDnsRecords", "Add and remove extra DNS records";
     GET "/api/v2/tailnet/{tailnet}/settings" => tailnet::show, read(Settings), "V2GetSettings", "Show the settings of the tailnet";
     PATCH "/api/v2/tailnet/{tailnet}/settings" => tailnet::change, write(Settings), "V2ChangeSettings", "Change settings, as far as a cluster has them";
 };

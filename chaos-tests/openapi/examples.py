@@ -155,6 +155,8 @@ def settings(api: Client) -> None:
         api.call(f"V2Set{name}", "-", body=value)
         api.call(f"V2Get{name}", "-")
     api.call("V2ChangeSplitDns", "-", body={"corp.example.com": None})
+    api.call("ChangeDnsRecords", body={"add": [{"name": "wiki.example.com", "value": "100.64.0.7"}]})
+    api.call("ListDnsRecords")
     api.call("V2ChangeSettings", "-", body={"devicesKeyDurationDays": 30, "devicesApprovalOn": None})
     api.call("V2GetSettings", "-")
 

@@ -508,6 +508,9 @@ pub struct ClientRegistration {
     pub expiry: Option<Timestamp>,
     /// For random address allocation.
     pub seed: u64,
+    /// Where its connection comes from; only when it begins a login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<IpAddr>,
 }
 
 /// Changes reported by one client.

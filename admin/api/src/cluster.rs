@@ -156,6 +156,29 @@ pub struct ClusterStatus {
     pub nodes: u64,
     pub nodes_online: u64,
     pub members: Vec<MemberInfo>,
+    /// One for each pair of members.
+    pub links: Vec<MemberLink>,
+}
+
+/// The network between two members.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MemberLink {
+    /// Their names.
+    pub members: [String; 2],
+    pub state: LinkState,
+    /// The longer of what the two measure; absent unless the link is up.
+    pub round_trip_us: Option<u64>,
+}
+
+/// `broken`: one has had no answer from the other for five seconds. `unknown`: there is no current measurement.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum LinkState {
+    Up,
+    Broken,
+    #[default]
+    Unknown,
 }
 
 /// `9.5 Mbit/s`.
@@ -447,6 +470,10 @@ pub struct AuditPage {
     pub first: u64,
     pub last: u64,
     pub rows: Vec<AuditEntry>,
+    /// With `names=true`: by kind and id, the current or last names of the objects that the rows mention. The kind
+    /// `caller` has the descriptions of the callers' keys, by prefix.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub names: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 /// What the first row there ever was follows.

@@ -326,14 +326,23 @@ impl Check<'_> {
     }
 
     fn settings(&self, seen: &Settings, settings: &Settings) -> Checked {
-        let Settings { magic_dns, override_local_dns, nameservers, split_dns, search_domains, with_exit_node, .. } =
-            seen.clone();
+        let Settings {
+            magic_dns,
+            override_local_dns,
+            nameservers,
+            split_dns,
+            search_domains,
+            extra_records,
+            with_exit_node,
+            ..
+        } = seen.clone();
         let without_dns = Settings {
             magic_dns,
             override_local_dns,
             nameservers,
             split_dns,
             search_domains,
+            extra_records,
             with_exit_node,
             ..settings.clone()
         };

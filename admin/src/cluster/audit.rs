@@ -1,6 +1,8 @@
 //! `/api/v1/cluster/audit`: who changed what, when and from where.
 
-use api::cluster::{AuditEntry, AuditPage, CHAIN_START};
+mod names;
+
+use api::cluster::{AuditEntry, AuditPage, AuditRecord, CHAIN_START};
 use axum::Json as Reply;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -35,6 +37,8 @@ pub(crate) struct AuditQuery {
     id: Option<String>,
     /// Text anywhere in the record.
     search: Option<String>,
+    /// Add the names of the objects that the records mention; `search` then also finds current names.
+    names: bool,
 }
 
 /// `GET /audit`.
@@ -54,6 +58,9 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<AuditQuery>) -> 
             |change: &serde_json::Value| change["id"] == id && object.is_none_or(|object| change["object"] == object);
         record["changes"].as_array().is_some_and(|changes| changes.iter().any(is_it))
     };
+    let has_name = |record: &serde_json::Value, wanted: &str| {
+        AuditRecord::deserialize(record).is_ok_and(|record| names::contain(&state, &record, wanted))
+    };
     let fits = |text: &str| {
         // Most records are about other objects: they need not be read.
         if id.is_some_and(|id| !text.contains(id)) {
@@ -66,7 +73,7 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<AuditQuery>) -> 
             };
             id.is_none_or(|id| changed(&record, id))
                 && filters.iter().all(|(name, wanted)| match *name {
-                    "search" => holds_anywhere(&record, wanted),
+                    "search" => holds_anywhere(&record, wanted) || (query.names && has_name(&record, wanted)),
                     "object" => record["changes"].as_array().is_some_and(|changes| {
                         changes.iter().any(|change| holds(&change["object"], wanted) || holds(&change["id"], wanted))
                     }),
@@ -96,7 +103,9 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<AuditQuery>) -> 
             rows
         }
     };
-    Ok(Reply(AuditPage { first, last, rows }))
+    let named = rows.iter().filter(|_| query.names);
+    let named: Vec<AuditRecord> = named.filter_map(|row| serde_json::from_str(row.record.get()).ok()).collect();
+    Ok(Reply(AuditPage { first, last, rows, names: names::of_records(&state, &named) }))
 }
 
 /// Whether a text stands in any value of a record; the text is in small letters.

@@ -2,9 +2,9 @@
 //!
 //! | event | when | data |
 //! |---|---|---|
-//! | `status` | first; when the verdict, the leader or the state of a member changed; every five seconds | as `/cluster/status`, and `relays` |
+//! | `status` | first; when the verdict, the leader or the state of a member or link changed; every five seconds | as `/cluster/status`, and `relays` |
 //! | `waiting` | behind the first; when a number changed | logins, nodes and SSH connections that wait |
-//! | `nodes` | at most once a second | ids of nodes whose own reports changed what lists show |
+//! | `nodes` | at most once a second | ids of nodes whose own reports, or what members found out about them, changed what lists show |
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -13,14 +13,14 @@ use std::{
 };
 
 use api::{
-    cluster::{ClusterStatus, ClusterVerdict},
+    cluster::{ClusterStatus, ClusterVerdict, LinkState},
     types::Time,
 };
 use axum::response::sse::Event;
 use imbl::ordmap::DiffItem;
 use schemars::JsonSchema;
 use serde::Serialize;
-use state_machine::{MemberState, Node, SshCheckResult, State, Timestamp};
+use state_machine::{MemberState, Node, NodeId, SshCheckResult, State, Timestamp};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{Api, cluster::view, logins::waiting as logins, status::ApiError};
@@ -95,6 +95,7 @@ impl TimedStatus {
             verdict: self.status.verdict,
             leader: self.status.leader.clone(),
             members: members.map(|one| (one.state.clone(), one.role.clone(), one.draining, one.disk_full)).collect(),
+            links: self.status.links.iter().map(|link| link.state).collect(),
         }
     }
 }
@@ -104,6 +105,7 @@ struct StatusMark {
     verdict: ClusterVerdict,
     leader: Option<String>,
     members: Vec<(String, String, bool, bool)>,
+    links: Vec<LinkState>,
 }
 
 /// Ids of nodes.
@@ -164,6 +166,7 @@ pub(crate) struct LiveEvents {
     seen: Arc<State>,
     last_sent: Option<(StatusMark, Instant)>,
     waiting: Option<Waiting>,
+    duplicated: BTreeSet<NodeId>,
     events: VecDeque<Event>,
     look_at: Instant,
 }
@@ -172,8 +175,17 @@ impl LiveEvents {
     /// With the first events ready.
     pub fn begin(api: Api, kinds: EventKinds) -> LiveEvents {
         let (seen, look_at) = (api.backend.latest(), Instant::now() + LOOK_EVERY);
-        let mut live =
-            LiveEvents { api, kinds, seen, last_sent: None, waiting: None, events: VecDeque::new(), look_at };
+        let duplicated = api.backend.raft_view().duplicated_nodes();
+        let mut live = LiveEvents {
+            api,
+            kinds,
+            seen,
+            duplicated,
+            last_sent: None,
+            waiting: None,
+            events: VecDeque::new(),
+            look_at,
+        };
         live.look();
         live
     }
@@ -218,9 +230,13 @@ impl LiveEvents {
             }
         }
         if self.kinds.has("nodes") {
-            let changed = reported(&self.seen, &state);
+            let duplicated = self.api.backend.raft_view().duplicated_nodes();
+            let mut changed = reported(&self.seen, &state);
+            changed.extend(probed(&self.seen, &state));
+            changed.extend(duplicated.symmetric_difference(&self.duplicated));
+            self.duplicated = duplicated;
             if !changed.is_empty() {
-                self.push_event("nodes", &NodeIds { nodes: changed });
+                self.push_event("nodes", &NodeIds { nodes: changed.iter().map(ToString::to_string).collect() });
             }
         }
         self.seen = state;
@@ -233,7 +249,7 @@ impl LiveEvents {
 }
 
 /// Nodes that told something new which lists show. What people change is in the log.
-fn reported(before: &State, after: &State) -> Vec<String> {
+fn reported(before: &State, after: &State) -> BTreeSet<NodeId> {
     let is_news = |old: &Node, new: &Node| {
         old.home_derp != new.home_derp
             || old.debug_flags != new.debug_flags
@@ -243,7 +259,17 @@ fn reported(before: &State, after: &State) -> Vec<String> {
     };
     let changes = before.nodes().diff(after.nodes());
     let news = changes.filter_map(|change| match change {
-        DiffItem::Update { old: (_, old), new: (id, new) } if is_news(old, new) => Some(id.to_string()),
+        DiffItem::Update { old: (_, old), new: (id, new) } if is_news(old, new) => Some(*id),
+        _ => None,
+    });
+    news.collect()
+}
+
+/// Routers that stopped answering probes, or answer again.
+fn probed(before: &State, after: &State) -> Vec<NodeId> {
+    let changes = before.presences().diff(after.presences());
+    let news = changes.filter_map(|change| match change {
+        DiffItem::Update { old: (_, old), new: (id, new) } if old.unresponsive != new.unresponsive => Some(*id),
         _ => None,
     });
     news.collect()

@@ -1,14 +1,11 @@
 //! Warnings of `hsraft status` about nodes and relays that the members have found to be faulty.
 
-use std::collections::BTreeSet;
-
 use state_machine::State;
 
 use super::view::RaftView;
 
 pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
-    let duplicated: BTreeSet<_> = raft_view.contacts.values().flat_map(|contact| &contact.duplicated_nodes).collect();
-    let duplicated = duplicated.into_iter().filter_map(|id| state.node(*id)).map(|node| {
+    let duplicated = raft_view.duplicated_nodes().into_iter().filter_map(|id| state.node(id)).map(|node| {
         format!(
             "node {} ({}) runs on more than one machine, probably a cloned one, and peers reach only one of them; on \
              each copy, stop tailscaled, delete tailscaled.state, start it and log in again",

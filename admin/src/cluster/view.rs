@@ -52,6 +52,11 @@ impl RaftView {
         self.seen_by.is_some() && self.seen_ago <= FRESH
     }
 
+    /// Nodes that some member sees on several machines.
+    pub fn duplicated_nodes(&self) -> BTreeSet<state_machine::NodeId> {
+        self.contacts.values().flat_map(|contact| &contact.duplicated_nodes).copied().collect()
+    }
+
     /// Without a quorum there is no leader, whatever was reported last.
     fn working_leader(&self) -> Option<MemberId> {
         self.leader.filter(|_| self.quorum.can_commit())
@@ -137,9 +142,9 @@ pub fn backup_status(report: raft::backup::BackupHealth) -> BackupStatus {
 /// Clock skew above this causes a warning.
 const CLOCK_MS: u64 = 250;
 /// Silence above this causes a warning.
-const SILENT: Duration = Duration::from_secs(5);
+pub(super) const SILENT: Duration = Duration::from_secs(5);
 /// A report is some seconds old: a shorter silence in it shows that a member answered after it fell silent for the leader.
-const REACHED: Duration = Duration::from_millis(1500);
+pub(super) const REACHED: Duration = Duration::from_millis(1500);
 /// A lag above this many entries causes a warning.
 const LAG: u64 = 1000;
 
@@ -438,6 +443,7 @@ pub fn status(state: &State, raft_view: &RaftView) -> ClusterStatus {
         nodes: state.nodes().len() as u64,
         nodes_online: state.online().count() as u64,
         members,
+        links: super::links::links(state, raft_view),
     }
 }
 
@@ -495,7 +501,7 @@ fn advice_for(members: &[MemberInfo]) -> Vec<String> {
             )),
             _ if member.same_state == Some(false) => worries.push(format!(
                 "{name} has a different state than the others: its memory, its disk or its program is faulty; stop \
-                 it, keep its folder, and replace it: hsraft token create --name {name}, then on an empty folder: \
+                 it and replace it: hsraft token create --name {name}, then on its machine: hsraft data set-aside, \
                  hsraft join … --replace {name}"
             )),
             (_, "learner") if !member.cut_off_from.is_empty() => worries.push(format!(

@@ -17,7 +17,7 @@ use state_machine::{
 };
 use tower::ServiceExt;
 
-use crate::{backend::Backend, fake_cluster::FakeCluster};
+use crate::{backend::Backend, cluster::view::MemberContact, fake_cluster::FakeCluster};
 
 struct Answer {
     status: u16,
@@ -413,10 +413,14 @@ async fn logins_wait_and_routes_have_a_successor() {
         machine_key: tailcfg::MachineKey([1; 32]),
         node_key: tailcfg::NodeKey([9; 32]),
         hostname: "new".into(),
+        source: Some([203, 0, 113, 9].into()),
         ..ClientRegistration::default()
     };
-    local.cluster.apply(Command::BeginLogin { client, id: LoginId("x".repeat(24)) }).unwrap();
+    let begin = Command::BeginLogin { client, id: LoginId("x".repeat(24)) };
+    assert_eq!(begin.feature_level(), 7, "an older program would not store the address");
+    local.cluster.apply(begin).unwrap();
     let logins = local.get("/api/v1/cluster/logins").await;
+    assert_eq!(logins["logins"][0]["sourceAddress"], "203.0.113.9");
     let (login, node) = (&logins["logins"][0], json!({ "id": "1", "name": "laptop" }));
     assert_eq!((&login["hostname"], &login["node"], &login["id"]), (&json!("new"), &node, &json!("x".repeat(24))));
     local.post("/api/v1/auth/reject", json!({ "authId": login["id"] })).await;
@@ -476,6 +480,63 @@ async fn the_log_is_searched_and_read_backwards() {
     assert_eq!(numbers("search=POCKET").await, [last - 1]);
     assert_eq!(numbers(&format!("before={last}&limit=2")).await, [last - 2, last - 1]);
     assert_eq!(numbers("object=node&id=99").await, [0; 0]);
+}
+
+#[tokio::test]
+async fn the_log_names_objects_and_callers_also_after_their_deletion() {
+    let local = tailnet();
+    let deploy = local.key(json!({ "description": "deploy job" })).await;
+    deploy.post(CHANGE, json!({ "nodes": ["3"], "change": { "routes": { "approve": "offered" } } })).await;
+    deploy.post(CHANGE, json!({ "nodes": ["1"], "change": { "user": "bob" } })).await;
+    let prefix = key_format::public_prefix(key_format::API, &deploy.key);
+    let path = "/api/v1/cluster/audit?by=api+key";
+    assert_eq!(local.get(path).await.get("names"), None);
+    let found = local.get(&format!("{path}&names=true&search=WEB-1")).await;
+    assert_eq!(found["rows"].as_array().unwrap().len(), 1, "{found}");
+
+    let expected = json!({
+        "caller": { prefix: "deploy job" },
+        "node": { "1": "laptop", "3": "web-1" },
+        "user": { "1": "ann", "2": "bob" },
+    });
+    assert_eq!(local.get(&format!("{path}&names=true")).await["names"], expected);
+    local.cluster.apply(Command::DeleteNode { node: NodeId(3) }).unwrap();
+    local.cluster.apply(Command::DeleteApiKey { prefix: prefix.to_owned() }).unwrap();
+    assert_eq!(local.get(&format!("{path}&names=true")).await["names"], expected);
+}
+
+#[tokio::test]
+async fn rows_mark_unresponsive_routers_and_duplicated_nodes() {
+    let local = tailnet();
+    local.cluster.apply(Command::ApproveRoutes { node: NodeId(3), routes: [route("10.0.0.0/24")].into() }).unwrap();
+    local.presence(3, true);
+    let failed = Command::RouterHealth { node: NodeId(3), session: Some(SessionId(3)), responds: false };
+    local.cluster.apply(failed).unwrap();
+    let contact = MemberContact { duplicated_nodes: vec![NodeId(1)], ..MemberContact::default() };
+    local.cluster.contacts.lock().unwrap().push((MemberId(2), contact));
+    let page = local.get("/api/v1/cluster/nodes").await;
+    let marked = |field: &str| -> Vec<&Value> {
+        page["nodes"].as_array().unwrap().iter().filter(|row| row[field] == true).map(|row| &row["name"]).collect()
+    };
+    assert_eq!(marked("unresponsive"), ["web-1"]);
+    assert_eq!(marked("duplicated"), ["laptop"]);
+}
+
+#[tokio::test]
+async fn a_network_admin_edits_dns_records() {
+    const RECORDS: &str = "/api/v1/cluster/dns/records";
+    let local = tailnet();
+    let admin = local.key(json!({ "role": "network_admin" })).await;
+    let edit = async |body: Value| admin.ask("PATCH", RECORDS, &[], &body.to_string()).await;
+    let record = |name: &str, value: &str| json!({ "name": name, "value": value });
+    let (v4, v6) = (record("wiki.example.com", "100.64.0.7"), record("wiki.example.com", "fd7a::7"));
+    let added = edit(json!({ "add": [record(" Wiki.Example.com. ", "100.64.0.7"), v4, v6] })).await;
+    assert_eq!(added.json(), json!({ "records": [v4, v6] }));
+    for wrong in [record("two words", "100.64.0.7"), record("", "100.64.0.7"), record("a.example.com", "b.example")] {
+        assert_eq!(edit(json!({ "remove": [v6], "add": [wrong] })).await.status, 400, "{wrong}");
+    }
+    assert_eq!(edit(json!({ "remove": [v4] })).await.status, 200);
+    assert_eq!(local.get(RECORDS).await, json!({ "records": [v6] }));
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! `/api/v1/cluster/logins`: logins that wait for somebody who lets them in.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, net::IpAddr};
 
 use api::types::Moment;
 use axum::{Extension, Json as Reply};
@@ -31,6 +31,8 @@ struct WaitingLogin {
     hostname: String,
     os: String,
     client_version: String,
+    /// Where the request came from, as the member saw it: behind a proxy, the proxy. Null before feature level 7.
+    source_address: Option<IpAddr>,
     /// Those it asks for.
     tags: BTreeSet<String>,
     /// The node that its machine is already.
@@ -66,6 +68,7 @@ pub(crate) async fn list(
         hostname: login.hostname.clone(),
         os: login.hostinfo.os.clone(),
         client_version: login.hostinfo.ipn_version.clone(),
+        source_address: login.source,
         tags: login.hostinfo.request_tags.clone(),
         node: state.nodes_of_machine(&login.machine_key).first().map(|node| Named::node(node)),
         created_at: Some(login.created_at),

@@ -69,16 +69,18 @@ pub(crate) async fn one(
     query: Query,
 ) -> Result<Reply<NodeDetailsReply>, ApiError> {
     let state = api.read(&query).await?;
-    Ok(Reply(NodeDetailsReply { node: details(&state, nodes::find(&state, &id)?) }))
+    let node = nodes::find(&state, &id)?;
+    let row = NodeRow::of(&state, node, &api.backend.raft_view().duplicated_nodes());
+    Ok(Reply(NodeDetailsReply { node: details(&state, node, row) }))
 }
 
-fn details(state: &State, node: &Node) -> NodeDetails {
+fn details(state: &State, node: &Node, row: NodeRow) -> NodeDetails {
     let hostinfo: Value = serde_json::from_str(&node.hostinfo.raw).unwrap_or_default();
     let reported = |name: &str| hostinfo[name].as_str().unwrap_or_default().to_owned();
     let domain = &state.settings().base_domain;
     let session = state.presence(node.id).and_then(|presence| presence.session);
     NodeDetails {
-        row: NodeRow::of(state, node),
+        row,
         domain_name: if domain.is_empty() { String::new() } else { format!("{}.{domain}", node.given_name) },
         note: node.note.clone(),
         os_version: reported("OSVersion"),

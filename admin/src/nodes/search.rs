@@ -59,12 +59,16 @@ pub(crate) struct NodeRow {
     offered_routes: BTreeSet<IpNet>,
     approved_routes: BTreeSet<IpNet>,
     served_routes: BTreeSet<IpNet>,
+    /// A subnet router that is connected but fails its probes; another router takes its routes if there is one.
+    unresponsive: bool,
+    /// Several machines use its keys, probably clones.
+    duplicated: bool,
     /// How many its client reports.
     warnings: usize,
 }
 
 impl NodeRow {
-    pub(super) fn of(state: &State, node: &Node) -> NodeRow {
+    pub(super) fn of(state: &State, node: &Node, duplicated: &BTreeSet<NodeId>) -> NodeRow {
         let expired = state.is_expired(node.id);
         let primary = state.primaries().iter().filter(|(_, by)| **by == node.id).map(|(route, _)| *route);
         let exit = node.enabled_routes().filter(|route| route.prefix_len() == 0);
@@ -89,6 +93,8 @@ impl NodeRow {
             offered_routes: node.hostinfo.routable_ips.clone(),
             approved_routes: node.approved_routes.clone(),
             served_routes: if expired { BTreeSet::new() } else { primary.chain(exit).collect() },
+            unresponsive: state.is_online(node.id) && state.presence(node.id).is_some_and(|it| it.unresponsive),
+            duplicated: duplicated.contains(&node.id),
             warnings: warnings::of(node).len(),
         }
     }
@@ -341,10 +347,15 @@ fn sort_key<'a>(state: &'a State, node: &'a Node, sort: Sort) -> SortKey<'a> {
 /// `GET /cluster/nodes`.
 pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<SearchQuery>) -> Result<Reply<NodePage>, ApiError> {
     let state = api.read(&query).await?;
-    page(&state, &query, api.now()).map(Reply)
+    page(&state, &query, &api.backend.raft_view().duplicated_nodes(), api.now()).map(Reply)
 }
 
-fn page(state: &State, query: &SearchQuery, now: Timestamp) -> Result<NodePage, ApiError> {
+fn page(
+    state: &State,
+    query: &SearchQuery,
+    duplicated: &BTreeSet<NodeId>,
+    now: Timestamp,
+) -> Result<NodePage, ApiError> {
     let filter = Filter::of(state, query)?;
     let count = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let (offset, limit) = (count(query.offset), query.limit.map_or(LIMIT, count).min(LIMIT_MAX));
@@ -379,7 +390,7 @@ fn page(state: &State, query: &SearchQuery, now: Timestamp) -> Result<NodePage, 
         revision: state.revision().to_string(),
         total,
         counts,
-        nodes: found.iter().skip(offset).map(|(_, node)| NodeRow::of(state, node)).collect(),
+        nodes: found.iter().skip(offset).map(|(_, node)| NodeRow::of(state, node, duplicated)).collect(),
         facets: query.facets.then(|| facets(state, seen().map(|node| &**node))),
     })
 }

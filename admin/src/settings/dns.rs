@@ -76,7 +76,7 @@ fn servers(texts: &[String]) -> Result<Vec<String>, ApiError> {
     texts.iter().map(|text| server(text)).collect()
 }
 
-fn domain(text: &str) -> Result<String, ApiError> {
+pub(super) fn domain(text: &str) -> Result<String, ApiError> {
     let name = text.trim().trim_matches('.').to_ascii_lowercase();
     let fits = |label: &str| {
         (1..=63).contains(&label.len())

@@ -119,6 +119,8 @@ pub struct NoisePeer {
     pub machine_key: MachineKey,
     /// As the handshake carried it; requests repeat it.
     pub version: u16,
+    /// The other end of the connection: the client, or a proxy before it.
+    pub source: std::net::IpAddr,
     /// Cancelled when the connection ends or is about to be ended: its streams end first.
     pub leaving: CancellationToken,
     /// Anybody can complete a handshake with a temporary key: the connection counts as unauthenticated until a node

@@ -110,7 +110,7 @@ async fn route(
     let answer = match (request.method(), path.as_str()) {
         // Pages in a browser read it too, wherever they came from.
         (&Method::GET, "/key") => with_origin(key::answer(request.uri().query(), services.control.public_key())),
-        (_, "/ts2021") => ts2021::upgrade(&services.control, request, slot, services.tls.is_some()),
+        (_, "/ts2021") => ts2021::upgrade(&services.control, request, from.ip(), slot, services.tls.is_some()),
         (_, "/derp") if services.relay.is_some() => serve_relay(services, request, from),
         (&Method::POST, "/verify") => verify(&services.control, request).await,
         (&Method::GET, "/robots.txt") => text(StatusCode::OK, "User-agent: *\nDisallow: /\n"),

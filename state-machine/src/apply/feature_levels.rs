@@ -85,6 +85,8 @@ pub enum Feature {
     WithdrawnRoutes,
     /// A subnet router that fails its probes loses its routes, and an external DERP region its place in the map.
     HealthProbes,
+    /// A login stores the address that it came from.
+    LoginSources,
 }
 
 impl Feature {
@@ -118,6 +120,7 @@ impl Feature {
             | Feature::WebhookAlerts
             | Feature::AuditedReports
             | Feature::HealthProbes
+            | Feature::LoginSources
             | Feature::WithdrawnRoutes => 7,
         }
     }
@@ -143,6 +146,7 @@ impl Command {
             // A field of a later level: an older program would ignore it, or could not read the entry.
             Command::CreatePreAuthKey { key } => level_of_pre_auth_key(key),
             Command::CreateApiKey { key } => level_of_api_key(key),
+            Command::BeginLogin { client, .. } => level_if(client.source.is_some(), Feature::LoginSources),
             Command::CreateWebhook { webhook, .. } => level_if(!webhook.format.is_json(), Feature::WebhookAlerts),
             Command::WebhookTold { node_event, .. } => level_if(*node_event > 0, Feature::WebhookAlerts),
             Command::ProveSignIn { identity, .. } => {
@@ -199,7 +203,6 @@ impl Command {
             | Command::LearnApiKey { .. }
             | Command::LearnPreAuthKey { .. }
             | Command::RegisterWithKey { .. }
-            | Command::BeginLogin { .. }
             | Command::FinishLogin { .. }
             | Command::RejectLogin { .. }
             | Command::Logout { .. }

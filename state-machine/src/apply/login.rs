@@ -79,6 +79,7 @@ impl State {
             capability_version: client.capability_version,
             ephemeral: client.ephemeral,
             expiry: client.expiry,
+            source: client.source,
             created_at: now,
             expires_at: now.after(lasts),
             result: LoginResult::Waiting,
@@ -109,6 +110,7 @@ impl State {
             ephemeral: login.ephemeral,
             expiry: login.expiry,
             seed,
+            source: None,
         };
         let known = self.node_this_login_renews(&client, user);
         let tagged = known.as_ref().ok().and_then(Option::as_deref).filter(|_| self.has(Feature::TagsFromOneSource));

@@ -1,3 +1,5 @@
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 use tailcfg::{MachineKey, NlKey, NodeKey};
 
@@ -23,6 +25,9 @@ pub struct Login {
     /// The expiry of the key that the client asks for; it can only be earlier.
     #[serde(default)]
     pub expiry: Option<Timestamp>,
+    /// Where the request came from: all else that it says about the machine is the client's claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<IpAddr>,
     pub created_at: Timestamp,
     /// When it is removed: 7 days after it began, 15 minutes after it was finished (below level 6: after it began).
     pub expires_at: Timestamp,

@@ -9,7 +9,7 @@ use api::key_format;
 use h2::RecvStream;
 use http::{Request, StatusCode};
 use state_machine::{
-    ClientRegistration, Command, LoginId, LoginResult, Node, NodeId, Outcome, Refusal, State, Timestamp,
+    ClientRegistration, Command, Feature, LoginId, LoginResult, Node, NodeId, Outcome, Refusal, State, Timestamp,
     codes::{self, ErrorCode},
 };
 use tailcfg::{Login, MachineKey, RegisterRequest, RegisterResponse, Time, User, from_client_json};
@@ -245,6 +245,7 @@ fn registration(control: &Control, peer: &NoisePeer, request: &RegisterRequest, 
         ephemeral: request.ephemeral,
         expiry: request.expiry.map(timestamp),
         seed: control.entropy.u64(),
+        source: None,
     }
 }
 
@@ -271,7 +272,8 @@ async fn propose(control: &Arc<Control>, command: Command) -> ControlResponse {
 }
 
 async fn begin(control: &Arc<Control>, peer: &NoisePeer, request: &RegisterRequest, version: u16) -> ControlResponse {
-    let client = registration(control, peer, request, version);
+    let source = control.cluster.latest().has(Feature::LoginSources).then(|| peer.source.to_canonical());
+    let client = ClientRegistration { source, ..registration(control, peer, request, version) };
     let id = LoginId(format!("{LOGIN_TAG}{}", crate::keys::random_text(&control.entropy, LOGIN_ID_LENGTH)));
     propose(control, Command::BeginLogin { client, id }).await
 }

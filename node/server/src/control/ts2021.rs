@@ -1,6 +1,6 @@
 //! `/ts2021`: upgrade → Noise → HTTP/2.
 
-use std::sync::Arc;
+use std::{net::IpAddr, sync::Arc};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
@@ -37,6 +37,7 @@ enum UpgradeError {
 pub fn upgrade(
     control: &Arc<Control>,
     mut request: Request<Incoming>,
+    source: IpAddr,
     slot: Arc<ConnectionSlot>,
     is_tls: bool,
 ) -> ControlResponse {
@@ -65,7 +66,7 @@ pub fn upgrade(
         is_tls || redial::plain_connection_allows_redial(&control.cluster.latest().settings().server_url, host);
     let upgraded = hyper::upgrade::on(&mut request);
     let opening = PendingUpgrade { upgraded, initiation, is_web_socket: web_socket.is_some() };
-    let (served, cut) = (Box::pin(serve(control.clone(), opening, slot, may_redial)), control.cut.clone());
+    let (served, cut) = (Box::pin(serve(control.clone(), opening, source, slot, may_redial)), control.cut.clone());
     control.tasks.spawn(cut.run_until_cancelled_owned(served));
     if let Some(answer) = web_socket {
         return answer;
@@ -112,7 +113,13 @@ fn decoded(text: &[u8]) -> Result<Vec<u8>, UpgradeError> {
     if message.len() == INITIATION_BYTES { Ok(message) } else { Err(UpgradeError::Invalid) }
 }
 
-async fn serve(control: Arc<Control>, opening: PendingUpgrade, slot: Arc<ConnectionSlot>, may_redial: bool) {
+async fn serve(
+    control: Arc<Control>,
+    opening: PendingUpgrade,
+    source: IpAddr,
+    slot: Arc<ConnectionSlot>,
+    may_redial: bool,
+) {
     // Boxed, so that the connection does not keep the memory of its handshake.
     let secured = tokio::time::timeout(control.limits.handshake, Box::pin(secure(&control, opening))).await;
     let result = match &secured {
@@ -124,7 +131,7 @@ async fn serve(control: Arc<Control>, opening: PendingUpgrade, slot: Arc<Connect
     };
     control.metrics.handshakes.with_label_values(&[result]).inc();
     match secured {
-        Ok(Ok(stream)) => serve_http2(control, stream, slot, ClientLink::new(may_redial)).await,
+        Ok(Ok(stream)) => serve_http2(control, stream, source, slot, ClientLink::new(may_redial)).await,
         Ok(Err(error)) => tracing::debug!(%error, "Noise handshake failed"),
         Err(_) => tracing::debug!("Noise handshake timed out"),
     }
@@ -150,14 +157,21 @@ async fn secure(control: &Control, opening: PendingUpgrade) -> Result<NoiseStrea
 async fn serve_http2(
     control: Arc<Control>,
     stream: NoiseStream<BoxStream>,
+    source: IpAddr,
     slot: Arc<ConnectionSlot>,
     link: ClientLink,
 ) {
     let leaving = CancellationToken::new();
     // Whatever ends the connection ends its streams.
     let _ends_streams = leaving.clone().drop_guard();
-    let peer =
-        NoisePeer { machine_key: stream.peer(), version: stream.version(), leaving: leaving.clone(), slot, link };
+    let peer = NoisePeer {
+        machine_key: stream.peer(),
+        version: stream.version(),
+        source,
+        leaving: leaving.clone(),
+        slot,
+        link,
+    };
     tracing::debug!(machine = ?peer.machine_key, version = peer.version, "Noise connection open");
     let sent_away = control.sent_away();
     let closing = async {

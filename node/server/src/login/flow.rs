@@ -576,10 +576,17 @@ fn success_page(language: Language) -> Response {
 fn manual_approval_page(language: Language, id: &str) -> Response {
     let heading = language.choose("A machine asks to be let in", "有一台设备请求加入");
     let inner = format!(
-        "<p>{}</p>{}",
+        "<p>{}</p><h2>{}</h2><p><a class=\"yes\" href=\"/console/#/login/{}\">{}</a></p><p>{}</p>{}",
         language.choose(
-            "On a server, run this with the name of the user it shall belong to:",
-            "请在服务器上运行以下命令，并填写所属用户名："
+            "Send the address of this page to your administrator. The machine connects as soon as it is approved.",
+            "请把本页的地址发给管理员。批准后设备会自动连接。"
+        ),
+        language.choose("For administrators", "管理员操作"),
+        pages::escaped(id),
+        language.choose("Review in the console", "在控制台中审核"),
+        language.choose(
+            "Or run this on a server, with the name of the user it shall belong to:",
+            "或在服务器上运行以下命令，并填写所属用户名："
         ),
         pages::command(&format!("hsraft nodes register --key {id} --user USERNAME"))
     );

@@ -124,9 +124,9 @@ main{max-width:34rem;margin:12vh auto 2rem;padding:2rem 2.25rem;background:var(-
 h2{font-size:1rem;margin:1.5rem 0 .25rem}p{margin:.5rem 0}.why{font-weight:600}.code{margin-top:1.75rem;color:var(--soft);font:.85rem ui-monospace,monospace}\
 dl{display:grid;grid-template-columns:max-content 1fr;gap:.35rem 1.25rem;margin:1.25rem 0}dt{color:var(--soft)}dd{margin:0;overflow-wrap:anywhere}\
 pre{background:var(--ground);padding:.9rem 1rem;border-radius:.4rem;white-space:pre-wrap;overflow-wrap:anywhere;font:.9rem/1.5 ui-monospace,monospace}\
-form{display:flex;gap:.75rem;margin-top:1.75rem;flex-wrap:wrap}button{font:inherit;padding:.6rem 1.4rem;border-radius:.45rem;border:1px solid var(--line);\
-background:transparent;color:inherit;cursor:pointer}button.yes{background:var(--deed);border-color:var(--deed);color:var(--sheet);font-weight:600}\
-button:focus-visible{outline:3px solid var(--deed);outline-offset:2px}";
+form{display:flex;gap:.75rem;margin-top:1.75rem;flex-wrap:wrap}button,a.yes{display:inline-block;text-decoration:none;font:inherit;padding:.6rem 1.4rem;border-radius:.45rem;border:1px solid var(--line);\
+background:transparent;color:inherit;cursor:pointer}button.yes,a.yes{background:var(--deed);border-color:var(--deed);color:var(--sheet);font-weight:600}\
+:focus-visible{outline:3px solid var(--deed);outline-offset:2px}";
 
 #[cfg(test)]
 mod tests {

@@ -105,7 +105,11 @@ async fn a_person_lets_a_node_in() {
     let url = answer["AuthURL"].as_str().unwrap().to_owned();
     let id = url.strip_prefix("http://127.0.0.1/register/").expect("the server's URL").to_owned();
     assert_eq!(answer["MachineAuthorized"], false);
-    assert!(member.get(&format!("/register/{id}")).await.contains(&format!("hsraft nodes register --key {id} --user")));
+    let page = member.get(&format!("/register/{id}")).await;
+    assert!(page.contains(&format!("hsraft nodes register --key {id} --user")), "{page}");
+    assert!(page.contains(&format!("href=\"/console/#/login/{id}\"")), "{page}");
+    let source = member.server.cluster().latest().login(&LoginId(id.clone())).unwrap().source;
+    assert_eq!(source, Some([127, 0, 0, 1].into()));
 
     // Asking again begins nothing new.
     assert_eq!(connection.register(&ann.registration()).await["AuthURL"], url.as_str());

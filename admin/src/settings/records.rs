@@ -1,0 +1,84 @@
+//! `/api/v1/cluster/dns/records`: extra records that MagicDNS answers (`dns.extra_records`).
+
+use std::net::IpAddr;
+
+use axum::{Extension, Json as Reply};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use state_machine::{DnsRecord, Settings};
+
+use super::dns::{change, domain};
+use crate::{
+    Api,
+    auth::Caller,
+    request::{Json, Query, Shared, StrictJson},
+    status::ApiError,
+};
+
+/// An A or AAAA record; the address decides which.
+#[derive(Deserialize, Serialize, JsonSchema)]
+struct ExtraRecord {
+    /// A full name, such as `wiki.example.com`.
+    name: String,
+    /// An IPv4 or IPv6 address.
+    value: String,
+}
+
+impl ExtraRecord {
+    fn address(&self) -> Result<IpAddr, ApiError> {
+        let why = || format!("{:?} is not an address; a record points to one, such as 100.64.0.7", self.value);
+        self.value.trim().parse().map_err(|_| ApiError::invalid(why()))
+    }
+}
+
+/// Reply around extra records.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ExtraRecords {
+    records: Vec<ExtraRecord>,
+}
+
+/// Records to remove and to add, in that order. Others stay, so concurrent changes do not overwrite each other.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct ChangeRecordsRequest {
+    remove: Vec<ExtraRecord>,
+    add: Vec<ExtraRecord>,
+}
+
+/// `GET /cluster/dns/records`.
+pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ExtraRecords>, ApiError> {
+    Ok(reply(api.read(&query).await?.settings()))
+}
+
+/// `PATCH /cluster/dns/records`.
+pub(crate) async fn edit(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(request): StrictJson<ChangeRecordsRequest>,
+) -> Result<Reply<ExtraRecords>, ApiError> {
+    let edit = |settings: &mut Settings| {
+        let records = &mut settings.extra_records;
+        // Names from a configuration file are stored as written, so these are not validated.
+        for old in &request.remove {
+            let address = old.address()?;
+            records.retain(|record| !is_same(record, &old.name, address));
+        }
+        for new in &request.add {
+            let (name, value) = (domain(&new.name)?, new.address()?);
+            if !records.iter().any(|record| is_same(record, &name, value)) {
+                records.push(DnsRecord { name, kind: if value.is_ipv4() { "A" } else { "AAAA" }.into(), value });
+            }
+        }
+        Ok(())
+    };
+    Ok(reply(&change(&api, &caller, edit).await?))
+}
+
+fn is_same(record: &DnsRecord, name: &str, address: IpAddr) -> bool {
+    record.value == address && record.name.trim_matches('.').eq_ignore_ascii_case(name.trim().trim_matches('.'))
+}
+
+fn reply(settings: &Settings) -> Reply<ExtraRecords> {
+    let view = |record: &DnsRecord| ExtraRecord { name: record.name.clone(), value: record.value.to_string() };
+    Reply(ExtraRecords { records: settings.extra_records.iter().map(view).collect() })
+}
