@@ -19,7 +19,9 @@ const ROOTS = [
   'DnsConfiguration',
   'DrillStatus',
   'EmptyWithWarnings',
+  'ExtraRecords',
   'NewJoinToken',
+  'NewWebhook',
   'NodeDetailsReply',
   'NodeIds',
   'NodePage',
@@ -45,11 +47,14 @@ const ROOTS = [
   'StatusEvent',
   'SuspendedUserWithWarnings',
   'TailnetSettings',
+  'TailscaleKeys',
   'TimedStatus',
+  'Tried',
   'UpgradeStatus',
   'Users',
   'Waiting',
   'WaitingLogins',
+  'WebhookList',
 ];
 
 /**

@@ -54,7 +54,12 @@
 
   $effect(() => {
     document.documentElement.lang = t.code;
-    const names = { ...t.frame, machine: t.frame.machines, add: t.add.title } as unknown as Record<string, string>;
+    const names = {
+      ...t.frame,
+      machine: t.frame.machines,
+      add: t.add.title,
+      login: t.login.title,
+    } as unknown as Record<string, string>;
     const isWell = !cluster.status || cluster.status.verdict === 'healthy';
     document.title = `${isWell && !cluster.isUnreachable ? '' : '▲ '}${names[page] ?? t.frame.machines} · hsraft`;
   });

@@ -1,4 +1,5 @@
 import type { Component } from 'svelte';
+import { languages } from './i18n/index.svelte';
 import Machines from './views/Machines.svelte';
 
 type Load = () => Promise<{ default: Component }>;
@@ -20,6 +21,7 @@ export type Section = keyof typeof sections;
 /** Pages without a place in the head. */
 const others: Record<string, Load> = {
   machine: () => import('./views/Machine.svelte'),
+  login: () => import('./views/Login.svelte'),
   add: () => import('./views/Add.svelte'),
 };
 
@@ -33,8 +35,10 @@ export function loadSection(name: string): Promise<{ default: Component }> {
  * next page nor a reload needs that member.
  */
 export async function keepEverything(): Promise<void> {
-  const loads = [...Object.values(sections), ...Object.values(others), () => import('./parts/editor')];
-  for (const load of loads) await load().catch(() => undefined);
+  const parts = [() => import('./actions/NodeMenu.svelte'), () => import('./parts/editor')];
+  const loads = [...Object.values(sections), ...Object.values(others), ...parts];
+  const words = Object.values(languages).map(({ load }) => load);
+  for (const load of [...words, ...loads]) await load().catch(() => undefined);
   if (!('serviceWorker' in navigator)) return;
   const base = new URL('.', document.baseURI).href;
   const registration = await navigator.serviceWorker.register(workerUrl(base), { scope: base }).catch(() => null);

@@ -1,6 +1,8 @@
 <script lang="ts">
+  import type { Snippet } from 'svelte';
   import type { NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
+  import type { Action } from '../parts/ActionMenu.svelte';
   import Deed from '../parts/Deed.svelte';
   import { changeNodes } from '../state/nodes';
   import { session } from '../state/session.svelte';
@@ -11,7 +13,13 @@
   import NodeTags from './NodeTags.svelte';
 
   /** What can be done with machines, one or many. */
-  let { nodes, ondone = () => {} }: { nodes: NodeRow[]; ondone?: (isGone: boolean) => void } = $props();
+  interface Props {
+    nodes: NodeRow[];
+    ondone?: (isGone: boolean) => void;
+    /** Shows the actions in another way than as a row of buttons. */
+    children?: Snippet<[Action[]]>;
+  }
+  let { nodes, ondone = () => {}, children }: Props = $props();
   const t = $derived(lang.t);
   const may = $derived(session.may);
   // The server refuses a whole request if one of its machines is out of reach.
@@ -41,21 +49,30 @@
     return changeNodes(waiting, { approved: true }, t.actions.approved, commands(ids, line));
   }
 
+  const actions = $derived.by(() => {
+    const all: [boolean, Action][] = [
+      [waiting.length > 0, { label: t.actions.approve, kind: 'main', run: approve }],
+      [routers.length > 0 && may.write('devices:routes'), { label: t.actions.approveRoutes, run: approveRoutes }],
+      [mayTag, { label: t.actions.tags, run: () => (open = 'tags') }],
+      [mayMove, { label: t.actions.owner, run: () => (open = 'owner') }],
+      [mayExpire, { label: t.actions.key, run: () => (open = 'key') }],
+      [mayChange, { label: t.common.delete, kind: 'danger', run: () => (open = 'delete') }],
+    ];
+    return all.filter(([isOffered]) => isOffered).map(([, action]) => action);
+  });
+
   function close() {
     open = '';
   }
 </script>
 
-<div class="row" role="group" aria-label={t.common.actions}>
-  {#if waiting.length > 0}<Deed kind="main" onclick={approve}>{t.actions.approve}</Deed>{/if}
-  {#if routers.length > 0 && may.write('devices:routes')}<Deed onclick={approveRoutes}>
-      {t.actions.approveRoutes}
-    </Deed>{/if}
-  {#if mayTag}<Deed onclick={() => (open = 'tags')}>{t.actions.tags}</Deed>{/if}
-  {#if mayMove}<Deed onclick={() => (open = 'owner')}>{t.actions.owner}</Deed>{/if}
-  {#if mayExpire}<Deed onclick={() => (open = 'key')}>{t.actions.key}</Deed>{/if}
-  {#if mayChange}<Deed kind="danger" onclick={() => (open = 'delete')}>{t.common.delete}</Deed>{/if}
-</div>
+{#if children}
+  {@render children(actions)}
+{:else}
+  <div class="row" role="group" aria-label={t.common.actions}>
+    {#each actions as { label, kind, run } (label)}<Deed kind={kind ?? ''} onclick={run}>{label}</Deed>{/each}
+  </div>
+{/if}
 
 {#if open === 'tags'}
   <NodeTags {nodes} onclose={close} />

@@ -1,15 +1,86 @@
 // Generated from admin/openapi.json by `npm run types`. Do not edit.
 
 /**
- * Between nodes of two kinds.
+ * One thing that a node gains or loses. Fields that its kind does not use are empty.
+ */
+export interface Access {
+  /**
+   * For `ssh`: each connection needs a check.
+   */
+  check: boolean;
+  /**
+   * For `ssh`: a session ends when no recorder accepts it.
+   */
+  enforced: boolean;
+  /**
+   * For `ssh`: the environment variables that are accepted.
+   */
+  environment: string[];
+  /**
+   * For `ssh` as `*`: further users that are not meant.
+   */
+  except: string[];
+  kind: AccessKind;
+  /**
+   * The capability of `app`, the name of an `attribute`, or the local user of `ssh`, where `*` is any user but root.
+   */
+  name: string;
+  /**
+   * For `traffic`: `*`, or ports and ranges such as `22,80-90`.
+   */
+  ports: string;
+  /**
+   * For `traffic`: `["tcp", "udp"]`, or one protocol. Clients accept ICMP wherever they accept anything else, so
+   * `icmp` is listed only where nothing else is.
+   */
+  protocols: string[];
+  /**
+   * For `ssh`: the addresses of the session recorders.
+   */
+  recorders: string[];
+  /**
+   * It has no effect now, only when other routers fail or this one returns.
+   */
+  standby: boolean;
+  /**
+   * For `traffic`, `app`, `route` and `approval`.
+   */
+  to: Place;
+  /**
+   * For `app` and `attribute`: one value as JSON, if it has any.
+   */
+  value: string;
+}
+
+/**
+ * What each of the sources gains and loses at each of the destinations other than itself.
  */
 export interface AccessChange {
+  /**
+   * The nodes that receive the packets: for a subnet its router, for the internet the exit node. No nodes for
+   * attributes and approvals, which concern the sources alone.
+   */
   destinations: NodeGroup;
   /**
-   * `443`, `tcp:22`, `10.0.0.0/8 *`, `ssh as root`.
+   * Where the packets come from: the sources themselves, or addresses behind them.
+   */
+  from: Place;
+  /**
+   * One entry for each of `gains`, in the same order.
+   */
+  gained: Access[];
+  /**
+   * `gained` as English text: `443`, `tcp:22`, `10.0.0.0/8 *`, `internet *`, `ssh as root`.
    */
   gains: string[];
+  /**
+   * `lost` as English text.
+   */
   loses: string[];
+  /**
+   * One entry for each of `loses`, in the same order.
+   */
+  lost: Access[];
   sources: NodeGroup;
 }
 
@@ -17,6 +88,9 @@ export interface AccessChange {
  * The answer to "may SRC reach DST?".
  */
 export interface AccessExplanation {
+  /**
+   * Whether the clients' routes and packet filters deliver it, once the nodes are connected.
+   */
   allowed: boolean;
   destination: ConnectionEnd;
   /**
@@ -32,7 +106,16 @@ export interface AccessExplanation {
    */
   rules: MatchedRule[];
   source: ConnectionEnd;
+  /**
+   * The subnet router that delivers it, or the exit nodes that do when the source selects one of them.
+   */
+  through: string[];
 }
+
+/**
+ * What is gained or lost.
+ */
+export type AccessKind = 'traffic' | 'ssh' | 'app' | 'route' | 'peer' | 'attribute' | 'approval';
 
 /**
  * One fault.
@@ -41,6 +124,11 @@ export interface ActiveFault {
   kind: string;
   lastsMs: number;
 }
+
+/**
+ * IPv4 or IPv6.
+ */
+export type AddressFamily = 'ipv4' | 'ipv6';
 
 /**
  * Nodes, and what may be sent from them or to them.
@@ -136,6 +224,15 @@ export interface AuditEntry {
 export interface AuditPage {
   first: number;
   last: number;
+  /**
+   * With `names=true`: by kind and id, the current or last names of the objects that the rows mention. The kind
+   * `caller` has the descriptions of the callers' keys, by prefix.
+   */
+  names?: {
+    [k: string]: {
+      [k: string]: string;
+    };
+  };
   rows: AuditEntry[];
 }
 
@@ -422,6 +519,27 @@ export interface EndpointInfo {
 }
 
 /**
+ * An A or AAAA record; the address decides which.
+ */
+export interface ExtraRecord {
+  /**
+   * A full name, such as `wiki.example.com`.
+   */
+  name: string;
+  /**
+   * An IPv4 or IPv6 address.
+   */
+  value: string;
+}
+
+/**
+ * Reply around extra records.
+ */
+export interface ExtraRecords {
+  records: ExtraRecord[];
+}
+
+/**
  * What a list can be narrowed by, the most frequent first.
  */
 export interface Facets {
@@ -444,6 +562,26 @@ export interface HomeRelay {
 export type IpNet = string;
 
 /**
+ * What a key for nodes does.
+ */
+export interface KeyCapabilities {
+  /**
+   * Below `devices`.
+   */
+  devices: {
+    /**
+     * Below `create`.
+     */
+    create: {
+      ephemeral: boolean;
+      preauthorized: boolean;
+      reusable: boolean;
+      tags: string[] | null;
+    };
+  };
+}
+
+/**
  * Who created a key.
  */
 export interface KeyCreator {
@@ -456,6 +594,11 @@ export interface KeyCreator {
    */
   user: string | null;
 }
+
+/**
+ * `broken`: one has had no answer from the other for five seconds. `unknown`: there is no current measurement.
+ */
+export type LinkState = 'up' | 'broken' | 'unknown';
 
 /**
  * What a delegated administrator manages.
@@ -499,7 +642,8 @@ export interface MatchedRule {
    */
   line: number;
   /**
-   * The parts that do not match; empty if the rule allows the connection.
+   * The parts that do not match: `source`, `destination`, `port`, `protocol`, `via`; or `route` if all match, but
+   * the packets do not get to a node that has the rule. Empty if the rule allows the connection.
    */
   misses: string[];
   /**
@@ -636,6 +780,24 @@ export interface MemberInfo {
 }
 
 /**
+ * The network between two members.
+ */
+export interface MemberLink {
+  /**
+   * Their names.
+   *
+   * @minItems 2
+   * @maxItems 2
+   */
+  members: [string, string];
+  /**
+   * The longer of what the two measure; absent unless the link is up.
+   */
+  roundTripUs: number | null;
+  state: LinkState;
+}
+
+/**
  * Where browsers reach a member.
  */
 export interface MemberUrl {
@@ -674,6 +836,17 @@ export interface NewJoinToken {
   addresses: string[];
   token: string;
   ttlSecs: number;
+}
+
+/**
+ * A new webhook, with what it signs with; shown once.
+ */
+export interface NewWebhook {
+  id: string;
+  /**
+   * Empty for chat services, which have their own.
+   */
+  secret: string;
 }
 
 /**
@@ -755,6 +928,10 @@ export interface NodeDetails {
    * Empty without a base domain.
    */
   domainName: string;
+  /**
+   * Several machines use its keys, probably clones.
+   */
+  duplicated: boolean;
   endpoints: EndpointInfo[];
   ephemeral: boolean;
   expired: boolean;
@@ -786,6 +963,10 @@ export interface NodeDetails {
   suspended: boolean;
   tags: string[];
   unapproved: boolean;
+  /**
+   * A subnet router that is connected but fails its probes; another router takes its routes if there is one.
+   */
+  unresponsive: boolean;
   /**
    * The owner; none: it belongs to its tags.
    */
@@ -857,6 +1038,10 @@ export interface NodeRow {
   approvedRoutes: IpNet[];
   clientVersion: string;
   createdAt: string | null;
+  /**
+   * Several machines use its keys, probably clones.
+   */
+  duplicated: boolean;
   ephemeral: boolean;
   expired: boolean;
   expiry: string | null;
@@ -874,6 +1059,10 @@ export interface NodeRow {
   suspended: boolean;
   tags: string[];
   unapproved: boolean;
+  /**
+   * A subnet router that is connected but fails its probes; another router takes its routes if there is one.
+   */
+  unresponsive: boolean;
   /**
    * The owner; none: it belongs to its tags.
    */
@@ -953,6 +1142,30 @@ export interface OneUserWithWarnings {
 }
 
 /**
+ * Addresses of a node, or behind it.
+ */
+export interface Place {
+  /**
+   * Only these addresses and prefixes. Empty: all of the kind; never empty for `subnet`.
+   */
+  addresses: string[];
+  /**
+   * Without these addresses and prefixes. Only where `addresses` is empty.
+   */
+  except: string[];
+  /**
+   * Only this family, although the source has both. Only where `addresses` is empty.
+   */
+  family: AddressFamily | null;
+  kind: PlaceKind;
+}
+
+/**
+ * Where addresses are.
+ */
+export type PlaceKind = 'node' | 'subnet' | 'internet' | 'privateIpv6';
+
+/**
  * The policy text and since when it holds.
  */
 export interface Policy {
@@ -982,13 +1195,17 @@ export interface PolicyHistory {
  */
 export interface PolicyImpact {
   /**
-   * Empty: everybody reaches what they reached before.
+   * Empty: everybody reaches what they reached before, and has the same peers, routes and attributes.
    */
   changes: AccessChange[];
   /**
    * How many kinds of nodes were compared.
    */
   kinds: number;
+  /**
+   * Nodes that have no access under any policy now: expired, suspended, or waiting for approval.
+   */
+  omitted: NodeGroup;
 }
 
 /**
@@ -1304,6 +1521,10 @@ export interface StatusEvent {
   featureLevel: number;
   lastLog: number;
   leader: string | null;
+  /**
+   * One for each pair of members.
+   */
+  links: MemberLink[];
   me: string;
   members: MemberInfo[];
   nodes: number;
@@ -1379,6 +1600,45 @@ export interface TailnetSettings {
 }
 
 /**
+ * A key of either kind.
+ */
+export interface TailscaleKey {
+  /**
+   * The secret of a client as `tailscale up --auth-key` takes it, beside `key`.
+   */
+  authKey?: string;
+  capabilities?: KeyCapabilities | null;
+  created: string;
+  /**
+   * Not at Tailscale.
+   */
+  createdBy?: KeyCreator | null;
+  description: string;
+  expires?: string | null;
+  expirySeconds?: number | null;
+  id: string;
+  /**
+   * Used up, or over.
+   */
+  invalid: boolean;
+  /**
+   * Whole in the answer to its making, and nowhere else.
+   */
+  key?: string;
+  keyType: 'auth' | 'client' | 'api';
+  scopes?: string[];
+  tags?: string[];
+  userId?: string;
+}
+
+/**
+ * Keys in a list.
+ */
+export interface TailscaleKeys {
+  keys: TailscaleKey[];
+}
+
+/**
  * The status, and the time of day at the member that tells it: the clock of a browser may be wrong.
  */
 export interface TimedStatus {
@@ -1388,6 +1648,10 @@ export interface TimedStatus {
   featureLevel: number;
   lastLog: number;
   leader: string | null;
+  /**
+   * One for each pair of members.
+   */
+  links: MemberLink[];
   me: string;
   members: MemberInfo[];
   nodes: number;
@@ -1408,6 +1672,16 @@ export interface TimedStatus {
  * Milliseconds since 1970.
  */
 export type Timestamp = number;
+
+/**
+ * The receiver's reply to a test event.
+ */
+export interface Tried {
+  /**
+   * Its HTTP status.
+   */
+  status: number;
+}
 
 /**
  * The state of the upgrade.
@@ -1507,6 +1781,10 @@ export interface WaitingLogin {
   node: Named | null;
   os: string;
   /**
+   * Where the request came from, as the member saw it: behind a proxy, the proxy. Null before feature level 7.
+   */
+  sourceAddress: string | null;
+  /**
    * Those it asks for.
    */
   tags: string[];
@@ -1517,4 +1795,35 @@ export interface WaitingLogin {
  */
 export interface WaitingLogins {
   logins: WaitingLogin[];
+}
+
+/**
+ * What the requests of a webhook look like: signed JSON in Tailscale's form, or a text message for a chat service.
+ */
+export type WebhookFormat = 'json' | 'slack' | 'wecom' | 'dingtalk' | 'feishu';
+
+/**
+ * A webhook without its secret.
+ */
+export interface WebhookInfo {
+  /**
+   * What was not delivered yet: entries of the audit log, including those it does not subscribe to, and its events
+   * of presence and key expiry.
+   */
+  behind: number;
+  createdAt: string | null;
+  /**
+   * Empty: the default events.
+   */
+  events: string[];
+  format: WebhookFormat;
+  id: string;
+  url: string;
+}
+
+/**
+ * Reply around webhooks.
+ */
+export interface WebhookList {
+  webhooks: WebhookInfo[];
 }

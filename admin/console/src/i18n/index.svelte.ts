@@ -1,31 +1,42 @@
 import { remember, remembered } from '../state/storage';
-import { en, type Messages } from './en';
+import type { Messages } from './en';
 import { isolating } from './isolate';
-import { zh } from './zh';
 
 export type { Messages } from './en';
 
-const catalogues: Record<string, Messages> = { en: isolating<Messages>(en), zh: isolating(zh) };
+/** The first view fetches only the language that it shows. */
+export const languages = {
+  en: { name: 'English', load: async (): Promise<Messages> => (await import('./en')).en },
+  zh: { name: '中文', load: async (): Promise<Messages> => (await import('./zh')).zh },
+};
 
-/** The browser's first language that is one of ours. */
-function wanted(): string {
-  const chosen = remembered('language');
-  if (chosen && catalogues[chosen]) return chosen;
-  const known = navigator.languages.map((code) => code.slice(0, 2).toLowerCase()).find((code) => catalogues[code]);
-  return known ?? 'en';
+type Code = keyof typeof languages;
+const isCode = (code: string | null): code is Code => code !== null && Object.hasOwn(languages, code);
+
+/** The one that was chosen, or the browser's first language that is one of ours. */
+function wanted(): Code {
+  const ofBrowser = navigator.languages.map((code) => code.slice(0, 2).toLowerCase());
+  return [remembered('language'), ...ofBrowser].find(isCode) ?? 'en';
 }
 
 class Language {
   code = $state(wanted());
-  readonly t: Messages = $derived(catalogues[this.code]!);
+  /** Set by `show`, before anything is drawn. */
+  t = $state.raw<Messages>()!;
 
-  choose(code: string): void {
+  async show(code: Code): Promise<void> {
+    this.t = isolating(await languages[code].load());
     this.code = code;
+  }
+
+  async choose(code: string): Promise<void> {
+    if (!isCode(code)) return;
     remember('language', code);
+    await this.show(code);
   }
 
   get choices(): { code: string; name: string }[] {
-    return Object.entries(catalogues).map(([code, messages]) => ({ code, name: messages.name }));
+    return Object.entries(languages).map(([code, { name }]) => ({ code, name }));
   }
 }
 

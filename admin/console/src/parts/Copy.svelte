@@ -1,22 +1,12 @@
 <script lang="ts">
   import { lang } from '../i18n/index.svelte';
+  import { copyText } from '../state/clipboard';
 
   let { text, label = '', small = false }: { text: string; label?: string; small?: boolean } = $props();
   let isCopied = $state(false);
 
   async function copy() {
-    try {
-      await navigator.clipboard.writeText(text);
-    } catch {
-      // Where the page came by plain HTTP browsers have no clipboard, but they copy what is selected.
-      const field = document.createElement('textarea');
-      field.value = text;
-      (document.querySelector('dialog[open]') ?? document.body).append(field);
-      field.select();
-      // eslint-disable-next-line @typescript-eslint/no-deprecated -- there is no other way without TLS
-      document.execCommand('copy');
-      field.remove();
-    }
+    await copyText(text);
     isCopied = true;
     setTimeout(() => (isCopied = false), 1_500);
   }

@@ -2,16 +2,17 @@
   import type { AuditChange, AuditRecord } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import { capital } from '../state/changes.svelte';
-  import { actor, valueText } from '../text/format';
+  import { actor, fieldText, objectName, subject, type Names } from '../text/audit';
   import Moment from './Moment.svelte';
 
   interface Props {
     /** Newest first. */
     records: AuditRecord[];
+    names: Names;
     /** Only what happened to this one. */
     about?: { object: string; id: string };
   }
-  let { records, about }: Props = $props();
+  let { records, names, about }: Props = $props();
   const t = $derived(lang.t);
 
   const verb = (what: string) => t.log.verbs[what] ?? capital(what);
@@ -20,11 +21,6 @@
   const fields = ({ before, after }: AuditChange) => [
     ...new Set([...Object.keys(before ?? {}), ...Object.keys(after ?? {})]),
   ];
-  /** Whom or what: the name it has or had. */
-  const subject = ({ id, before, after }: AuditChange) => {
-    const name = after?.['name'] ?? before?.['name'] ?? after?.['prefix'] ?? before?.['prefix'];
-    return typeof name === 'string' ? name : id;
-  };
 </script>
 
 <table class="list">
@@ -34,29 +30,32 @@
   <tbody>
     {#each records as record (record.number)}
       {@const changes = changesOf(record)}
+      {@const title = about ? '' : subject(t, record, names)}
+      {@const who = actor(record, names)}
       <tr>
         <td class="when soft"><Moment at={record.at} /></td>
         <td>
           <details>
             <summary>
-              {verb(record.what)}{#if !about && changes[0] && subject(changes[0])}<span class="soft">
-                  : <bdi>{subject(changes[0])}</bdi>{#if changes.length > 1}{' '}{t.common.andMore(
-                      changes.length - 1,
-                    )}{/if}
-                </span>{/if}
+              {verb(record.what)}{#if title}<span class="soft">: <bdi>{title}</bdi></span>{/if}
             </summary>
             <div class="changes">
               {#each changes as change, index (index)}
-                {#if !about && changes.length > 1}<p><bdi>{subject(change)}</bdi></p>{/if}
+                {#if !about && changes.length > 1}<p>
+                    <span class="soft">{t.log.kinds[change.object] ?? change.object}</span>
+                    <strong><bdi>{objectName(t, change, names)}</bdi></strong>
+                  </p>{/if}
                 <dl>
                   {#each fields(change) as field (field)}
-                    <dt>{t.settings.fields[field] ?? field.replaceAll('_', ' ')}</dt>
+                    <dt>{t.log.fields[field] ?? t.settings.fields[field] ?? field.replaceAll('_', ' ')}</dt>
                     <dd>
                       {#if change.before}<del title={t.log.before}>
-                          <bdi>{valueText(change.before[field])}</bdi>
+                          <bdi>{fieldText(field, change.before[field], names)}</bdi>
                         </del>{/if}
                       {#if change.before && change.after}→{/if}
-                      {#if change.after}<ins title={t.log.after}><bdi>{valueText(change.after[field])}</bdi></ins>{/if}
+                      {#if change.after}<ins title={t.log.after}>
+                          <bdi>{fieldText(field, change.after[field], names)}</bdi>
+                        </ins>{/if}
                     </dd>
                   {/each}
                 </dl>
@@ -65,7 +64,7 @@
             </div>
           </details>
         </td>
-        <td data-label={t.log.who}><bdi>{actor(record)}</bdi></td>
+        <td data-label={t.log.who} class="who"><bdi>{who.name}</bdi> <bdi class="soft key">{who.key}</bdi></td>
         <td data-label={record.from ? t.log.from : undefined} class="soft number">{record.from}</td>
       </tr>
     {/each}
@@ -80,6 +79,16 @@
   .when {
     white-space: nowrap;
     width: 8rem;
+  }
+
+  @media (min-width: 701px) {
+    .who {
+      width: 27%;
+    }
+  }
+
+  .key {
+    display: inline-block;
   }
 
   summary {

@@ -65,6 +65,7 @@
 
   .text {
     flex: 1 1 12rem;
+    min-width: 12rem;
     overflow-wrap: anywhere;
     padding: 0.25rem 0;
   }

@@ -38,6 +38,7 @@
         ]
       : []),
     ['Enter', t.keyboard.open],
+    ['.', t.keyboard.menu],
     ['Esc', t.keyboard.back],
     ['?', t.keyboard.help],
   ]);

@@ -1,15 +1,15 @@
 <script lang="ts">
-  import type { NodePage, SshCheckInfo, SshCheckList, WaitingLogin, WaitingLogins } from '../api/types';
+  import type { NodePage, SshCheckInfo, SshCheckList, WaitingLogin } from '../api/types';
+  import ApproveLogin from '../actions/ApproveLogin.svelte';
   import { lang } from '../i18n/index.svelte';
   import { changes } from '../state/changes.svelte';
-  import { allUsers, changeNodes, NODES } from '../state/nodes';
+  import { loginName, rejectLogin, waitingLogins } from '../state/logins';
+  import { changeNodes, NODES } from '../state/nodes';
   import { resource } from '../state/resource.svelte';
   import { hashOf } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
   import Deed from './Deed.svelte';
-  import Field from './Field.svelte';
-  import FormDialog from './FormDialog.svelte';
   import Moment from './Moment.svelte';
   import ProblemText from './ProblemText.svelte';
 
@@ -23,37 +23,21 @@
     if (!may.seeOthers) return { logins: [], nodes: [], checks: [] };
     const seesAll = may.read('devices:core');
     const [logins, page, checks] = await Promise.all([
-      seesAll ? client.get<WaitingLogins>('/api/v1/cluster/logins') : { logins: [] },
+      seesAll ? waitingLogins() : [],
       client.get<NodePage>(`${NODES}?state=unapproved&limit=100`),
       seesAll ? client.get<SshCheckList>('/api/v1/cluster/ssh-checks') : { checks: [] },
     ]);
     return {
-      logins: logins.logins,
+      logins,
       nodes: page.nodes,
       checks: checks.checks.filter(({ state }) => state === 'waiting'),
     };
   }, ['waiting', 'node', 'login', 'ssh check']);
-  const users = resource(async () => (mayDecide ? allUsers() : []), ['user']);
-  const owners = $derived((users.value ?? []).filter((one) => !one.suspended && may.actFor('devices:core', one)));
 
   let letting = $state.raw<WaitingLogin | null>(null);
-  let user = $state('');
-  const isBarred = $derived(users.value?.some((one) => one.name === user.trim() && !owners.includes(one)));
-  const name = (login: WaitingLogin) => login.node?.name ?? (login.hostname || t.add.unknownMachine);
-
-  async function letIn(login: WaitingLogin) {
-    await changes.send({
-      path: '/api/v1/auth/register',
-      method: 'POST',
-      json: { authId: login.id, user: user.trim() },
-    });
-    changes.tell({ text: t.add.letInDone(name(login)) });
-    void found.read();
-  }
 
   async function turnAway(login: WaitingLogin) {
-    await changes.send({ path: '/api/v1/auth/reject', method: 'POST', json: { authId: login.id } });
-    changes.tell({ text: t.add.turnedAway(name(login)), command: command('auth', 'reject', '--auth-id', login.id) });
+    await rejectLogin(login);
     void found.read();
   }
 
@@ -92,19 +76,13 @@
             {#each logins as login (login.id)}
               <tr>
                 <td>
-                  <strong><bdi>{name(login)}</bdi></strong>
+                  <strong><bdi>{loginName(login)}</bdi></strong>
                   <span class="soft">{[login.os, login.node ? t.add.again : ''].filter(Boolean).join(', ')}</span>
                 </td>
+                <td class="number">{login.sourceAddress ? t.login.from(login.sourceAddress) : ''}</td>
                 <td class="soft"><Moment at={login.createdAt} /></td>
                 <td class="does">
-                  {#if mayDecide}<Deed
-                      isSmall
-                      kind="main"
-                      onclick={() => {
-                        user = '';
-                        letting = login;
-                      }}
-                    >
+                  {#if mayDecide}<Deed isSmall kind="main" onclick={() => (letting = login)}>
                       {t.add.letIn}
                     </Deed>
                     <Deed isSmall onclick={() => turnAway(login)}>{t.add.turnAway}</Deed>{/if}
@@ -159,23 +137,7 @@
 {/if}
 
 {#if letting}
-  {@const login = letting}
-  <FormDialog
-    title={t.add.letInTitle(name(login))}
-    submit={t.actions.approve}
-    isReady={user.trim() !== '' && !isBarred}
-    action={() => letIn(login)}
-    onclose={() => (letting = null)}
-    command={command('auth', 'register', '--user', user.trim() || 'NAME', '--auth-id', login.id)}
-  >
-    <Field label={t.add.owner}>
-      <input bind:value={user} list="waiting-users" autocapitalize="off" autocomplete="off" spellcheck="false" />
-    </Field>
-    <datalist id="waiting-users">
-      {#each owners as one (one.id)}<option value={one.name}></option>{/each}
-    </datalist>
-    {#if isBarred}<p class="bad" role="alert">{t.add.notForUser(user.trim())}</p>{/if}
-  </FormDialog>
+  <ApproveLogin login={letting} onclose={() => (letting = null)} ondone={() => found.read()} />
 {/if}
 
 <style>

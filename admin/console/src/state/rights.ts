@@ -17,6 +17,8 @@ const SCOPES = [
 ] as const;
 
 export type Scope = (typeof SCOPES)[number];
+/** What an OAuth client can ask for. */
+export const CLIENT_SCOPES = ['all', ...SCOPES.filter((scope) => scope !== 'cluster')] as const;
 export type KeyRole = ApiKey['role'];
 
 /** What each role changes, for all objects. */
@@ -193,6 +195,11 @@ export class Rights {
     const held = role === 'personal' ? (user?.role ?? 'admin') : (ROLE_OF_KEY[role] ?? 'admin');
     const writes = role === 'oauth_client' ? scopes.filter((scope) => !scope.endsWith(':read')) : WRITES[held];
     return this.#covers('admin') || writes.every((scope) => this.#write.includes(scope));
+  }
+
+  /** Whether it may let an OAuth client write in this scope. */
+  grant(scope: (typeof CLIENT_SCOPES)[number]): boolean {
+    return scope === 'all' ? this.#covers('admin') : this.write(scope);
   }
 
   #covers(role: Role): boolean {

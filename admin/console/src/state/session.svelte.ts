@@ -91,6 +91,11 @@ class SessionState {
     if (!this.isOver) remember('return', location.hash, 'session');
   }
 
+  /** Where clients and programs reach the cluster. */
+  get serverUrl(): string {
+    return this.info?.serverUrl || location.origin;
+  }
+
   /** Only the page's own address can take the cookie back. If that is down, the next start tries again. */
   async #dropCookie(): Promise<boolean> {
     const isDone = await this.client.at('', SIGN_OUT).then(

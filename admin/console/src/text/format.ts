@@ -1,4 +1,3 @@
-import type { AuditRecord } from '../api/types';
 import type { Messages } from '../i18n/en';
 
 const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000];
@@ -52,11 +51,6 @@ export function milliseconds(microseconds: number): string {
 export function throughput(bitsPerSecond: number): string {
   const value = bitsPerSecond / 1_000_000;
   return `${value < 10 ? value.toFixed(1) : Math.round(value)} Mbit/s`;
-}
-
-/** Who acted, with the person behind a key if the record names one: `api key abc (alice)`. */
-export function actor({ by, user }: AuditRecord): string {
-  return user ? `${by} (${user})` : by;
 }
 
 /** A value of the audit log, as text. */

@@ -5,6 +5,7 @@
   import { lang } from '../i18n/index.svelte';
   import Command from '../parts/Command.svelte';
   import Field from '../parts/Field.svelte';
+  import Moment from '../parts/Moment.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
   import Qr from '../parts/Qr.svelte';
   import State from '../parts/State.svelte';
@@ -20,6 +21,7 @@
   import { command } from '../text/commands';
   import { tagProblem } from '../text/tags';
   import { isNetwork, upLine, type System } from '../text/up';
+  import { findUser } from '../text/users';
 
   const t = $derived(lang.t);
   const may = $derived(session.may);
@@ -53,13 +55,31 @@
   let description = $state('');
   let needsApproval = $state(false);
 
-  let made = $state.raw<PreAuthKey | null>(null);
+  /** The fields that are part of a key. The others only change the command. */
+  const keyFields = $derived({
+    kind,
+    user: kind === 'user' ? user.trim() : '',
+    tags: kind === 'tags' ? [...tags] : [],
+    reusable,
+    ephemeral,
+    hours,
+    description: description.trim(),
+    needsApproval,
+  });
+  let last = $state.raw<{ key: PreAuthKey; fields: typeof keyFields } | null>(null);
+  /** The last key, but only while the form describes it: otherwise a machine would join as somebody else. */
+  const made = $derived(last && JSON.stringify(last.fields) === JSON.stringify(keyFields) ? last.key : null);
+
+  function restoreForm(fields: typeof keyFields) {
+    ({ kind, user, tags, reusable, ephemeral, hours, description, needsApproval } = fields);
+  }
+
   let problem = $state.raw<Problem | null>(null);
   let isBusy = $state(false);
   let tagInput = $state<TagInput>();
   let routeInput = $state<TagInput>();
 
-  const owner = $derived(kind === 'user' ? users.value?.find(({ name }) => name === user.trim()) : undefined);
+  const owner = $derived(kind === 'user' ? findUser(users.value ?? [], user.trim()) : undefined);
   const isNewUser = $derived(
     kind === 'user' && user.trim() !== '' && users.value !== undefined && !owner && may.write('users'),
   );
@@ -108,10 +128,11 @@
     isBusy = true;
     problem = null;
     try {
-      if (isNewUser) await changes.send({ path: '/api/v1/user', method: 'POST', json: { name: user.trim() } });
+      // Read before the first request: the form stays editable meanwhile.
+      const fields = keyFields;
       const json = {
         user: kind === 'user' ? (owner?.id ?? user.trim()) : '',
-        aclTags: kind === 'tags' ? tags : [],
+        aclTags: fields.tags,
         reusable,
         ephemeral,
         // The longest life of one's own key depends on a setting that only the server knows.
@@ -121,12 +142,14 @@
         ...(description.trim() ? { description: description.trim() } : {}),
         ...(waits ? { preauthorized: false } : {}),
       };
+      if (isNewUser) await changes.send({ path: '/api/v1/user', method: 'POST', json: { name: fields.user } });
       const { preAuthKey } = await changes.send<OnePreAuthKey>({
         path: '/api/v1/preauthkey',
         method: 'POST',
         json,
       });
-      made = preAuthKey;
+      last = { key: preAuthKey, fields };
+      arrived.value = [];
       void arrived.read();
     } catch (error) {
       problem = asProblem(error);
@@ -136,13 +159,24 @@
   }
 
   const arrived = resource(async () => {
-    if (!made) return [];
-    return (await client.get<NodePage>(`${NODES}?preAuthKey=${made.id}&sort=created&order=desc&limit=20`)).nodes;
+    if (!last) return [];
+    return (await client.get<NodePage>(`${NODES}?preAuthKey=${last.key.id}&sort=created&order=desc&limit=20`)).nodes;
   }, ['node', 'presence']);
 
   const FORWARD = `printf 'net.ipv4.ip_forward = 1\\nnet.ipv6.conf.all.forwarding = 1\\n' | sudo tee /etc/sysctl.d/99-tailscale.conf && sudo sysctl -p /etc/sysctl.d/99-tailscale.conf`;
   const isWaitingFirst = router.route.query.get('show') === 'waiting';
 </script>
+
+{#snippet facts(key: PreAuthKey)}
+  <p class="facts-of-key">
+    <strong>{t.add.keyFor(key.aclTags.join(', ') || (key.user?.name ?? ''))}</strong>
+    <span class="tag">{key.reusable ? t.keys.reusable : t.keys.once}</span>
+    {#if key.ephemeral}<span class="tag">{t.keys.ephemeral}</span>{/if}
+    <!-- eslint-disable-next-line @typescript-eslint/no-unnecessary-boolean-literal-compare -- older members omit it -->
+    {#if key.preauthorized === false}<span class="tag">{t.keys.needsApproval}</span>{/if}
+    <span class="soft">{t.keys.ends}: <Moment at={key.expiration} otherwise={t.common.never} /></span>
+  </p>
+{/snippet}
 
 <div class="page">
   {#if isWaitingFirst || !may.addMachines}<WaitingRoom isAlways />{/if}
@@ -271,7 +305,16 @@
 
       <section class="card result" aria-live="polite">
         <div class="inner">
+          {#if last && !made}
+            {@const { key, fields } = last}
+            <div class="aside">
+              {@render facts(key)}
+              <p>{t.add.setAside}</p>
+              <div><button type="button" onclick={() => restoreForm(fields)}>{t.add.backToKey}</button></div>
+            </div>
+          {/if}
           {#if made}
+            {@render facts(made)}
             {#if system === 'phone'}
               <p>{t.add.phoneServer}</p>
               <Command text={server} prominent />
@@ -377,6 +420,18 @@
     margin: 0;
     border: 0;
     border-top: 1px solid var(--line);
+  }
+
+  .facts-of-key {
+    overflow-wrap: anywhere;
+  }
+
+  .aside {
+    display: grid;
+    gap: 0.5rem;
+    padding: 0.6rem 0.8rem;
+    border-radius: 6px;
+    background: var(--warn-ground);
   }
 
   .arrived {

@@ -8,6 +8,8 @@
     UpgradeStatus,
   } from '../api/types';
   import { lang } from '../i18n/index.svelte';
+  import BackupSetup from '../parts/BackupSetup.svelte';
+  import ClusterMap from '../parts/ClusterMap.svelte';
   import Command from '../parts/Command.svelte';
   import Deed from '../parts/Deed.svelte';
   import Drills from '../parts/Drills.svelte';
@@ -24,6 +26,7 @@
   import { command } from '../text/commands';
   import { saveFile } from '../text/csv';
   import { bytes, milliseconds, span, throughput } from '../text/format';
+  import { memberState } from '../text/links';
   import { reasons } from '../text/verdict';
 
   const MEMBERS = '/api/v1/cluster/members';
@@ -44,16 +47,6 @@
     }
     return [...groups.values()];
   });
-
-  function stateOf(member: MemberInfo): { kind: 'good' | 'off' | 'warn' | 'bad'; text: string } {
-    if (member.state === 'unreachable') return { kind: 'bad', text: t.cluster.unreachable };
-    if (member.state === 'unknown') return { kind: 'off', text: t.cluster.unknown };
-    if (member.draining) return { kind: 'warn', text: t.cluster.draining };
-    if (member.state === 'leader') return { kind: 'good', text: t.cluster.leader };
-    if (member.role === 'learner') return { kind: 'good', text: t.cluster.learner };
-    if (member.role === 'none') return { kind: 'warn', text: t.cluster.notVoting };
-    return { kind: 'good', text: t.cluster.follower };
-  }
 
   let open = $state.raw<{ what: 'lead' | 'drain' | 'remove' | 'add' | 'finalize'; member?: MemberInfo } | null>(null);
   const close = () => (open = null);
@@ -147,6 +140,8 @@
       </section>
     {/if}
 
+    {#if status.members.length > 1}<ClusterMap {status} isLive={cluster.isLive} />{/if}
+
     <section class="card">
       <header>
         <h2>{t.cluster.members}</h2>
@@ -172,7 +167,7 @@
         </thead>
         <tbody>
           {#each status.members as member (member.id)}
-            {@const state = stateOf(member)}
+            {@const state = memberState(t, status, member, cluster.isLive)}
             {@const relay = status.relays?.[member.name]}
             {@const isUp = member.state === 'leader' || member.state === 'follower'}
             <tr>
@@ -199,7 +194,7 @@
                 {member.clockAheadMs === null ? '' : `${member.clockAheadMs > 0 ? '+' : ''}${member.clockAheadMs} ms`}
               </td>
               <td data-label={t.cluster.link} class="number">
-                {member.roundTripUs ? milliseconds(member.roundTripUs) : '–'}
+                {member.roundTripUs && cluster.isLive ? milliseconds(member.roundTripUs) : '–'}
                 {#if member.bitsPerSecond}<div class="soft">{throughput(member.bitsPerSecond)}</div>{/if}
               </td>
               <td data-label={t.cluster.sync} class="number">
@@ -244,9 +239,11 @@
           {#if isAdmin}<Deed isSmall onclick={download}>{t.cluster.download}</Deed>{/if}
         </header>
         <div class="inner">
-          {#if backups.length === 0}
+          {#if backups.length === 0 && (status.verdict === 'no_quorum' || !status.summary.isFresh)}
+            <p class="soft">{t.cluster.backupUnknown}</p>
+          {:else if backups.length === 0}
             <p class="warn">{t.cluster.backupNone}</p>
-            <Command text={'cluster:\n  backup_dir: /srv/backup'} title={t.cluster.backupNext} />
+            <BackupSetup />
           {/if}
           {#each backups as { id, name, backup } (id)}
             {#if backup}
@@ -258,11 +255,11 @@
                 </dd>
                 {#if backup.acting}
                   <dt>{t.cluster.backupAge}</dt>
-                  <dd><Moment at={backup.archivedAt} otherwise={t.common.never} /></dd>
+                  <dd><Moment at={backup.archivedAt} otherwise={t.cluster.notYet} /></dd>
                   <dt>{t.cluster.backupFull}</dt>
-                  <dd><Moment at={backup.fullAt} otherwise={t.common.never} /></dd>
+                  <dd><Moment at={backup.fullAt} otherwise={t.cluster.notYet} /></dd>
                   <dt>{t.cluster.backupTried}</dt>
-                  <dd><Moment at={backup.verifiedAt} otherwise={t.common.never} /></dd>
+                  <dd><Moment at={backup.verifiedAt} otherwise={t.cluster.notYet} /></dd>
                 {/if}
               </dl>
               {#each [backup.error, backup.trialError, backup.pruneError].filter(Boolean) as error (error)}<p

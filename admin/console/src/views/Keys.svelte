@@ -9,6 +9,7 @@
   import FormDialog from '../parts/FormDialog.svelte';
   import Loading from '../parts/Loading.svelte';
   import Moment from '../parts/Moment.svelte';
+  import OauthClients from '../parts/OauthClients.svelte';
   import Paged from '../parts/Paged.svelte';
   import State from '../parts/State.svelte';
   import { changes } from '../state/changes.svelte';
@@ -102,7 +103,6 @@
   function roleName(of: KeyRole): string {
     if (of === 'user') return t.keys.roleUser;
     if (of === 'personal') return t.keys.rolePersonal;
-    if (of === 'oauth_client') return t.keys.roleClient;
     const same = ROLE_OF_KEY[of];
     return same ? t.roles.names[same] : of;
   }
@@ -205,7 +205,9 @@
       {/if}
       <Loading of={api}>
         {#snippet children(all)}
-          {@const keys = newest(all).filter((key) => showsOld || !isPast(key.expiration))}
+          {@const keys = newest(all).filter(
+            (key) => key.role !== 'oauth_client' && (showsOld || !isPast(key.expiration)),
+          )}
           {#if keys.length === 0}
             <Empty title={t.keys.noApi} />
           {:else}
@@ -232,7 +234,6 @@
                         <td data-label={t.keys.role}>
                           {roleName(key.role)}
                           {#if key.user}<bdi class="tag short" title={key.user}>{key.user}</bdi>{/if}
-                          {#each key.scopes ?? [] as scope (scope)}<span class="tag">{scope}</span>{' '}{/each}
                         </td>
                         <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
                         <td data-label={t.keys.lastUsed} class="soft">
@@ -264,6 +265,8 @@
       </Loading>
     </section>
   {/if}
+
+  {#if may.read('oauth_keys')}<OauthClients {showsOld} />{/if}
 </div>
 
 {#if ending}

@@ -8,12 +8,14 @@
   import { cluster } from '../state/cluster.svelte';
   import { router } from '../state/router.svelte';
   import { client } from '../state/session.svelte';
+  import { mergeNames, type Names } from '../text/audit';
 
   const PAGE = 100;
   const t = $derived(lang.t);
   const search = $derived(router.route.query.get('search') ?? '');
   const object = $derived(router.route.query.get('object') ?? '');
   let records = $state.raw<AuditRecord[]>([]);
+  let names = $state.raw<Names>();
   let isAll = $state(false);
   let isRead = $state(false);
   let problem = $state.raw<Problem | null>(null);
@@ -22,15 +24,16 @@
   /** The newest rows, or those before the last one that is shown. */
   async function read(before = 0) {
     const number = ++reading;
-    const query = new URLSearchParams({ limit: String(PAGE) });
+    const query = new URLSearchParams({ limit: String(PAGE), names: 'true' });
     if (search) query.set('search', search);
     if (object) query.set('object', object);
     if (before) query.set('before', String(before));
     try {
-      const { rows } = await client.get<AuditPage>(`/api/v1/cluster/audit?${query}`);
+      const page = await client.get<AuditPage>(`/api/v1/cluster/audit?${query}`);
       if (number !== reading) return;
-      const found = rows.map(({ record }) => record).reverse();
+      const found = page.rows.map(({ record }) => record).reverse();
       records = before ? [...records, ...found] : found;
+      names = mergeNames(before ? names : {}, page.names);
       isAll = found.length < PAGE;
       isRead = true;
       problem = null;
@@ -67,7 +70,7 @@
       onchange={(event) => refine({ object: event.currentTarget.value })}
     >
       <option value="">{t.log.object}: {t.log.anything}</option>
-      {#each Object.entries(t.log.objects) as [name, label] (name)}<option value={name}>{label}</option>{/each}
+      {#each Object.entries(t.log.kinds) as [name, label] (name)}<option value={name}>{label}</option>{/each}
     </select>
     <input
       type="search"
@@ -81,7 +84,7 @@
   {#if problem}<ProblemText {problem} again={() => read()} />{/if}
   <section class="card">
     {#if records.length > 0}
-      <History {records} />
+      <History {records} {names} />
     {:else if isRead}
       <Empty title={t.log.nothing} />
     {:else}

@@ -1,9 +1,11 @@
 <script lang="ts">
   import type { AuditPage, NodeDetails, NodeDetailsReply, NodeReach } from '../api/types';
   import NodeActions from '../actions/NodeActions.svelte';
+  import NodeAddresses from '../actions/NodeAddresses.svelte';
   import NodeNote from '../actions/NodeNote.svelte';
   import RenameNode from '../actions/RenameNode.svelte';
   import { lang } from '../i18n/index.svelte';
+  import Badges from '../parts/Badges.svelte';
   import Copy from '../parts/Copy.svelte';
   import Deed from '../parts/Deed.svelte';
   import Empty from '../parts/Empty.svelte';
@@ -18,6 +20,7 @@
   import { resource } from '../state/resource.svelte';
   import { hashOf, router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
+  import { EXIT_ROUTES, routeBadges } from '../text/badges';
   import { command } from '../text/commands';
 
   const { id } = router.route;
@@ -37,12 +40,13 @@
     async () =>
       !may.read('cluster')
         ? null
-        : client.get<AuditPage>(`/api/v1/cluster/audit?object=node&id=${encodeURIComponent(id)}&limit=30`),
+        : client.get<AuditPage>(`/api/v1/cluster/audit?object=node&id=${encodeURIComponent(id)}&limit=30&names=true`),
     ['node'],
     id,
   );
   let isEditingNote = $state(false);
   let isRenaming = $state(false);
+  let isEditingAddresses = $state(false);
 
   const routes = (node: NodeDetails) => [...new Set([...node.offeredRoutes, ...node.approvedRoutes])].sort();
   const routeState = (node: NodeDetails, route: string) => {
@@ -53,8 +57,7 @@
   };
 
   function setRoute(node: NodeDetails, route: string, isWanted: boolean) {
-    const pair = ['0.0.0.0/0', '::/0'];
-    const touched = pair.includes(route) ? pair : [route];
+    const touched = EXIT_ROUTES.includes(route) ? EXIT_ROUTES : [route];
     const kept = node.approvedRoutes.filter((one) => !touched.includes(one));
     const after = isWanted ? [...kept, ...touched] : kept;
     const line = command('nodes', 'approve-routes', '--identifier', node.id, '--routes', after.join(','));
@@ -81,7 +84,10 @@
     <Loading of={found}>
       {#snippet children(node)}
         <header>
-          <h1><State kind={node.online ? 'good' : 'off'} /> <bdi>{node.name}</bdi></h1>
+          <h1>
+            <State kind={node.online ? 'good' : 'off'} /> <bdi>{node.name}</bdi>
+            <Badges of={routeBadges(t, node)} />
+          </h1>
           {#if may.changeNode(node)}<Deed onclick={() => (isRenaming = true)}>{t.common.rename}</Deed>{/if}
           {#if may.administerNode(node)}<Deed onclick={() => (isEditingNote = true)}>{t.machine.note}…</Deed>{/if}
           <NodeActions nodes={[node]} ondone={(isGone) => isGone && router.go('machines')} />
@@ -90,6 +96,8 @@
         {#if node.suspended}<p class="bad"><State kind="bad" text={t.machine.suspended} /></p>{/if}
         {#if node.unapproved}<p class="warn"><State kind="warn" text={t.machine.waits} /></p>{/if}
         {#if node.expired}<p class="bad"><State kind="bad" text={t.machine.expired} /></p>{/if}
+        {#if node.duplicated}<p class="bad"><State kind="bad" text={t.machine.duplicated} /></p>{/if}
+        {#if node.unresponsive}<p class="bad"><State kind="bad" text={t.machine.unresponsive} /></p>{/if}
         {#if node.warningTexts.length > 0}
           <section class="card">
             <div class="inner">
@@ -102,7 +110,12 @@
         <div class="columns">
           <section class="card">
             <div class="inner">
-              <h2>{t.machine.addresses}</h2>
+              <div class="row heading">
+                <h2>{t.machine.addresses}</h2>
+                {#if may.write('devices:core')}<Deed isSmall onclick={() => (isEditingAddresses = true)}>
+                    {t.actions.address}
+                  </Deed>{/if}
+              </div>
               <dl class="facts">
                 {#if node.domainName}<dt>{t.machine.dnsName}</dt>
                   <dd class="with">
@@ -242,12 +255,17 @@
             {#if log.value.rows.length === 0}
               <p class="inner soft">{t.machine.noHistory}</p>
             {:else}
-              <History records={log.value.rows.map(({ record }) => record).reverse()} about={{ object: 'node', id }} />
+              <History
+                records={log.value.rows.map(({ record }) => record).reverse()}
+                names={log.value.names}
+                about={{ object: 'node', id }}
+              />
             {/if}
           </section>
         {/if}
 
         {#if isEditingNote}<NodeNote {node} onclose={() => (isEditingNote = false)} />{/if}
+        {#if isEditingAddresses}<NodeAddresses {node} onclose={() => (isEditingAddresses = false)} />{/if}
         {#if isRenaming}<RenameNode {node} onclose={() => (isRenaming = false)} />{/if}
       {/snippet}
     </Loading>
@@ -265,6 +283,12 @@
     line-clamp: 3;
   }
 
+  @media (max-width: 700px) {
+    h1 {
+      flex-basis: 100%;
+    }
+  }
+
   .note {
     overflow-wrap: anywhere;
   }
@@ -274,6 +298,10 @@
     grid-template-columns: repeat(auto-fit, minmax(min(100%, 30rem), 1fr));
     gap: 1.1rem;
     align-items: start;
+  }
+
+  .heading {
+    justify-content: space-between;
   }
 
   .with {

@@ -2,6 +2,7 @@
   import { onMount, untrack } from 'svelte';
   import type { NodeCounts, NodePage, NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
+  import Badges from '../parts/Badges.svelte';
   import Empty from '../parts/Empty.svelte';
   import Moment from '../parts/Moment.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
@@ -12,6 +13,7 @@
   import { resource } from '../state/resource.svelte';
   import { hashOf, router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
+  import { problemBadge, routeBadges } from '../text/badges';
   import { saveFile, toCsv } from '../text/csv';
 
   const t = $derived(lang.t);
@@ -91,10 +93,27 @@
 
   function onclick(event: MouseEvent, index: number, node: NodeRow) {
     const target = event.target as HTMLElement;
-    if (target.closest('a, input, label')) return;
+    if (target.closest('a, button, input, label')) return;
     if (getSelection()?.toString()) return;
     list.active = index;
     open(node);
+  }
+
+  let grid = $state<HTMLElement>();
+  let menu = $state.raw<{ node: NodeRow; anchor: HTMLElement } | null>(null);
+  let isMenuOpen = $state(false);
+
+  function toggleMenu(index: number, node: NodeRow) {
+    const anchor = document.querySelector<HTMLElement>(`#machine-${index} .menu button`);
+    if (!anchor || (isMenuOpen && menu?.anchor === anchor)) return closeMenu();
+    list.active = index;
+    menu = { node, anchor };
+    isMenuOpen = true;
+  }
+
+  function closeMenu() {
+    isMenuOpen = false;
+    grid?.focus({ preventScroll: true });
   }
 
   function select(index: number, node: NodeRow, isRange: boolean) {
@@ -126,15 +145,22 @@
     const node = list.rows.at(list.active);
     if (step !== undefined && !event.ctrlKey && !event.metaKey) {
       event.preventDefault();
+      // From a row's menu button, which would stay behind.
+      grid?.focus({ preventScroll: true });
       list.active = Math.max(0, Math.min(total - 1, list.active + step));
       const [above, below] = [list.active * rowHeight, (list.active + 1) * rowHeight];
       if (above < top) scroller?.scrollTo({ top: above });
       else if (below > top + height - rowHeight) scroller?.scrollTo({ top: below - height + 2 * rowHeight });
+    } else if (node && (event.key === '.' || event.key === 'ContextMenu' || (event.key === 'F10' && event.shiftKey))) {
+      event.preventDefault();
+      toggleMenu(list.active, node);
+    } else if (event.target instanceof HTMLButtonElement && event.key !== 'Escape') {
+      // Space and Enter press the button.
     } else if (event.key === ' ' && node && may.changeSomeNodes) {
       event.preventDefault();
       if (event.shiftKey) list.selected.set(node.id, node);
       else list.toggle(node);
-    } else if (event.key === 'Enter' && node && !(event.target instanceof HTMLButtonElement)) {
+    } else if (event.key === 'Enter' && node) {
       open(node);
     } else if (event.key === 'Escape') {
       list.selected.clear();
@@ -171,15 +197,6 @@
     ];
     saveFile('machines.csv', toCsv([head, ...rows]), 'text/csv');
   }
-
-  function badge(node: NodeRow): { kind: 'warn' | 'bad'; text: string } | null {
-    if (node.suspended) return { kind: 'bad', text: t.machines.suspended };
-    if (node.unapproved) return { kind: 'warn', text: t.machines.unapproved };
-    if (node.expired) return { kind: 'bad', text: t.machines.expired };
-    if (node.offeredRoutes.some((route) => !node.approvedRoutes.includes(route)))
-      return { kind: 'warn', text: t.machines.routes };
-    return node.warnings > 0 ? { kind: 'warn', text: t.machines.warnings } : null;
-  }
 </script>
 
 <section class="machines">
@@ -196,7 +213,7 @@
       spellcheck="false"
       oninput={(event) => list.refine({ search: event.currentTarget.value })}
       onkeydown={(event) => {
-        if (event.key === 'ArrowDown') document.getElementById('machines-grid')?.focus();
+        if (event.key === 'ArrowDown') grid?.focus();
         if (event.key === 'Escape') list.refine({ search: '' });
       }}
     />
@@ -295,6 +312,7 @@
   >
     {#if total > 0}
       <table
+        bind:this={grid}
         id="machines-grid"
         role="grid"
         tabindex="0"
@@ -319,16 +337,16 @@
                 </button>
               </th>
             {/each}
+            <th class="menu"><span class="hidden">{t.common.actions}</span></th>
           </tr>
         </thead>
         <tbody>
           {#if from > 0}<tr class="space" aria-hidden="true">
-              <td colspan="7" style:height="{from * rowHeight}px"></td>
+              <td colspan="8" style:height="{from * rowHeight}px"></td>
             </tr>{/if}
           {#each shown as index (index)}
             {@const node = list.rows.at(index)}
             {#if node}
-              {@const mark = badge(node)}
               <tr
                 id="machine-{index}"
                 aria-rowindex={index + 2}
@@ -348,10 +366,12 @@
                     </label>{/if}
                 </td>
                 <td class="name">
-                  <State kind={node.online ? 'good' : 'off'} />
-                  <span class="hidden">{node.online ? t.machines.online : t.machines.offline}</span>
-                  <a href={hashOf('machines', node.id)} tabindex="-1" title={node.name}><bdi>{node.name}</bdi></a>
-                  {#if mark}<span class="mark {mark.kind}">{mark.text}</span>{/if}
+                  <div>
+                    <State kind={node.online ? 'good' : 'off'} />
+                    <span class="hidden">{node.online ? t.machines.online : t.machines.offline}</span>
+                    <a href={hashOf('machines', node.id)} tabindex="-1" title={node.name}><bdi>{node.name}</bdi></a>
+                    <span class="badges"><Badges of={[...problemBadge(t, node), ...routeBadges(t, node)]} /></span>
+                  </div>
                 </td>
                 <td class="owner">
                   {#if node.tags.length > 0}
@@ -370,13 +390,26 @@
                       <Moment at={node.lastSeen} otherwise={t.machines.neverSeen} />
                     </span>{/if}
                 </td>
+                <td class="menu">
+                  <button
+                    type="button"
+                    class="quiet"
+                    tabindex={index === Math.max(0, list.active) ? 0 : -1}
+                    aria-label={t.machines.menu(node.name)}
+                    aria-haspopup="menu"
+                    aria-expanded={isMenuOpen && menu?.node.id === node.id}
+                    onclick={() => toggleMenu(index, node)}
+                  >
+                    <span aria-hidden="true">•••</span>
+                  </button>
+                </td>
               </tr>
             {:else}
-              <tr class="coming" aria-hidden="true"><td colspan="7"></td></tr>
+              <tr class="coming" aria-hidden="true"><td colspan="8"></td></tr>
             {/if}
           {/each}
           {#if to < total}<tr class="space" aria-hidden="true">
-              <td colspan="7" style:height="{(total - to) * rowHeight}px"></td>
+              <td colspan="8" style:height="{(total - to) * rowHeight}px"></td>
             </tr>{/if}
         </tbody>
       </table>
@@ -395,6 +428,22 @@
     {/if}
   </div>
 </section>
+
+{#if menu}
+  {@const { node, anchor } = menu}
+  {#await import('../actions/NodeMenu.svelte') then { default: NodeMenu }}
+    {#key menu}
+      <NodeMenu
+        {node}
+        {anchor}
+        isOpen={isMenuOpen}
+        onclose={closeMenu}
+        onshow={() => open(node)}
+        ondelete={() => list.selected.delete(node.id)}
+      />
+    {/key}
+  {:catch}<p class="bad" role="alert">{t.problem.part}</p>{/await}
+{/if}
 
 <style>
   .machines {
@@ -541,18 +590,41 @@
   }
 
   th.name {
-    width: 30%;
+    width: 38%;
   }
 
+  .name div {
+    display: flex;
+    align-items: baseline;
+    gap: 0.3rem;
+  }
+
+  /* A long name gives way to the badges, but never disappears. */
   .name a {
+    flex: 1 1 4.5rem;
+    max-width: max-content;
+    flex-shrink: 0;
+    overflow: hidden;
+    text-overflow: ellipsis;
     text-decoration: none;
     color: var(--ink);
     font-weight: 600;
   }
 
-  .mark {
-    margin-inline-start: 0.5rem;
-    font-size: 0.88em;
+  .badges {
+    margin-inline-start: 0.2rem;
+    overflow: hidden;
+    text-overflow: ellipsis;
+  }
+
+  .menu {
+    width: 52px;
+  }
+
+  .menu button {
+    width: 36px;
+    color: var(--soft);
+    outline-offset: -2px;
   }
 
   .address {
@@ -613,7 +685,7 @@
     tbody tr[id],
     .coming {
       display: grid;
-      grid-template-columns: 40px minmax(0, 1fr) auto;
+      grid-template-columns: 40px minmax(0, 1fr) auto 44px;
       grid-template-rows: 31px 31px;
       height: 62px;
       border-bottom: 1px solid var(--line);
@@ -649,6 +721,23 @@
       margin-top: -5px;
     }
 
+    tbody tr[id] td.menu {
+      grid-area: 1 / 4 / 3;
+      width: auto;
+      padding: 0;
+    }
+
+    .menu button {
+      width: 100%;
+      height: 100%;
+    }
+
+    tbody tr[id] td.name {
+      padding-inline-end: 0;
+    }
+
+    td.system,
+    td.expires,
     td.seen {
       display: none !important;
     }

@@ -393,6 +393,7 @@
                 text={(allowed ? t.policy.allowed : t.policy.refused)(end(answer.source), end(answer.destination))}
               />
             </p>
+            {#if answer.through?.length}<p>{t.policy.through(answer.through.join(', '))}</p>{/if}
             {#if rules.length > 0}
               <p class="soft">{allowed ? t.policy.becauseRule : t.policy.nearest}</p>
               <ul class="rules">

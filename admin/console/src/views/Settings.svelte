@@ -2,16 +2,19 @@
   import type { AuditPage, AuditRecord, DnsConfiguration, Resolver, TailnetSettings } from '../api/types';
   import { asProblem, type Problem } from '../api/problem';
   import { lang } from '../i18n/index.svelte';
+  import DnsRecords from '../parts/DnsRecords.svelte';
   import Field from '../parts/Field.svelte';
   import Loading from '../parts/Loading.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
+  import Webhooks from '../parts/Webhooks.svelte';
   import { changes } from '../state/changes.svelte';
   import { clock } from '../state/clock.svelte';
   import { cluster } from '../state/cluster.svelte';
   import { resource } from '../state/resource.svelte';
   import { client, session } from '../state/session.svelte';
+  import { actor } from '../text/audit';
   import { curl } from '../text/commands';
-  import { actor, relative, valueText } from '../text/format';
+  import { relative, valueText } from '../text/format';
 
   const DNS = '/api/v2/tailnet/-/dns/configuration';
   const SETTINGS = '/api/v2/tailnet/-/settings';
@@ -42,10 +45,7 @@
     return { dns, settings };
   }, ['settings']);
   const log = resource(
-    async () =>
-      (await client.get<AuditPage>('/api/v1/cluster/audit?object=settings&limit=1000')).rows.map(
-        ({ record }) => record,
-      ),
+    () => client.get<AuditPage>('/api/v1/cluster/audit?object=settings&limit=1000&names=true'),
     ['settings'],
   );
 
@@ -148,8 +148,9 @@
       await put(before, after);
       base = { dns: await client.get<DnsConfiguration>(DNS), settings };
       form = formOf(base);
-      const server = session.info?.serverUrl || location.origin;
-      const lines = differences(before, after).map(({ method, path, json }) => curl(method, server + path, json));
+      const lines = differences(before, after).map(({ method, path, json }) =>
+        curl(method, session.serverUrl + path, json),
+      );
       changes.tell({ text: t.settings.saved, command: lines.join('\n'), undo: () => put(after, before) });
     } catch (error) {
       problem = asProblem(error);
@@ -161,7 +162,7 @@
   /** The latest change of each setting: who made it, and when. */
   const origins = $derived.by(() => {
     const latest = new Map<string, { value: string; record: AuditRecord }>();
-    for (const record of log.value ?? []) {
+    for (const { record } of log.value?.rows ?? []) {
       for (const { object, after, before } of record.changes) {
         if (object !== 'settings') continue;
         for (const field of Object.keys({ ...before, ...after })) {
@@ -177,7 +178,8 @@
     const { by, at } = record;
     const when = relative(t, Date.parse(at), clock.now);
     if (by === 'founder') return t.settings.originStart(when);
-    return memberNames.has(by) ? t.settings.originFile(by, when) : t.settings.originPerson(actor(record), when);
+    if (memberNames.has(by)) return t.settings.originFile(by, when);
+    return t.settings.originPerson(actor(record, log.value?.names).name, when);
   }
 </script>
 
@@ -242,6 +244,9 @@
       </form>
     {/if}
   </Loading>
+
+  <DnsRecords />
+  {#if session.may.write('cluster')}<Webhooks />{/if}
 
   {#if origins.length > 0}
     <section class="card">

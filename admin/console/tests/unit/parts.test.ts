@@ -30,7 +30,7 @@ test('the log names the person behind a key, if the record has one', () => {
     what: 'create user',
     changes: [],
   };
-  const log = (one: AuditRecord) => render(History, { props: { records: [one] } }).body;
-  expect(log({ ...record, user: 'alice' })).toContain('>api key abc (alice)<');
+  const log = (one: AuditRecord) => render(History, { props: { records: [one], names: {} } }).body;
+  expect(log({ ...record, user: 'alice' })).toMatch(/>alice<.*>api key abc</s);
   expect(log(record)).toContain('>api key abc<');
 });

@@ -22,7 +22,10 @@ test('the first view stays small', () => {
   const machines = readdirSync(ASSETS).filter((name) => name.startsWith('Machines-'));
   expect(machines, 'the list of machines comes with the frame').toEqual([]);
   const files = new Set(entries.flatMap((name) => (name.endsWith('.js') ? [...withImports(name)] : [name])));
-  const size = [...files].reduce((sum, name) => sum + statSync(`${ASSETS}/${basename(name)}`).size, page.length);
+  const sizeOf = (name: string) => statSync(`${ASSETS}/${basename(name)}`).size;
+  const languages = readdirSync(ASSETS).filter((name) => /^(en|zh)-/.test(name));
+  expect(languages, 'the first view fetches one of them').toHaveLength(2);
+  const size = [...files].reduce((sum, name) => sum + sizeOf(name), page.length + Math.max(...languages.map(sizeOf)));
   expect(size).toBeGreaterThan(100_000);
   expect(size).toBeLessThan(BUDGET);
 });

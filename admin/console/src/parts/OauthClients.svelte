@@ -1,0 +1,123 @@
+<script lang="ts">
+  import type { EmptyWithWarnings, TailscaleKey, TailscaleKeys } from '../api/types';
+  import OauthClientForm, { KEYS } from '../actions/OauthClientForm.svelte';
+  import { lang } from '../i18n/index.svelte';
+  import { changes } from '../state/changes.svelte';
+  import { resource } from '../state/resource.svelte';
+  import { client, session } from '../state/session.svelte';
+  import { command } from '../text/commands';
+  import Command from './Command.svelte';
+  import Creator from './Creator.svelte';
+  import Deed from './Deed.svelte';
+  import Empty from './Empty.svelte';
+  import FormDialog from './FormDialog.svelte';
+  import Loading from './Loading.svelte';
+  import Paged from './Paged.svelte';
+  import State from './State.svelte';
+
+  let { showsOld }: { showsOld: boolean } = $props();
+  const t = $derived(lang.t);
+  const may = $derived(session.may);
+  const found = resource(
+    async () => (await client.get<TailscaleKeys>(`${KEYS}?all=true`)).keys.filter((key) => key.keyType === 'client'),
+    ['api key', 'user'],
+  );
+  let form = $state.raw<{ edited?: TailscaleKey } | null>(null);
+  let created = $state.raw<TailscaleKey | null>(null);
+  let deleting = $state.raw<TailscaleKey | null>(null);
+
+  const name = (key: TailscaleKey) => key.description || key.id;
+  const mayChange = ({ scopes = [] }: TailscaleKey) => may.expireApiKey({ role: 'oauth_client', scopes }, undefined);
+  const deleteLine = (key: TailscaleKey) => command('oauth-clients', 'delete', `--id=${key.id}`);
+
+  async function remove(key: TailscaleKey) {
+    const { warnings = [] } = await changes.send<EmptyWithWarnings>({ path: `${KEYS}/${key.id}`, method: 'DELETE' });
+    if (created?.id === key.id) created = null;
+    changes.tell({ text: t.actions.deleted(name(key)), details: warnings, command: deleteLine(key) });
+  }
+</script>
+
+<section class="card">
+  <header>
+    <div>
+      <h2>{t.oauth.title}</h2>
+      <p class="soft">{t.oauth.hint}</p>
+    </div>
+    {#if may.write('oauth_keys')}<Deed onclick={() => (form = {})}>{t.oauth.add}</Deed>{/if}
+  </header>
+  {#if created}
+    <div class="inner" {@attach (secret) => secret.scrollIntoView({ block: 'nearest' })}>
+      <Command text={created.id} title={t.oauth.id} prominent />
+      <Command text={created.key ?? ''} title={t.oauth.secret} prominent />
+      {#if created.authKey}<Command text={created.authKey} title={t.oauth.authKey} prominent />{/if}
+      <div><button type="button" onclick={() => (created = null)}>{t.common.close}</button></div>
+    </div>
+  {/if}
+  <Loading of={found}>
+    {#snippet children(all)}
+      {@const keys = all.filter((key) => showsOld || !key.invalid).reverse()}
+      {#if keys.length === 0}
+        <Empty title={t.oauth.none} />
+      {:else}
+        <Paged rows={keys}>
+          {#snippet children(rows)}
+            <table class="list">
+              <thead>
+                <tr>
+                  <th>{t.common.name}</th><th>{t.oauth.scopes}</th><th>{t.add.ownerTags}</th><th>{t.keys.creator}</th>
+                  <th><span class="hidden">{t.common.actions}</span></th>
+                </tr>
+              </thead>
+              <tbody>
+                {#each rows as key (key.id)}
+                  <tr>
+                    <td>
+                      <span class="mono">{key.id}</span>
+                      {#if key.invalid}<State kind="off" text={t.keys.ended} />{/if}
+                      {#if key.description}<div class="soft"><bdi>{key.description}</bdi></div>{/if}
+                    </td>
+                    <td data-label={t.oauth.scopes}>
+                      {#each key.scopes ?? [] as scope (scope)}<span class="tag">{scope}</span>{' '}{/each}
+                    </td>
+                    <td data-label={key.tags ? t.add.ownerTags : undefined}>
+                      {#each key.tags ?? [] as tag (tag)}<bdi class="tag short">{tag}</bdi>{' '}{/each}
+                    </td>
+                    <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
+                    <td class="does">
+                      {#if mayChange(key)}
+                        {#if !key.invalid}
+                          <Deed isSmall label="{t.common.edit} {name(key)}" onclick={() => (form = { edited: key })}>
+                            {t.common.edit}
+                          </Deed>
+                        {/if}
+                        <Deed isSmall label="{t.common.delete} {name(key)}" onclick={() => (deleting = key)}>
+                          {t.common.delete}
+                        </Deed>
+                      {/if}
+                    </td>
+                  </tr>
+                {/each}
+              </tbody>
+            </table>
+          {/snippet}
+        </Paged>
+      {/if}
+    {/snippet}
+  </Loading>
+</section>
+
+{#if form}
+  <OauthClientForm edited={form.edited} onclose={() => (form = null)} oncreated={(key) => (created = key)} />
+{:else if deleting}
+  {@const key = deleting}
+  <FormDialog
+    title={t.actions.deleteTitle(name(key))}
+    submit={t.actions.deleteSubmit}
+    isDangerous
+    action={() => remove(key)}
+    onclose={() => (deleting = null)}
+    command={deleteLine(key)}
+  >
+    <p>{t.oauth.deleteText}</p>
+  </FormDialog>
+{/if}
