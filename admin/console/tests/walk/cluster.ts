@@ -1,6 +1,6 @@
 /** A lab cluster of the program `HSRAFT_BIN`, on ports that are free, with its mock login provider on request. */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -24,6 +24,7 @@ export class Lab {
   readonly #dir = mkdtempSync(join(tmpdir(), 'console-'));
   readonly #client = new ClusterClient();
   readonly #killed = new Set<string>();
+  readonly #cut = new Set<string>();
   #port = 0;
   #provider: ChildProcess | undefined;
 
@@ -72,7 +73,7 @@ export class Lab {
 
   /** Runs a line that the console shows. */
   async shell(line: string): Promise<string> {
-    const env = { ...process.env, PROGRAM, SOCKET: join(this.#dir, 'hs1', 'hsraft.sock') };
+    const env = { ...process.env, API_KEY: this.key, PROGRAM, SOCKET: join(this.#dir, 'hs1', 'hsraft.sock') };
     const script = `hsraft() { "$PROGRAM" --socket "$SOCKET" "$@"; }\n${line}`;
     return (await promisify(execFile)('sh', ['-ec', script], { env })).stdout;
   }
@@ -82,14 +83,24 @@ export class Lab {
     if (signal === 'SIGKILL') this.#killed.add(member);
   }
 
-  /** Starts the killed members and waits until the cluster is healthy; its leader. */
+  /** Cuts a member off from these others, or from all, for a minute at most. */
+  async cut(member: string, others: string[] = []): Promise<void> {
+    this.#cut.add(member);
+    await this.#drill(member, 'POST', '', { id: 'walk', forSecs: 60 });
+    await this.#drill(member, 'POST', '/walk/faults', { kind: 'cut', forMs: 60_000, members: others });
+  }
+
+  /** Starts the killed members, repairs what was cut, and waits until the cluster is healthy; its leader. */
   async heal(): Promise<string> {
+    await Promise.all([...this.#cut].map((member) => this.#drill(member, 'DELETE', '')));
+    this.#cut.clear();
     await Promise.all([...this.#killed].map((member) => this.#lab('start', member)));
     this.#killed.clear();
     return eventually(async () => {
       for (const name of this.names) await fetch(`${this.url(name)}/version`);
-      const { verdict, leader, reasons } = await this.api<TimedStatus>('/api/v1/cluster/status');
+      const { verdict, leader, reasons, links } = await this.api<TimedStatus>('/api/v1/cluster/status');
       if (verdict !== 'healthy' || !leader) throw new Error(`${verdict}: ${reasons.join('; ')}`);
+      if (links.some(({ state }) => state !== 'up')) throw new Error(JSON.stringify(links));
       return leader;
     });
   }
@@ -108,12 +119,27 @@ export class Lab {
     const issuer = `http://127.0.0.1:${port}/oidc`;
     await eventually(() => fetch(issuer));
     const oidc = JSON.stringify({ issuer, client_id: 'hsraft', client_secret: 'secret', console: roles });
+    await this.configure((text) => `${text}\noidc: ${oidc}\n`);
+  }
+
+  /** A path that is deleted with the lab. */
+  path(name: string): string {
+    return join(this.#dir, name);
+  }
+
+  /** Edits the configuration file of each member and restarts it. */
+  async configure(edit: (text: string) => string): Promise<void> {
     for (const name of this.names) {
-      appendFileSync(join(this.#dir, name, 'config.yaml'), `\noidc: ${oidc}\n`);
+      const file = join(this.#dir, name, 'config.yaml');
+      writeFileSync(file, edit(readFileSync(file, 'utf8')));
       await this.#lab('kill', name);
       this.#killed.add(name);
       await this.heal();
     }
+  }
+
+  async #drill(member: string, method: 'POST' | 'DELETE', path: string, json?: object): Promise<void> {
+    await this.#client.at(this.url(member), { path: `/api/v1/cluster/drill${path}`, method, json, patience: PATIENCE });
   }
 
   async #lab(...words: string[]): Promise<string> {

@@ -2,23 +2,36 @@
  * Every screen in a real browser: both languages, phone and desk, and members that die while somebody works.
  * Nothing here is timed; `tests/measure` has the times.
  */
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import type { ApiKeys, NodePage, OneApiKey, Policy, Role, Users } from '../../src/api/types';
+import type { Page } from 'playwright-core';
+import { beforeAll, describe, expect, test } from 'vitest';
+import type { Role, Users } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
 import { zh } from '../../src/i18n/zh';
-import { go, launch, LIVE, newTab, signIn } from './browser';
-import { eventually, Lab } from './cluster';
-
-const SCREENS = 'tests/walk/screens';
-const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-const ODD = `<img src=x onerror=alert(1)> مرحبا 🎉 ${'W'.repeat(164)}`;
-const DIALOG = 'dialog[open]';
-const SUBMIT = `${DIALOG} footer button:last-child`;
-const EDITOR = '.editor .cm-content';
+import { go, LIVE, signIn } from './browser';
+import { eventually } from './cluster';
+import {
+  apiKeys,
+  DIALOG,
+  EDITOR,
+  inspect,
+  lab,
+  machines,
+  newKey,
+  ODD,
+  open,
+  paste,
+  policyInForce,
+  press,
+  SCREENS,
+  see,
+  setPolicy,
+  submit,
+  SUBMIT,
+  submitAndUndo,
+  visit,
+  visitAs,
+} from './steps';
 
 const policy = (note: string, ports = '*') => `{
   // ${note}
@@ -27,14 +40,9 @@ const policy = (note: string, ports = '*') => `{
 }
 `;
 
-const lab = new Lab(3);
-let browser: Browser;
 let router = '';
-/** What the browser complained about during a test. */
-let complaints: string[] = [];
 
 beforeAll(async () => {
-  [browser] = await Promise.all([launch(), lab.up()]);
   await lab.api('/api/v1/user', { name: 'ann' });
   await lab.api('/api/v1/user', { name: 'w'.repeat(63), displayName: ODD });
   for (const name of ['laptop', 'web']) await lab.addMachine('ann', name);
@@ -44,109 +52,18 @@ beforeAll(async () => {
   await setPolicy(policy('first'));
 });
 
-afterEach(async ({ task }) => {
-  for (const context of browser.contexts()) {
-    const path = `${SCREENS}/failed-${task.name.replace(/\W+/g, '-').slice(0, 40)}.png`;
-    if (task.result?.state === 'fail') await context.pages()[0]?.screenshot({ path });
-    await context.close();
-  }
-  const found = complaints;
-  complaints = [];
-  await lab.heal();
-  expect(found).toEqual([]);
-});
-
-afterAll(() => Promise.all([browser?.close(), lab.down()]));
-
-const setPolicy = (text: string) => lab.api('/api/v1/policy', { policy: text }, 'PUT');
-const policyInForce = async () => (await lab.api<Policy>('/api/v1/policy?consistency=linearizable')).policy;
-const newKey = async (json: object) => (await lab.api<OneApiKey>('/api/v1/apikey', json)).apiKey;
-const apiKeys = async () => (await lab.api<ApiKeys>('/api/v1/apikey?consistency=linearizable')).apiKeys;
-const machines = async (search: string) =>
-  (await lab.api<NodePage>(`/api/v1/cluster/nodes?consistency=linearizable&search=${search}`)).nodes;
-const see = (page: Page, selector: string, hasText: string | RegExp = '') =>
-  page.locator(selector, { hasText }).first().waitFor();
-const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name, exact: true }).first().click();
 const ownMember = async (page: Page) => /hs\d/.exec(await page.locator(LIVE, { hasText: 'hs' }).innerText())![0];
-
-async function open(section: string, options: BrowserContextOptions = {}): Promise<Page> {
-  const page = await newTab(browser, options);
-  page.on('pageerror', (error) => complaints.push(error.message));
-  page.on('console', (message) => {
-    // Refusals, and members that died, are what some tests are about.
-    if (
-      message.type() === 'error' &&
-      !/status of (40[0139]|412|50[34])|net::ERR_|fetching the script/.test(message.text())
-    )
-      complaints.push(message.text());
-  });
-  await page.goto(`${lab.url()}/console/#/${section}`);
-  return page;
-}
-
-async function visit(section: string, key = lab.key): Promise<Page> {
-  const page = await open(section);
-  await signIn(page, key);
-  await see(page, LIVE);
-  return page;
-}
-
-/** Notices fade unless they are pointed at, so the button is pressed from within the page as soon as it is there. */
-async function submitAndUndo(page: Page, notice: string): Promise<void> {
-  const undone = page.waitForFunction((text) => {
-    const found = [...document.querySelectorAll('.notice')].find((one) => one.textContent.includes(text));
-    found?.querySelector('button')!.click();
-    return found !== undefined;
-  }, notice);
-  await Promise.all([undone, page.click(SUBMIT)]);
-  await see(page, '.notice', 'Undone');
-}
-
-async function submit(page: Page): Promise<void> {
-  await page.click(SUBMIT);
-  await page.locator(DIALOG).waitFor({ state: 'detached' });
-}
-
-async function paste(page: Page, text: string): Promise<void> {
-  await page.locator(EDITOR).focus();
-  await page.keyboard.press('Control+A');
-  await page.locator(EDITOR).evaluate((editor, pasted) => {
-    const clipboardData = new DataTransfer();
-    clipboardData.setData('text/plain', pasted);
-    editor.dispatchEvent(new ClipboardEvent('paste', { clipboardData, bubbles: true, cancelable: true }));
-  }, text);
-}
 
 async function beginUser(page: Page, name: string): Promise<void> {
   await press(page, 'New user');
   await page.fill(`${DIALOG} input >> nth=0`, name);
 }
 
-/** Takes a picture, and expects nothing serious from axe, no sideways scrolling and no markup from names. */
-async function inspect(page: Page, name: string): Promise<void> {
-  await page.screenshot({ path: `${SCREENS}/${name}.png`, caret: 'initial' });
-  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(AXE);
-  const faults = await page.evaluate(async () => {
-    const { axe } = window as unknown as { axe: typeof import('axe-core') };
-    const { violations } = await axe.run({ resultTypes: ['violations'], preload: false });
-    const serious = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical');
-    const wide = [...document.querySelectorAll('html, main, dialog, .card')].filter(
-      (one) => one.scrollWidth > one.clientWidth + 1,
-    );
-    return [
-      ...serious.map(({ id, nodes }) => `${id}: ${nodes[0]?.html.slice(0, 200)}`),
-      ...wide.map((one) => `${one.tagName} scrolls sideways`),
-      ...[...document.images].map((image) => `an image from ${image.src}`),
-    ];
-  });
-  expect.soft(faults, name).toEqual([]);
-}
-
 test.each([
   ['en-GB', 1280, 'light'],
-  ['en-GB', 375, 'dark'],
+  ['en-GB', 390, 'dark'],
   ['zh-CN', 1280, 'dark'],
-  ['zh-CN', 375, 'light'],
+  ['zh-CN', 390, 'light'],
 ] as const)('every screen, %s, %i pixels, %s', async (locale, width, colorScheme) => {
   const page = await open('machines', { locale, colorScheme, viewport: { width, height: width > 700 ? 900 : 1400 } });
   await see(page, 'input[name=key]');
@@ -396,7 +313,7 @@ describe('policy', () => {
     });
     await paste(page, policy('narrow', '443'));
     await press(page, 'Apply…');
-    await see(page, `${DIALOG} .bad`, 'lose');
+    await see(page, `${DIALOG} .bad`, 'Lost:');
     await inspect(page, 'policy-impact');
     await submit(page);
     await page.click('#tab-ask');
@@ -521,18 +438,10 @@ describe('roles', () => {
   const row = (page: Page, name: string) =>
     page.locator('tr', { has: page.locator(`strong:text-is("${name}"), strong bdi:text-is("${name}")`) });
 
-  /** A visit during which any refusal for lack of rights fails the test. */
-  async function visitAs(key: string, section: string, locale = 'en-GB'): Promise<Page> {
-    const page = await open(section, { locale });
-    page.on('response', (answer) => answer.status() === 403 && complaints.push(`403: ${answer.url()}`));
-    await signIn(page, key);
-    return page;
-  }
-
   beforeAll(async () => {
     await lab.api('/api/v1/user', { name: 'staging' });
     ids['staging'] = await lab.addMachine('staging', 'staging-1', ['10.9.0.0/24']);
-    await lab.knock('staging', 'stranger');
+    ids['stranger'] = await lab.knock('staging', 'stranger');
     await Promise.all(
       ROLES.map(async (role) => {
         await lab.api('/api/v1/user', { name: role });
@@ -578,9 +487,25 @@ describe('roles', () => {
       ]);
 
       if (t === en) {
+        const shared = (await texts(page, 'article > header button')).filter((text) => !text.startsWith('Note'));
+        await show(`machines?search=${machine}`, '#machine-0', machine);
+        await page.click('#machine-0 .menu button');
+        await see(page, '[role=menu]');
+        expect((await texts(page, '[role=menuitem]')).sort()).toEqual(
+          [
+            t.common.details,
+            t.actions.copyAddress,
+            ...(among('it-admin') ? [t.actions.address] : []),
+            ...shared,
+          ].sort(),
+        );
+
+        await show(`login/${ids['stranger']}`, 'main', among('it-admin') ? 'stranger' : t.login.notAllowed);
+
         await show('keys', readsAll ? 'td:has-text("hskey-api")' : '.empty');
         expect(await has(t.keys.newApi)).toBe(among('network-admin', 'it-admin'));
         expect(await has(`${t.keys.end} ${(await apiKeys())[0]!.prefix}`)).toBe(among());
+        expect(await has(t.oauth.add)).toBe(among('network-admin', 'it-admin'));
         expect(await page.locator('a[href="#/add"]').count()).toBe(role === 'auditor' ? 0 : 1);
 
         await show('add', readsAll ? 'td:has-text("stranger")' : 'form.card');
@@ -602,6 +527,7 @@ describe('roles', () => {
       await show('settings', 'textarea');
       expect(await page.isEnabled('textarea >> nth=0')).toBe(among('network-admin'));
       expect(await page.isEnabled('input[type=number]')).toBe(among());
+      expect([await has(t.records.add), await has(t.webhooks.add)]).toEqual([among('network-admin'), among()]);
       await show('cluster', 'dd', 'hs3');
       expect(await has(t.cluster.add)).toBe(among());
     }
