@@ -8,10 +8,14 @@
 #   machines.sh root hs1             print where this system sees its files, also those in /run, while it is up
 #   machines.sh reboot hs1           stop in order and start again
 #   machines.sh kill hs1             as if the power failed; `up` starts it again
+#   machines.sh destroy hs1          the same, and its disks are lost; `up` starts a new machine
 #   machines.sh down                 end all of them and forget their disks
 #
 # MACHINES names the folder they live in; MACHINES_NET the first three parts of their addresses, when several such
 # networks exist at a time. The first start downloads Debian (two minutes) into HSRAFT_CACHE.
+#
+# MACHINES_VOLUME=/var/lib/hsraft mounts an ext4 volume of its own there on each machine (needs loop devices), and
+# MACHINES_SHARED=/backup one folder that all machines have and that outlives each, as an NFS export does.
 #
 # Network namespaces that exist already (hsraft-10-77-0 for the bridge, hsraft-10-77-0-hs1, …) are used as they are, so a
 # caller can wire the machines differently; `down` removes them as well.
@@ -110,6 +114,18 @@ start() {
             for i in 1 2 3; do echo "$net.$i hs.example.com"; done
         } >"$disk/etc/hosts"
     fi
+    local launcher=() binds=()
+    if [ -n "${MACHINES_VOLUME:-}" ]; then
+        [ -e "$disk.volume" ] || { truncate -s 1G "$disk.volume" && mkfs.ext4 -q "$disk.volume"; }
+        mkdir -p "$disk$MACHINES_VOLUME"
+        # In a mount namespace of the machine's own, so that the mount ends with it.
+        # shellcheck disable=SC2016 # expanded by the inner shell
+        launcher=(unshare --mount sh -ec 'mount -o loop "$1" "$2"; shift 2; exec "$@"' sh "$disk.volume" "$disk$MACHINES_VOLUME")
+    fi
+    if [ -n "${MACHINES_SHARED:-}" ]; then
+        mkdir -p "$folder/shared"
+        binds=("--bind=$folder/shared:$MACHINES_SHARED")
+    fi
     plug_in "$1"
     new_control_groups "$1" >"$disk.groups"
     (
@@ -117,7 +133,7 @@ start() {
             mkdir -p "$group"
             echo "$BASHPID" >"$group/cgroup.procs"
         done <"$disk.groups"
-        exec setsid systemd-nspawn --quiet --boot --keep-unit --register=no --machine="$1" --directory="$disk" \
+        exec setsid "${launcher[@]}" systemd-nspawn "${binds[@]}" --quiet --boot --keep-unit --register=no --machine="$1" --directory="$disk" \
             --network-namespace-path="/run/netns/$(space "$1")" --resolv-conf=off --timezone=off --console=read-only \
             --link-journal=no
     ) </dev/null >>"$disk.console" 2>&1 &
@@ -161,6 +177,10 @@ reboot)
     start "$1"
     ;;
 kill) stop "$1" KILL ;;
+destroy)
+    stop "$1" KILL
+    rm -rf "${folder:?}/$1" "$folder/$1.volume"
+    ;;
 down)
     for pid in "$folder"/*.pid; do
         [ -e "$pid" ] || continue

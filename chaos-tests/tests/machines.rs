@@ -1,6 +1,7 @@
-//! Three bare machines with systemd and nothing but our package: the first hour, typed as the README has it.
+//! Three bare machines with systemd and nothing but our package: the first hour and the loss of all members, typed as
+//! the manual has them. Each data folder is a mounted ext4 volume.
 //!
-//! Runs where root, debootstrap, systemd-nspawn, ip and dpkg-deb are, and is skipped elsewhere. The pinned `tailscaled`
+//! Runs where root, debootstrap, systemd-nspawn, ip, dpkg-deb and loop devices are, and is skipped elsewhere. The pinned `tailscaled`
 //! logs in on one of the machines, whose network leads nowhere.
 
 use std::{
@@ -51,8 +52,10 @@ fn three_machines_serve_a_tailnet() {
             &format!("curl -fsS --resolve hs.example.com:443:{NET}.{} https://hs.example.com/health", &name[2..]),
         );
     }
-    machines.start_client("hs3");
-    machines.run("hs3", &format!("{up} --timeout=60s"));
+    machines.up(&["hs4"]);
+    machines.trust("hs4", &authority);
+    machines.start_client("hs4");
+    machines.run("hs4", &format!("{up} --timeout=60s"));
     println!("machines: a client is online after {:.1} s", began.elapsed().as_secs_f32());
     let nodes = machines.json("hs1", "hsraft nodes list -o json");
     assert_eq!(nodes[0]["online"], true, "{nodes}");
@@ -60,6 +63,12 @@ fn three_machines_serve_a_tailnet() {
     // A second init changes nothing, and says what is there.
     let refused = machines.output("hs1", "hsraft init https://other.example.com");
     assert!(!refused.status.success(), "a second init is refused");
+
+    for name in ["hs1", "hs2", "hs3"] {
+        machines.run(name, "install -d -m 750 -o hsraft -g hsraft /backup/hsraft");
+        machines.run(name, r"sed -i 's|^cluster:$|&\n  backup_dir: /backup/hsraft|' /etc/hsraft/config.yaml");
+    }
+    let recovery_key = machines.run("hs1", "hsraft recovery-key create --force");
 
     // An upgrade restarts nothing; members restart in turn, also when all are asked at the same moment.
     let output = machines.run("hs1", "dpkg -i hsraft.deb");
@@ -76,19 +85,39 @@ fn three_machines_serve_a_tailnet() {
     machines.script(&["reboot", "hs2"]);
     machines.run("hs2", "hsraft health");
 
-    // All members are lost, and a new machine has a backup and the package: it goes on with the same users and nodes.
+    // All members are lost; new machines have the package, the backups and the recovery key.
     let users = machines.json("hs1", "hsraft users list -o json");
-    machines.run("hs1", "hsraft snapshot save /root/last.hsfull && cp /var/lib/hsraft/sealing.key /root");
+    let restores = "hsraft snapshot verify --restore-dry-run --recovery-key-file key.txt";
+    machines.write("hs1", "/root/key.txt", &recovery_key);
+    machines.wait_until("hs1", restores);
     for name in ["hs1", "hs2", "hs3"] {
-        machines.script(&["kill", name]);
+        machines.script(&["destroy", name]);
     }
-    machines.up(&["hs1"]);
-    machines.run("hs1", "systemctl stop hsraft; rm -r /var/lib/hsraft/* /etc/hsraft/config.yaml");
+    machines.up(&["hs1", "hs2", "hs3"]);
+    for name in ["hs1", "hs2", "hs3"] {
+        machines.put(name, &package, "/root/hsraft.deb");
+        machines.run(name, "mountpoint /var/lib/hsraft && dpkg -i hsraft.deb");
+    }
+    for (file, text) in [("cert.pem", &authority.certificate), ("key.pem", &authority.key), ("key.txt", &recovery_key)]
+    {
+        machines.write("hs1", &format!("/root/{file}"), text);
+    }
+    let began = Instant::now();
     let restore =
-        "hsraft snapshot restore last.hsfull --data-dir /var/lib/hsraft --name hs1 --sealing-key-file sealing.key";
+        "hsraft snapshot restore /backup/hsraft --data-dir /var/lib/hsraft --name hs1 --recovery-key-file key.txt";
     assert!(machines.run("hs1", restore).contains("next: hsraft init https://hs.example.com"));
-    machines.run("hs1", "hsraft init https://hs.example.com --cert cert.pem --key key.pem");
+    let output = machines.run("hs1", "hsraft init https://hs.example.com --cert cert.pem --key key.pem 2>&1");
+    for name in ["hs2", "hs3"] {
+        machines.run(name, line(&output, "hsraft join"));
+    }
+    assert_eq!(voters()["members"].as_array().unwrap().iter().filter(is_voter).count(), 3);
     assert_eq!(machines.json("hs1", "hsraft users list -o json"), users);
+
+    // A new name reaches the client only through a map of the restored cluster.
+    machines.run("hs2", &format!("hsraft nodes rename restored --identifier {}", nodes[0]["id"]));
+    machines.wait_until("hs4", "tailscale status --json | grep -q '\"DNSName\": \"restored[.]'");
+    println!("machines: the client is back {:.1} s after the restore began", began.elapsed().as_secs_f32());
+    assert_eq!(machines.json("hs1", "hsraft nodes list -o json").as_array().unwrap().len(), 1);
 }
 
 /// The line of what was printed that is to be typed next.
@@ -106,8 +135,9 @@ impl Machines {
     /// None, and the test is skipped, where machines cannot be started.
     fn new() -> Option<Machines> {
         let is_root = Command::new("id").arg("-u").output().is_ok_and(|output| output.stdout == b"0\n");
-        let missing =
-            ["debootstrap", "systemd-nspawn", "ip", "dpkg-deb"].into_iter().find(|tool| on_path(tool).is_none());
+        let tools = ["debootstrap", "systemd-nspawn", "ip", "dpkg-deb", "mkfs.ext4"];
+        let missing = tools.into_iter().find(|tool| on_path(tool).is_none());
+        let missing = missing.or((!Path::new("/dev/loop-control").exists()).then_some("loop devices"));
         if let Some(missing) = (!is_root).then_some("root").or(missing) {
             skip("three_machines_serve_a_tailnet", &format!("machines with systemd need {missing}"));
             return None;
@@ -153,6 +183,11 @@ impl Machines {
         printed
     }
 
+    /// Repeats a command there until it succeeds.
+    fn wait_until(&self, name: &str, command: &str) {
+        self.run(name, &format!("until {command}; do [ $SECONDS -lt 180 ] || exit 1; sleep 0.5; done"));
+    }
+
     fn json(&self, name: &str, command: &str) -> Value {
         serde_json::from_str(&self.run(name, command)).unwrap()
     }
@@ -169,6 +204,7 @@ impl Machines {
     fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(repository().join("chaos-tests/machines.sh"));
         command.args(words).env("MACHINES", self.folder.path().join("disks")).env("MACHINES_NET", NET);
+        command.env("MACHINES_VOLUME", "/var/lib/hsraft").env("MACHINES_SHARED", "/backup");
         command
     }
 

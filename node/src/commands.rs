@@ -6,7 +6,7 @@ use cli::{
 };
 use raft::World;
 
-use crate::{backup, import_export, leave, restart, sealing_key};
+use crate::{backup, data, import_export, leave, restart, sealing_key};
 
 /// Runs every subcommand except those that start a member; returns the exit code.
 pub async fn run(cli: Cli, world: &World) -> i32 {
@@ -28,8 +28,9 @@ async fn carry_out(cli: Cli, output: &Output, world: &World) -> Result<i32, Prob
     let done = match cli.word {
         CliCommand::Snapshot(SnapshotCommand::Save { file }) => backup::save(&file, &ctx()?, world).await,
         CliCommand::Snapshot(command) if !matches!(command, SnapshotCommand::Agent(_)) => {
-            return backup::snapshot(command, output, world).await;
+            return backup::snapshot(command, global, output, world).await;
         }
+        CliCommand::Data(command) => data::run(command, global, output, world),
         CliCommand::Recover(args) => return backup::recover(args, global, output, world).await,
         CliCommand::Verify(args) if args.is_offline() => {
             backup::verify_data_dir(&args.data_dir.unwrap_or_default(), output, world).await

@@ -24,7 +24,7 @@ use headscale::repair::ConvertedDatabase;
 use node::config::from_headscale::{DATA, FOLDER, MigrationPlan, PolicySource, SOCKET};
 use raft::World;
 use serde::Serialize;
-use state_machine::codes;
+use state_machine::{codes, counted};
 use tokio::{
     process::{Child, Command},
     signal::unix::{SignalKind, signal},
@@ -165,10 +165,11 @@ impl ServiceState {
         if !rustix::process::geteuid().is_root() {
             return Err(Problem::of(&codes::FILE_UNREADABLE, "this needs access to keys and services; run it as root"));
         }
-        if raft::has_identity(&*world.disk, Path::new(DATA)) {
+        let contents = raft::data_dir::contents(&*world.disk, Path::new(DATA)).map_err(crate::data::problem)?;
+        if !contents.has_no_member() {
             let text = format!(
-                "{DATA} already contains a member; if it is not needed any more: systemctl stop hsraft, move {DATA} \
-                 away, and run this again"
+                "{DATA} already contains a member: {contents}; if it is not needed any more: systemctl stop hsraft, \
+                 hsraft data set-aside, and run this again"
             );
             return Err(Problem::of(&codes::START_FOREIGN, text));
         }
@@ -190,10 +191,10 @@ fn page(plan: &MigrationPlan, found: &ServiceState, repaired: &ConvertedDatabase
     let rows = &repaired.rows;
     let mut page = format!(
         "The Headscale of this machine becomes a cluster of one member, with {}, {}, {}, {}{}.\n",
-        counted(rows.users.len() as u64, "user"),
-        counted(rows.nodes.len() as u64, "node"),
-        counted(rows.pre_auth_keys.len() as u64, "pre-auth key"),
-        counted(rows.api_keys.len() as u64, "API key"),
+        counted(rows.users.len(), "user"),
+        counted(rows.nodes.len(), "node"),
+        counted(rows.pre_auth_keys.len(), "pre-auth key"),
+        counted(rows.api_keys.len(), "API key"),
         if repaired.policy.is_some() { " and the policy" } else { "" },
     );
     let mut part = |title: &str, lines: &[String]| {
@@ -218,10 +219,6 @@ fn page(plan: &MigrationPlan, found: &ServiceState, repaired: &ConvertedDatabase
     part("Settings without effect here:", &plan.left_out);
     part("Corrected in the database:", &repaired.repairs);
     page + "\nThe server is down for some seconds. Clients stay connected to each other and reconnect by themselves.\n"
-}
-
-fn counted(count: u64, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
 /// The result of the migration.
@@ -282,15 +279,14 @@ impl UndoStep {
     }
 }
 
-/// Empties the data folder as soon as its process has ended.
+/// Deletes the new member as soon as its process has ended.
 async fn forget_founding(world: &World) -> io::Result<()> {
     let until = Instant::now() + ENDED_WITHIN;
     let folder = Path::new(DATA);
     while files::exists(folder) {
-        match world.disk.lock(folder) {
-            Ok(_lock) => return files::empty(folder),
+        match raft::data_dir::discard_new_member(&*world.disk, folder) {
             Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < until => sleep(LOOKS).await,
-            Err(error) => return Err(error),
+            result => return result,
         }
     }
     Ok(())

@@ -21,7 +21,7 @@ use headscale::{
 use serde::Serialize;
 use serde_json::json;
 
-use state_machine::codes;
+use state_machine::{codes, counted};
 
 #[derive(Serialize)]
 struct ImportReport<'a> {
@@ -142,11 +142,11 @@ fn human(report: &ImportReport<'_>) -> String {
         text += &format!("corrected: {repair}\n");
     }
     text += &format!(
-        "{} users, {} nodes, {} pre-auth keys, {} API keys{} ",
-        report.users,
-        report.nodes,
-        report.pre_auth_keys,
-        report.api_keys,
+        "{}, {}, {}, {}{} ",
+        counted(report.users, "user"),
+        counted(report.nodes, "node"),
+        counted(report.pre_auth_keys, "pre-auth key"),
+        counted(report.api_keys, "API key"),
         if report.policy { " and the policy" } else { "" },
     );
     text + &match report.changed {
@@ -211,7 +211,12 @@ pub async fn export(args: ExportArgs, ctx: &CommandContext) -> Result<(), Proble
     });
     ctx.output.show_native(&report, || {
         let mut text: String = left.iter().map(|each| format!("note: {each}\n")).collect();
-        text += &format!("{} users and {} nodes are in {}\n", holdings.rows.users.len(), nodes, args.db.display());
+        text += &format!(
+            "{} and {} are in {}\n",
+            counted(holdings.rows.users.len(), "user"),
+            counted(nodes, "node"),
+            args.db.display()
+        );
         text + "the Noise key is not exported: use the key file this cluster was created with\n"
     })
 }

@@ -1,4 +1,5 @@
 //! Progress of a joining member, printed line by line for the person who runs `hsraft join`.
+use state_machine::counted;
 
 use std::time::Duration;
 
@@ -89,7 +90,7 @@ fn catch_up_line(seen: &raft::MemberHealth) -> String {
     };
     match seen.lag {
         0 => "learner: caught up; becomes a voter once it has kept up for a while and reaches all voters".to_owned(),
-        lag => format!("learner {percent} % ({lag} entries behind{pace})"),
+        lag => format!("learner {percent} % ({} behind{pace})", counted(lag, "entry")),
     }
 }
 

@@ -12,14 +12,12 @@ use api::{
 use cli::{
     GlobalOptions,
     cluster::{list, remove, set_draining, this_member},
-    context::{self, CommandContext},
+    context::CommandContext,
     program::LeaveArgs,
 };
 use raft::World;
 use state_machine::{MemberId, codes};
 
-/// Where members keep their data when the configuration names no folder.
-pub const FOLDER: &str = "/var/lib/hsraft";
 /// A removed process ends within this.
 const GONE_WITHIN: Duration = Duration::from_secs(10);
 /// A process that drains ends within fifteen seconds, whatever hangs.
@@ -61,15 +59,19 @@ pub async fn leave(
     }
     let Some(folder) = wiped else {
         return ctx.output.done(&format!(
-            "{name} was removed and its process exits (exit code 14); disable its service and delete its data folder"
+            "{name} was removed and its process exits (exit code 14); disable its service; before the machine joins again: hsraft data set-aside"
         ));
     };
     ctx.output.notice(&format!("{name} was removed; waiting for its process to exit"));
     let rest = wipe(&folder, world).await?;
-    let rest = match rest.is_empty() {
+    let mut rest = match rest.is_empty() {
         true => String::new(),
         false => format!("; files of others were left there: {}", rest.join(", ")),
     };
+    let aside = folder.join(raft::data_dir::SET_ASIDE);
+    if api::files::exists(&aside) {
+        rest += &format!("; {} still has earlier data with its keys", aside.display());
+    }
     ctx.output.done(&format!(
         "{name} was removed, and the data in {} is deleted{rest}; disable its service",
         folder.display()
@@ -98,20 +100,12 @@ pub(super) async fn folder_of(
     ctx: &CommandContext,
     world: &World,
 ) -> Result<PathBuf, Problem> {
-    let folder = match named {
-        Some(folder) => folder,
-        None => {
-            let (file, beside) = context::config(global.config.as_deref())?;
-            let configured =
-                file.get("cluster").and_then(|cluster| cluster.get("data_dir")?.as_str().map(str::to_owned));
-            configured.map_or_else(|| PathBuf::from(FOLDER), |configured| beside.join(configured))
-        }
-    };
+    let folder = crate::data::folder(named, global)?;
     let status: ClusterStatus = ctx.client.get("/api/v1/cluster/status").await?;
-    let owner = raft::wipe::owner(&*world.disk, &folder).map_err(|error| {
+    let owner = raft::member_dir_info(&*world.disk, &folder).map_err(|error| {
         Problem::of(error.code(), format!("cannot read {}: {error}; nothing was changed", folder.display()))
     })?;
-    match owner {
+    match owner.map(|owner| (owner.cluster_id, owner.member)) {
         Some((cluster, member)) if cluster == status.cluster_id && member == MemberId(mine.id) => Ok(folder),
         Some((cluster, member)) => Err(Problem::of(
             &codes::START_FOREIGN,
@@ -139,7 +133,7 @@ pub(super) async fn folder_of(
 async fn wipe(folder: &Path, world: &World) -> Result<Vec<String>, Problem> {
     let until = tokio::time::Instant::now() + ENDED_WITHIN;
     loop {
-        match raft::wipe::wipe(&*world.disk, folder) {
+        match raft::data_dir::wipe(&*world.disk, folder) {
             Ok(rest) => return Ok(rest),
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse && tokio::time::Instant::now() < until => {
                 tokio::time::sleep(LOOKS).await;
@@ -149,7 +143,7 @@ async fn wipe(folder: &Path, world: &World) -> Result<Vec<String>, Problem> {
                     &codes::FILE_UNWRITABLE,
                     format!(
                         "the member was removed, but the data in {} was not deleted: {error}; stop its process, then \
-                         delete the folder",
+                         delete the files in the folder",
                         folder.display()
                     ),
                 ));

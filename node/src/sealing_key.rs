@@ -49,9 +49,7 @@ pub fn unlock(
     }
     world.disk.write(&to, key.bytes()).map_err(unwritable)?;
     // Root unlocks a member that runs as somebody else.
-    let (config, beside) = context::config(global.config.as_deref()).unwrap_or_default();
-    let data = config.get("cluster").and_then(|cluster| cluster.get("data_dir")?.as_str());
-    let data = beside.join(data.unwrap_or(crate::leave::FOLDER));
+    let data = crate::data::folder(None, global).unwrap_or_else(|_| node::config::DATA_DIR.into());
     if api::files::exists(&data) {
         api::files::give_to_owner_of(&data, &to).map_err(unwritable)?;
     }

@@ -9,6 +9,10 @@ mod members;
 mod restart;
 #[path = "process/setup.rs"]
 mod setup;
+#[path = "../../chaos-tests/src/skip.rs"]
+mod skip;
+#[path = "process/volumes.rs"]
+mod volumes;
 
 use std::{
     fs,
@@ -265,6 +269,18 @@ async fn a_misspelled_restriction_fails_configtest() {
         assert_eq!(output.status.success(), succeeds, "{printed}");
         assert_eq!(printed.matches("did you mean oidc.allowed_groups?").count(), 1, "{printed}");
     }
+}
+
+#[tokio::test]
+async fn a_repeated_key_is_the_only_error_and_both_lines_are_named() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("c.yaml"), format!("{BASE}cluster:\n  backup_dir: /backup/hsraft\n")).unwrap();
+    let output =
+        Command::new(PROGRAM).args(["configtest", "-c", "c.yaml"]).current_dir(&folder).output().await.unwrap();
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(printed.contains("c.yaml:10: cluster is already set in line 5"), "{printed}");
+    assert!(!printed.contains("missing"), "{printed}");
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use world::Disk;
 
 /// The reserve's name in the member's folder.
-const RESERVE_FILE: &str = "reserve";
+pub const RESERVE_FILE: &str = "reserve";
 
 /// Limits for free disk space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,12 +19,17 @@ fn at(path: &str, source: &io::Error) -> String {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(
-        "storage integrity: {0}; this member does not start; keep the folder for analysis, remove the \
-             member from the cluster and join again with an empty folder"
+        "storage integrity: {0}; this member does not start; keep its data for analysis with hsraft data set-aside, \
+         then replace the member: hsraft join --replace"
     )]
     Integrity(String),
-    #[error("the folder belongs to another member or cluster: {0}; use another data_dir")]
+    #[error(
+        "the folder belongs to another member or cluster: {0}; use another data_dir, or first run: hsraft data \
+         set-aside"
+    )]
     OtherMember(String),
+    #[error("a restore, a recovery or hsraft data set-aside was interrupted in {0}; run the same command again")]
+    Interrupted(String),
     #[error("join token: {why}")]
     Token { why: String, code: &'static ErrorCode },
     #[error(
@@ -42,16 +47,16 @@ pub enum StartError {
     Clock(i64),
     #[error("admitted, but still catching up with the log; start again, it is safe")]
     CatchingUp,
-    #[error("this member was removed from the cluster; join again with an empty folder and a new token")]
+    #[error("this member was removed from the cluster; run hsraft data set-aside, then join with a new token")]
     Removed,
     /// CA generations: the other members', and the newest in this folder.
     #[error("{}", Fatal::Outdated { theirs: *.0, ours: *.1 })]
     Outdated(u64, u64),
     #[error(
         "no cluster is founded in this folder: {why}; run hsraft join, as before or with a new token; to found a new cluster \
-         here on purpose, remove {file} first"
+         here on purpose, first run: hsraft data set-aside --data-dir {folder}"
     )]
-    FoundingForbidden { why: &'static str, file: String },
+    FoundingForbidden { why: &'static str, folder: String },
     #[error("the sealing key is missing: expected in {file}, but {why}")]
     SealingKeyMissing { why: &'static str, file: String },
     #[error("there is no member in {0}; found a cluster or join one")]
@@ -95,6 +100,7 @@ impl StartError {
             StartError::Outdated(..) => (12, &codes::START_OUTDATED),
             StartError::VersionSkew(_) => (13, &codes::START_SKEW),
             StartError::OtherMember(_) => (14, &codes::START_FOREIGN),
+            StartError::Interrupted(_) => (14, &codes::START_INTERRUPTED),
             StartError::Removed => (14, &codes::START_REMOVED),
             StartError::FoundingForbidden { .. } => (14, &codes::START_NOT_FOR_FOUNDING),
             StartError::Clock(_) => (15, &codes::START_CLOCK),

@@ -21,7 +21,7 @@ pub const SEALING_KEY_FILE: &str = "sealing.key";
 /// The next sealing key during a rotation (keyring.rs).
 pub const SEALING_KEY_NEXT_FILE: &str = "sealing.key.next";
 pub const JOINING_KEY_FILE: &str = "joining.key";
-/// Left behind by a member that left its cluster (wipe.rs).
+/// Left behind by a member that left its cluster (data_dir/wipe.rs).
 pub const LEFT_FILE: &str = "left";
 
 /// The identity file.
@@ -152,7 +152,7 @@ impl MemberDir<'_> {
             (LEFT_FILE, "its member left its cluster"),
         ] {
             if self.read(file)?.is_some() {
-                return Err(StartError::FoundingForbidden { why, file: self.path(file).display().to_string() });
+                return Err(StartError::FoundingForbidden { why, folder: self.folder.display().to_string() });
             }
         }
         Ok(())

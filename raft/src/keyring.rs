@@ -81,6 +81,12 @@ impl KeyLocation {
         KeyLocation::new(&options.data_dir, options.sealing_key.as_deref())
     }
 
+    /// The same for a member that is written to another folder and then moved to this one.
+    pub fn for_folder(&self, folder: &Path) -> KeyLocation {
+        let is_in_folder = |path: &&Path| std::path::absolute(path).ok() == std::path::absolute(self.in_folder()).ok();
+        KeyLocation::new(folder, self.elsewhere.as_deref().filter(|path| !is_in_folder(path)))
+    }
+
     pub fn folder(&self) -> &Path {
         &self.folder
     }

@@ -19,7 +19,8 @@
 //! | `backup/` | backups: made, read, and restored |
 //! | `health.rs`, `quorum.rs`, `status.rs`, `engine.rs`, `metrics.rs` | health of all members, whether the cluster can commit, status of this member |
 //! | `fingerprints.rs`, `quarantine.rs`, `scrub.rs`, `disk_space.rs` | damaged State or disk, free disk space |
-//! | `upgrade.rs`, `restart.rs`, `wipe.rs` | rolling upgrades and restarts; a member that left |
+//! | `upgrade.rs`, `restart.rs` | rolling upgrades and restarts |
+//! | `data_dir.rs`, `data_dir/` | what a data folder holds; its files are set aside, replaced or deleted |
 //! | `timing_profile.rs`, `engine_clock.rs` | the timing that a network needs; how the engine follows it |
 //! | `drills.rs` | fault injection for drills |
 //! | `types.rs`, `runtime.rs`, `encode.rs`, `task_group.rs` | openraft's type table, seedable runtime, encoding, tasks that end together |
@@ -34,6 +35,7 @@ mod cluster;
 #[cfg(test)]
 mod conformance;
 mod core;
+pub mod data_dir;
 mod deadline;
 mod disk_space;
 pub mod drills;
@@ -78,7 +80,6 @@ pub mod timing_profile;
 mod token;
 mod types;
 mod upgrade;
-pub mod wipe;
 
 pub use certificates::CaInfo;
 pub use cluster::{Cluster, JoinTokenRequest};

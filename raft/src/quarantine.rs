@@ -48,8 +48,8 @@ impl QuarantineReport {
              Nothing in this folder was changed. Keep it for analysis; do not start it again, here or elsewhere: as long as\n\
              this file is here, hsraft refuses to.\n\
              A healthy majority goes on without it. To replace this member, on a healthy one:\n\
-             \n  hsraft token create --name {name}\n\nand here, with an empty data folder:\n\
-             \n  hsraft join HOST:PORT --token hsr1.… --replace {name}\n",
+             \n  hsraft token create --name {name}\n\nand here:\n\
+             \n  hsraft data set-aside --data-dir {0}\n  hsraft join HOST:PORT --token hsr1.… --replace {name}\n",
             folder.display(),
             world.clock.now_ms(),
             codes::START_INTEGRITY,

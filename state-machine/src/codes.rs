@@ -129,10 +129,10 @@ table! {
     START_WRONG_PIN 3011, "the server does not belong to the cluster in the token", "the address is wrong, or the connection is intercepted; nothing secret was sent", "check the address; make the token on the cluster you mean";
     START_UNREACHABLE 3012, "no member could be reached", "wrong address, closed port, or no majority", "open TCP between the members (cluster.peer_listen_addr); hsraft status on a member";
     START_SKEW 3013, "this program is too old for the cluster", "it does not support the cluster's feature level: the upgrade was finished", "run the newer program again; hsraft upgrade status on a member shows what they run";
-    START_FOREIGN 3014, "the data folder belongs to another member or cluster", "a copied folder, or cluster.data_dir names the wrong one", "point cluster.data_dir at this member's own folder, or at an empty one and join";
+    START_FOREIGN 3014, "the data folder belongs to another member or cluster", "a copied folder or the wrong volume, or cluster.data_dir names the wrong one", "hsraft data status shows what it holds; use this member's own folder, or run hsraft data set-aside and join";
     START_CLOCK 3015, "the clock is more than five seconds off", "certificates and expiry times depend on it", "set it (NTP) and start again";
     START_PLACE 3016, "a port, folder or file cannot be used", "another process uses it, or permissions or space are missing", "the message names it";
-    START_REMOVED 3017, "this member was removed from the cluster", "a removed member cannot return with its old id and certificate", "use an empty folder and join with a new token";
+    START_REMOVED 3017, "this member was removed from the cluster", "a removed member cannot return with its old id and certificate", "hsraft data set-aside, then join with a new token";
     START_OUTDATED 3022, "the cluster has another certificate authority than this folder", "the folder was restored from an old copy, or this member was removed while it was down", "hsraft members on another member; replace this one: hsraft join --replace";
     START_DISK 3018, "the data folder cannot be used", "permissions or space are missing, or another process uses it", "the message names folder and reason";
     START_TOKEN_MALFORMED 3019, "the join token cannot be read", "it is incomplete: a token begins with hsr1. and contains no spaces", "copy it once more, or make a new one: hsraft token create";
@@ -140,14 +140,15 @@ table! {
     START_CERTIFICATE 3032, "the certificate for clients cannot be used", "a file is missing, damaged, or the key is another's", "the message names it; tls_cert_path and tls_key_path in the configuration";
     START_NO_NOISE_KEY 3033, "the cluster's Noise key is missing", "the state is incomplete", "start again; hsraft status on another member";
     START_PROVIDER 3034, "the login provider cannot be reached", "oidc.only_start_if_oidc_is_available requires it at the start", "start the provider, or set oidc.only_start_if_oidc_is_available: false: registered nodes do not need it";
-    START_NOT_FOR_FOUNDING 3021, "no cluster is founded in this folder", "its join never succeeded, or its member was removed; founding would create a second cluster", "hsraft join, as before or with a new token; or empty the folder to found a cluster of its own";
+    START_NOT_FOR_FOUNDING 3021, "no cluster is founded in this folder", "its join never succeeded, or its member was removed; founding would create a second cluster", "hsraft join, as before or with a new token; to create a new cluster there, first: hsraft data set-aside";
     START_LOCKED 3023, "the member is locked", "its sealing key is stored outside its data folder (cluster.sealing_key_path), and the file there is not the cluster's key", "hsraft key unlock FILE on that machine, then start it; see the runbook certificates";
     START_ALREADY 3024, "this machine already has a member", "a machine is set up once; its member starts automatically", "hsraft status shows its state; add another machine with the output of: hsraft token create";
     START_SERVICE 3025, "the service did not start", "the message contains its last log line", "journalctl -u hsraft shows all of it; correct that, then the same command again";
     START_ADDRESS 3026, "the address for the other members is ambiguous", "the machine has several addresses", "say which: --advertise ADDRESS, or cluster.peer_advertise_addr in the configuration";
     START_ADDRESS_UNREACHABLE 3027, "the joining machine and the members cannot reach each other", "an advertised address is private or wrong, or a firewall blocks the peer port", "open the peer port (TCP 7443) in both directions, or use the address that the message names: --advertise ADDRESS";
+    START_INTERRUPTED 3028, "a restore, a recovery or hsraft data set-aside was interrupted", "its process ended while it moved files in the data folder; nothing is lost", "run the same command again";
     START_CATCHING_UP 3020, "the member was admitted, but is still catching up", "the state is large or the network slow", "start it again; it continues where it was";
-    START_INTEGRITY 3040, "the data folder lost or changed confirmed data", "disk damage, a deleted file, or a folder restored from an old copy", "keep it (quarantine.txt has the details) and replace the member: hsraft join --replace";
+    START_INTEGRITY 3040, "the data folder lost or changed confirmed data", "disk damage, a deleted file, or a folder restored from an old copy", "quarantine.txt has the details; replace the member: hsraft data set-aside, then hsraft join --replace";
     START_FATAL 3070, "Raft or the disk failed", "a write or sync failed; continuing could lose confirmed data", "check the disk; start again; report it if it happens again";
 
     START_UNFIT 3116, "this machine is too slow for a member", "its disk takes more than a second to sync, so elections might never finish, or its processor lacks needed instructions", "use a faster disk, or set cluster.timing_check: warn; measure again with: hsraft check perf";

@@ -17,6 +17,7 @@
 //! | `upgrade_losses.rs` | who loses access at the next feature level |
 //! | `deadlines.rs` | what happens without a request, and when |
 //! | `rows.rs`, `snapshot.rs`, `codec.rs` | storage formats, with versions |
+//! | `text.rs` | counts in messages |
 //! | `invariants.rs` | what must be true after every command |
 //! | `mutants.rs` | deliberate errors that the simulation must find; only in its own build |
 
@@ -40,6 +41,7 @@ mod snapshot;
 mod state;
 mod subset;
 mod tables;
+mod text;
 mod upgrade_losses;
 
 pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature};
@@ -48,4 +50,5 @@ pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeRepor
 pub use model::*;
 pub use outcome::{CommandResult, ObjectKind, Outcome, Refusal};
 pub use state::State;
+pub use text::counted;
 pub use upgrade_losses::UpgradeLoss;

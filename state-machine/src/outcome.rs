@@ -188,7 +188,7 @@ impl fmt::Display for Refusal {
             Refusal::Taken { what, name } => write!(f, "{what} {name:?} exists already"),
             Refusal::Invalid { what, why } => write!(f, "invalid {what}: {why}"),
             Refusal::UserHasNodes { nodes } => {
-                write!(f, "the user still has {nodes} node(s); delete or move them first")
+                write!(f, "the user still has {}; delete or move the nodes first", crate::counted(nodes, "node"))
             }
             Refusal::UserSuspended { name } => {
                 write!(f, "user {name} is suspended; an administrator can undo that: hsraft users restore {name}")

@@ -4,7 +4,7 @@
 use std::{
     fs,
     io::{self, Read, Seek, SeekFrom, Write},
-    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, chown},
+    os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, lchown},
     path::Path,
     time::{SystemTime, UNIX_EPOCH},
 };
@@ -96,19 +96,23 @@ pub fn create_dir_all(folder: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// Gives a file, or a folder and its files, to the owner of `like`; root creates them for a service.
+/// Gives a file, or a folder with everything in it, to the owner of `like`: root creates them for a service. Does
+/// nothing for other users, who cannot give files away and, on a volume that belongs to root, need not.
 pub fn give_to_owner_of(like: &Path, made: &Path) -> io::Result<()> {
-    let (wanted, has) = (fs::metadata(like)?, fs::metadata(made)?);
-    if (wanted.uid(), wanted.gid()) == (has.uid(), has.gid()) && !rustix::process::geteuid().is_root() {
+    if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
-    let give = |path: &Path| chown(path, Some(wanted.uid()), Some(wanted.gid()));
-    if has.is_dir() {
-        for entry in fs::read_dir(made)? {
-            give(&entry?.path())?;
+    give(&fs::metadata(like)?, made)
+}
+
+/// Follows no symbolic link: the owner of the folder could point one at a file of root.
+fn give(wanted: &fs::Metadata, path: &Path) -> io::Result<()> {
+    if fs::symlink_metadata(path)?.is_dir() {
+        for entry in fs::read_dir(path)? {
+            give(wanted, &entry?.path())?;
         }
     }
-    give(made)
+    lchown(path, Some(wanted.uid()), Some(wanted.gid()))
 }
 
 /// Whether there is anything under that name.
@@ -131,29 +135,12 @@ fn is_locked(file: &Path) -> bool {
     table.lines().any(|row| row.split_whitespace().any(|column| column.ends_with(&inode)))
 }
 
-/// Whether the folder exists and holds anything.
-pub fn holds_something(folder: &Path) -> bool {
-    fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some())
-}
-
 /// Removes a file; no error when there is none.
 pub fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
-}
-
-/// Removes everything in a folder and leaves the folder.
-pub fn empty(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        match entry.file_type()?.is_dir() {
-            true => fs::remove_dir_all(entry.path())?,
-            false => fs::remove_file(entry.path())?,
-        }
-    }
-    Ok(())
 }
 
 /// Removes a scratch folder with everything in it.

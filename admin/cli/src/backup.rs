@@ -32,8 +32,8 @@ pub enum SnapshotCommand {
         after_help = "Examples:\n  hsraft snapshot list /backup/hsraft\n  hsraft snapshot list s3://backups/hsraft"
     )]
     List {
-        /// A folder, or s3://bucket/prefix
-        target: String,
+        /// A folder, or s3://bucket/prefix [default: the configured one]
+        target: Option<String>,
     },
     /// Show what a full backup contains
     #[command(after_help = "Example:\n  hsraft snapshot inspect before-the-change.hsfull")]
@@ -46,8 +46,8 @@ pub enum SnapshotCommand {
     /// Read every file, replay the log and compare the states on the way; exits 41 on damage
     #[command(after_help = "Example:\n  hsraft snapshot verify /backup/hsraft --restore-dry-run")]
     Verify {
-        /// A file, a folder of backups, or s3://bucket/prefix
-        target: String,
+        /// A file, a folder of backups, or s3://bucket/prefix [default: the configured one]
+        target: Option<String>,
         /// Also restore a member from it into a temporary folder
         #[arg(long)]
         restore_dry_run: bool,
@@ -63,17 +63,17 @@ pub enum SnapshotCommand {
         #[arg(long, default_value = "24h,7d,4w", value_parser = parse_kept)]
         keep: Retention,
     },
-    /// Restore a backup as a new cluster of one member, in an empty data folder; then run: hsraft serve
+    /// Restore a backup as a new cluster of one member, in a data folder without a member; then run: hsraft serve
     #[command(
         after_help = "Example:\n  hsraft snapshot restore /backup/hsraft --data-dir /var/lib/hsraft --name hs1 \\\n    --recovery-key-file key.txt --at 2026-09-01T10:00:00Z"
     )]
     Restore {
-        /// A file, a folder of backups, or s3://bucket/prefix
-        target: String,
+        /// A file, a folder of backups, or s3://bucket/prefix [default: the configured one]
+        target: Option<String>,
         /// Restore the state at this time [default: the newest]
         #[arg(long, value_name = "TIME", value_parser = in_past)]
         at: Option<Timestamp>,
-        /// Data folder of the new member; it must be empty
+        /// Data folder of the new member
         #[arg(long)]
         data_dir: PathBuf,
         /// cluster.name of the new member
@@ -104,7 +104,7 @@ pub struct RecoverArgs {
     /// Make this member's data folder a new cluster of one member
     #[arg(long)]
     pub force_new_cluster: bool,
-    /// Data folder of the member; a copy is kept under another name
+    /// Data folder of the member; its old files are kept below set-aside/
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
     /// Sealing key of the member, if it is neither in the data folder nor at cluster.sealing_key_path

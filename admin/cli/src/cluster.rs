@@ -11,7 +11,7 @@ use api::{
 };
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
-use state_machine::{Timestamp, codes};
+use state_machine::{Timestamp, codes, counted};
 
 use super::{
     Format,
@@ -298,7 +298,9 @@ pub fn page(status: &ClusterStatus, now: Timestamp) -> String {
     let mut page = format!(
         "{verdict} · cluster {cluster_id} · {server_url}\n\
          leader {leader} · answered by {me} · log {last_log}, committed {committed}, applied {applied}\n\
-         {users} users · {nodes} nodes, {nodes_online} online\n\n"
+         {} · {}, {nodes_online} online\n\n",
+        counted(users, "user"),
+        counted(nodes, "node")
     );
     page += &table(&status.members, now).render();
     let summary = ClusterSummary { verdict: Some(status.verdict), advice: Vec::new(), ..status.summary.clone() };
@@ -392,7 +394,7 @@ fn footer(summary: &ClusterSummary, now: Timestamp) -> String {
         let advice: String = summary.advice.iter().map(|line| marked(line)).collect();
         return format!("quorum {quorum} of {voters} · lost\n{}{advice}", whose_view(summary));
     }
-    let spare = can_lose.map_or_else(String::new, |spare| format!(" · tolerates {spare} more failures"));
+    let spare = can_lose.map_or_else(String::new, |spare| format!(" · tolerates {}", counted(spare, "more failure")));
     let leader = leader.as_deref().unwrap_or("nobody");
     let backup = summary.backup_at.map_or_else(String::new, |at| format!(" · backup {}", backup_age(at, now)));
     let message = summary.advice.iter().chain(&summary.warnings);

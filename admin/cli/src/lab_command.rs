@@ -9,7 +9,7 @@ use api::{
 };
 use clap::{Args, Subcommand};
 
-use state_machine::codes;
+use state_machine::{codes, counted};
 
 use super::{Output, duration, table::Table};
 use crate::lab::{
@@ -204,8 +204,7 @@ async fn down(place: LabDirArgs, output: &Output) -> Result<i32, Problem> {
     }
     let message = match signalled.len() {
         0 => "no member was running".to_owned(),
-        1 => format!("1 member stopped; all data stays in {}", layout.dir.display()),
-        count => format!("{count} members stopped; all data stays in {}", layout.dir.display()),
+        count => format!("{} stopped; all data stays in {}", counted(count, "member"), layout.dir.display()),
     };
     output.done(&message)?;
     Ok(exit::OK)
@@ -245,13 +244,13 @@ fn welcome(report: &LabReport) -> String {
     let servers: Vec<String> =
         report.members.iter().map(|member| format!("  {:<4} {}", member.name, member.url)).collect();
     format!(
-        "\nYour cluster is running: {count} members on this machine.\n\nMembers:\n{servers}\n\nConsole, in a browser:\n  {console}\n\nAPI key to sign in there, valid for a \
+        "\nYour cluster is running: {count} on this machine.\n\nMembers:\n{servers}\n\nConsole, in a browser:\n  {console}\n\nAPI key to sign in there, valid for a \
          year:\n  {api_key}\n\nConnect a device (through a load balancer, so any member may fail):\n  {up}\n\nPre-auth key of user {user}, reusable, valid for a \
          year:\n  {key}\n\nUse the cluster:\n  {program} --socket {socket} nodes list\n  {program} lab status --dir \
          {dir}\n  {program} lab kill hs1 --dir {dir}      and later: lab start hs1\n\nData and logs:\n  \
          {dir}/hs1/data, {dir}/hs1/hsraft.log, and so on\n\nStop it (the data stays):\n  {program} lab down --dir \
          {dir}\n",
-        count = report.members.len(),
+        count = counted(report.members.len(), "member"),
         servers = servers.join("\n"),
         up = report.tailscale_up,
         user = report.user,

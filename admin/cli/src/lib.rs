@@ -18,6 +18,7 @@ mod debug;
 pub mod drill;
 pub mod duration;
 mod go_format;
+mod help_groups;
 pub mod init;
 pub mod join;
 mod lab;
@@ -47,7 +48,7 @@ use std::{
 };
 
 use api::problem::{Problem, exit};
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use state_machine::codes;
 
 pub use context::CommandContext;
@@ -223,6 +224,9 @@ pub enum CliCommand {
         after_help = "Examples:\n  hsraft verify --cluster\n  hsraft verify --deep\n  hsraft verify --deep --data-dir /var/lib/hsraft   # of a stopped member"
     )]
     Verify(verify::VerifyArgs),
+    /// Inspect the data folder of this machine, or set its data aside
+    #[command(subcommand)]
+    Data(program::DataCommand),
     /// Save, list, verify and restore backups
     #[command(subcommand, alias = "snapshots")]
     Snapshot(backup::SnapshotCommand),
@@ -302,7 +306,7 @@ pub struct ConfigtestArgs {}
 
 /// The whole grammar, also for completion and manual pages.
 pub fn command() -> clap::Command {
-    Cli::command()
+    help_groups::apply(Cli::command())
 }
 
 /// Parses a command line that starts with the program's name. `Err` is the exit code after help (0) or a usage error
@@ -311,7 +315,7 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, i32> {
     let words: Vec<OsString> = words.into_iter().collect();
     let is_headscale = called_as_headscale(words.first());
     let (words, hints) = old_syntax::accept_old_syntax(words);
-    match Cli::try_parse_from(words) {
+    match command().try_get_matches_from(words).and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => {
             let output = Output::default();
             hints.iter().for_each(|hint| output.notice(hint));

@@ -9,7 +9,7 @@ use api::{
 use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use state_machine::Timestamp;
+use state_machine::{Timestamp, counted};
 
 use super::{
     context::CommandContext,
@@ -385,7 +385,7 @@ fn show_warnings(warnings: &[String], output: &Output) {
     }
     warnings.iter().take(WARNINGS_MAX).for_each(|warning| output.notice(&api::terminal::clean_line(warning)));
     if let Some(more) = warnings.len().checked_sub(WARNINGS_MAX).filter(|more| *more > 0) {
-        output.notice(&format!("{more} more warnings: hsraft nodes list -o json | jq '.[] | .warnings'"));
+        output.notice(&format!("{}: hsraft nodes list -o json | jq '.[] | .warnings'", counted(more, "more warning")));
     }
 }
 

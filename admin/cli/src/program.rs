@@ -38,6 +38,25 @@ pub enum CheckKind {
     All,
 }
 
+/// What can be done with the data folder of this machine.
+#[derive(Debug, clap::Subcommand)]
+pub enum DataCommand {
+    /// Show which member a data folder holds; changes nothing
+    #[command(after_help = "Example:\n  hsraft data status -o json | jq .state")]
+    Status(DataArgs),
+    /// Move the files of a stopped member to set-aside/ in its data folder, so that the machine can join again
+    #[command(after_help = "Example:\n  hsraft data set-aside")]
+    SetAside(DataArgs),
+}
+
+/// `data status` and `data set-aside`.
+#[derive(Args, Clone, Debug)]
+pub struct DataArgs {
+    /// Data folder [default: cluster.data_dir]
+    #[arg(long, value_name = "FOLDER")]
+    pub data_dir: Option<PathBuf>,
+}
+
 /// `leave`.
 #[derive(Args, Debug)]
 pub struct LeaveArgs {
@@ -61,6 +80,9 @@ pub struct RestartArgs {
     /// Command that restarts the member, where systemd does not run it
     #[arg(long, value_name = "COMMAND")]
     pub command: Option<String>,
+    /// Do not restart: wait until the quorum holds without this member, drain it, print a line, and keep its turn for a minute
+    #[arg(long, conflicts_with = "command")]
+    pub prepare_stop: bool,
     /// How long to wait for the other members; after that it exits 20 and nothing was restarted
     #[arg(long, default_value = "15m", value_parser = duration::parse, value_name = "SPAN")]
     pub wait_for: Duration,

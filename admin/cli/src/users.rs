@@ -10,7 +10,7 @@ use api::{
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use state_machine::{Role, codes};
+use state_machine::{Role, codes, counted};
 
 use super::{
     context::CommandContext,
@@ -244,7 +244,7 @@ async fn one(ctx: &CommandContext, which: UserSelector, positional: Option<Strin
 fn suspension(reply: &SuspendedUser) -> String {
     let name = &reply.user.name;
     let mut text =
-        format!("User suspended; {} node(s) have no access. To undo: hsraft users restore {name}\n", reply.nodes);
+        format!("User suspended; {} lost access. To undo: hsraft users restore {name}\n", counted(reply.nodes, "node"));
     if !reply.program_keys.is_empty() {
         let mut table = Table::new(["Kind", "ID", "Prefix", "Description", "State"]);
         for key in &reply.program_keys {

@@ -8,7 +8,7 @@ use api::{
 };
 use clap::Args;
 use serde_json::{Value, json};
-use state_machine::codes;
+use state_machine::{codes, counted};
 
 use super::{
     Output,
@@ -72,7 +72,7 @@ async fn compare(ctx: &CommandContext) -> Result<i32, Problem> {
     if !wrong.is_empty() {
         ctx.output.notice(&format!(
             "{} has a different state than the majority and stops by itself (exit code 40); replace it: hsraft token \
-             create --name {}, then on an empty folder: hsraft join … --replace {}",
+             create --name {}, then on its machine: hsraft data set-aside, hsraft join … --replace {}",
             wrong.join(", "),
             wrong[0],
             wrong[0]
@@ -116,9 +116,9 @@ pub fn show(done: &ScrubReport, whose: &str, output: &Output) -> Result<(), Prob
     let facts: Value = serde_json::to_value(done).map_err(|error| Problem::of(&codes::INTERNAL, error.to_string()))?;
     output.show_native(&facts, || {
         let mut text = format!(
-            "{whose}: {} log entries, {} rows, {} bytes read in {}; all checksums are correct\nstate {} at log index {}{}\n",
-            done.entries,
-            done.rows,
+            "{whose}: {}, {}, {} bytes read in {}; all checksums are correct\nstate {} at log index {}{}\n",
+            counted(done.entries, "log entry"),
+            counted(done.rows, "row"),
             done.bytes,
             span(done.took_ms),
             done.state_hash.get(..16).unwrap_or(&done.state_hash),

@@ -12,7 +12,7 @@ use axum::{Extension, Json as Reply};
 use raft::certificate_chain::CertificateChain;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{AcmeChallengeKind, Command, ManagedCertificate, MemberState, State, Timestamp, codes};
+use state_machine::{AcmeChallengeKind, Command, ManagedCertificate, MemberState, State, Timestamp, codes, counted};
 
 use super::{members::find, view::RaftView};
 use crate::{
@@ -55,16 +55,16 @@ pub(crate) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         if let Some(shown) =
             contact.certificate.as_ref().filter(|own| is_late(own.not_before_ms, own.not_after_ms, now))
         {
-            let left = days(shown.not_after_ms, now);
+            let left = counted(days(shown.not_after_ms, now), "day");
             warnings.push(format!(
-                "the certificate that {name} uses between members expires in {left} days and was not renewed: see its log; hsraft cert renew {name}"
+                "the certificate that {name} uses between members expires in {left} and was not renewed: see its log; hsraft cert renew {name}"
             ));
         }
         let Some(shown) = &contact.client_certificate else { continue };
         if shown.source != "self-signed" && is_late(shown.not_before_ms, shown.not_after_ms, now) {
-            let left = days(shown.not_after_ms, now);
+            let left = counted(days(shown.not_after_ms, now), "day");
             warnings.push(format!(
-                "the certificate that {name} serves to clients expires in {left} days and was not renewed; hsraft \
+                "the certificate that {name} serves to clients expires in {left} and was not renewed; hsraft \
                  cert status"
             ));
         }
@@ -77,8 +77,11 @@ pub(crate) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     }
     for row in state.certificates().values().filter(|row| row.failures > 0) {
         warnings.push(format!(
-            "obtaining the certificate for {} failed {} times in a row: {}; next attempt at {}",
-            row.request.name, row.failures, row.error, row.retry_at
+            "obtaining the certificate for {} failed {} in a row: {}; next attempt at {}",
+            row.request.name,
+            counted(row.failures, "time"),
+            row.error,
+            row.retry_at
         ));
     }
     let waiting = state.members_to_move();

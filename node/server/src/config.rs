@@ -186,6 +186,10 @@ pub fn from_text_at(
         return Err(ConfigError::Problems { problems: vec![problem] });
     }
     let mut document = Document::read(text, file, env);
+    if document.is_unparsed {
+        // Every required key would be reported as missing.
+        return Err(ConfigError::Problems { problems: document.errors });
+    }
     folder.clone_into(&mut document.folder);
     let d = &mut document;
     let settings = settings::read(d, read);

@@ -7,7 +7,7 @@ use netmap::Atlas;
 use prometheus::Registry;
 use raft::Cluster;
 use serde::Serialize;
-use state_machine::{Timestamp, codes};
+use state_machine::{Timestamp, codes, counted};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use world::World;
@@ -316,12 +316,12 @@ impl MonitoringService {
                 "the certificate shown to other members has expired; restart this member: it creates a new one".into(),
             );
         }
-        let members = format!("member certificate valid for {} more days", left.as_secs() / 86_400);
+        let members = format!("member certificate valid for {}", counted(left.as_secs() / 86_400, "more day"));
         let Some(certificate) = &self.certificate else {
             return Ok(format!("plain HTTP, TLS is terminated elsewhere; {members}"));
         };
         let (facts, source) = (certificate.facts(), certificate.source());
-        let days = facts.not_after.since(now).as_secs() / 86_400;
+        let days = counted(facts.not_after.since(now).as_secs() / 86_400, "more day");
         match source {
             CertificateSource::Placeholder => {
                 let row = self.cluster.latest();
@@ -333,10 +333,8 @@ impl MonitoringService {
             _ if facts.not_after <= now => {
                 Err(format!("expired at {}; renew the files, or see: hsraft cert status", facts.not_after))
             }
-            _ if facts.is_late(now) => {
-                Ok(format!("ALARM: client certificate valid for only {days} more days; {members}"))
-            }
-            _ => Ok(format!("client certificate valid for {days} more days; {members}")),
+            _ if facts.is_late(now) => Ok(format!("ALARM: client certificate valid for only {days}; {members}")),
+            _ => Ok(format!("client certificate valid for {days}; {members}")),
         }
     }
 

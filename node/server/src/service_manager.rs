@@ -6,7 +6,7 @@
 use std::{ffi::OsString, fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use raft::{Cluster, RaftStatus, Role};
-use state_machine::State;
+use state_machine::{State, counted};
 use tokio::time::{sleep, timeout};
 use world::{Disk, Net};
 
@@ -113,12 +113,12 @@ fn processor_time(stat: &[u8]) -> Option<u64> {
 /// The status line of `systemctl status`.
 fn status_line(status: &RaftStatus, state: &State) -> String {
     let name = |id| state.member(id).map_or_else(|| format!("member {id}"), |member| member.name.clone());
-    let voters = status.voters.len();
+    let voters = counted(status.voters.len(), "voter");
     let votes = if status.voters.contains(&status.me) { "" } else { "; not a voter yet" };
     match (status.role, status.leader) {
-        (Role::Leader, _) => format!("leader; {voters} voters"),
-        (_, Some(leader)) => format!("follower of {}; {voters} voters{votes}", name(leader)),
-        (_, None) => format!("no leader: a majority of {voters} voters is needed; clients keep their maps"),
+        (Role::Leader, _) => format!("leader; {voters}"),
+        (_, Some(leader)) => format!("follower of {}; {voters}{votes}", name(leader)),
+        (_, None) => format!("no leader: a majority of {voters} is needed; clients keep their maps"),
     }
 }
 

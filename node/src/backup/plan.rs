@@ -14,7 +14,7 @@ use raft::{
 use serde_json::{Value, json};
 use state_machine::{Timestamp, codes};
 
-use super::{failed, open_repositories};
+use super::{Location, failed};
 
 /// How far the backups of the same cluster lead.
 pub struct BackupReach {
@@ -91,7 +91,7 @@ async fn look_at_backups(
     world: &World,
 ) -> Result<Option<BackupReach>, Problem> {
     let mut best: Option<BackupReach> = None;
-    for repository in open_repositories(target, world).await? {
+    for repository in Location::named(target, world)?.require_repositories(world).await? {
         match raft::backup::replay(&repository, None, ReplayStart::Newest).await {
             Ok(done) if done.head.cluster_id == cluster => {
                 let index = done.state.revision().0;

@@ -11,7 +11,7 @@ use raft::{
     timing_profile::{FAST_SYNC, LatencyStats, ROUND_TRIP_MAX, SYNC_MAX},
 };
 use serde::Serialize;
-use state_machine::Timestamp;
+use state_machine::{Timestamp, counted};
 
 /// The result of one check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -71,7 +71,11 @@ fn millis(span: Duration) -> String {
 /// The verdict of `hsraft status`.
 pub fn cluster(status: &ClusterStatus) -> CheckResult {
     let why = "writes need a majority of voters that reach each other and store entries";
-    let spare = status.summary.can_lose.map(|spare| format!(", tolerates {spare} more failures")).unwrap_or_default();
+    let spare = status
+        .summary
+        .can_lose
+        .map(|spare| format!(", tolerates {}", counted(spare, "more failure")))
+        .unwrap_or_default();
     let (verdict, what) = match status.verdict {
         ClusterVerdict::Healthy => (CheckVerdict::Ok, format!("healthy{spare}")),
         ClusterVerdict::Degraded => (CheckVerdict::Warn, format!("degraded{spare}")),
@@ -271,7 +275,7 @@ pub fn certs(
     let why = "clients and members reject expired certificates";
     let judged = |whose: String, ends: Timestamp, next: &str| {
         let days = ends.0.saturating_sub(now.0) / 86_400_000;
-        let what = format!("the certificate of {whose} expires in {days} days, at {ends}");
+        let what = format!("the certificate of {whose} expires in {}, at {ends}", counted(days, "day"));
         match () {
             () if ends <= now => {
                 line("certs", CheckVerdict::Fail, format!("the certificate of {whose} expired at {ends}"), why, next)

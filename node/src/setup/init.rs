@@ -40,13 +40,13 @@ pub async fn init(args: &InitArgs, global: &GlobalOptions, world: &World) -> Res
     let given = check(args, &config, world).await?;
     let folder = config.options.data_dir.clone();
     // What lay there before is nobody's to take back.
-    let was_untouched = raft::wipe::is_untouched(&*world.disk, &folder).unwrap_or(false);
+    let was_untouched = raft::data_dir::is_untouched(&*world.disk, &folder).unwrap_or(false);
     let founded = create_cluster(&place, &text, &config, given.as_ref(), world).await;
     if founded.is_err() {
         if let Some(service) = &place.service {
             service.stop().await;
         }
-        if was_untouched && let Err(error) = raft::wipe::discard_new_member(&*world.disk, &folder) {
+        if was_untouched && let Err(error) = raft::data_dir::discard_new_member(&*world.disk, &folder) {
             print_notice(&format!("hint: {} could not be emptied: {error}", folder.display()));
         }
         place.take_back(world);
@@ -107,6 +107,9 @@ fn choose_config(args: &InitArgs, place: &SetupTarget, world: &World) -> Result<
     let is_begun = raft::is_founding_pending(&*world.disk, &config.options.data_dir);
     // After a restore on a new machine there is a member, and no file that the service could read.
     let lacks_its_file = place.service.is_some() && place.text.is_none();
+    if resident.is_none() {
+        raft::data_dir::require_no_member(&*world.disk, &config.options.data_dir).map_err(|error| problem(&error))?;
+    }
     if let Some(resident) = resident.filter(|_| !is_begun && !lacks_its_file) {
         return Err(already(&resident, &config.options.data_dir, place.service.is_some()));
     }
@@ -124,7 +127,8 @@ fn already(resident: &MemberDirInfo, folder: &Path, is_service: bool) -> Problem
     let run = if is_service { "systemctl enable --now hsraft" } else { "hsraft serve" };
     let text = format!(
         "this machine has a member already: {} of cluster {}, in {}; if it does not run: {run}; to bring other machines in: \
-         hsraft token create; to give this one up: hsraft leave --wipe",
+         hsraft token create; to give this one up: hsraft leave --wipe, or, if its cluster is gone: hsraft data \
+         set-aside",
         resident.name,
         resident.cluster_id,
         folder.display()

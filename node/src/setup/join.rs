@@ -62,7 +62,9 @@ pub async fn join(
             address: args.advertise.clone().map(|it| (it, AddressSource::Configured)),
         });
     }
-    let before = resident(args.data_dir.as_deref().unwrap_or(Path::new(service::DATA)), &args.token, world)?;
+    let configured = place.text.as_ref().map(|text| place.parse(text, world)).transpose()?;
+    let folder = args.data_dir.clone().or(configured.map(|config| config.options.data_dir));
+    let before = resident(folder.as_deref().unwrap_or(Path::new(service::DATA)), &args.token, world)?;
     let text = match &place.text {
         Some(text) => text.clone(),
         None => config_from_cluster(args, &place, world).await?,
@@ -120,13 +122,16 @@ pub async fn join(
 /// Whose folder it is already. Somebody else's is left alone.
 fn resident(folder: &Path, token: &str, world: &World) -> Result<Option<raft::MemberDirInfo>, Problem> {
     let resident = raft::member_dir_info(&*world.disk, folder).map_err(|error| problem(&error))?;
+    if resident.is_none() {
+        raft::data_dir::require_no_member(&*world.disk, folder).map_err(|error| problem(&error))?;
+    }
     let (Some(resident), Some(wanted)) = (resident, raft::token_cluster_id(token)) else { return Ok(None) };
     if resident.cluster_id == wanted {
         return Ok(Some(resident));
     }
     let text = format!(
         "this machine is {} of cluster {} ({}), and the token is for cluster {wanted}; nothing was changed; to move it: hsraft \
-         leave --wipe, then join again",
+         leave --wipe, or, if that cluster is gone: hsraft data set-aside; then join again",
         resident.name,
         resident.cluster_id,
         folder.display()

@@ -16,8 +16,9 @@ use world::World;
 use crate::{
     backup::{
         BackupError, format,
-        restore::{RestoredMember, open_store, restore_member_with},
+        restore::{RestoredMember, open_store, replace_member},
     },
+    data_dir::{self, Replacement},
     encode::entry_from_row,
     error::StartError,
     identity::MemberDir,
@@ -57,6 +58,7 @@ pub async fn inspect_folder(
     world: &World,
 ) -> Result<SurvivingMember, BackupError> {
     let failed = |error| StartError::disk(folder, error);
+    data_dir::require_complete(&*world.disk, folder)?;
     let home = MemberDir { disk: &*world.disk, folder };
     let identity = home.identity()?.ok_or_else(|| StartError::NoMember(folder.display().to_string()))?;
     let keys = KeyLocation::new(folder, sealing_key);
@@ -115,20 +117,12 @@ impl SurvivingMember {
     }
 }
 
-/// Turns it into a new cluster of one member. The old folder is renamed; returns its new name.
-pub async fn recover(left: SurvivingMember, world: &World) -> Result<(RestoredMember, PathBuf), BackupError> {
-    let folder = left.folder.clone();
+/// Turns it into a new cluster of one member. The old files are set aside inside the folder.
+pub async fn recover(left: SurvivingMember, world: &World) -> Result<RestoredMember, BackupError> {
     let sealing = left.sealing?;
-    // Before the folder is renamed: an error here has changed nothing.
-    left.keys.put_elsewhere(&*world.disk, &sealing)?;
-    let mut aside = folder.clone().into_os_string();
-    aside.push(format!(".before-{}", world.clock.now_ms()));
-    let aside = PathBuf::from(aside);
-    world.disk.rename(&folder, &aside).map_err(|error| StartError::disk(&folder, error))?;
-    world::failpoint!("recover.aside.after");
+    let replacement = Replacement::begin(&left.folder, world)?;
     let term = left.term.max(left.last.1);
-    let settled = restore_member_with(&left.name, left.state, term, &sealing, &left.keys, world).await?;
-    Ok((settled, aside))
+    replace_member(replacement, &left.name, left.state, term, &sealing, &left.keys, world).await
 }
 
 /// The sealing key a folder has, or a file that holds one.

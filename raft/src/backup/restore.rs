@@ -3,7 +3,10 @@
 //! Users, nodes, keys, policy and the Noise key are kept, so clients find the server key they pinned. The cluster gets
 //! a new id, a new CA and a new member with an unused id. Surviving members of the old cluster cannot connect to it.
 
-use std::path::Path;
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 use state_machine::{
     ApplyContext, Command, ManagedCertificate, Member, MemberId, Revision, SealedSecret, State, Timestamp,
@@ -12,6 +15,7 @@ use world::World;
 
 use crate::{
     backup::BackupError,
+    data_dir::{self, Replacement},
     drills::DrillController,
     encode::{WireLogId, WireMembership, WireRaftNode, WireStoredMembership, WireVote, encode},
     error::StartError,
@@ -34,13 +38,15 @@ pub struct RestoredMember {
     pub revision: Revision,
     pub users: usize,
     pub nodes: usize,
+    /// Where the files are that the folder had before.
+    pub set_aside: Option<PathBuf>,
 }
 
 fn unusable(error: impl ToString) -> BackupError {
     BackupError::Unusable(error.to_string())
 }
 
-/// Restores a member named `name` into the empty folder. `term`: the last term of the old cluster.
+/// Restores a member named `name` into a folder that has none. `term`: the last term of the old cluster.
 pub async fn restore_folder(
     folder: &Path,
     name: &str,
@@ -49,11 +55,52 @@ pub async fn restore_folder(
     sealing: &SealingKey,
     world: &World,
 ) -> Result<RestoredMember, BackupError> {
-    restore_member_with(name, state, term, sealing, &KeyLocation::new(folder, None), world).await
+    // Also before the lock: a running member is named, and nothing is created in its folder.
+    data_dir::require_no_member(&*world.disk, folder)?;
+    let replacement = Replacement::begin(folder, world)?;
+    data_dir::require_no_member(&*world.disk, folder)?;
+    replace_member(replacement, name, state, term, sealing, &KeyLocation::new(folder, None), world).await
 }
 
-/// The same with a configured location of the sealing key.
-pub(super) async fn restore_member_with(
+/// What RocksDB needs beside the rows, which it writes twice: to its log and to its tables.
+const DATABASE_OVERHEAD: u64 = 16 << 20;
+
+/// Refuses a volume that has no room for this State; RocksDB's own error would not say how much is missing.
+fn require_space(folder: &Path, state: &State, world: &World) -> Result<(), StartError> {
+    let rows: u64 = state.rows().map(|(name, row)| (name.len() + row.len()) as u64).sum();
+    let needed = 2 * rows + DATABASE_OVERHEAD;
+    let Some(free) = world.disk.free_bytes(folder).ok().flatten().filter(|free| *free < needed) else { return Ok(()) };
+    let why = format!(
+        "{} MiB are free, and {} are needed; nothing was changed; free some space or enlarge the volume, then run the \
+         same command again",
+        free >> 20,
+        needed.div_ceil(1 << 20)
+    );
+    Err(StartError::disk(folder, io::Error::new(io::ErrorKind::StorageFull, why)))
+}
+
+/// Writes the new member beside whatever the folder has, and exchanges the two once it is complete.
+pub(super) async fn replace_member(
+    replacement: Replacement<'_>,
+    name: &str,
+    state: State,
+    term: u64,
+    sealing: &SealingKey,
+    keys: &KeyLocation,
+    world: &World,
+) -> Result<RestoredMember, BackupError> {
+    require_space(keys.folder(), &state, world)?;
+    keys.put_elsewhere(&*world.disk, sealing)?;
+    match write_member(name, state, term, sealing, &keys.for_folder(&replacement.staging()), world).await {
+        Ok(member) => Ok(RestoredMember { set_aside: replacement.commit()?, ..member }),
+        Err(error) => {
+            replacement.abort();
+            Err(error)
+        }
+    }
+}
+
+async fn write_member(
     name: &str,
     mut state: State,
     term: u64,
@@ -61,10 +108,6 @@ pub(super) async fn restore_member_with(
     keys: &KeyLocation,
     world: &World,
 ) -> Result<RestoredMember, BackupError> {
-    let folder = keys.folder();
-    if !world.disk.list(folder).map_err(|error| StartError::disk(folder, error))?.is_empty() {
-        return Err(BackupError::Start(StartError::OtherMember(format!("{} is not empty", folder.display()))));
-    }
     let index = state.revision().0 + 1;
     let me = MemberId(index);
     let (identity, authority_key) = first_identity(me, name, world).map_err(unusable)?;
@@ -90,6 +133,7 @@ pub(super) async fn restore_member_with(
         revision: state.revision(),
         users: state.users().len(),
         nodes: state.nodes().len(),
+        set_aside: None,
     };
     write_member_dir(&identity, &state, term + 1, sealing, keys, world).await?;
     Ok(settled)
@@ -134,6 +178,16 @@ async fn write_member_dir(
     let failed = |error| StartError::disk(folder, error);
     world.disk.create_dir_all(folder).map_err(failed)?;
     let (store, _) = open_store(folder, world)?;
+    let written = write_rows(&store, identity, state, term).await;
+    // Also after an error: the folder is deleted then.
+    store.close().await;
+    written.map_err(failed)?;
+    world::failpoint!("restore.identity.before");
+    keys.put(&*world.disk, sealing)?;
+    Ok(MemberDir { disk: &*world.disk, folder }.put_identity(identity)?)
+}
+
+async fn write_rows(store: &Store, identity: &Identity, state: &State, term: u64) -> io::Result<()> {
     let me = identity.member;
     let at = WireLogId { term, member: me, index: state.revision().0 };
     let raft_nodes = [(me, WireRaftNode::default())].into();
@@ -144,17 +198,10 @@ async fn write_member_dir(
     changes.push(RowChange::Put(Table::Meta, key::PURGED.into(), encode(&at)));
     changes.push(RowChange::Put(Table::Meta, key::MEMBERSHIP.into(), encode(&seating)));
     world::failpoint!("restore.rows.before");
-    store.write_durably(changes).await.map_err(failed)?;
+    store.write_durably(changes).await?;
     world::failpoint!("restore.rows.after");
     let ballot = WireVote { term, member: me, committed: true };
     let change = RowChange::Put(Table::Meta, key::VOTE.into(), encode(&ballot));
-    store.write_vote(ballot.into(), change).await.map_err(failed)?;
-    store.write_marker(&DatabaseOwner { cluster_id: identity.cluster_id.clone(), member: me }).await.map_err(failed)?;
-
-    world::failpoint!("restore.identity.before");
-    let home = MemberDir { disk: &*world.disk, folder };
-    keys.put(&*world.disk, sealing)?;
-    home.put_identity(identity)?;
-    store.close().await;
-    Ok(())
+    store.write_vote(ballot.into(), change).await?;
+    store.write_marker(&DatabaseOwner { cluster_id: identity.cluster_id.clone(), member: me }).await
 }

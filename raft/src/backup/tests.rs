@@ -137,8 +137,12 @@ async fn surviving_member_becomes_a_new_cluster() {
     let left = inspect_folder(&data, None, &world).await.unwrap();
     assert_eq!((left.state.revision().0, left.voters.len(), left.quorum()), (revision, 1, 1));
     assert!(left.who_answers(&world).await.is_empty());
-    let (settled, aside) = recover(left, &world).await.unwrap();
-    assert!(!world.disk.list(&aside).unwrap().is_empty(), "the old folder is kept");
+    let old_cluster = left.cluster_id.clone();
+    let settled = recover(left, &world).await.unwrap();
+    let aside = settled.set_aside.as_ref().unwrap();
+    let old = inspect_folder(aside, None, &world).await.unwrap();
+    assert!(aside.starts_with(&data), "the folder may be a mount point");
+    assert_eq!((old.cluster_id, old.state.revision().0), (old_cluster, revision));
     let again = member(&data, None, StartMode::Continue).await;
     write(&again, "bob").await;
     assert!(again.latest().user_by_name("alice").is_some());

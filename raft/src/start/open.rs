@@ -5,7 +5,7 @@ use state_machine::{Member, MemberId, State};
 use world::World;
 
 use crate::{
-    disk_space,
+    data_dir, disk_space,
     drills::DrillController,
     encode::Blob,
     error::StartError,
@@ -55,6 +55,7 @@ pub async fn open_member_dir(
         return Ok(OpenedMember { store, recovered, identity, sealing, is_new: false });
     }
 
+    data_dir::require_no_member(&**disk, &options.data_dir)?;
     let (identity, sealing, successor) = create_identity(options, world, own_row, &files, &keys).await?;
     world::failpoint!("start.marker.before");
     // Database first: an identity without its database is refused from then on.
@@ -84,6 +85,7 @@ fn open_store(
     let (disk, folder) = (&world.disk, files.folder);
     disk.create_dir_all(folder).map_err(|error| StartError::disk(folder, error))?;
     let lock = disk.lock(folder).map_err(|error| StartError::disk(folder, error))?;
+    data_dir::require_complete(&**disk, folder)?;
     QuarantineReport::new(options, world).check()?;
     disk_space::free_reserve_if_low(&**disk, folder, options.space);
     let identity = files.identity()?;

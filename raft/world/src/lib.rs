@@ -162,7 +162,12 @@ pub trait Disk: Send + Sync {
     }
     /// Removes the file; no error when there is none.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// Renames a folder within its parent.
+    /// Removes a folder with everything in it; no error when there is none.
+    fn remove_folder(&self, folder: &Path) -> io::Result<()> {
+        let _ = folder;
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Moves a file or folder within its file system; durable when it returns.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let _ = (from, to);
         Err(io::ErrorKind::Unsupported.into())

@@ -371,13 +371,18 @@ impl Disk for RealDisk {
         }
     }
 
+    fn remove_folder(&self, folder: &Path) -> io::Result<()> {
+        match fs::remove_dir_all(folder) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(explain(error, folder, Access::Write)),
+            _ => Ok(()),
+        }
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         crate::failpoint!("disk.folder_rename.before", Err);
         fs::rename(from, to).map_err(|error| explain(error, to, Access::Write))?;
-        match to.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-            Some(folder) => fs::File::open(folder)?.sync_all(),
-            None => Ok(()),
-        }
+        let mut folders = [to, from].into_iter().filter_map(Path::parent).filter(|it| !it.as_os_str().is_empty());
+        folders.try_for_each(|folder| fs::File::open(folder)?.sync_all())
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {

@@ -2,7 +2,7 @@
 
 use api::cluster::{ClusterStatus, ClusterVerdict as Health, DrillStatus};
 use serde::{Deserialize, Serialize};
-use state_machine::Timestamp;
+use state_machine::{Timestamp, counted};
 
 /// How a drill ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,7 +135,7 @@ pub fn preflight(before: &PreflightInput<'_>) -> Vec<Condition> {
     add("healthy", reasons, "all members are healthy");
     let spare = status.summary.can_lose;
     let thin = spare.is_none_or(|spare| spare < 1).then(|| "one more failure would stop the cluster".to_owned());
-    add("failure tolerance", thin, &format!("{} more members can fail", spare.unwrap_or_default()));
+    add("failure tolerance", thin, &format!("{} can fail", counted(spare.unwrap_or_default(), "more member")));
 
     let silent: Vec<&str> = names(&before.looks, |look| look.is_none());
     add("reachable", describe("does not reply at its client_url", &silent), "every member replies at its client_url");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use resilience::{Figure, GoalResult};
 use serde::{Deserialize, Serialize};
+use state_machine::counted;
 
 use super::{
     criteria::{Condition, Verdict},
@@ -185,7 +186,10 @@ pub fn findings(measured: &Measures, aborted: Option<&str>, floor: bool) -> Vec<
     };
     let Rpo { missing, stale_reads, .. } = measured.rpo;
     if !measured.rpo.kept() {
-        add("critical", format!("{missing} acknowledged writes are missing: keep all data folders and report it"));
+        add(
+            "critical",
+            format!("{} missing: keep all data folders and report it", counted(missing, "acknowledged write")),
+        );
     }
     if stale_reads > 0 {
         add("critical", format!("{stale_reads} linearizable reads returned stale data"));
@@ -312,8 +316,11 @@ pub fn sections(report: &Report) -> Vec<Section> {
     };
     let measured = &report.measured;
     let Rpo { ambiguous, ambiguous_applied, .. } = measured.rpo;
-    let remark =
-        format!("{ambiguous} writes got no reply; {ambiguous_applied} of them were applied. {}", states(report));
+    let remark = format!(
+        "{} got no reply; {ambiguous_applied} of them applied. {}",
+        counted(ambiguous, "write"),
+        states(report)
+    );
     let goals = goal_rows(report).into_iter().map(Vec::from).collect();
     add("Goals", &["What", "Goal", "Measured", ""], goals, remark);
     let finding = |one: &Finding| vec![one.id.clone(), one.severity.clone(), one.text.clone()];

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use api::{client::Client, cluster::DrillStatus, problem::Problem};
 use resilience::{Figure, Load, Operation, OperationKind, OperationLog, Through, WriteAudit, percentile};
 use serde_json::json;
+use state_machine::counted;
 use tokio::time::Instant;
 
 use super::{
@@ -291,7 +292,8 @@ impl Run<'_> {
             // One client in a hundred may have disconnected for other reasons.
             if self.clients(Some(target)).await * 100 >= before * 99 {
                 let took = (self.log.now() - since) / 1000;
-                self.watch.note("clients", format!("{before} clients reconnected elsewhere after {took} ms"));
+                self.watch
+                    .note("clients", format!("{} reconnected elsewhere after {took} ms", counted(before, "client")));
                 self.value("clients_back", "ms", took);
                 break;
             }

@@ -101,7 +101,7 @@ impl<'a> LabStartup<'a> {
                 continue;
             }
             let others = self.memory.members.iter().filter(|known| known.joined).count() > 1;
-            if others && !files::holds_something(&place.data) {
+            if others && !has_member(&place.data) {
                 // Started with an empty folder it would found a cluster of its own.
                 self.output.notice(&format!("{} lost its data folder and joins as a new member", place.name));
                 self.memory.members[index].joined = false;
@@ -185,7 +185,7 @@ impl<'a> LabStartup<'a> {
     /// A member whose data is gone would keep its name forever.
     async fn remove_predecessor(&self, place: &MemberLayout, api: &Client) -> Result<(), Problem> {
         let members: MemberList = api.get("/api/v1/cluster/members").await?;
-        if !members.members.iter().any(|member| member.name == place.name) || files::holds_something(&place.data) {
+        if !members.members.iter().any(|member| member.name == place.name) || has_member(&place.data) {
             return Ok(());
         }
         self.output.notice(&format!("removing the old {}", place.name));
@@ -316,6 +316,11 @@ impl ProgressTimer {
         }
         shall
     }
+}
+
+/// Other files in a data folder, such as data that was set aside, do not count.
+fn has_member(folder: &std::path::Path) -> bool {
+    files::exists(&folder.join("identity"))
 }
 
 #[cfg(test)]

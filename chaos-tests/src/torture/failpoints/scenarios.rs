@@ -298,13 +298,7 @@ impl FailpointCluster {
         reached_in(&complaint, point, action)?;
         let since = Instant::now();
         if !status.success() {
-            // A partial folder is refused, and once it is emptied the restore succeeds.
-            let again = self.cluster.run_command_with(0, &words, &[]).await?;
-            if !again.0.success() {
-                self.cluster.world.disk.list(&root.join("restored"))?;
-                std::fs::remove_dir_all(&target)?;
-                self.cluster.word(0, &words).await?;
-            }
+            self.cluster.word(0, &words).await?;
         }
         let took = since.elapsed();
         check_member_starts(&self.program, &target, "torture").await?;
@@ -325,17 +319,6 @@ impl FailpointCluster {
         reached_in(&complaint, point, action)?;
         let since = Instant::now();
         if !status.success() {
-            // The folder is under its old name or under the one it was kept under; nothing of it is lost.
-            let kept = cluster
-                .world
-                .disk
-                .list(&cluster.members[0].folder)?
-                .into_iter()
-                .find(|name| name.starts_with("data.before-"));
-            if let Some(kept) = kept {
-                let _ = std::fs::remove_dir_all(&data);
-                cluster.world.disk.rename(&cluster.members[0].folder.join(kept), std::path::Path::new(&data))?;
-            }
             cluster.word(0, &words).await?;
         }
         let took = since.elapsed();

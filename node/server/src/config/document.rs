@@ -53,6 +53,8 @@ pub struct Document {
     pub warnings: Vec<ConfigProblem>,
     /// Errors, which prevent the start.
     pub errors: Vec<ConfigProblem>,
+    /// The text is not a YAML mapping; `errors` says why.
+    pub is_unparsed: bool,
     /// The warnings about unknown keys and variables that may be meant to restrict sign-in, each with its name.
     pub misspelled: Vec<(String, ConfigProblem)>,
 }
@@ -102,12 +104,32 @@ impl Document {
                 document.take("", &mapping, &lines);
             }
             Ok(Value::Null) => {}
-            Ok(_) => document.error_at(None, "the file must be a YAML mapping of keys and values"),
-            Err(error) => document.error_at(error.line(), &format!("not valid YAML: {error}")),
+            Ok(_) => return document.unparsed(None, "the file must be a YAML mapping of keys and values"),
+            Err(error) => {
+                // The library names the line where the enclosing mapping begins.
+                let message = error.to_string();
+                let name =
+                    message.split_once("duplicate entry with key \"").and_then(|(_, rest)| rest.split('"').next());
+                let repeated = name.and_then(|name| repeated_key(text, &name.to_lowercase()));
+                return match repeated {
+                    Some((key, first, again)) => {
+                        let why = format!(
+                            "{key} is already set in line {first}; a key can appear only once, so merge the two"
+                        );
+                        document.unparsed(Some(again), &why)
+                    }
+                    None => document.unparsed(error.line(), &format!("not valid YAML: {error}")),
+                };
+            }
         }
         document.overlay(env);
         document.unknown_variables(env);
         document
+    }
+
+    fn unparsed(mut self, line: Option<usize>, why: &str) -> Document {
+        self.error_at(line, why);
+        Document { is_unparsed: true, ..self }
     }
 
     fn take(&mut self, above: &str, mapping: &serde_yaml_ng::Mapping, lines: &BTreeMap<String, usize>) {
@@ -417,7 +439,22 @@ fn misspelled(what: &str, nearest: Option<&str>) -> String {
 
 /// On which line each key of a block-style file stands, by dotted lower-case path. The first one wins.
 pub fn key_lines(text: &str) -> BTreeMap<String, usize> {
-    let mut lines = BTreeMap::new();
+    all_key_lines(text).into_iter().rev().collect()
+}
+
+/// A key that the file has twice, with both lines. The items of a list may have the same keys.
+fn repeated_key(text: &str, name: &str) -> Option<(String, usize, usize)> {
+    let mut seen = BTreeMap::new();
+    let mut named = all_key_lines(text).into_iter().filter(|(path, _)| path.rsplit('.').next() == Some(name));
+    named.find_map(|(path, line)| {
+        let is_in_list =
+            path.match_indices('.').any(|(at, _)| matches!(keys::find(&path[..at]), Some(KnownKey::Read(_))));
+        seen.insert(path.clone(), line).filter(|_| !is_in_list).map(|first| (path, first, line))
+    })
+}
+
+fn all_key_lines(text: &str) -> Vec<(String, usize)> {
+    let mut lines = Vec::new();
     let mut above: Vec<(usize, String)> = Vec::new();
     for (index, line) in text.lines().enumerate() {
         let trimmed = line.trim_start();
@@ -437,7 +474,7 @@ pub fn key_lines(text: &str) -> BTreeMap<String, usize> {
             Some((_, parent)) => format!("{parent}.{name}"),
             None => name,
         };
-        lines.entry(path.clone()).or_insert(index + 1);
+        lines.push((path.clone(), index + 1));
         above.push((indent, path));
     }
     lines

@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use raft::{Cluster, RaftStatus};
 use serde_json::Value;
-use state_machine::{MemberId, State, UserId};
+use state_machine::{MemberId, State, UserId, counted};
 use tokio::time::Instant;
 
 /// Lines of one [`PERIOD`]; an import, or a thousand nodes that come at once, must not fill the journal.
@@ -66,7 +66,7 @@ impl RateLimitedLog {
             return;
         }
         if self.suppressed > 0 {
-            tracing::info!("{} more changes; list all of them: hsraft audit tail", self.suppressed);
+            tracing::info!("{}; list all of them: hsraft audit tail", counted(self.suppressed, "more change"));
         }
         *self = RateLimitedLog { since: now, logged: 0, suppressed: 0 };
     }

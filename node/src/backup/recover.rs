@@ -1,0 +1,78 @@
+//! `recover`: a new cluster from the data folder of one member.
+
+use api::{
+    problem::{Problem, exit},
+    systemd,
+};
+use cli::{
+    GlobalOptions, Output,
+    backup::{RecoverArgs, RecoverCommand},
+};
+use raft::World;
+use state_machine::codes;
+
+use super::{failed, plan, users_and_nodes};
+use crate::data;
+
+/// `recover`.
+pub async fn recover(
+    args: RecoverArgs,
+    global: &GlobalOptions,
+    output: &Output,
+    world: &World,
+) -> Result<i32, Problem> {
+    if let Some(RecoverCommand::Plan { survivor, backup }) = args.word {
+        return plan::plan(&survivor, backup.as_deref(), output, world).await;
+    }
+    let (true, Some(folder)) = (args.force_new_cluster, args.data_dir) else {
+        return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, "where to start: hsraft recover plan --survivor FOLDER"));
+    };
+    if data::resume_restore(&folder, output, world)? {
+        return Ok(exit::OK);
+    }
+    let sealing_key = match args.sealing_key_file {
+        Some(file) => Some(file),
+        None => crate::sealing_key::path(global)?,
+    };
+    let left = raft::backup::inspect_folder(&folder, sealing_key.as_deref(), world).await.map_err(failed)?;
+    if args.expect_last_log != Some(left.last.0) {
+        let text = format!(
+            "the log in {} ends at {}; check hsraft recover plan, then add --expect-last-log {}",
+            folder.display(),
+            left.last.0,
+            left.last.0
+        );
+        return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, text));
+    }
+    if !args.offline_peers_confirmed {
+        let answering = left.who_answers(world).await;
+        if answering.len() + 1 >= left.quorum() && left.voters.len() > 1 {
+            let names: Vec<String> = answering.into_iter().map(|(_, name)| name).collect();
+            let text = format!(
+                "{} replies: with this member that is a majority of {} voters, so start this member instead of \
+                 forcing a new cluster. If something else replies there: --offline-peers-confirmed",
+                names.join(", "),
+                left.voters.len()
+            );
+            return Err(Problem::of(&codes::RECOVER_NOT_NEEDED, text));
+        }
+    }
+    if !args.acknowledge_data_loss {
+        let loss = plan::loss(&[&left], None);
+        let text = format!("{loss}\nto accept that: --acknowledge-data-loss");
+        return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, text));
+    }
+    output.notice(&plan::loss(&[&left], None));
+    let settled = raft::backup::recover(left, world).await.map_err(failed)?;
+    data::give_to_owner(&folder, world)?;
+    output.done(&format!(
+        "new cluster {}, member {}, {}, same Noise key; the old data is now in {}\nnever start a \
+         member of the old cluster again; next: {}, then hsraft token create for each new member",
+        settled.cluster_id,
+        settled.member,
+        users_and_nodes(settled.users, settled.nodes),
+        settled.set_aside.unwrap_or_default().display(),
+        systemd::start_command()
+    ))?;
+    Ok(exit::OK)
+}

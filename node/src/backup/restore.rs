@@ -1,0 +1,251 @@
+//! `snapshot restore`: chooses a backup, opens its secrets and writes a new member.
+
+use std::{cmp::Reverse, collections::BTreeSet, path::Path};
+
+use api::{files, problem::Problem, systemd};
+use cli::{Output, backup::KeyArgs};
+use raft::{
+    World,
+    backup::{RecoveryKey, ReplayStart, SealingKey},
+};
+use state_machine::{State, Timestamp, codes};
+
+use super::{Location, failed, read_file, users_and_nodes};
+use crate::data;
+
+/// `snapshot restore`.
+pub async fn restore(
+    location: &Location,
+    at: Option<Timestamp>,
+    data_dir: &Path,
+    name: &str,
+    key: &KeyArgs,
+    output: &Output,
+    world: &World,
+) -> Result<(), Problem> {
+    node::config::member_address::check_name(name).map_err(|why| Problem::of(&codes::CONFIG_WRONG, why))?;
+    if data::resume_restore(data_dir, output, world)? {
+        return Ok(());
+    }
+    // Before the backups are read, which can take minutes.
+    raft::data_dir::require_no_member(&*world.disk, data_dir).map_err(data::problem)?;
+    let found = read_backups(location, at, output, world).await?;
+    let (Backup { state, term, source }, sealing) =
+        found.open_newest(&location.name, &RestoreKey::read(key, world)?, output)?;
+    let (upto, changed_at) = (state.revision(), state.now());
+    let next = systemd::start_restored(&state.settings().server_url);
+    let settled = raft::backup::restore_folder(data_dir, name, state, term, &sealing, world).await.map_err(failed)?;
+    data::give_to_owner(data_dir, world)?;
+    if let Some(aside) = &settled.set_aside {
+        output.notice(&format!("files of an earlier start were moved to {}", aside.display()));
+    }
+    output.done(&format!(
+        "restored from {source}: log index {upto}, last change {changed_at}; {}\nnew cluster {}, member {}, same Noise \
+         key; members of the old cluster cannot connect to it\nnext: {next}; then hsraft token create for each further \
+         member",
+        users_and_nodes(settled.users, settled.nodes),
+        settled.cluster_id,
+        settled.member,
+    ))
+}
+
+/// The state of a file, or that of each repository in a folder or bucket.
+async fn read_backups(
+    location: &Location,
+    at: Option<Timestamp>,
+    output: &Output,
+    world: &World,
+) -> Result<RestorableStates, Problem> {
+    let (mut found, mut problem) = (RestorableStates::default(), None);
+    let file = Path::new(&location.name);
+    if file.is_file() {
+        let full = read_file(file, world)?;
+        if let Some(at) = at.filter(|at| *at < full.state.now()) {
+            let text = format!(
+                "{} has one state, changed last at {}, which is after {at}; --at needs a folder or bucket of backups",
+                location.name,
+                full.state.now()
+            );
+            return Err(Problem::of(&codes::BACKUP_UNFIT, text));
+        }
+        found.add(location.name.clone(), full.state, full.head.term);
+        return Ok(found);
+    }
+    for repository in location.require_repositories(world).await? {
+        match raft::backup::replay(&repository, at.map(|at| at.0), ReplayStart::Newest).await {
+            Ok(done) => {
+                if let Some(why) = &done.stopped {
+                    output.notice(&format!("{}: {why}", repository.name()));
+                }
+                found.add(repository.name(), done.state, done.term);
+            }
+            Err(error) => {
+                output.notice(&error.to_string());
+                problem = Some(error);
+            }
+        }
+    }
+    match problem {
+        Some(error) if found.0.is_empty() => Err(failed(error)),
+        _ => Ok(found),
+    }
+}
+
+/// What opens the secrets in a backup.
+pub enum RestoreKey {
+    Recovery(RecoveryKey),
+    /// With the name of its file.
+    Sealing(SealingKey, String),
+}
+
+impl RestoreKey {
+    pub fn read(key: &KeyArgs, world: &World) -> Result<RestoreKey, Problem> {
+        match (&key.recovery_key_file, &key.sealing_key_file) {
+            (Some(file), None) => {
+                let shown = file.display();
+                let text = files::read(file).and_then(|text| text.ok_or(std::io::ErrorKind::NotFound.into()));
+                let text = text.map_err(|error| {
+                    Problem::of(&codes::FILE_UNREADABLE, format!("{shown} cannot be read: {error}"))
+                })?;
+                RecoveryKey::parse(&text).map(RestoreKey::Recovery).ok_or_else(|| {
+                    Problem::of(&codes::RECOVERY_KEY_FILE, format!("{shown} contains no valid recovery key (hsrk1-…)"))
+                })
+            }
+            (None, Some(file)) => {
+                let key = raft::backup::sealing_key_of(file, world).map_err(failed)?;
+                Ok(RestoreKey::Sealing(key, file.display().to_string()))
+            }
+            _ => Err(Problem::of(
+                &codes::FLAG_MISSING,
+                "which key? --recovery-key-file FILE, or --sealing-key-file FILE with the file `sealing.key` of a member",
+            )),
+        }
+    }
+
+    fn open(&self, state: &State) -> Option<SealingKey> {
+        match self {
+            RestoreKey::Recovery(key) => key.unwrap(state),
+            RestoreKey::Sealing(key, _) => (key.opens(state) != Some(false)).then(|| key.clone()),
+        }
+    }
+
+    fn mismatch(&self) -> String {
+        match self {
+            RestoreKey::Recovery(_) => {
+                "this recovery key does not open this backup: it belongs to another cluster, or was replaced".into()
+            }
+            RestoreKey::Sealing(_, file) => format!(
+                "the sealing key in {file} does not open this backup: it belongs to another cluster, or was replaced \
+                 after the backup was made; use the recovery key of that time"
+            ),
+        }
+    }
+}
+
+/// The state of one file or repository.
+pub struct Backup {
+    pub state: State,
+    pub term: u64,
+    source: String,
+}
+
+/// What can be restored from one location; it may hold backups of several clusters.
+#[derive(Default)]
+pub struct RestorableStates(Vec<Backup>);
+
+impl RestorableStates {
+    pub fn add(&mut self, source: String, state: State, term: u64) {
+        self.0.push(Backup { state, term, source });
+    }
+
+    /// The newest backup and its sealing key; other clusters are listed with the commands that restore them.
+    ///
+    /// An older one is never taken in its place: the key may be an outdated one of the same tailnet.
+    pub fn open_newest(
+        mut self,
+        location: &str,
+        key: &RestoreKey,
+        output: &Output,
+    ) -> Result<(Backup, SealingKey), Problem> {
+        // Of two clusters the one that changed last; within a cluster the backup with the highest revision.
+        self.0.sort_by_key(|backup| Reverse((backup.state.now(), backup.state.revision())));
+        let newest = self.0.first().ok_or_else(|| Problem::of(&codes::BACKUP_NONE, "nothing to restore"))?;
+        let count = self.0.iter().map(|backup| backup.state.cluster_id()).collect::<BTreeSet<_>>().len();
+        if count > 1 {
+            output.notice(&format!("backups of {count} clusters in {location}; restoring the newest:"));
+            for Backup { state, source, .. } in &self.0 {
+                let (at, size) = (state.now(), users_and_nodes(state.users().len(), state.nodes().len()));
+                output.notice(&match state.cluster_id() == newest.state.cluster_id() {
+                    true => format!("* {at}  {source}  {size}"),
+                    false => format!("  {at}  {source}  {size}   hsraft snapshot restore {source} …"),
+                });
+            }
+        }
+        if let Some(sealing) = key.open(&newest.state) {
+            return Ok((self.0.swap_remove(0), sealing));
+        }
+        let text = match self.0.iter().find(|backup| key.open(&backup.state).is_some()) {
+            Some(older) => format!(
+                "the key does not open the newest backup, {}, but it opens the older {1}; nothing was changed; to \
+                 restore that one: hsraft snapshot restore {1} …",
+                newest.source, older.source
+            ),
+            None => key.mismatch(),
+        };
+        Err(Problem::of(&codes::RECOVERY_KEY_OTHER, text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use cli::Format;
+    use raft::backup::{BackupRepository, FullBackupHeader};
+    use state_machine::{Command, LogEntry, Member, MemberId, Revision, Settings};
+
+    use super::*;
+
+    /// A backup of a cluster whose only change was made at that time.
+    async fn write(target: &Path, cluster: &str, at: u64, world: &World) {
+        let member = Member {
+            id: MemberId(1),
+            name: "hs1".into(),
+            feature_level: state_machine::FEATURE_LEVEL,
+            ..Member::default()
+        };
+        let command =
+            Command::Found { cluster_id: cluster.into(), member, settings: Settings::default(), secrets: Vec::new() };
+        let (mut state, at) = (State::default(), Timestamp(at));
+        state.apply_entry(Revision(1), &LogEntry { request: None, at, by: String::new(), command }).unwrap();
+        let storage = raft::backup::folder(target.to_str().unwrap(), &world.disk);
+        let repository = BackupRepository::new(storage, cluster, world.disk.clone());
+        let head = FullBackupHeader { cluster_id: cluster.into(), index: 1, term: 1, ..FullBackupHeader::default() };
+        repository.put_full(head, Arc::new(state)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn of_several_clusters_the_newest_is_restored_and_the_others_are_named() {
+        let (folder, world) = (tempfile::tempdir().unwrap(), world::real::world());
+        let target = folder.path().to_str().unwrap();
+        write(folder.path(), "old", 1_700_000_000_000, &world).await;
+        let (output, text) = Output::captured(Format::Human);
+        let (location, key) = (Location::named(target, &world).unwrap(), SealingKey::new(&world.entropy));
+        let key = RestoreKey::Sealing(key, String::new());
+        let newest = async || {
+            let found = read_backups(&location, None, &output, &world).await.unwrap();
+            found.open_newest(target, &key, &output).unwrap().0
+        };
+        let Backup { state, .. } = newest().await;
+        assert_eq!((state.cluster_id(), text.lock().unwrap().as_str()), ("old", ""));
+
+        write(folder.path(), "new", 1_800_000_000_000, &world).await;
+        let Backup { state, source, .. } = newest().await;
+        assert_eq!((state.cluster_id(), source), ("new", format!("{target}/new")));
+        let expected = format!(
+            "backups of 2 clusters in {target}; restoring the newest:\n* 2027-01-15T08:00:00Z  {target}/new  0 users, 0 nodes\n  \
+             2023-11-14T22:13:20Z  {target}/old  0 users, 0 nodes   hsraft snapshot restore {target}/old …\n"
+        );
+        assert_eq!(*text.lock().unwrap(), expected);
+    }
+}
