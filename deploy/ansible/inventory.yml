@@ -7,7 +7,7 @@ hsraft:
   vars:
     hsraft_url: https://hs.example.com
     # From `make package`; or the name of a package that a repository of yours has.
-    hsraft_package: "{{ playbook_dir }}/../../dist/hsraft_0.1.0_amd64.deb"
+    hsraft_package: "{{ query('fileglob', playbook_dir ~ '/../../dist/hsraft_*_amd64.deb') | sort | last }}"
     hsraft_config:
       # Where Prometheus finds the members' metrics; open it to that machine only.
       metrics_listen_addr: 0.0.0.0:9090

@@ -3,7 +3,8 @@
 #   deploy/ansible/tests/machines.sh target/debug/hsraft
 #
 # Nothing is founded while a machine is missing; three bare machines become a cluster; a second run changes nothing; a fourth
-# comes in while another is away; a dead one is replaced; another program reaches all in turn, and no acknowledged write is lost.
+# comes in while another is away; a dead one is replaced; another program reaches all in turn, and no acknowledged write is lost;
+# after the loss of all members the cluster is restored. Data folders are ext4 volumes.
 # Needs root, debootstrap, systemd-nspawn, ip, ssh, openssl, curl, jq and ansible-playbook. With TAILSCALE_DEB, a package of
 # Tailscale, a machine becomes a node as well. WORK names a folder that stays, KEEP=1 lets the machines run on.
 set -euo pipefail
@@ -13,6 +14,7 @@ repository=$(cd "$here/../.." && pwd)
 work=${WORK:-$(mktemp -d /var/tmp/hsraft-ansible.XXXXXX)}
 mkdir -p "$work"
 export MACHINES=$work/disks MACHINES_NET=${MACHINES_NET:-10.79.0}
+export MACHINES_VOLUME=/var/lib/hsraft MACHINES_SHARED=/backup
 export HSRAFT_CACHE=${HSRAFT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/hsraft}/ansible
 network=hsraft-${MACHINES_NET//./-}
 export ANSIBLE_NOCOLOR=1 ANSIBLE_PIPELINING=1 ANSIBLE_HOST_KEY_CHECKING=False
@@ -78,7 +80,7 @@ write_inventory() { # the members
     hsraft_certificate_key: $work/key.pem
     hsraft_config:
       metrics_listen_addr: 0.0.0.0:9090
-      cluster: { timing_check: warn }
+      cluster: { timing_check: warn, backup_dir: /backup/hsraft }
     hsraft_restart_wait: 5m
 all:
   vars:
@@ -111,6 +113,7 @@ machines up hs1 hs3
 ip -n "$network" address add "$MACHINES_NET.254/24" dev bridge
 ip -n "$network" link set lo up
 write_inventory hs1 hs2 hs3
+machines sh hs1 'install -d -m 777 /backup/hsraft'
 
 play "$here/hsraft.yml" && fail "a cluster was founded though hs2 is missing"
 grep -q 'not reached: hs2; whether a cluster exists there is not known' "$work/play.log" || fail "nobody says why nothing was founded"
@@ -134,20 +137,26 @@ write_inventory hs1 hs2 hs3 hs4
     machines kill hs2
 ) &
 play "$here/hsraft.yml" && fail "hs2 is away, and nobody says so"
-recap | grep -qE '^hs2 .*unreachable=1' || fail "hs2 is not told unreachable"
+# Ansible counts a machine that dies during a task as failed, and one that dies between two as unreachable.
+recap | grep -qE '^hs2 .*(unreachable|failed)=1' || fail "the loss of hs2 is not reported"
 [ "$(answering hs4)" = 3 ] || fail "hs4 did not come in"
 machines up hs2
 say "a fourth came in while hs2 was lost"
 
 # hs3 burns down; another machine has its name and address.
-machines kill hs3
-rm -rf "$MACHINES/hs3"
+machines destroy hs3
 machines up hs3
 play "$here/hsraft.yml" && fail "hs3 was replaced though nobody said so"
 grep -q 'let this one take its place: -e hsraft_replace=hs3' "$work/play.log" || fail "nobody says how hs3 is replaced"
 play "$here/hsraft.yml" -e hsraft_replace=hs3 || fail "hs3 is not replaced"
 [ "$(answering hs1) $(voters hs1)" = "4 3" ] || fail "there are not three voters and a learner again"
 say "a dead machine was replaced"
+
+machines sh hs3 'systemctl stop hsraft && echo "the disk is damaged" >/var/lib/hsraft/quarantine.txt'
+until [ "$(answering hs1)" = 3 ]; do sleep 1; done
+play "$here/hsraft.yml" -e hsraft_replace=hs3 || fail "the quarantined hs3 is not replaced"
+machines sh hs3 'test -e /var/lib/hsraft/set-aside/*/quarantine.txt' || fail "the old data of hs3 was not kept"
+say "a quarantined member was replaced on its own volume"
 
 # Another program, while somebody keeps writing.
 key=$(machines sh hs1 'hsraft apikeys create 2>/dev/null' | tail -n 1)
@@ -213,5 +222,33 @@ CLIENTS
     play "$here/clients.yml" || fail "a node, again"
     [ "$(changed)" = 0 ] || fail "the second run changed something on a node"
     say "a machine is a node, and a second run changes nothing"
+    play "$here/clients.yml" -e '{"tailscale_client_tags": ["tag:web"]}' || fail "a node with other tags"
+    grep -q 'tailscale_client_tags was not applied' "$work/play.log" || fail "changed tags are ignored in silence"
 fi
+
+machines sh hs1 'hsraft recovery-key create --force 2>/dev/null | tee key.txt' >"$work/key.txt"
+machines sh hs1 'hsraft users list -o json' >"$work/users"
+# shellcheck disable=SC2016 # expanded on the machine
+machines sh hs1 'until hsraft snapshot verify --restore-dry-run --recovery-key-file key.txt >/dev/null 2>&1; do
+    [ $SECONDS -lt 180 ] || exit 1; sleep 1; done' || fail "no backup has the recovery key"
+for name in hs1 hs2 hs3 hs4; do machines destroy $name; done
+machines up hs1 hs2 hs3
+write_inventory hs1 hs2 hs3
+play "$here/hsraft.yml" && fail "an empty cluster was created beside the backups"
+grep -q 'there are backups in /backup/hsraft/' "$work/play.log" || fail "the backups are not named"
+machines sh hs1 'test ! -e /var/lib/hsraft/identity' || fail "hs1 has a member"
+restore=("$here/hsraft.yml" -e hsraft_restore=true -e "hsraft_recovery_key_file=$work/key.txt")
+play "${restore[@]}" || fail "the restore"
+[ "$(voters hs2)" = 3 ] || fail "there are not three voters after the restore"
+machines sh hs3 'hsraft users list -o json' | cmp - "$work/users" || fail "the restored users differ"
+if [ -n "${TAILSCALE_DEB:-}" ]; then
+    machines sh hs1 'hsraft nodes rename restored --identifier 1' >/dev/null
+    # shellcheck disable=SC2016 # expanded on the machine
+    machines sh hs6 'until tailscale status | grep -q restored; do [ $SECONDS -lt 180 ] || exit 1; sleep 1; done' ||
+        fail "the node did not return"
+fi
+play "${restore[@]}" || fail "the second run with hsraft_restore"
+[ "$(changed)" = 0 ] || fail "the second run with hsraft_restore changed something"
+! grep -qF -f "$work/key.txt" "$work/all.log" || fail "the recovery key was printed"
+say "the cluster was restored on new machines"
 say "all is well"

@@ -8,3 +8,8 @@ hsraft_config: {}
 hsraft_host_config: {}
 hsraft_replace: ""
 hsraft_restart_wait: 10m
+hsraft_restore: false
+hsraft_restore_from: ""
+hsraft_restore_at: ""
+hsraft_recovery_key_file: ""
+hsraft_new_cluster: false

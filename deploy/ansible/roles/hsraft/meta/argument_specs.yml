@@ -28,3 +28,15 @@ argument_specs:
         description: The name of a member that is gone for good, and whose place this machine of the same name takes.
       hsraft_restart_wait:
         description: How long a member waits for its turn to restart.
+      hsraft_restore:
+        type: bool
+        description: If no machine has a member's data, restore the newest backup instead of creating an empty cluster.
+      hsraft_restore_from:
+        description: A file, a folder or s3://bucket/prefix, as the first machine sees it; by default the configured location.
+      hsraft_restore_at:
+        description: Restore the state at this time, such as 2026-09-01T10:00:00Z.
+      hsraft_recovery_key_file:
+        description: A file on this machine with the recovery key; it may be encrypted with Ansible Vault.
+      hsraft_new_cluster:
+        type: bool
+        description: Create an empty cluster although the configured backup location holds backups, or cannot be read.

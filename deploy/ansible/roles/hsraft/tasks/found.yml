@@ -1,3 +1,27 @@
+# An empty cluster would write to the same location, and its backups would count as the newest.
+- name: Look for backups of an earlier cluster
+  ansible.builtin.shell: "{{ hsraft_with_environment }} snapshot list --output json"
+  register: hsraft_backups
+  changed_when: false
+  failed_when: false
+  when:
+    - hsraft_file.cluster.backup_dir | default('') or hsraft_file.cluster.backup_url | default('')
+    - not hsraft_new_cluster | bool
+
+- name: Refuse to create an empty cluster beside them
+  ansible.builtin.fail:
+    msg: >-
+      no machine has a member's data, and
+      {{ 'there are backups in ' ~ hsraft_backups.stdout | from_json | map(attribute='repository') | unique | join(', ')
+         if hsraft_backups.rc == 0 else 'the backup location cannot be read: ' ~ hsraft_backups.stderr }};
+      no cluster was created; to restore: -e hsraft_restore=true -e hsraft_recovery_key_file=FILE; to create an empty cluster:
+      -e hsraft_new_cluster=true
+  # A package that cannot list the configured location yet complains about a missing <TARGET>.
+  when:
+    - hsraft_backups is not skipped
+    - "'<TARGET>' not in hsraft_backups.stderr"
+    - hsraft_backups.rc != 0 or hsraft_backups.stdout | from_json | length > 0
+
 - name: Begin the cluster on this machine
   # Its output has a join token; what goes wrong stands in the other one.
   ansible.builtin.command: hsraft init

@@ -1,8 +1,8 @@
-- name: Put data aside that no member can go on with
+- name: Set the old data aside
   ansible.builtin.shell: |
     set -e
     systemctl stop hsraft
-    mv /var/lib/hsraft "/var/lib/hsraft.$(date +%Y%m%dT%H%M%S)"
+    hsraft data set-aside --force
   changed_when: true
   when: inventory_hostname in hsraft_plan.anew
 

@@ -21,7 +21,22 @@
 
 - name: Found the cluster
   ansible.builtin.include_tasks: found.yml
-  when: hsraft_plan.found == inventory_hostname
+  when: hsraft_plan.found == inventory_hostname and not hsraft_restore | bool
+
+- name: Restore the cluster
+  ansible.builtin.include_tasks: restore.yml
+  when: hsraft_plan.found == inventory_hostname and hsraft_restore | bool
+
+- name: Say that nothing is restored
+  ansible.builtin.debug:
+    msg: hsraft_restore is ignored, because the cluster exists
+  when: hsraft_plan.found == '' and hsraft_restore | bool
+  run_once: true
+
+# Otherwise the other machines would look again, and report that the first one was not reached.
+- name: Stop if there is no cluster
+  ansible.builtin.meta: end_play
+  when: hsraft_plan.found not in ansible_play_hosts + ['']
 
 - name: Look again, now that there is a cluster
   ansible.builtin.include_tasks: look.yml

@@ -35,3 +35,6 @@ hsraft_file_keys:
     name: "{{ hsraft_name }}"
 hsraft_file: >-
   {{ hsraft_file_keys | combine(hsraft_tls_keys[hsraft_tls_way], hsraft_config, hsraft_host_config, recursive=True) }}
+
+# The credentials of a bucket are in the service's environment.
+hsraft_with_environment: set -a; [ ! -e /etc/default/hsraft ] || . /etc/default/hsraft; exec hsraft

@@ -43,6 +43,21 @@
     - (tailscale_client_status.stdout | from_json).BackendState == 'Running'
     - server | regex_replace('/+$', '') != tailscale_client_login_server | regex_replace('/+$', '')
 
+# Tags are requested at a login only, and a new login would cut a connection that goes through the tailnet.
+- name: Report tags that were not applied
+  ansible.builtin.fail:
+    msg: >-
+      tailscale_client_tags was not applied: this machine is logged in with {{ current | join(', ') or 'no tags' }}; set them on
+      a member with hsraft nodes tag, or run tailscale logout here and this playbook again, with a key
+  vars:
+    current: "{{ (tailscale_client_status.stdout | from_json).Self.Tags | default([], true) }}"
+    requested: "{{ (tailscale_client_before.stdout | from_json).AdvertiseTags | default([], true) }}"
+  when:
+    - (tailscale_client_status.stdout | from_json).BackendState == 'Running'
+    - tailscale_client_tags | symmetric_difference(requested) | length > 0
+    - tailscale_client_tags | symmetric_difference(current) | length > 0
+  ignore_errors: true
+
 - name: Apply the settings
   ansible.builtin.command:
     argv: >-
