@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     net::IpAddr,
+    ops::Range,
     sync::{Arc, OnceLock},
 };
 
@@ -13,9 +14,9 @@ use crate::{
     compile::{
         attributes,
         classes::NodeClasses,
-        explain::{self, AccessVerdict},
+        explain::{self, AccessVerdict, RuleExplanation},
         filter::{Capabilities, FilterBuilder, FilterRule, FilterTemplate},
-        indexed::IndexedDocument,
+        indexed::{Destination, IndexedDocument},
         relations::{ClassRelations, SourceSet},
         routes,
         sources::SourceList,
@@ -186,10 +187,14 @@ impl CompiledPolicy {
     pub fn template(&self, class: u32) -> Arc<FilterTemplate> {
         let inner = &*self.0;
         let Some(slot) = inner.templates.get(class as usize) else { return Arc::default() };
+        slot.get_or_init(|| Arc::new(self.template_of_rules(class, 0..inner.program.rules.len()))).clone()
+    }
+
+    fn template_of_rules(&self, class: u32, numbers: Range<usize>) -> FilterTemplate {
+        let inner = &*self.0;
         let sources = |set: usize| self.sources(set);
         let drafter = FilterBuilder { program: &inner.program, table: &inner.table, sources: &sources };
-        let draw = || Arc::new(drafter.template(class as usize, &inner.classes.list[class as usize].role));
-        slot.get_or_init(draw).clone()
+        drafter.template(class as usize, &inner.classes.list[class as usize].role, numbers)
     }
 
     fn sources(&self, set: usize) -> Arc<SourceList> {
@@ -204,6 +209,31 @@ impl CompiledPolicy {
         let class = self.class_of(node);
         let node = self.0.tailnet.nodes.get(&node);
         class.zip(node).map_or_else(Vec::new, |(class, node)| self.template(class).filter(node))
+    }
+
+    /// The packet filter of a node, split by the rules of the policy that it comes from.
+    pub fn filter_by_rule(&self, node: u64) -> Vec<(RuleExplanation, Vec<FilterRule>)> {
+        let Some((class, node)) = self.class_of(node).zip(self.0.tailnet.nodes.get(&node)) else { return Vec::new() };
+        let program = &self.0.program;
+        let parts = program.rules.iter().enumerate().filter_map(|(number, rule)| {
+            let part = self.template_of_rules(class, number..number + 1).filter(node);
+            (!part.is_empty()).then(|| (explain::describe(program.written(rule)), part))
+        });
+        parts.collect()
+    }
+
+    /// The addresses and prefixes in the sources and destinations of the rules.
+    pub fn named_prefixes(&self) -> Vec<IpNet> {
+        let mut prefixes = Vec::new();
+        for rule in &self.0.program.rules {
+            prefixes.extend(rule.sources.nets.iter().map(|(_, net)| *net));
+            for target in &rule.targets {
+                if let Destination::Nets(_, nets) = &target.what {
+                    prefixes.extend_from_slice(nets);
+                }
+            }
+        }
+        prefixes
     }
 
     /// The SSH rules of a class.
@@ -253,12 +283,19 @@ impl CompiledPolicy {
         router.map_or_else(Vec::new, |router| offered(router))
     }
 
+    /// The routes a class of viewers would get through a router if it were their only router, sorted.
+    pub fn permitted_routes(&self, viewer: u32, router: u64) -> Vec<IpNet> {
+        let inner = &*self.0;
+        let router = inner.tailnet.nodes.get(&router);
+        router.map_or_else(Vec::new, |router| routes::permitted(&inner.table, &inner.classes, viewer as usize, router))
+    }
+
     /// The routes a node may use through another, sorted.
     pub fn routes(&self, viewer: u64, router: u64) -> Vec<IpNet> {
         self.class_of(viewer).map_or_else(Vec::new, |class| self.routes_for_class(class, router))
     }
 
-    /// Explains which rule allows packets from one address to another, or which rules nearly do.
+    /// The rules whose text matches packets from one address to another, or which rules nearly do.
     pub fn why(&self, source: IpAddr, target: IpAddr, port: Option<u16>, protocol: Option<u8>) -> AccessVerdict {
         let inner = &*self.0;
         explain::explain_access(&explain::AccessQuery {

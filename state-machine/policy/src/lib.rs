@@ -33,7 +33,7 @@ pub use compile::{
     attributes::DISABLE_IPV4,
     explain::{AccessVerdict, RuleExplanation},
     filter::{Capabilities, FilterRule, FilterTemplate},
-    sources::SourceList,
+    sources::{SourceList, tailnet_addresses},
     ssh::SshRule,
 };
 pub use compiled_policy::CompiledPolicy;
@@ -45,4 +45,5 @@ pub use language::{
     references::{UnmatchedKind, UnmatchedName},
 };
 pub use policy::{ParsedPolicy, Policy};
+pub use ranges::{Ranges, internet};
 pub use tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route, name_key, name_keys};

@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::{IpNet, Ipv4Net, Ipv4Subnets, Ipv6Net, Ipv6Subnets};
 
 /// Addresses of both families; ranges are sorted and do not touch.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Ranges {
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ranges {
     v4: Vec<(u128, u128)>,
     v6: Vec<(u128, u128)>,
 }
@@ -18,6 +18,25 @@ impl Ranges {
             match net {
                 IpNet::V4(net) => v4.push((net.network().to_bits().into(), net.broadcast().to_bits().into())),
                 IpNet::V6(net) => v6.push((net.network().to_bits(), net.broadcast().to_bits())),
+            }
+        }
+        Ranges { v4: joined(v4), v6: joined(v6) }
+    }
+
+    /// The addresses of words of a packet filter: `*`, an address, a prefix or `first-last`.
+    pub fn of_words(words: &[String]) -> Ranges {
+        let (mut v4, mut v6) = (Vec::new(), Vec::new());
+        for word in words {
+            let ends = match (word.split_once('-'), word.parse::<IpAddr>()) {
+                (_, Ok(address)) => Some((address, address)),
+                (Some((first, last)), _) => first.parse().ok().zip(last.parse().ok()),
+                (None, _) => word.parse::<IpNet>().ok().map(|net| (net.network(), net.broadcast())),
+            };
+            match ends {
+                Some((IpAddr::V4(first), IpAddr::V4(last))) => v4.push((first.to_bits().into(), last.to_bits().into())),
+                Some((IpAddr::V6(first), IpAddr::V6(last))) => v6.push((first.to_bits(), last.to_bits())),
+                _ if word == "*" => return Ranges { v4: vec![(0, u32::MAX.into())], v6: vec![(0, u128::MAX)] },
+                _ => {}
             }
         }
         Ranges { v4: joined(v4), v6: joined(v6) }
@@ -44,6 +63,29 @@ impl Ranges {
 
     pub fn without(&self, other: &Ranges) -> Ranges {
         Ranges { v4: cut(&self.v4, &other.v4), v6: cut(&self.v6, &other.v6) }
+    }
+
+    /// The addresses that are in both.
+    pub fn both(&self, other: &Ranges) -> Ranges {
+        self.without(&self.without(other))
+    }
+
+    /// The addresses of the chosen families.
+    pub fn of_families(&self, ipv4: bool, ipv6: bool) -> Ranges {
+        let kept = |ranges: &[(u128, u128)], keep: bool| if keep { ranges.to_vec() } else { Vec::new() };
+        Ranges { v4: kept(&self.v4, ipv4), v6: kept(&self.v6, ipv6) }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.v4.is_empty() && self.v6.is_empty()
+    }
+
+    pub fn contains(&self, address: IpAddr) -> bool {
+        let (ranges, bits) = match address {
+            IpAddr::V4(address) => (&self.v4, address.to_bits().into()),
+            IpAddr::V6(address) => (&self.v6, address.to_bits()),
+        };
+        ranges.get(ranges.partition_point(|(_, last)| *last < bits)).is_some_and(|(first, _)| *first <= bits)
     }
 
     /// First and last addresses, IPv4 first.
@@ -85,19 +127,15 @@ fn joined(mut ranges: Vec<(u128, u128)>) -> Vec<(u128, u128)> {
 }
 
 fn cut(ranges: &[(u128, u128)], holes: &[(u128, u128)]) -> Vec<(u128, u128)> {
-    let mut left = ranges.to_vec();
-    for (from, to) in holes {
-        left = left
-            .into_iter()
-            .flat_map(|(first, last)| {
-                if *to < first || *from > last {
-                    return vec![(first, last)];
-                }
-                let before = (first < *from).then(|| (first, from - 1));
-                let after = (*to < last).then(|| (to + 1, last));
-                before.into_iter().chain(after).collect()
-            })
-            .collect();
+    let mut left = Vec::new();
+    for &(first, last) in ranges {
+        let mut next = Some(first);
+        let later = &holes[holes.partition_point(|(_, to)| *to < first)..];
+        for &(from, to) in later.iter().take_while(|(from, _)| *from <= last) {
+            left.extend(next.filter(|next| *next < from).map(|next| (next, from - 1)));
+            next = to.checked_add(1);
+        }
+        left.extend(next.filter(|next| *next <= last).map(|next| (next, last)));
     }
     left
 }
@@ -108,7 +146,7 @@ pub(crate) fn overlap(a: &IpNet, b: &IpNet) -> bool {
 }
 
 /// The public internet as `autogroup:internet` means it: all but private, tailnet and link-local addresses.
-pub(crate) fn internet() -> Ranges {
+pub fn internet() -> Ranges {
     let net = |text: &str| text.parse::<IpNet>().expect("a prefix");
     let private = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "169.254.0.0/16", "100.64.0.0/10"];
     Ranges::of(&[net("0.0.0.0/0"), net("2000::/3")]).without(&Ranges::of(&private.map(net)))
@@ -143,5 +181,20 @@ mod tests {
         assert_eq!(cut, nets(&["10.0.0.0/10", "10.128.0.0/9", "fd00::/64"]));
         assert_eq!(cut.prefixes().len(), 3);
         assert_eq!(nets(&["::/0"]).without(&nets(&["::/1"])), nets(&["8000::/1"]));
+        assert!(nets(&["::/0"]).without(&nets(&["::/0"])).is_empty());
+        let ends = nets(&["10.0.0.0/32", "10.0.0.3/32"]);
+        assert_eq!(nets(&["10.0.0.0/30"]).without(&ends), nets(&["10.0.0.1/32", "10.0.0.2/32"]));
+        assert_eq!(cut.both(&nets(&["10.0.0.0/9", "11.0.0.0/8"])), nets(&["10.0.0.0/10"]));
+    }
+
+    #[test]
+    fn words_of_filters_are_read() {
+        let contains = |word: &str| Ranges::of_words(&[word.to_owned()]).contains("100.64.0.9".parse().unwrap());
+        for word in ["*", "100.64.0.9", "100.64.0.0/10", "100.64.0.0-100.64.0.9"] {
+            assert!(contains(word), "{word}");
+        }
+        for word in ["100.64.0.1", "10.0.0.0/8", "100.64.0.10-100.64.0.11", "fd7a::/16", "fd7a::1-fd7a::9", "x"] {
+            assert!(!contains(word), "{word}");
+        }
     }
 }

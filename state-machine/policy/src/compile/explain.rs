@@ -9,7 +9,7 @@ use crate::{
     tailnet::Tailnet,
 };
 
-/// What the rules decide about a connection.
+/// What the rules say about a connection. Whether packets arrive also depends on the routes of both ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessVerdict {
     pub allowed: bool,
@@ -43,9 +43,7 @@ pub(crate) struct AccessQuery<'a> {
 pub(crate) fn explain_access(case: &AccessQuery) -> AccessVerdict {
     let document = &case.program.document;
     if !document.restricts {
-        let shown = "the policy has neither acls nor grants: everything may reach everything".to_owned();
-        let rule = RuleExplanation { rule: "no rules".to_owned(), at: 0, shown, misses: Vec::new() };
-        return AccessVerdict { allowed: true, rules: vec![rule] };
+        return AccessVerdict { allowed: true, rules: vec![describe(None)] };
     }
     let (source, target) = (PolicySubject::at(case.tailnet, case.source), PolicySubject::at(case.tailnet, case.target));
     let protocols = case.protocol.map_or(vec![6, 17], |protocol| vec![protocol]);
@@ -80,12 +78,19 @@ fn reason(fit: RuleMatch, rule: &Rule) -> RuleExplanation {
         (fit.via, "via"),
     ];
     let misses = parts.into_iter().filter(|(fits, _)| !fits).map(|(_, name)| name).collect();
-    RuleExplanation {
-        rule: format!("{}[{}]", rule.section.name(), rule.index),
-        at: rule.at,
-        shown: shown(rule),
-        misses,
-    }
+    RuleExplanation { misses, ..describe(Some(rule)) }
+}
+
+/// `None` is the rule that a policy without rules has.
+pub(crate) fn describe(rule: Option<&Rule>) -> RuleExplanation {
+    let (rule, at, shown) = match rule {
+        Some(rule) => (format!("{}[{}]", rule.section.name(), rule.index), rule.at, shown(rule)),
+        None => {
+            let shown = "the policy has neither acls nor grants: everything may reach everything";
+            ("no rules".to_owned(), 0, shown.to_owned())
+        }
+    };
+    RuleExplanation { rule, at, shown, misses: Vec::new() }
 }
 
 fn shown(rule: &Rule) -> String {

@@ -2,7 +2,7 @@
 //!
 //! Nodes of a class share a template. Only their own addresses differ.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+use std::{collections::BTreeMap, net::IpAddr, ops::Range, sync::Arc};
 
 use ipnet::IpNet;
 use serde_json::Value;
@@ -93,9 +93,11 @@ const APPLICATION_RULES_AT: usize = 1 << 20;
 const OWN_NODE_RULES_AT: usize = 2 << 20;
 
 impl FilterBuilder<'_> {
-    pub fn template(&self, class: usize, role: &ClassKey) -> FilterTemplate {
+    /// What the rules with these indexes put into the filter of a class.
+    pub fn template(&self, class: usize, role: &ClassKey, numbers: Range<usize>) -> FilterTemplate {
         let mut draft = FilterDraft::default();
-        for (number, (rule, relation)) in self.program.rules.iter().zip(&self.table.rules).enumerate() {
+        for number in numbers {
+            let (rule, relation) = (&self.program.rules[number], &self.table.rules[number]);
             let app = self.program.app(rule);
             if relation.reached.contains(class) {
                 self.inbound(&mut draft, number, app, relation.source_set, role);

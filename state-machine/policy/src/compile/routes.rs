@@ -28,6 +28,19 @@ pub(crate) fn offered(
     offered.copied().collect()
 }
 
+/// The routes of `router` that would be [`offered`] if it were their only router, sorted.
+pub(crate) fn permitted(
+    table: &ClassRelations,
+    classes: &NodeClasses,
+    viewer: usize,
+    router: &PolicyNode,
+) -> Vec<IpNet> {
+    let Some(own) = classes.of(router.id) else { return Vec::new() };
+    let is_permitted =
+        |route: &&IpNet| table.uses(viewer, route) || table.steered(viewer, route).contains(own as usize);
+    router.routes.iter().filter(is_permitted).copied().collect()
+}
+
 /// The router for nodes that must use certain routers: the primary if it is one of them, otherwise the lowest online
 /// id, otherwise the lowest id.
 fn steered_primary(classes: &NodeClasses, tailnet: &Tailnet, through: &BitSet, route: &IpNet) -> Option<u64> {

@@ -5,7 +5,10 @@ use std::sync::OnceLock;
 use ipnet::IpNet;
 
 use super::{classes::NodeClass, relations::SourceSet};
-use crate::{ranges::internet, tailnet::Tailnet};
+use crate::{
+    ranges::{Ranges, internet},
+    tailnet::Tailnet,
+};
 
 /// The addresses of a tailnet: 100.64.0.0/10 without what Chrome OS uses for itself, and Tailscale's own prefix.
 const TAILNET: [&str; 3] = ["100.64.0.0-100.115.91.255", "100.115.94.0-100.127.255.255", "fd7a:115c:a1e0::/48"];
@@ -64,6 +67,11 @@ impl SourceList {
             false => format!("[\"{}\"]", self.words.join("\",\"")),
         })
     }
+}
+
+/// What `*` stands for as a source, beside subnet routes.
+pub fn tailnet_addresses() -> Ranges {
+    Ranges::of_words(&TAILNET.map(str::to_owned))
 }
 
 /// A prefix, or an address alone.
