@@ -29,8 +29,8 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("api", &["permission", "policy", "state-machine"]),
     ("cli", &["api", "netmap", "policy", "resilience", "state-machine"]),
     ("headscale", &["api", "state-machine", "tailcfg"]),
-    // The command line and the databases only in tests.
-    ("admin", &["api", "cli", "headscale", "policy", "raft", "state-machine", "tailcfg"]),
+    // The command line, the databases and the maps only in tests.
+    ("admin", &["api", "cli", "headscale", "netmap", "policy", "raft", "state-machine", "tailcfg"]),
     ("server", &["admin", "api", "bucket", "derp", "netmap", "policy", "raft", "state-machine", "tailcfg", "world"]),
     ("node", &["api", "bucket", "cli", "derp", "headscale", "policy", "raft", "server", "state-machine", "world"]),
     ("chaos-tests", &["derp", "netmap", "policy", "raft", "resilience", "server", "state-machine", "tailcfg", "world"]),

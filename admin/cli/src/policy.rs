@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use api::{
     files,
-    policy::{AccessExplanation, NodeGroup, PolicyCheckReply, PolicyImpact},
+    policy::{AccessExplanation, NodeGroup, PlaceKind, PolicyCheckReply, PolicyImpact},
     problem::{Problem, exit},
     types::{Policy as PolicyText, PolicyHistory, WithWarnings},
 };
@@ -18,7 +18,7 @@ pub use offline::check as check_offline;
 pub use preview::preview;
 use serde_json::json;
 
-use state_machine::codes;
+use state_machine::{codes, counted};
 
 use super::{
     context::CommandContext,
@@ -320,24 +320,27 @@ fn why_text(answer: &AccessExplanation) -> String {
 }
 
 fn impact_text(impact: &PolicyImpact) -> String {
-    if impact.changes.is_empty() {
-        return format!("No change of access ({} groups of nodes compared).\n", impact.kinds);
-    }
-    let kind = |kind: &NodeGroup| {
-        let more = kind.count.saturating_sub(kind.names.len());
+    let names = |group: &NodeGroup| {
+        let more = group.count.saturating_sub(group.names.len());
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("{}{more}", kind.names.join(", "))
+        format!("{}{more}", group.names.join(", "))
     };
     let mut table = Table::new(["From", "To", "Gains", "Loses"]);
     for change in &impact.changes {
-        table.row([
-            kind(&change.sources),
-            kind(&change.destinations),
-            change.gains.join(", "),
-            change.loses.join(", "),
-        ]);
+        let from = match change.from.kind {
+            PlaceKind::Node => names(&change.sources),
+            _ => format!("{} behind {}", change.from, names(&change.sources)),
+        };
+        table.row([from, names(&change.destinations), change.gains.join(", "), change.loses.join(", ")]);
     }
-    table.render()
+    let mut text = match impact.changes.is_empty() {
+        true => format!("No change of access ({} of nodes compared).\n", counted(impact.kinds, "group")),
+        false => table.render(),
+    };
+    if impact.omitted.count > 0 {
+        text += &format!("Not compared (expired, suspended or not approved): {}\n", names(&impact.omitted));
+    }
+    text
 }
 
 /// A file, or standard input for `-`.
@@ -357,6 +360,21 @@ pub fn read(file: &Path) -> Result<String, Problem> {
 mod tests {
     use super::*;
     use crate::Format;
+
+    #[test]
+    fn an_impact_names_sources_behind_routers_and_nodes_that_were_not_compared() {
+        let one = |name: &str| json!({"count": 1, "names": [name]});
+        let change = json!({
+            "sources": one("router"), "from": {"kind": "subnet", "addresses": ["10.1.0.0/16"]},
+            "destinations": one("exit"), "loses": ["internet *"],
+        });
+        let text = |impact| impact_text(&serde_json::from_value(impact).unwrap());
+        assert!(text(json!({"changes": [change]})).contains("10.1.0.0/16 behind router | exit"));
+        assert_eq!(
+            text(json!({"kinds": 1, "omitted": one("old")})),
+            "No change of access (1 group of nodes compared).\nNot compared (expired, suspended or not approved): old\n"
+        );
+    }
 
     #[test]
     fn a_preview_speaks_as_clients_are_spoken_to() {

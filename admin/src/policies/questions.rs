@@ -1,7 +1,19 @@
 //! `/api/v1/cluster/policy`: questions about policies that Headscale has no path for.
+//!
+//! `why`, `reach` and `impact` answer from one model of what clients do with their maps: `network` for routes and peers,
+//! `inbound` for packet filters and SSH rules.
 
+mod delivery;
+mod difference;
+mod groups;
 mod impact;
+mod inbound;
+mod link;
+mod network;
+mod places;
 mod reach;
+#[cfg(test)]
+mod tests;
 mod why;
 
 use api::{
@@ -12,8 +24,12 @@ use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, State};
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    sync::Semaphore,
+};
 
-use self::reach::NodeReach;
+use self::{network::Network, reach::NodeReach};
 use super::v1;
 use crate::{
     Api,
@@ -72,7 +88,8 @@ pub(crate) async fn why(
     query: Query<WhyQuery>,
 ) -> Result<Reply<AccessExplanation>, ApiError> {
     let state = api.read(&query).await?;
-    why::answer(&state, &query.src, &query.dst, query.proto.as_deref()).map(Reply).map_err(ApiError::invalid)
+    let answer = why::answer(&state, &Network::of(&state), &query.src, &query.dst, query.proto.as_deref());
+    answer.map(Reply).map_err(ApiError::invalid)
 }
 
 /// Which node.
@@ -88,14 +105,25 @@ pub(crate) async fn reach(Shared(api): Shared<Api>, query: Query<ReachQuery>) ->
     Ok(Reply(reach::of(&state, nodes::find(&state, &query.node)?.id)))
 }
 
+/// One at a time: in a large tailnet each takes a core for seconds.
+static COMPARISONS: Semaphore = Semaphore::const_new(1);
+
 /// `POST /policy/impact`: who would gain and lose what against the policy in force.
 pub(crate) async fn impact(
     Shared(api): Shared<Api>,
     Json(request): PolicyJson<PolicyRequest>,
 ) -> Result<Reply<PolicyImpact>, ApiError> {
     let state = api.current().await?;
-    let parsed = v1::judge(&request.policy, &state)?;
-    impact::of(&state, &parsed.policy).map(Reply).map_err(ApiError::invalid)
+    v1::judge(&request.policy, &state)?;
+    let compare = || impact::of(&state, &request.policy);
+    let impact = match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => {
+            let _turn = COMPARISONS.acquire().await;
+            tokio::task::block_in_place(compare)
+        }
+        _ => compare(),
+    };
+    impact.map(Reply).map_err(ApiError::invalid)
 }
 
 /// Which of the older texts.

@@ -1,256 +1,287 @@
-//! Compares the access under two policies.
-//!
-//! Nodes of the same class under both policies receive the same rules, so one of them represents all. What one may send
-//! to another is read from the packet filter of the other, as its client would apply it.
+//! Compares the access under two policies, for each pair of groups of nodes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::policy::{Access, AccessChange, AccessKind, Place, PlaceKind, PolicyImpact};
+use ipnet::IpNet;
+use policy::Ranges;
+use state_machine::{ApplyContext, Command, State};
+
+use super::{
+    difference::Permissions,
+    groups::{self, AddressCells, Group, Origin},
+    inbound::{FilterReader, named_values},
+    link::{Link, Peering},
+    network::{Client, Network, union},
+    places,
 };
 
-use api::policy::{AccessChange, NodeGroup, PolicyImpact};
-use ipnet::IpNet;
-use policy::{CompiledPolicy, FilterRule, Policy, SshRule};
-use state_machine::{NodeId, State};
+/// Bounds the time of a comparison to some seconds. A step is about as long as one look at two classes.
+const STEPS_MAX: usize = 1_000_000_000;
+/// The steps for one source at one node, for each rule there, for each route of the two, and for one difference.
+const LINK_STEPS: usize = 30;
+const RULE_STEPS: usize = 4;
+const ROUTE_STEPS: usize = 100;
+const DIFFERENCE_STEPS: usize = 200;
+/// Bounds the memory of the answer.
+const CHANGES_MAX: usize = 100_000;
 
-/// Maximum number of pairs of node groups to compare.
-const PAIRS_MAX: usize = 1_000_000;
-/// Node names shown per group.
-const NAMES_MAX: usize = 20;
-/// Protocols of a rule that names none (`tailcfg.go`, FilterRule.IPProto).
-const DEFAULT_PROTOCOLS: [u8; 4] = [1, 6, 17, 58];
-
-/// Compares a policy with the one in force. `Err`: there is too much to compare.
-pub(super) fn of(state: &State, new: &Policy) -> Result<PolicyImpact, String> {
-    let old = super::why::compiled_in_force(state);
-    let new = CompiledPolicy::compile(new, old.tailnet().clone());
-    let mut kinds: BTreeMap<_, Vec<u64>> = BTreeMap::new();
-    for id in old.tailnet().nodes.keys() {
-        kinds.entry((old.class_of(*id), new.class_of(*id))).or_default().push(*id);
-    }
-    let kinds: Vec<Vec<u64>> = kinds.into_values().collect();
-    if kinds.len() * kinds.len() > PAIRS_MAX {
-        return Err(format!(
-            "the policies distinguish {} groups of nodes, too many to compare all pairs; check single connections: \
-             hsraft policy why",
-            kinds.len()
-        ));
-    }
-    let mut changes: BTreeMap<(Vec<String>, Vec<String>, usize), Vec<usize>> = BTreeMap::new();
-    for (number, targets) in kinds.iter().enumerate() {
-        for (among, sources) in kinds.iter().enumerate() {
-            // Within a group two different nodes are compared; a single one always reaches itself.
-            let target = targets[0];
-            let Some(source) = sources.iter().copied().find(|source| *source != target) else { continue };
-            let (before, after) =
-                (ReachableServices::of(&old, source, target), ReachableServices::of(&new, source, target));
-            let (gains, loses) = (after.beyond(&before), before.beyond(&after));
-            if !gains.is_empty() || !loses.is_empty() {
-                changes.entry((gains, loses, number)).or_default().push(among);
-            }
-        }
-    }
-    let named = |numbers: &[usize]| group(state, numbers.iter().flat_map(|number| &kinds[*number]).copied());
-    let changes = changes.into_iter().map(|((gains, loses, target), sources)| AccessChange {
-        sources: named(&sources),
-        destinations: named(&[target]),
-        gains,
-        loses,
-    });
-    let mut changes: Vec<AccessChange> = changes.collect();
-    changes.sort_by(|a, b| (&a.destinations, &a.sources).cmp(&(&b.destinations, &b.sources)));
-    Ok(PolicyImpact { changes, kinds: kinds.len() })
+/// Compares a policy with the one in force. `Err`: it is refused, or there is too much to compare.
+pub(super) fn of(state: &State, text: &str) -> Result<PolicyImpact, String> {
+    within(state, text, STEPS_MAX)
 }
 
-/// Nodes by the order of their names.
-pub(super) fn group(state: &State, nodes: impl IntoIterator<Item = u64>) -> NodeGroup {
-    let nodes = nodes.into_iter().filter_map(|id| state.node(NodeId(id)));
-    let mut names: Vec<String> = nodes.map(|node| node.given_name.clone()).collect();
-    names.sort();
-    let count = names.len();
-    names.truncate(NAMES_MAX);
-    NodeGroup { count, names }
+/// [`of`] with another limit.
+pub(super) fn within(state: &State, text: &str, steps: usize) -> Result<PolicyImpact, String> {
+    // Setting a policy also approves routes and chooses their primaries.
+    let mut after = state.clone();
+    let context = ApplyContext { at: state.now(), revision: state.revision() };
+    let command = Command::SetPolicy { text: text.into(), author: "impact".to_owned() };
+    after.apply(context, command).map_err(|refusal| refusal.to_string())?;
+
+    let (old, new) = (Network::of(state), Network::of(&after));
+    let groups = groups::groups(state, &[&old, &new]);
+    let mut comparison = Comparison::new([&old, &new], &groups, steps)?;
+    for receiver in 0..groups.len() {
+        comparison.compare_access_to(receiver)?;
+    }
+    for group in 0..groups.len() {
+        comparison.compare_maps_with(group)?;
+        comparison.compare_own_map(group);
+    }
+    let omitted = state.nodes().keys().map(|id| id.0).filter(|id| !old.clients.contains_key(id));
+    let omitted = groups::named_nodes(state, omitted);
+    Ok(PolicyImpact { changes: comparison.into_changes(), kinds: groups.len(), omitted })
 }
 
-/// What one node may send to another: for each place and protocol, ports.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Difference {
+    gained: Vec<Access>,
+    lost: Vec<Access>,
+}
+
+impl Difference {
+    /// `beyond(a, b)` is what there is under policy `a` and not under policy `b`.
+    fn of<T>([old, new]: &[T; 2], beyond: impl Fn(&T, &T) -> Vec<Access>) -> Difference {
+        Difference { gained: beyond(new, old), lost: beyond(old, new) }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.gained.is_empty() && self.lost.is_empty()
+    }
+}
+
+/// The sources that have one difference at one node.
 #[derive(Default)]
-pub(super) struct ReachableServices {
-    /// The place is empty for the node itself.
-    ports: BTreeMap<(String, u8), PortRanges>,
-    /// Capabilities and shells.
-    words: BTreeSet<String>,
+struct Sources {
+    /// Groups, with their own addresses.
+    own: Vec<usize>,
+    /// Routers, with addresses behind them.
+    behind: BTreeMap<(usize, PlaceKind), Vec<Ranges>>,
 }
 
-impl ReachableServices {
-    pub(super) fn of(compiled: &CompiledPolicy, source: u64, target: u64) -> ReachableServices {
-        let mut reach = ReachableServices::default();
-        let nodes = &compiled.tailnet().nodes;
-        let (Some(from), Some(to)) = (nodes.get(&source), nodes.get(&target)) else { return reach };
-        let (from, to): (Vec<IpAddr>, Vec<IpAddr>) = (from.addresses().collect(), to.addresses().collect());
-        for rule in compiled.filter(target) {
-            match rule {
-                FilterRule::Network { sources, destinations, protocol } => {
-                    if !sources.words().iter().any(|word| from.iter().any(|address| covers(word, *address))) {
-                        continue;
-                    }
-                    let protocols = protocol.map_or(DEFAULT_PROTOCOLS.to_vec(), |protocol| vec![protocol]);
-                    for (place, ports) in destinations {
-                        let itself = to.iter().any(|address| covers(&place, *address));
-                        let place = if itself { String::new() } else { place };
-                        for protocol in &protocols {
-                            let spans = reach.ports.entry((place.clone(), *protocol)).or_default();
-                            spans.add(ports.first.into(), ports.last.into());
-                        }
-                    }
-                }
-                FilterRule::Application { sources, capabilities, .. } => {
-                    if sources.words().iter().any(|word| from.iter().any(|address| covers(word, *address))) {
-                        reach.words.extend(capabilities.keys().map(|name| format!("app {name}")));
-                    }
-                }
-            }
-        }
-        for rule in &*compiled.ssh(target) {
-            if from.iter().any(|address| rule.principals.contains(address)) {
-                reach.words.extend(ssh_lines(rule));
-            }
-        }
-        reach
+/// Groups are named by their index. Arrays of two hold what belongs to the old and to the new policy.
+struct Comparison<'a> {
+    networks: [&'a Network; 2],
+    groups: &'a [Group],
+    /// The first node of each group.
+    firsts: Vec<[&'a Client; 2]>,
+    /// For each group, the sources behind it.
+    behind: Vec<Vec<Origin>>,
+    reader: FilterReader,
+    /// A bit for each pair of groups between which access changes, in either direction.
+    changed_pairs: Vec<u64>,
+    /// Sources and their difference → destinations.
+    changes: BTreeMap<(Vec<u32>, Place, Difference), Vec<usize>>,
+    /// A difference without destinations → the groups that have it.
+    own_changes: BTreeMap<Difference, Vec<u32>>,
+    steps_left: usize,
+}
+
+impl<'a> Comparison<'a> {
+    fn new(networks: [&'a Network; 2], groups: &'a [Group], steps_left: usize) -> Result<Comparison<'a>, String> {
+        let firsts: Vec<_> = groups.iter().map(|group| networks.map(|it| &it.clients[&group.nodes[0]])).collect();
+        let mut comparison = Comparison {
+            networks,
+            groups,
+            firsts,
+            behind: Vec::new(),
+            reader: FilterReader::default(),
+            changed_pairs: Vec::new(),
+            changes: BTreeMap::new(),
+            own_changes: BTreeMap::new(),
+            steps_left,
+        };
+        let pairs = groups.len() * groups.len();
+        comparison.spend(pairs * 4)?;
+        comparison.changed_pairs = vec![0; pairs.div_ceil(64)];
+        // Setting a policy withdraws no approval, so the new routes include the old ones.
+        let cells = AddressCells::of(&networks);
+        let routers = comparison.firsts.iter().map(|[_, new]| new.router.as_ref());
+        comparison.behind = routers.map(|router| router.map(|it| cells.behind(it)).unwrap_or_default()).collect();
+        Ok(comparison)
     }
 
-    /// Everything, for people.
-    pub(super) fn all(&self) -> Vec<String> {
-        self.beyond(&ReachableServices::default())
+    fn spend(&mut self, steps: usize) -> Result<(), String> {
+        self.steps_left = self.steps_left.saturating_sub(steps);
+        match self.steps_left > 0 && self.changes.len() <= CHANGES_MAX {
+            true => Ok(()),
+            false => Err(format!(
+                "the policies distinguish {} groups of nodes, with too many connections between them to compare; check \
+                 single connections: hsraft policy why",
+                self.groups.len()
+            )),
+        }
     }
 
-    /// What is here and not there, for people.
-    fn beyond(&self, other: &ReachableServices) -> Vec<String> {
-        let mut by_span: BTreeMap<(String, String), BTreeSet<u8>> = BTreeMap::new();
-        for ((place, protocol), spans) in &self.ports {
-            let rest = match other.ports.get(&(place.clone(), *protocol)) {
-                Some(known) => spans.without(known),
-                None => spans.clone(),
+    /// The node that stands for `group` towards the first node of `towards`, unless they are peers under neither policy.
+    fn peer_of(&self, group: usize, towards: usize) -> Option<[&'a Client; 2]> {
+        let others = self.firsts[towards];
+        let nodes = match group == towards {
+            true => self.groups[group].other_than(others[0].id).map(|id| self.networks.map(|it| &it.clients[&id]))?,
+            false => self.firsts[group],
+        };
+        (0..2).any(|side| self.networks[side].are_peers(nodes[side], others[side])).then_some(nodes)
+    }
+
+    /// The word and the bit in `changed_pairs`.
+    fn pair_bit(&self, one: usize, other: usize) -> (usize, u64) {
+        let pair = one.min(other) * self.groups.len() + one.max(other);
+        (pair / 64, 1 << (pair % 64))
+    }
+
+    /// Traffic, logins and capabilities from all groups to one.
+    fn compare_access_to(&mut self, receiver: usize) -> Result<(), String> {
+        let (networks, to) = (self.networks, self.firsts[receiver]);
+        let inbound = networks.map(|network| self.reader.inbound(&network.compiled, to[0].id));
+        let rules: usize = inbound.iter().map(|inbound| inbound.rules.len() + inbound.ssh.len()).sum();
+        let has_same_rules = inbound[0] == inbound[1];
+        // Most sources share their links with others, so each pair of links is compared once.
+        let mut compared: BTreeMap<_, Option<usize>> = BTreeMap::new();
+        let mut found: Vec<(Difference, Sources)> = Vec::new();
+        let mut numbers: BTreeMap<Difference, usize> = BTreeMap::new();
+        for sender in 0..self.groups.len() {
+            let Some(from) = self.peer_of(sender, receiver) else { continue };
+            let peerings = [0, 1].map(|side| Peering::of(networks[side], from[side], to[side]));
+            let routers = [from[1], to[1]].into_iter().filter_map(|node| node.router.as_ref());
+            let mut steps =
+                routers.map(|router| router.routes.len() + router.rivals.len()).sum::<usize>() * ROUTE_STEPS;
+            if has_same_rules && peerings[0] == peerings[1] {
+                self.spend(steps + RULE_STEPS)?;
+                continue;
+            }
+            let (word, bit) = self.pair_bit(sender, receiver);
+            for origin in [&Origin::own(from[1])].into_iter().chain(&self.behind[sender]) {
+                steps += LINK_STEPS + rules * RULE_STEPS;
+                let links: [Link; 2] = [0, 1].map(|side| {
+                    peerings[side].as_ref().map(|it| it.link(origin, to[side], &inbound[side])).unwrap_or_default()
+                });
+                let number = *compared.entry((links, origin.families())).or_insert_with_key(|(links, families)| {
+                    let sides = [0, 1].map(|side| Permissions::of(to[side], &inbound[side], &links[side]));
+                    let services = sides[0].services() + sides[1].services();
+                    steps += DIFFERENCE_STEPS + services * LINK_STEPS;
+                    if sides[0].is_identical(&sides[1]) {
+                        return None;
+                    }
+                    steps += services * (DIFFERENCE_STEPS + services * RULE_STEPS);
+                    let difference = Difference::of(&sides, |here, there| here.beyond(there, *families));
+                    (!difference.is_empty()).then(|| {
+                        *numbers.entry(difference).or_insert_with_key(|difference| {
+                            found.push((difference.clone(), Sources::default()));
+                            found.len() - 1
+                        })
+                    })
+                });
+                let Some((_, sources)) = number.map(|number| &mut found[number]) else { continue };
+                match origin.kind {
+                    PlaceKind::Node => sources.own.push(sender),
+                    kind => sources.behind.entry((sender, kind)).or_default().push(origin.addresses.clone()),
+                }
+                self.changed_pairs[word] |= bit;
+            }
+            self.spend(steps)?;
+        }
+        for (difference, sources) in found {
+            let mut by_place = BTreeMap::from([(Place::default(), sources.own)]);
+            for ((router, kind), addresses) in sources.behind {
+                by_place.entry(places::of_sources(kind, &union(addresses))).or_default().push(router);
+            }
+            for (place, senders) in by_place.into_iter().filter(|(_, senders)| !senders.is_empty()) {
+                self.add(&senders, place, difference.clone(), receiver);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether other groups see one, and their routes to it, where no change of access says so already.
+    fn compare_maps_with(&mut self, peer: usize) -> Result<(), String> {
+        let (networks, to) = (self.networks, self.firsts[peer]);
+        let mut found: BTreeMap<Difference, Vec<usize>> = BTreeMap::new();
+        for viewer in 0..self.groups.len() {
+            let (word, bit) = self.pair_bit(viewer, peer);
+            let Some(from) = self.peer_of(viewer, peer).filter(|_| self.changed_pairs[word] & bit == 0) else {
+                continue;
             };
-            if !rest.0.is_empty() {
-                by_span.entry((place.clone(), rest.to_string())).or_default().insert(*protocol);
+            let sides = [0, 1].map(|side| {
+                (networks[side].are_peers(from[side], to[side]), networks[side].routes(from[side], to[side]))
+            });
+            if sides[0] != sides[1] {
+                let difference = Difference::of(&sides, |(sees, routes), (saw, other_routes)| {
+                    let mut beyond = routes_beyond(AccessKind::Route, routes, other_routes);
+                    beyond.extend((*sees && !*saw).then(|| Access { kind: AccessKind::Peer, ..Access::default() }));
+                    beyond
+                });
+                found.entry(difference).or_default().push(viewer);
+                self.spend(LINK_STEPS)?;
             }
         }
-        let mut changes = Vec::new();
-        for ((place, ports), protocols) in by_span {
-            let place = if place.is_empty() { place } else { format!("{place} ") };
-            match protocols.iter().copied().eq(DEFAULT_PROTOCOLS) {
-                true => changes.push(format!("{place}{ports}")),
-                false => changes.extend(
-                    protocols.iter().map(|protocol| format!("{place}{}:{ports}", policy::protocol_name(*protocol))),
-                ),
-            }
+        for (difference, viewers) in found {
+            self.add(&viewers, Place::default(), difference, peer);
         }
-        changes.extend(self.words.difference(&other.words).cloned());
+        Ok(())
+    }
+
+    /// The attributes and the approved routes of a group.
+    fn compare_own_map(&mut self, group: usize) {
+        let sides = [0, 1].map(|side| {
+            let node = self.firsts[group][side];
+            let attributes = self.networks[side].compiled.attributes_of_class(node.class);
+            let routes = node.router.as_ref().map(|router| router.routes.as_slice()).unwrap_or_default();
+            (named_values(&attributes).collect::<BTreeSet<_>>(), routes)
+        });
+        let difference = Difference::of(&sides, |(attributes, routes), (other_attributes, other_routes)| {
+            let attributes = attributes.difference(other_attributes).cloned();
+            let attribute = |(name, value)| Access { kind: AccessKind::Attribute, name, value, ..Access::default() };
+            attributes.map(attribute).chain(routes_beyond(AccessKind::Approval, routes, other_routes)).collect()
+        });
+        if !difference.is_empty() {
+            self.own_changes.entry(difference).or_default().push(group as u32);
+        }
+    }
+
+    fn add(&mut self, senders: &[usize], from: Place, difference: Difference, receiver: usize) {
+        let senders = senders.iter().map(|group| *group as u32).collect();
+        self.changes.entry((senders, from, difference)).or_default().push(receiver);
+    }
+
+    fn into_changes(self) -> Vec<AccessChange> {
+        let texts = |all: &[Access]| all.iter().map(ToString::to_string).collect();
+        let own = self.own_changes.into_iter().map(|(it, groups)| ((groups, Place::default(), it), Vec::new()));
+        let changes =
+            self.changes.into_iter().chain(own).map(|((senders, from, Difference { gained, lost }), receivers)| {
+                let sources = groups::joined(senders.iter().map(|group| &self.groups[*group as usize]));
+                let destinations = groups::joined(receivers.iter().map(|group| &self.groups[*group]));
+                AccessChange { sources, from, destinations, gains: texts(&gained), loses: texts(&lost), gained, lost }
+            });
+        let mut changes: Vec<AccessChange> = changes.collect();
+        changes.sort_by(|a, b| {
+            (a.from.kind, &a.destinations, &a.sources).cmp(&(b.from.kind, &b.destinations, &b.sources))
+        });
         changes
     }
 }
 
-fn ssh_lines(rule: &SshRule) -> impl Iterator<Item = String> {
-    let how = if rule.check { "ssh after a check" } else { "ssh" };
-    let entered = rule.users.iter().filter(|(_, local)| !local.is_empty());
-    entered.map(move |(user, _)| match user.as_str() {
-        "*" => format!("{how} as any user but root"),
-        user => format!("{how} as {user}"),
-    })
-}
-
-/// Whether a destination of a filter (`*`, address, prefix, `first-last`) contains the address.
-fn covers(word: &str, address: IpAddr) -> bool {
-    if word == "*" {
-        return true;
-    }
-    if let Some((first, last)) = word.split_once('-') {
-        let ends = (first.parse::<IpAddr>(), last.parse::<IpAddr>());
-        return matches!(ends, (Ok(first), Ok(last))
-            if first.is_ipv4() == address.is_ipv4() && (first..=last).contains(&address));
-    }
-    match word.parse::<IpAddr>() {
-        Ok(one) => one == address,
-        Err(_) => word.parse::<IpNet>().is_ok_and(|net| net.contains(&address)),
-    }
-}
-
-/// Ports as sorted spans that do not touch.
-#[derive(Clone, Debug, Default, PartialEq)]
-struct PortRanges(Vec<(u32, u32)>);
-
-impl PortRanges {
-    fn add(&mut self, first: u32, last: u32) {
-        self.0.push((first, last));
-        self.0.sort_unstable();
-        let mut joined: Vec<(u32, u32)> = Vec::new();
-        for (first, last) in self.0.drain(..) {
-            match joined.last_mut() {
-                Some(before) if first <= before.1 + 1 => before.1 = before.1.max(last),
-                _ => joined.push((first, last)),
-            }
-        }
-        self.0 = joined;
-    }
-
-    fn without(&self, other: &PortRanges) -> PortRanges {
-        let mut rest = Vec::new();
-        for (first, last) in &self.0 {
-            let mut from = *first;
-            for (cut_first, cut_last) in &other.0 {
-                if *cut_last < from || *cut_first > *last {
-                    continue;
-                }
-                if *cut_first > from {
-                    rest.push((from, cut_first - 1));
-                }
-                from = cut_last + 1;
-            }
-            if from <= *last {
-                rest.push((from, *last));
-            }
-        }
-        PortRanges(rest)
-    }
-}
-
-impl std::fmt::Display for PortRanges {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let parts = self.0.iter().map(|span| match span {
-            (0 | 1, 65_535) => "*".to_owned(),
-            (first, last) if first == last => first.to_string(),
-            (first, last) => format!("{first}-{last}"),
-        });
-        f.write_str(&parts.collect::<Vec<_>>().join(","))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn spans_are_cut() {
-        let mut all = PortRanges::default();
-        all.add(0, 65_535);
-        let mut some = PortRanges::default();
-        some.add(443, 443);
-        some.add(80, 90);
-        some.add(91, 95);
-        assert_eq!(some.to_string(), "80-95,443");
-        assert_eq!(all.without(&some).to_string(), "0-79,96-442,444-65535");
-        assert_eq!(some.without(&all), PortRanges::default());
-        assert_eq!(all.without(&PortRanges::default()).to_string(), "*");
-    }
-
-    #[test]
-    fn words_of_filters() {
-        let address = "100.64.0.9".parse().unwrap();
-        for word in ["*", "100.64.0.9", "100.64.0.0/10", "100.64.0.0-100.64.0.9"] {
-            assert!(covers(word, address), "{word}");
-        }
-        for word in ["100.64.0.1", "10.0.0.0/8", "100.64.0.10-100.64.0.11", "fd7a::/16", "fd7a::1-fd7a::9", "x"] {
-            assert!(!covers(word, address), "{word}");
-        }
-    }
+fn routes_beyond(kind: AccessKind, routes: &[IpNet], others: &[IpNet]) -> Vec<Access> {
+    let places = places::of_routes(routes.iter().copied().filter(|route| !others.contains(route)));
+    places.into_iter().map(|to| Access { kind, to, ..Access::default() }).collect()
 }

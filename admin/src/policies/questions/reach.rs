@@ -7,10 +7,16 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use state_machine::{NodeId, State};
 
-use super::impact::{ReachableServices, group};
+use super::{
+    difference::Permissions,
+    groups::{self, Origin},
+    inbound::{FilterReader, Inbound},
+    link::{Link, Peering},
+    network::{Client, Network},
+};
 
 /// Both directions, by what is allowed.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 pub(crate) struct NodeReach {
     from: Vec<AllowedServices>,
     to: Vec<AllowedServices>,
@@ -24,27 +30,37 @@ struct AllowedServices {
     what: Vec<String>,
 }
 
-/// Nodes of one class have the same rules, so one of them stands for all.
 pub(super) fn of(state: &State, node: NodeId) -> NodeReach {
-    let compiled = super::why::compiled_in_force(state);
-    let mut classes: BTreeMap<_, Vec<u64>> = BTreeMap::new();
-    for other in compiled.tailnet().nodes.keys().filter(|other| **other != node.0) {
-        classes.entry(compiled.class_of(*other)).or_default().push(*other);
-    }
+    let network = Network::of(state);
+    let Some(node) = network.clients.get(&node.0) else { return NodeReach::default() };
+    let mut reader = FilterReader::default();
+    let inbound = reader.inbound(&network.compiled, node.id);
     let (mut from, mut to) = (BTreeMap::new(), BTreeMap::new());
-    for nodes in classes.values() {
-        for (direction, source, target) in [(&mut from, nodes[0], node.0), (&mut to, node.0, nodes[0])] {
-            let what = ReachableServices::of(&compiled, source, target).all();
+    for group in groups::groups(state, &[&network]) {
+        let other = group.other_than(node.id).map(|id| &network.clients[&id]);
+        let Some(other) = other.filter(|other| network.are_peers(node, other)) else { continue };
+        let incoming = allowed(&network, other, node, &inbound);
+        let outgoing = allowed(&network, node, other, &reader.inbound(&network.compiled, other.id));
+        for (direction, what) in [(&mut from, incoming), (&mut to, outgoing)] {
             if !what.is_empty() {
-                direction.entry(what).or_insert_with(Vec::new).extend(nodes);
+                let others = group.nodes.iter().copied().filter(|id| *id != node.id);
+                direction.entry(what).or_insert_with(Vec::new).extend(others);
             }
         }
     }
     let view = |services: BTreeMap<Vec<String>, Vec<u64>>| {
-        let mut groups: Vec<AllowedServices> =
-            services.into_iter().map(|(what, nodes)| AllowedServices { nodes: group(state, nodes), what }).collect();
+        let named = |(what, nodes): (_, Vec<u64>)| AllowedServices { nodes: groups::named_nodes(state, nodes), what };
+        let mut groups: Vec<AllowedServices> = services.into_iter().map(named).collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.nodes.count));
         groups
     };
     NodeReach { from: view(from), to: view(to) }
+}
+
+/// What a node may do at another from its own addresses.
+fn allowed(network: &Network, sender: &Client, receiver: &Client, inbound: &Inbound) -> Vec<String> {
+    let origin = Origin::own(sender);
+    let link = Peering::of(network, sender, receiver).map(|it| it.link(&origin, receiver, inbound));
+    let [all, nothing] = [link.unwrap_or_default(), Link::default()].map(|it| Permissions::of(receiver, inbound, &it));
+    all.beyond(&nothing, origin.families()).iter().map(ToString::to_string).collect()
 }

@@ -3,27 +3,19 @@
 use std::{collections::BTreeMap, net::IpAddr};
 
 use api::policy::{AccessExplanation, ConnectionEnd, MatchedRule};
-use policy::{CompiledPolicy, Policy, Tailnet};
+use policy::{Policy, RuleExplanation};
 use state_machine::{Node, State};
 
+use super::{
+    delivery::{Delivery, Packet, node_at},
+    network::Network,
+};
 use crate::users;
-
-/// Compiles what is in force, or says that nothing is.
-pub(super) fn compiled_in_force(state: &State) -> CompiledPolicy {
-    match (state.policy_in_force(), state.policy()) {
-        (Some(policy), _) => CompiledPolicy::compile(policy, state.inventory()),
-        // An invalid policy allows nothing.
-        (None, Some(_)) => {
-            let closed = Policy::parse("{\"acls\": []}").expect("a policy").policy;
-            CompiledPolicy::compile(&closed, state.inventory())
-        }
-        (None, None) => CompiledPolicy::unset(state.inventory()),
-    }
-}
 
 /// Evaluates the current policy. `Err` describes an error in the question.
 pub(super) fn answer(
     state: &State,
+    network: &Network,
     source: &str,
     target: &str,
     protocol: Option<&str>,
@@ -32,27 +24,38 @@ pub(super) fn answer(
     let (target, port) = split_port(target)?;
     let target = find(state, target)?;
     let source = find(state, source)?;
-    let (from, to) = same_family(&source, &target)?;
-    let compiled = compiled_in_force(state);
-    let verdict = compiled.why(from, to, port, protocol);
+    let packets = same_family(&source, &target).into_iter().map(|(from, to)| Packet { from, to, protocol, port });
+    // Programs try both families, so the first one that arrives is the answer.
+    let delivery = packets.map(|packet| Delivery::of(state, network, packet)).min_by_key(|it| it.rules.is_empty());
+    let Delivery { packet, mut rules, through, notes } =
+        delivery.ok_or("the two have no address of the same family")?;
+    let allowed = !rules.is_empty();
+    if !allowed {
+        rules = network.compiled.why(packet.from, packet.to, port, protocol).rules;
+        rules.iter_mut().filter(|rule| rule.misses.is_empty()).for_each(|rule| rule.misses.push("route"));
+    }
     let text = state.policy_in_force().map_or("", Policy::text);
-    let rules = verdict.rules.into_iter().map(|reason| MatchedRule {
-        line: match reason.rule.contains('[') {
-            true => text.as_bytes()[..(reason.at as usize).min(text.len())].iter().filter(|b| **b == b'\n').count() + 1,
+    Ok(AccessExplanation {
+        allowed,
+        source: source.end(packet.from),
+        destination: target.end(packet.to),
+        port,
+        rules: rules.into_iter().map(|rule| located(rule, text)).collect(),
+        through,
+        notes,
+    })
+}
+
+fn located(rule: RuleExplanation, text: &str) -> MatchedRule {
+    MatchedRule {
+        line: match rule.rule.contains('[') {
+            true => text.bytes().take(rule.at as usize).filter(|byte| *byte == b'\n').count() + 1,
             false => 0,
         },
-        rule: reason.rule,
-        shown: reason.shown,
-        misses: reason.misses.into_iter().map(ToOwned::to_owned).collect(),
-    });
-    Ok(AccessExplanation {
-        allowed: verdict.allowed,
-        source: source.end(from),
-        destination: target.end(to),
-        port,
-        rules: rules.collect(),
-        notes: notes(state, compiled.tailnet(), &source, &target, to),
-    })
+        rule: rule.rule,
+        shown: rule.shown,
+        misses: rule.misses.into_iter().map(ToOwned::to_owned).collect(),
+    }
 }
 
 /// A node or address that the user named.
@@ -82,14 +85,10 @@ impl AccessParty<'_> {
 fn find<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
     let word = word.trim().trim_matches(['[', ']']);
     if let Ok(address) = word.parse::<IpAddr>() {
-        let node = match address {
-            IpAddr::V4(v4) => state.node_by_ipv4(v4),
-            IpAddr::V6(v6) => state.node_by_ipv6(v6),
-        };
         // A requested address is used as it is.
-        return Ok(node
+        return Ok(node_at(state, address)
             .filter(|node| node.ipv4.is_none() || node.ipv6.is_none())
-            .map_or(AccessParty::Address(address), |node| AccessParty::Node(node)));
+            .map_or(AccessParty::Address(address), AccessParty::Node));
     }
     let name = word.trim_end_matches('.').to_lowercase();
     let label = name.strip_suffix(&format!(".{}", state.settings().base_domain)).unwrap_or(&name);
@@ -156,37 +155,11 @@ fn read_protocol(word: &str) -> Result<u8, String> {
     }
 }
 
-/// Packets do not change their family on the way.
-fn same_family(source: &AccessParty, target: &AccessParty) -> Result<(IpAddr, IpAddr), String> {
-    for to in target.addresses() {
-        if let Some(from) = source.addresses().into_iter().find(|from| from.is_ipv4() == to.is_ipv4()) {
-            return Ok((from, to));
-        }
-    }
-    Err("the two have no address of the same family".to_owned())
-}
-
-fn notes(state: &State, tailnet: &Tailnet, source: &AccessParty, target: &AccessParty, to: IpAddr) -> Vec<String> {
-    let mut notes = Vec::new();
-    for found in [source, target] {
-        let AccessParty::Node(node) = found else { continue };
-        if state.is_expired(node.id) {
-            notes.push(format!("the key of {} has expired, so other nodes do not see it", node.given_name));
-        } else if !state.is_online(node.id) {
-            notes.push(format!("{} is not connected", node.given_name));
-        }
-    }
-    if matches!(target, AccessParty::Address(_)) && tailnet.node_at(to).is_none() {
-        let serving = state.primaries().iter().filter(|(route, _)| route.contains(&to));
-        match serving
-            .max_by_key(|(route, _)| route.prefix_len())
-            .and_then(|(route, id)| Some((route, state.node(*id)?)))
-        {
-            Some((route, node)) => notes.push(format!("{} serves {route}", node.given_name)),
-            None => notes.push(format!("no node serves a route to {to}; it can only be reached through an exit node")),
-        }
-    }
-    notes
+/// Packets do not change their family on the way. IPv4 comes first.
+fn same_family(source: &AccessParty, target: &AccessParty) -> Vec<(IpAddr, IpAddr)> {
+    let sources = source.addresses();
+    let with_source = |to: IpAddr| Some((*sources.iter().find(|from| from.is_ipv4() == to.is_ipv4())?, to));
+    target.addresses().into_iter().filter_map(with_source).collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,154 @@
+//! One thing that a policy gives to a node, and its text.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// One thing that a node gains or loses. Fields that its kind does not use are empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Access {
+    pub kind: AccessKind,
+    /// It has no effect now, only when other routers fail or this one returns.
+    pub standby: bool,
+    /// For `traffic`, `app`, `route` and `approval`.
+    pub to: Place,
+    /// For `traffic`: `["tcp", "udp"]`, or one protocol. Clients accept ICMP wherever they accept anything else, so
+    /// `icmp` is listed only where nothing else is.
+    pub protocols: Vec<String>,
+    /// For `traffic`: `*`, or ports and ranges such as `22,80-90`.
+    pub ports: String,
+    /// The capability of `app`, the name of an `attribute`, or the local user of `ssh`, where `*` is any user but root.
+    pub name: String,
+    /// For `ssh` as `*`: further users that are not meant.
+    pub except: Vec<String>,
+    /// For `ssh`: each connection needs a check.
+    pub check: bool,
+    /// For `ssh`: the addresses of the session recorders.
+    pub recorders: Vec<String>,
+    /// For `ssh`: a session ends when no recorder accepts it.
+    pub enforced: bool,
+    /// For `ssh`: the environment variables that are accepted.
+    pub environment: Vec<String>,
+    /// For `app` and `attribute`: one value as JSON, if it has any.
+    pub value: String,
+}
+
+/// What is gained or lost.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum AccessKind {
+    /// Packets are delivered.
+    #[default]
+    Traffic,
+    /// A login by Tailscale SSH, where port 22 is open too.
+    Ssh,
+    /// A capability of an application.
+    App,
+    /// The sources are given a route. Listed only where no traffic, login or capability changes between the two.
+    Route,
+    /// The sources see the destinations. Listed only where no traffic, login or capability changes between the two.
+    Peer,
+    /// An attribute from `nodeAttrs`.
+    Attribute,
+    /// `autoApprovers` approves a route that the sources advertise.
+    Approval,
+}
+
+/// Addresses of a node, or behind it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Place {
+    pub kind: PlaceKind,
+    /// Only these addresses and prefixes. Empty: all of the kind; never empty for `subnet`.
+    pub addresses: Vec<String>,
+    /// Without these addresses and prefixes. Only where `addresses` is empty.
+    pub except: Vec<String>,
+    /// Only this family, although the source has both. Only where `addresses` is empty.
+    pub family: Option<AddressFamily>,
+}
+
+/// Where addresses are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum PlaceKind {
+    /// The node's own addresses.
+    #[default]
+    Node,
+    /// Behind a subnet router.
+    Subnet,
+    /// Public addresses behind an exit node.
+    Internet,
+    /// Other IPv6 addresses behind an exit node, which `*` includes and `autogroup:internet` does not. Not listed
+    /// beside the same traffic to the internet.
+    PrivateIpv6,
+}
+
+/// IPv4 or IPv6.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum AddressFamily {
+    Ipv4,
+    Ipv6,
+}
+
+/// Empty for all addresses of the node itself.
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.addresses.is_empty() {
+            return f.write_str(&self.addresses.join(" "));
+        }
+        let family = self.family.map(|family| match family {
+            AddressFamily::Ipv4 => "IPv4",
+            AddressFamily::Ipv6 => "IPv6",
+        });
+        let name = match self.kind {
+            PlaceKind::Node | PlaceKind::Subnet => None,
+            PlaceKind::Internet => Some("internet"),
+            PlaceKind::PrivateIpv6 => Some("private IPv6"),
+        };
+        f.write_str(&family.into_iter().chain(name).collect::<Vec<_>>().join(" "))?;
+        match self.except.is_empty() {
+            true => Ok(()),
+            false => write!(f, " (except {})", self.except.join(" ")),
+        }
+    }
+}
+
+impl fmt::Display for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (to, name, value) = (self.to.to_string(), &self.name, self.value.clone());
+        let mut words = match self.kind {
+            AccessKind::Traffic => match &self.protocols[..] {
+                [protocol] => vec![to, format!("{protocol}:{}", self.ports)],
+                _ => vec![to, self.ports.clone()],
+            },
+            AccessKind::Ssh => self.ssh_words(),
+            AccessKind::App => vec![to, format!("app {name}"), value],
+            AccessKind::Route => vec![format!("route to {to}")],
+            AccessKind::Peer => vec!["visibility".to_owned()],
+            AccessKind::Attribute => vec![format!("attribute {name}"), value],
+            AccessKind::Approval => vec![format!("approved route to {to}")],
+        };
+        words.extend(self.standby.then(|| "(standby)".to_owned()));
+        words.retain(|word| !word.is_empty());
+        f.write_str(&words.join(" "))
+    }
+}
+
+impl Access {
+    fn ssh_words(&self) -> Vec<String> {
+        let mut words = vec![if self.check { "ssh after a check as" } else { "ssh as" }.to_owned()];
+        words.push(if self.name == "*" { "any user but root".to_owned() } else { self.name.clone() });
+        words.extend(self.except.iter().map(|user| format!("or {user}")));
+        if !self.recorders.is_empty() {
+            let how = if self.enforced { "only if recorded" } else { "recorded" };
+            words.push(format!("({how} at {})", self.recorders.join(" ")));
+        }
+        if !self.environment.is_empty() {
+            words.push(format!("(accepts {})", self.environment.join(" ")));
+        }
+        words
+    }
+}

@@ -1,0 +1,105 @@
+//! A node's packet filter and SSH rules, read as its client reads them (`wgengine/filter`, `ssh/tailssh`).
+
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+
+use policy::{Capabilities, CompiledPolicy, FilterRule, PolicyPorts, Ranges, SourceList, SshRule};
+
+use super::network::union;
+
+pub(super) const ICMP: u8 = 1;
+pub(super) const TCP: u8 = 6;
+pub(super) const UDP: u8 = 17;
+pub(super) const ICMPV6: u8 = 58;
+
+/// What a node accepts.
+#[derive(PartialEq)]
+pub(super) struct Inbound {
+    pub rules: Vec<InboundRule>,
+    pub ssh: Arc<[SshRule]>,
+}
+
+/// A rule of a packet filter.
+#[derive(PartialEq)]
+pub(super) struct InboundRule {
+    pub sources: Arc<Ranges>,
+    /// Each service with the destinations where it is allowed.
+    pub allows: Vec<(Service, Ranges)>,
+}
+
+/// What a rule allows at a destination.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Service {
+    /// Without a protocol: TCP and UDP.
+    Ports { protocol: Option<u8>, ports: PolicyPorts },
+    /// One value of a capability as JSON, or an empty text.
+    App { name: String, value: String },
+}
+
+/// Reads filters. Nodes share their long lists of sources, so each is read once.
+#[derive(Default)]
+pub(super) struct FilterReader {
+    /// By the list's address in memory, which holding the list keeps from being used again.
+    sources: BTreeMap<usize, (Arc<SourceList>, Arc<Ranges>)>,
+}
+
+impl FilterReader {
+    pub fn inbound(&mut self, compiled: &CompiledPolicy, node: u64) -> Inbound {
+        Inbound { rules: compiled.filter(node).iter().map(|rule| self.rule(rule)).collect(), ssh: compiled.ssh(node) }
+    }
+
+    pub fn rule(&mut self, rule: &FilterRule) -> InboundRule {
+        let mut allows: BTreeMap<Service, Vec<Ranges>> = BTreeMap::new();
+        let sources = match rule {
+            FilterRule::Network { sources, destinations, protocol } => {
+                for (word, ports) in destinations {
+                    let service = Service::Ports { protocol: *protocol, ports: *ports };
+                    allows.entry(service).or_default().push(Ranges::of_words(std::slice::from_ref(word)));
+                }
+                sources
+            }
+            FilterRule::Application { sources, destinations, capabilities } => {
+                for (name, value) in named_values(capabilities) {
+                    allows.entry(Service::App { name, value }).or_default().push(Ranges::of(destinations));
+                }
+                sources
+            }
+        };
+        let read = || (sources.clone(), Arc::new(Ranges::of_words(sources.words())));
+        InboundRule {
+            sources: self.sources.entry(Arc::as_ptr(sources).addr()).or_insert_with(read).1.clone(),
+            allows: allows.into_iter().map(|(service, destinations)| (service, union(destinations))).collect(),
+        }
+    }
+}
+
+/// Each name with each of its values as JSON; with an empty text if it has none.
+pub(super) fn named_values(capabilities: &Capabilities) -> impl Iterator<Item = (String, String)> + '_ {
+    capabilities.iter().flat_map(|(name, values)| {
+        let values = values.iter().map(ToString::to_string).chain(values.is_empty().then(String::new));
+        values.map(move |value| (name.clone(), value))
+    })
+}
+
+impl InboundRule {
+    /// Whether it lets such a packet in. Without a port: to any port.
+    pub fn accepts(&self, from: IpAddr, to: IpAddr, protocol: u8, port: Option<u16>) -> bool {
+        let allows = |(service, at): &(Service, Ranges)| service.accepts(protocol, port) && at.contains(to);
+        self.sources.contains(from) && self.allows.iter().any(allows)
+    }
+}
+
+impl Service {
+    /// Whether it includes such packets. Clients accept ICMP by every rule, whatever its protocol and ports.
+    pub fn accepts(&self, asked: u8, port: Option<u16>) -> bool {
+        let Service::Ports { protocol, ports } = self else { return false };
+        let is_meant = protocol.map_or(matches!(asked, TCP | UDP), |protocol| protocol == asked);
+        matches!(asked, ICMP | ICMPV6) || (is_meant && port.is_none_or(|port| ports.contains(port)))
+    }
+}
+
+/// The rule that decides a login as `user`, if it allows it. `*` is a user whom no rule names.
+pub(super) fn ssh_login<'a>(mut rules: impl Iterator<Item = &'a SshRule>, user: &str) -> Option<&'a SshRule> {
+    // Such a rule is sent as a rejection, which clients apply to all users.
+    let rejects = |rule: &SshRule| rule.enforce_recorder && rule.recorders.is_empty();
+    rules.find(|rule| rejects(rule) || rule.allows_login_as(user)).filter(|rule| !rejects(rule))
+}
