@@ -4,6 +4,9 @@
 //! member waits until no other one is drained, drains itself, and checks again: of two that do so at the same moment,
 //! the one whose entry came later is certain to see the other, and undrains itself. If this command is killed, its
 //! member returns to service by itself ([`raft::restart`]).
+//!
+//! With `--prepare-stop` a container engine stops the member, and does so whatever this command replies. So that variant
+//! waits only for what the quorum needs, and not at all at a member that has no quorum.
 
 use std::{
     io::{self, ErrorKind},
@@ -47,6 +50,10 @@ const GIVEN_WAY_WITHIN: Duration = Duration::from_secs(3);
 const SILENT_MS: u64 = 2_000;
 /// Under load a follower is always some entries behind.
 const LAG_MAX: u64 = 100;
+/// A member without a quorum for this long is not part of one. Shorter than [`QUORUM_WITHIN`], which ends in an error.
+const ISOLATED_AFTER: Duration = Duration::from_secs(15);
+/// How long `--prepare-stop` keeps the lock. Without it the member would undrain itself just before it is stopped.
+const STOPPED_WITHIN: Duration = Duration::from_secs(60);
 
 /// `restart`.
 pub async fn restart(
@@ -55,24 +62,54 @@ pub async fn restart(
     ctx: &CommandContext,
     world: &World,
 ) -> Result<(), Problem> {
-    let way = RestartMethod::choose(args.command, global).await?;
+    let way = if args.prepare_stop { None } else { Some(RestartMethod::choose(args.command, global).await?) };
     let before = this_member(ctx).await?;
-    let turn = RollingRestart { ctx, before: &before, by_hand: before.draining, last_line: String::new() };
-    if before.role == "voter" && list(ctx).await?.summary.voters == 1 {
-        return turn.alone(&way).await;
+    let needs = if way.is_some() { Needs::AllVoters } else { Needs::Quorum };
+    let turn = RollingRestart { ctx, before: &before, needs, by_hand: before.draining, last_line: String::new() };
+    let is_only_voter = before.role == "voter" && list(ctx).await?.summary.voters == 1;
+    match &way {
+        Some(way) if is_only_voter => return turn.alone(way).await,
+        None if is_only_voter => return turn.may_stop("it is the only voter"),
+        None if before.role != "voter" => return turn.may_stop("it has no vote"),
+        _ => {}
     }
     let folder = leave::folder_of(&before, args.data_dir, global, ctx, world).await?;
-    let restarting = lock(&folder, &before.name, world).await?;
+    // Kubernetes may run a hook twice, and stops the member as soon as either run ends.
+    let within = if args.prepare_stop { args.wait_for } else { GIVEN_WAY_WITHIN };
+    let restarting = lock(&folder, &before.name, within, world).await?;
     // Drained by a restart that was killed is not drained by hand.
     let noted = restarting.is_noted().map_err(|error| unwritable(&folder, &error))?;
     let turn = RollingRestart { by_hand: before.draining && !noted, ..turn };
-    turn.with_others(&way, &restarting, &folder, args.wait_for, args.drain_timeout).await
+    match way {
+        Some(way) => turn.with_others(&way, &restarting, &folder, args.wait_for, args.drain_timeout).await,
+        None => turn.prepare_stop(&restarting, &folder, args.wait_for, args.drain_timeout).await,
+    }
+}
+
+/// Which other voters must be available while this member is away.
+#[derive(Clone, Copy)]
+enum Needs {
+    AllVoters,
+    Quorum,
+}
+
+impl Needs {
+    /// How many other voters may be unavailable.
+    fn spare(self, all: &MemberList) -> usize {
+        match self {
+            Needs::AllVoters => 0,
+            Needs::Quorum => {
+                others(all).count().saturating_sub(usize::try_from(all.summary.quorum).unwrap_or(usize::MAX))
+            }
+        }
+    }
 }
 
 /// This member on its way through a restart.
 struct RollingRestart<'a> {
     ctx: &'a CommandContext,
     before: &'a MemberInfo,
+    needs: Needs,
     /// It was drained by hand before and stays drained.
     by_hand: bool,
     last_line: String,
@@ -95,6 +132,49 @@ impl RollingRestart<'_> {
         wait_for: Duration,
         drain_timeout: Duration,
     ) -> Result<(), Problem> {
+        self.drain_in_turn(restarting, folder, wait_for, drain_timeout).await?;
+        let name = &self.before.name;
+        self.print_once(format!("restarting {name}"));
+        way.restart().await?;
+        let version = self.come_back().await?;
+        self.give_back(restarting).await?;
+        let drained = if self.by_hand {
+            format!("; it was drained before and stays drained: hsraft undrain {name}")
+        } else {
+            String::new()
+        };
+        self.ctx.output.done(&format!("{name} was restarted and runs {version}{drained}"))
+    }
+
+    async fn prepare_stop(
+        mut self,
+        restarting: &RestartLock<'_>,
+        folder: &Path,
+        wait_for: Duration,
+        drain_timeout: Duration,
+    ) -> Result<(), Problem> {
+        let ctx = self.ctx;
+        tokio::select! {
+            drained = self.drain_in_turn(restarting, folder, wait_for, drain_timeout) => drained?,
+            () = until_isolated(|| look(ctx)) => return self.may_stop("it is not part of a quorum"),
+        }
+        self.may_stop("it is drained, and enough other voters are available")?;
+        sleep(STOPPED_WITHIN).await;
+        Ok(())
+    }
+
+    fn may_stop(&self, why: &str) -> Result<(), Problem> {
+        self.ctx.output.done(&format!("{} may be stopped: {why}", self.before.name))
+    }
+
+    /// Returns when this member is drained and may be away.
+    async fn drain_in_turn(
+        &mut self,
+        restarting: &RestartLock<'_>,
+        folder: &Path,
+        wait_for: Duration,
+        drain_timeout: Duration,
+    ) -> Result<(), Problem> {
         let name = &self.before.name;
         let until = Instant::now() + wait_for;
         loop {
@@ -105,7 +185,7 @@ impl RollingRestart<'_> {
                 Err(problem) => Err(problem),
             };
             match obstacle {
-                Ok(None) => break,
+                Ok(None) => return Ok(()),
                 Ok(Some(why)) => {
                     self.give_back(restarting).await?;
                     self.wait(&why, until).await?;
@@ -117,16 +197,6 @@ impl RollingRestart<'_> {
                 }
             }
         }
-        self.print_once(format!("restarting {name}"));
-        way.restart().await?;
-        let version = self.come_back().await?;
-        self.give_back(restarting).await?;
-        let drained = if self.by_hand {
-            format!("; it was drained before and stays drained: hsraft undrain {name}")
-        } else {
-            String::new()
-        };
-        self.ctx.output.done(&format!("{name} was restarted and runs {version}{drained}"))
     }
 
     /// A member may have failed while this one was drained. A new leader first has to contact all members.
@@ -144,13 +214,13 @@ impl RollingRestart<'_> {
     /// Why this member may not be away now.
     async fn obstacle(&self) -> Result<Option<String>, Problem> {
         match look(self.ctx).await {
-            Ok(all) => Ok(obstacle(&all)),
+            Ok(all) => Ok(obstacle(&all, self.needs)),
             Err(problem) if problem.exit == exit::NO_QUORUM => Ok(Some("there is no leader".into())),
             Err(problem) => Err(problem),
         }
     }
 
-    /// Returns when no other member restarts, and none will until this one is done.
+    /// Returns when no more members restart than can be spared, and no more will until this one is done.
     async fn take(&mut self, restarting: &RestartLock<'_>, folder: &Path, until: Instant) -> Result<(), Problem> {
         loop {
             if let Some(why) = self.obstacle().await? {
@@ -176,7 +246,7 @@ impl RollingRestart<'_> {
             loop {
                 let all = retry_without_quorum(|| look(self.ctx)).await?;
                 let others: Vec<&MemberInfo> = others(&all).filter(|member| member.draining).collect();
-                if others.is_empty() {
+                if others.len() <= self.needs.spare(&all) {
                     return Ok(());
                 }
                 let is_first = others.iter().all(|other| other.id > self.before.id);
@@ -203,7 +273,11 @@ impl RollingRestart<'_> {
 
     async fn wait(&mut self, why: &str, until: Instant) -> Result<(), Problem> {
         if Instant::now() >= until {
-            let text = format!("{} was not restarted: {why}; run it again: hsraft restart", self.before.name);
+            let name = &self.before.name;
+            let text = match self.needs {
+                Needs::AllVoters => format!("{name} was not restarted: {why}; run it again: hsraft restart"),
+                Needs::Quorum => format!("stopping {name} now would lose the quorum: {why}; see: hsraft members"),
+            };
             return Err(Problem::of(&codes::RESTART_NOT_YET, text));
         }
         self.print_once(format!("waiting: {why}"));
@@ -261,6 +335,20 @@ where
     }
 }
 
+/// Returns once `request` has found no quorum for [`ISOLATED_AFTER`] without a break.
+async fn until_isolated<T, F>(request: impl Fn() -> F)
+where
+    F: Future<Output = Result<T, Problem>>,
+{
+    let mut since = Instant::now();
+    while since.elapsed() < ISOLATED_AFTER {
+        if !request().await.is_err_and(|problem| problem.exit == exit::NO_QUORUM) {
+            since = Instant::now();
+        }
+        sleep(LOOKS).await;
+    }
+}
+
 /// All members as a majority knows them.
 async fn look(ctx: &CommandContext) -> Result<MemberList, Problem> {
     ctx.client.get("/api/v1/cluster/members?consistency=linearizable").await
@@ -271,11 +359,17 @@ fn others(all: &MemberList) -> impl Iterator<Item = &MemberInfo> {
 }
 
 /// Why this member may not be away now.
-fn obstacle(all: &MemberList) -> Option<String> {
+fn obstacle(all: &MemberList, needs: Needs) -> Option<String> {
     if all.summary.leader.is_none() || !all.summary.is_fresh {
         return Some("there is no leader".into());
     }
-    others(all).find_map(|member| {
+    // Two voters have no quorum without either, and waiting helps only if a third is on its way.
+    if let (Needs::Quorum, 2) = (needs, all.summary.voters)
+        && let Some(learner) = all.members.iter().find(|member| member.role == "learner" && member.state == "follower")
+    {
+        return Some(format!("{} has no vote yet", learner.name));
+    }
+    let mut unavailable = others(all).filter_map(|member| {
         let name = &member.name;
         match member {
             _ if !["leader", "follower"].contains(&member.state.as_str()) => Some(format!("{name} does not reply")),
@@ -290,7 +384,8 @@ fn obstacle(all: &MemberList) -> Option<String> {
             _ if member.lag.is_none_or(|lag| lag > LAG_MAX) => Some(format!("{name} has not caught up")),
             _ => None,
         }
-    })
+    });
+    unavailable.nth(needs.spare(all))
 }
 
 /// Followers first: each change of the leader costs the clients a moment.
@@ -313,8 +408,8 @@ fn missing(before: &MemberInfo, now: &MemberInfo, is_led: bool) -> Option<&'stat
 }
 
 /// Taken for this command alone; the member looks now and then whether anybody has it.
-async fn lock<'a>(folder: &Path, name: &str, world: &'a World) -> Result<RestartLock<'a>, Problem> {
-    let until = Instant::now() + GIVEN_WAY_WITHIN;
+async fn lock<'a>(folder: &Path, name: &str, within: Duration, world: &'a World) -> Result<RestartLock<'a>, Problem> {
+    let until = Instant::now() + within;
     loop {
         match RestartLock::lock(&*world.disk, folder) {
             Ok(restarting) => {
@@ -406,6 +501,10 @@ mod tests {
     use api::cluster::ClusterSummary;
 
     fn members(change: impl Fn(&mut MemberInfo)) -> MemberList {
+        cluster_of(3, change)
+    }
+
+    fn cluster_of(size: u64, change: impl Fn(&mut MemberInfo)) -> MemberList {
         let member = |id: u64| {
             let state = if id == 1 { "leader" } else { "follower" }.to_owned();
             let mut member = MemberInfo {
@@ -420,13 +519,16 @@ mod tests {
             change(&mut member);
             member
         };
-        let summary =
-            ClusterSummary { leader: Some("hs1".into()), is_fresh: true, voters: 3, ..ClusterSummary::default() };
-        MemberList { members: [1, 2, 3].map(member).into(), summary }
+        let members: Vec<MemberInfo> = (1..=size).map(member).collect();
+        let voters = members.iter().filter(|member| member.role == "voter").count() as u64;
+        let (leader, quorum) = (Some("hs1".into()), voters / 2 + 1);
+        let summary = ClusterSummary { leader, is_fresh: true, voters, quorum, ..ClusterSummary::default() };
+        MemberList { members, summary }
     }
 
     #[test]
     fn a_member_is_away_only_while_all_other_voters_are_there() {
+        let obstacle = |all: &MemberList| obstacle(all, Needs::AllVoters);
         assert_eq!(obstacle(&members(|_| {})), None);
         let one = |change: fn(&mut MemberInfo)| {
             obstacle(&members(|member| {
@@ -446,6 +548,44 @@ mod tests {
         assert_eq!(obstacle(&members(|member| member.draining = member.me)), None);
         let leaderless = MemberList { summary: ClusterSummary::default(), ..members(|_| {}) };
         assert_eq!(obstacle(&leaderless).unwrap(), "there is no leader");
+    }
+
+    #[test]
+    fn a_stop_waits_only_for_what_the_quorum_needs() {
+        let without = |size: u64, down: &[u64], needs: Needs| {
+            let all = cluster_of(size, |member| {
+                if down.contains(&member.id) {
+                    member.state = "unreachable".into();
+                }
+            });
+            obstacle(&all, needs)
+        };
+        assert_eq!(without(3, &[], Needs::Quorum), None);
+        assert_eq!(without(3, &[3], Needs::Quorum).unwrap(), "hs3 does not reply");
+        assert_eq!(without(5, &[3], Needs::Quorum), None);
+        assert_eq!(without(5, &[3], Needs::AllVoters).unwrap(), "hs3 does not reply");
+        assert_eq!(without(5, &[3, 5], Needs::Quorum).unwrap(), "hs5 does not reply");
+        assert_eq!(without(4, &[3], Needs::Quorum).unwrap(), "hs3 does not reply");
+        assert_eq!(without(2, &[], Needs::Quorum), None);
+        let joining = members(|member| {
+            if member.id == 3 {
+                member.role = "learner".into();
+            }
+        });
+        assert_eq!(obstacle(&joining, Needs::Quorum).unwrap(), "hs3 has no vote yet");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_is_isolated_only_after_an_unbroken_time_without_a_quorum() {
+        let start = Instant::now();
+        let quorum = start + ISOLATED_AFTER / 2..start + ISOLATED_AFTER;
+        let has_quorum = || quorum.contains(&Instant::now());
+        until_isolated(|| async { if has_quorum() { Ok(()) } else { Err(Problem::of(&codes::NO_QUORUM, "refused")) } })
+            .await;
+        assert!(start.elapsed() >= ISOLATED_AFTER * 2 - LOOKS, "{:?}", start.elapsed());
+
+        let other_error = until_isolated(|| async { Err::<(), _>(Problem::of(&codes::CALL_UNREACHABLE, "refused")) });
+        assert!(tokio::time::timeout(ISOLATED_AFTER * 4, other_error).await.is_err());
     }
 
     #[test]
