@@ -29,6 +29,18 @@ services:
       HSRAFT_DERP_SERVER_ENABLED: "true"
       HSRAFT_DERP_SERVER_STUN_LISTEN_ADDR: ":3478"
       HSRAFT_DERP_SERVER_IPV4: ${PUBLIC_IP:?write into .env under which address clients reach this machine, such as PUBLIC_IP=203.0.113.1}
+      # Variables without a value here are passed on if .env sets them. Backups go to a bucket, or to a folder below /backup.
+      HSRAFT_CLUSTER_BACKUP_DIR:
+      HSRAFT_CLUSTER_BACKUP_URL:
+      HSRAFT_CLUSTER_BACKUP_S3_ENDPOINT:
+      HSRAFT_CLUSTER_BACKUP_S3_REGION:
+      AWS_ACCESS_KEY_ID:
+      AWS_SECRET_ACCESS_KEY:
+      # Restores a backup instead of creating a cluster. No effect while any member has data.
+      HSRAFT_RESTORE:
+      HSRAFT_RESTORE_FROM:
+      HSRAFT_RESTORE_AT:
+      HSRAFT_RESTORE_REPLACES:
     ports:
       - "443:8443"
       - "80:8080"
@@ -42,6 +54,8 @@ services:
     volumes:
       - data:/var/lib/hsraft
       - ./join.pem:/etc/hsraft/join/join.pem:ro
+      - ./restore:/etc/hsraft/restore:ro
+      - ${BACKUP_MOUNT:-./backup}:/backup
 
 volumes:
   data:

@@ -78,7 +78,7 @@ for ((round = 1; round <= rounds; round++)); do
     for name in ${orders[RANDOM % 6]}; do
         begin "$name"
         sleep "$((RANDOM % 3)).$((RANDOM % 10))"
-        # Any of them, also the founder while it founds; one that has not started yet starts early.
+        # Any of them, also the first while it creates the cluster; one that has not started yet starts early.
         victim=${names[RANDOM % 3]}
         case $((RANDOM % 6)) in
         0) "$engine" restart -t 0 "$run-$victim" >/dev/null ;;
@@ -96,7 +96,7 @@ for ((round = 1; round <= rounds; round++)); do
             sleep "$((RANDOM % 3)).$((RANDOM % 10))"
         done
         becomes_one "after $lost lost its volume"
-        [ "$(cluster_of "$lost")" = "$before" ] || fail "$lost founded another cluster"
+        [ "$(cluster_of "$lost")" = "$before" ] || fail "$lost created another cluster"
     fi
     echo "round $round: cluster $(cluster_of hs1)"
     kill_all

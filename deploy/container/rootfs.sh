@@ -35,7 +35,9 @@ take "$(command -v busybox)" "$(command -v socat)" "$(command -v openssl)" "$(co
 for word in $(busybox --list); do
     [ -e "$root/usr/bin/$word" ] || ln -s busybox "$root/usr/bin/$word"
 done
-install -m 0755 member "$root/usr/bin/member"
+install -D -m 0755 -t "$root/usr/lib/hsraft" member
+install -m 0644 -t "$root/usr/lib/hsraft" backups.sh commands.sh
+ln -s ../lib/hsraft/member "$root/usr/bin/member"
 
 # Scanners know by these what Debian's packages the files are of; their licences come along.
 mkdir -p "$root/var/lib/dpkg/status.d"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Drives the start script of the image with a stub in place of hsraft: members that start in any order, with and without their
 # volumes, come to one cluster. test.sh [ROUNDS [SEED]]; needs socat and openssl, and is skipped without them.
-# A round takes some seconds. deploy/container/orders.sh does the same with the real program.
+# A round takes some seconds. deploy/container/orders.sh does the same with the real image; volumes.sh tests volumes and backups.
 set -euo pipefail
 cd "$(dirname "$0")"
 for tool in socat openssl; do
@@ -39,13 +39,19 @@ cat >"$work/bin/hsraft" <<'PROGRAM'
 #!/bin/sh
 set -eu
 data=$HSRAFT_CLUSTER_DATA_DIR name=$HSRAFT_CLUSTER_NAME
-cluster() { tr -cd 'a-z0-9_' <"$data/identity" | cut -c 11-18; }
-settle() {
-    printf '\001\205\252cluster_id\250%s\246member\001\244name\243%s\253incarnation\001' "$1" "$name" >"$data/identity"
-}
-shift 2 # --config FILE
+cluster() { cat "$data/identity"; }
+settle() { echo "$1" >"$data/identity.new" && mv "$data/identity.new" "$data/identity"; }
+[ "$1" != --config ] || shift 2
 case $1 in
 configtest) exit ;;
+data)
+    if [ -s "$data/identity" ]; then
+        printf '{"state":"member","member":"%s","cluster_id":"%s"}\n' "$name" "$(cluster)"
+    else
+        echo '{"state":"empty","member":null,"cluster_id":null}'
+    fi
+    exit ;;
+snapshot) echo '[]'; exit ;;
 members) sed 's/.*/{"name":"&"}/' "$CLUSTERS/$(cluster)" | tr -d '\n' ; exit ;;
 token) sleep 1; echo "hsr1.$(cluster).secret"; exit ;; # a slow disk
 serve) [ -s "$data/identity" ] || settle "$(tr -cd a-z </dev/urandom | head -c 8)" ;;
@@ -124,35 +130,36 @@ for ((round = 1; round <= rounds; round++)); do
     for name in hs1 hs2 hs3; do stop "$name"; done
 done
 
-# Two that are both called hs1 do not both found, however long they wait.
+# Two that are both called hs1 do not both create a cluster, however long they wait.
 rm -rf "$work"/hs? "$work"/*.log "$work"/clusters/*
 start twin HSRAFT_CLUSTER_NAME=hs1 HSRAFT_MEMBERS="${members/:$base/:$((base + 25))}"
 for name in hs1 hs2 hs3; do start "$name"; done
 for ((i = 0; i < 1200; i++)); do [ -z "$(ls "$work/clusters")" ] || break; sleep 0.1; done
 touch -d '-10 minutes' "$work"/hs?/granted
 sleep 3
-[ "$(find "$work/clusters" -type f | wc -l)" = 1 ] || fail "two members called hs1 founded both, or none"
+[ "$(find "$work/clusters" -type f | wc -l)" = 1 ] || fail "two members called hs1 created two clusters, or none"
 for name in twin hs1 hs2 hs3; do stop "$name"; done
 
-# One that is alone founds nothing, until somebody says so.
+here=(env PATH="$work/bin:$PATH" CLUSTERS="$work/clusters" HSRAFT_CONFIG="$work/config.yaml" HSRAFT_CLUSTER_NAME=hs1)
+
+# One that is alone creates no cluster, until somebody says so.
 rm -rf "$work"/hs? "$work"/*.log "$work"/clusters/*
 start hs1
 for ((i = 0; i < 1200; i++)); do ! grep -qs 'unreachable: hs2 hs3' "$work/hs1.log" || break; sleep 0.1; done
 sleep 1.5
-[ -z "$(ls "$work/clusters")" ] || fail "hs1 founded while the others were unreachable"
-: >"$work/hs1/found-now"
+[ -z "$(ls "$work/clusters")" ] || fail "hs1 created a cluster while the others were unreachable"
+"${here[@]}" HSRAFT_CLUSTER_DATA_DIR="$work/hs1" ./member found-now 2>/dev/null
 for ((i = 0; i < 1200; i++)); do [ ! -s "$work/hs1/identity" ] || break; sleep 0.1; done
-[ -s "$work/hs1/identity" ] || fail "hs1 did not found though somebody said so"
+[ -s "$work/hs1/identity" ] || fail "hs1 created no cluster though somebody said so"
 stop hs1
 
-here=(env PATH="$work/bin:$PATH" CLUSTERS="$work/clusters" HSRAFT_CONFIG="$work/config.yaml" HSRAFT_CLUSTER_NAME=hs1)
-mkdir "$work/other" "$work/empty"
-# Names with their MessagePack lengths: one ends like ours, one begins like its field, and the length of one is a digit.
-for owner in '\0243 hs2' '\0247 old-hs1' '\0252 nameserver' "\\0331\\0062 $(printf 'a%.0s' {1..50})"; do
-    printf '\001\205\252cluster_id\250abcdefgh\246member\001\244name%b\253incarnation\001' "${owner/ /}" >"$work/other/identity"
-    ends 14 "belongs to member ${owner#* } of cluster abcdefgh" "${here[@]}" HSRAFT_JOIN_SECRET="$work/join.pem" \
-        HSRAFT_MEMBERS="$members" HSRAFT_CLUSTER_DATA_DIR="$work/other" ./member
-done
+mkdir "$work/empty"
+ends 2 "usage: member create-cluster" "${here[@]}" HSRAFT_CLUSTER_DATA_DIR="$work/empty" ./member create-cluster --now
+ends 2 "hs1 creates the cluster" "${here[@]}" HSRAFT_MEMBERS="$members" HSRAFT_CLUSTER_NAME=hs2 HSRAFT_CLUSTER_DATA_DIR="$work/empty" \
+    ./member create-cluster --ignore-backups
+ends 14 "is not empty" "${here[@]}" HSRAFT_CLUSTER_DATA_DIR="$work/hs1" ./member create-cluster --ignore-unreachable
+ends 2 "must be true or false" "${here[@]}" HSRAFT_MEMBERS=hs1 HSRAFT_CLUSTER_DATA_DIR="$work/empty" HSRAFT_RESTORE=yes ./member
+ends 2 "need HSRAFT_RESTORE=true" "${here[@]}" HSRAFT_MEMBERS=hs1 HSRAFT_CLUSTER_DATA_DIR="$work/empty" HSRAFT_RESTORE_FROM=/backup ./member
 ends 2 "HSRAFT_SERVER_URL=" "${here[@]}" HSRAFT_CONFIG="$work/none" HSRAFT_CLUSTER_DATA_DIR="$work/empty" ./member
 ends 2 "HSRAFT_MEMBERS=" "${here[@]}" HSRAFT_CLUSTER_DATA_DIR="$work/empty" ./member
 ends 2 "hs1 is not in HSRAFT_MEMBERS (a b)" "${here[@]}" HSRAFT_MEMBERS="a b" HSRAFT_CLUSTER_DATA_DIR="$work/empty" ./member

@@ -1,4 +1,4 @@
-# hsraft without Helm. Written by render.sh from chart aef7a107f102ff3c; change the chart, or a copy of this.
+# hsraft without Helm. Written by render.sh from chart 4fe24108430949e0; change the chart, or a copy of this.
 # README.md says what to put in place of hs.example.com, and which two Secrets come first.
 ---
 # The members' own ports are for members.
@@ -62,7 +62,7 @@ data:
     server_url: https://hs.example.com
     tls_cert_path: tls/tls.crt
     tls_key_path: tls/tls.key
-  # The first founds the cluster, once the volumes of all are empty. Running members read a changed list by themselves.
+  # The first creates the cluster, once the volumes of all are empty. Running members read a changed list by themselves.
   members: |
     hsraft-0.hsraft-members:7443
     hsraft-1.hsraft-members:7443
@@ -87,6 +87,22 @@ spec:
   ports:
     - { name: members, port: 7443, targetPort: members }
     - { name: joining, port: 7444, targetPort: joining }
+    - { name: metrics, port: 9090, targetPort: metrics }
+---
+# Tells the readiness probe and the preStop hook, through DNS, which pods are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: hsraft-ready
+  labels:
+    app.kubernetes.io/name: hsraft
+    app.kubernetes.io/instance: hsraft
+spec:
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: hsraft
+    app.kubernetes.io/instance: hsraft
+  ports:
     - { name: metrics, port: 9090, targetPort: metrics }
 ---
 # Clients log in here, at any member that serves them.
@@ -120,6 +136,8 @@ metadata:
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
+  # A relay needs no quorum, and goes on while its pod waits for its turn to stop.
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: hsraft
     app.kubernetes.io/instance: hsraft
@@ -141,6 +159,8 @@ metadata:
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
+  # A relay needs no quorum, and goes on while its pod waits for its turn to stop.
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: hsraft
     app.kubernetes.io/instance: hsraft
@@ -162,6 +182,8 @@ metadata:
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
+  # A relay needs no quorum, and goes on while its pod waits for its turn to stop.
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: hsraft
     app.kubernetes.io/instance: hsraft
@@ -181,7 +203,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: hsraft-members
-  # All start at once: founding waits until all have confirmed that their volumes are empty. Updates still go one by one.
+  # All start at once: the cluster is created only when all have confirmed that their volumes are empty. Updates still go one by one.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -194,12 +216,88 @@ spec:
         app.kubernetes.io/instance: hsraft
       annotations:
         hsraft/config: 357b4bfcbc1d44b7da5a09732477841a621fe0b57fa0e4cb1c5a6b8f4f4ff946
+        # Here and not in the ConfigMap, so that a pod keeps its scripts through an upgrade or a rollback.
+        hsraft/ready.sh: |
+          #!/bin/sh
+          # The readiness probe: ready.sh QUORUM. A member that is cut off from a working cluster is not ready, so that the disruption
+          # budget counts it. If no member has a quorum they stay ready, because clients must still be served.
+          set -u
+          since=${RUN_DIR:-/dev/shm}/hsraft-cut-off-since
+          
+          ready() {
+              rm -f "$since"
+              exit 0
+          }
+          not_ready() {
+              echo "$*"
+              exit 1
+          }
+          status() { # HOST MODE: the HTTP status, or nothing
+              # Not wget -T, which crashes in the BusyBox of Debian 12.
+              timeout 2 wget -Y off -S -O /dev/null "http://$1:9090/readyz?mode=$2" 2>&1 | awk '$1 ~ /^HTTP/ { print $2; exit }'
+          }
+          
+          [ "$(status 127.0.0.1 quorum)" != 200 ] || ready
+          [ "$(status 127.0.0.1 client)" = 200 ] || not_ready "the member serves no clients; see /readyz?mode=client"
+          
+          # DNS lists the pods that Kubernetes considers ready. Without an answer the list is empty, and this pod stays ready.
+          others=$(timeout 3 nslookup "$(hostname -d | sed 's/-members\./-ready./')." 2>/dev/null |
+              awk '/^Name:/ { getline; print $2 }' | grep -vxF "$POD_IP")
+          replies=$(for address in $others; do
+              case $address in *:*) address="[$address]" ;; esac
+              echo "status=$(status "$address" quorum)" &
+          done)
+          case $replies in *status=200*) not_ready "the member is cut off: another one has a quorum" ;; esac
+          [ "$(echo "$replies" | grep -cx status=)" -ge "$1" ] || ready
+          
+          # Enough pods for a quorum are ready, but none replies. They may be dead, which takes up to 80 s to show in DNS. Or all are cut
+          # off from each other: then the first to give way must be seen by the next (DNS caches for 30 s), so that the rest stay ready.
+          [ -s "$since" ] || date +%s >"$since" || exit 0
+          [ $(($(date +%s) - $(cat "$since"))) -lt $((90 + 40 * ${HSRAFT_CLUSTER_NAME##*-})) ] ||
+              not_ready "the member is cut off: a quorum of other pods is ready, and none of them replies"
+        hsraft/stop.sh: |
+          #!/bin/sh
+          # The preStop hook: stop.sh SPAN. Waits up to SPAN until the quorum holds without this member, unless all pods are being removed.
+          set -u
+          # Kubernetes keeps no output of a hook, so it goes to the container's log.
+          log=${LOG:-/proc/1/fd/2}
+          [ -w "$log" ] || log=/dev/null
+          members=$(hostname -d)
+          
+          # Only a definite answer counts: an outage of DNS must not end the wait.
+          has_no_pods() { timeout 3 nslookup "$1." 2>&1 | grep -q NXDOMAIN; }
+          
+          # Returns when no pod is going to come back, and says why. Terminating pods are not ready.
+          until_all_are_removed() {
+              last_ready=$(date +%s)
+              while sleep 2; do
+                  if has_no_pods "$members"; then
+                      echo "hsraft: stopping without waiting: the Service $members was deleted"
+                      return
+                  elif ! has_no_pods "$(echo "$members" | sed 's/-members\./-ready./')"; then
+                      last_ready=$(date +%s)
+                  elif [ $(($(date +%s) - last_ready)) -ge 90 ]; then
+                      echo "hsraft: stopping without waiting: no pod has been ready for 90 s"
+                      return
+                  fi
+              done
+          }
+          
+          trap 'exit 0' USR1
+          { until_all_are_removed && kill -USR1 $$; } >>"$log" 2>&1 &
+          watcher=$!
+          member stop "$1" >>"$log" 2>&1 &
+          wait $!
+          status=$?
+          kill "$watcher"
+          [ $status = 0 ] || echo "hsraft: member stop failed (exit $status); the pod stops anyway, and may take the quorum with it" | tee -a "$log" >&2
+          exit $status
     spec:
       automountServiceAccountToken: false
       # Variables of the Services would look like hsraft's own.
       enableServiceLinks: false
-      # 100 s until it is this member's turn, and 20 s to send clients elsewhere.
-      terminationGracePeriodSeconds: 130
+      # The longest wait for this member's turn, and 30 s to send clients elsewhere.
+      terminationGracePeriodSeconds: 1800
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -225,11 +323,13 @@ spec:
               app.kubernetes.io/instance: hsraft
       containers:
         - name: hsraft
-          image: "hsraft:latest"
+          image: "hsraft:0.1.0"
           imagePullPolicy: IfNotPresent
           env:
             - name: HSRAFT_CLUSTER_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - { name: HSRAFT_MEMBERS, value: /etc/hsraft/members }
             - { name: HSRAFT_CLUSTER_CLIENT_URL, value: "https://$(HSRAFT_CLUSTER_NAME).hs.example.com" }
           ports:
@@ -248,16 +348,18 @@ spec:
             httpGet: { path: /livez, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
-          # Whether clients are served: not while it is drained or far behind. mode=client also passes without a quorum.
+            # A dead engine does not wait for its turn.
+            terminationGracePeriodSeconds: 30
+          # Not while the member is drained, far behind or cut off.
           readinessProbe:
-            httpGet: { path: "/readyz?mode=client", port: metrics }
+            exec: { command: [sh, /etc/hsraft/ready.sh, "2"] }
             periodSeconds: 3
-            timeoutSeconds: 3
+            timeoutSeconds: 10
             failureThreshold: 2
           lifecycle:
-            # Members leave one after the other, and only while all others are there.
+            # A member stops only when the quorum holds without it.
             preStop:
-              exec: { command: [member, stop, 100s] }
+              exec: { command: [sh, /etc/hsraft/stop.sh, 1770s] }
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false
@@ -278,6 +380,10 @@ spec:
             defaultMode: 0440
             sources:
               - configMap: { name: hsraft }
+              - downwardAPI:
+                  items:
+                    - { path: ready.sh, fieldRef: { fieldPath: "metadata.annotations['hsraft/ready.sh']" } }
+                    - { path: stop.sh, fieldRef: { fieldPath: "metadata.annotations['hsraft/stop.sh']" } }
               - secret:
                   name: hsraft-join
                   items: [{ key: join.pem, path: join/join.pem }]

@@ -18,6 +18,15 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ (urlParse (required "serverUrl is missing: say where clients log in, such as --set serverUrl=https://hs.example.com" .Values.serverUrl)).hostname }}
 {{- end }}
 
+{{- define "image" -}}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
+{{- end }}
+
+{{- define "serviceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{ $account.name | default (empty $account.create | ternary "" (include "name" .)) }}
+{{- end }}
+
 {{/* A sibling of the server's name: nodes' names must not hide it. */}}
 {{- define "baseDomain" -}}
 {{- $host := include "host" . -}}

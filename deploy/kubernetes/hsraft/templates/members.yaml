@@ -1,11 +1,8 @@
 {{- $name := include "name" . }}
 {{- $expose := .Values.relays.expose }}
-{{- if and (not .Values.tls.enabled) (ne $expose "None") }}
-{{- fail "relays speak TLS themselves: with tls.enabled=false say relays.expose=None, and name other relays in config.derp.urls" }}
-{{- end }}
-{{- if and .Values.clients.preferQuorum (ne .Values.clients.type "ClusterIP") }}
-{{- fail "clients.preferQuorum needs an Ingress that falls back when no pod has a quorum: set clients.type=ClusterIP" }}
-{{- end }}
+{{- /* With --reuse-values, values that an earlier chart did not have are absent, so their defaults are repeated here. */}}
+{{- $restore := .Values.restore | default dict }}
+{{- $grace := .Values.terminationGracePeriodSeconds | default 1800 | int }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,7 +11,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-members
-  # All start at once: founding waits until all have confirmed that their volumes are empty. Updates still go one by one.
+  # All start at once: the cluster is created only when all have confirmed that their volumes are empty. Updates still go one by one.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "selector" . | nindent 6 }}
@@ -23,12 +20,20 @@ spec:
       labels: {{- include "selector" . | nindent 8 }}
       annotations:
         hsraft/config: {{ include "config" . | sha256sum }}
+        # Here and not in the ConfigMap, so that a pod keeps its scripts through an upgrade or a rollback.
+        hsraft/ready.sh: |
+          {{- .Files.Get "scripts/ready.sh" | trim | nindent 10 }}
+        hsraft/stop.sh: |
+          {{- .Files.Get "scripts/stop.sh" | trim | nindent 10 }}
     spec:
+      {{- with include "serviceAccount" . }}
+      serviceAccountName: {{ . }}
+      {{- end }}
       automountServiceAccountToken: false
       # Variables of the Services would look like hsraft's own.
       enableServiceLinks: false
-      # 100 s until it is this member's turn, and 20 s to send clients elsewhere.
-      terminationGracePeriodSeconds: 130
+      # The longest wait for this member's turn, and 30 s to send clients elsewhere.
+      terminationGracePeriodSeconds: {{ $grace }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -68,11 +73,13 @@ spec:
             matchLabels: {{- include "selector" . | nindent 14 }}
       containers:
         - name: hsraft
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
+          image: {{ include "image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - name: HSRAFT_CLUSTER_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - { name: HSRAFT_MEMBERS, value: /etc/hsraft/members }
             {{- if eq $expose "LoadBalancer" }}
             - { name: HSRAFT_CLUSTER_CLIENT_URL, value: "https://$(HSRAFT_CLUSTER_NAME).{{ include "host" . }}" }
@@ -80,6 +87,17 @@ spec:
             - { name: HSRAFT_CLUSTER_DERP_PORT, value: "8443" }
             - name: HSRAFT_DERP_SERVER_IPV4
               valueFrom: { fieldRef: { fieldPath: status.hostIP } }
+            {{- end }}
+            {{- if $restore.enabled }}
+            - { name: HSRAFT_RESTORE, value: "true" }
+            {{- range $key, $value := pick $restore "from" "at" "replaces" }}
+            {{- if $value }}
+            - { name: HSRAFT_RESTORE_{{ upper $key }}, value: {{ quote $value }} }
+            {{- end }}
+            {{- end }}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
           {{- with .Values.secretEnv }}
           envFrom:
@@ -103,16 +121,22 @@ spec:
             httpGet: { path: /livez, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
-          # Whether clients are served: not while it is drained or far behind. mode=client also passes without a quorum.
+            # A dead engine does not wait for its turn.
+            terminationGracePeriodSeconds: 30
+          # Not while the member is drained, far behind or cut off.
           readinessProbe:
-            httpGet: { path: "/readyz?mode={{ ternary "quorum" "client" (not (empty .Values.clients.preferQuorum)) }}", port: metrics }
+            {{- if .Values.clients.preferQuorum }}
+            httpGet: { path: "/readyz?mode=quorum", port: metrics }
+            {{- else }}
+            exec: { command: [sh, /etc/hsraft/ready.sh, "{{ add1 (div .Values.replicas 2) }}"] }
+            {{- end }}
             periodSeconds: 3
-            timeoutSeconds: 3
+            timeoutSeconds: 10
             failureThreshold: 2
           lifecycle:
-            # Members leave one after the other, and only while all others are there.
+            # A member stops only when the quorum holds without it.
             preStop:
-              exec: { command: [member, stop, 100s] }
+              exec: { command: [sh, /etc/hsraft/stop.sh, {{ sub $grace 30 }}s] }
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false
@@ -122,12 +146,19 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/hsraft }
             - { name: config, mountPath: /etc/hsraft, readOnly: true }
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: config
           projected:
             defaultMode: 0440
             sources:
               - configMap: { name: {{ $name }} }
+              - downwardAPI:
+                  items:
+                    - { path: ready.sh, fieldRef: { fieldPath: "metadata.annotations['hsraft/ready.sh']" } }
+                    - { path: stop.sh, fieldRef: { fieldPath: "metadata.annotations['hsraft/stop.sh']" } }
               - secret:
                   name: {{ .Values.joinSecret | default (printf "%s-join" $name) }}
                   items: [{ key: join.pem, path: join/join.pem }]
@@ -136,6 +167,16 @@ spec:
                   name: {{ .Values.tls.secretName }}
                   items: [{ key: tls.crt, path: tls/tls.crt }, { key: tls.key, path: tls/tls.key }]
               {{- end }}
+              {{- if $restore.enabled }}
+              # Optional, so that pods still start after the Secret was deleted.
+              - secret:
+                  name: {{ $restore.secretName | default "hsraft-recovery-key" }}
+                  optional: true
+                  items: [{ key: recovery-key, path: restore/recovery-key }]
+              {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -17,6 +17,18 @@ spec:
     - { name: joining, port: 7444, targetPort: joining }
     - { name: metrics, port: 9090, targetPort: metrics }
 ---
+# Tells the readiness probe and the preStop hook, through DNS, which pods are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-ready
+  labels: {{- include "labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  selector: {{- include "selector" . | nindent 4 }}
+  ports:
+    - { name: metrics, port: 9090, targetPort: metrics }
+---
 # Clients log in here, at any member that serves them.
 apiVersion: v1
 kind: Service
@@ -34,7 +46,7 @@ spec:
   {{- end }}
   selector: {{- include "selector" . | nindent 4 }}
   ports:
-    - { name: clients, port: {{ $port }}, targetPort: clients }
+    - { name: clients, port: {{ $port }}, targetPort: clients{{ with .Values.clients.nodePort }}, nodePort: {{ int . }}{{ end }} }
 {{- if .Values.clients.preferQuorum }}
 ---
 # What an Ingress falls back to when no member has a quorum.
@@ -50,31 +62,44 @@ spec:
     - { name: clients, port: {{ $port }}, targetPort: clients }
 {{- end }}
 {{- if eq .Values.relays.expose "LoadBalancer" }}
-{{- range until (int .Values.replicas) }}
+{{- $relays := .Values.relays }}
+{{- range $member := until (int .Values.replicas) }}
+{{- range $kind := empty $relays.separateStun | ternary (list "relay") (list "relay" "stun") }}
 ---
 # The relay of one member. STUN tells clients their own address, so nothing on the way may change it.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-relay-{{ . }}
+  name: {{ $name }}-{{ $kind }}-{{ $member }}
   labels: {{- include "labels" $ | nindent 4 }}
-  annotations:
-    external-dns.alpha.kubernetes.io/hostname: {{ $name }}-{{ . }}.{{ include "host" $ }}
-    {{- with $.Values.relays.annotations }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  {{- $annotations := deepCopy ($relays.annotations | default dict) }}
+  {{- if eq $kind "relay" }}
+  {{- $annotations = merge $annotations (dict "external-dns.alpha.kubernetes.io/hostname" (printf "%s-%d.%s" $name $member (include "host" $))) }}
+  {{- end }}
+  {{- with $annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   type: LoadBalancer
-  externalTrafficPolicy: Local
-  {{- if $.Values.clients.preferQuorum }}
-  # A relay needs no quorum.
-  publishNotReadyAddresses: true
+  {{- with $relays.loadBalancerClass }}
+  loadBalancerClass: {{ . }}
   {{- end }}
+  {{- if lt $member (len ($relays.addresses | default list)) }}
+  loadBalancerIP: {{ index $relays.addresses $member | quote }}
+  {{- end }}
+  externalTrafficPolicy: Local
+  # A relay needs no quorum, and goes on while its pod waits for its turn to stop.
+  publishNotReadyAddresses: true
   selector:
     {{- include "selector" $ | nindent 4 }}
-    statefulset.kubernetes.io/pod-name: {{ $name }}-{{ . }}
+    statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $member }}
   ports:
+    {{- if eq $kind "relay" }}
     - { name: derp, port: 443, targetPort: clients }
+    {{- end }}
+    {{- if or (eq $kind "stun") (not $relays.separateStun) }}
     - { name: stun, port: 3478, targetPort: stun, protocol: UDP }
+    {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -1,0 +1,43 @@
+{{- /* Refuses values that cannot work. Renders nothing. */}}
+{{- $name := include "name" . }}
+{{- $expose := .Values.relays.expose }}
+{{- $replicas := int .Values.replicas }}
+{{- if and (not .Values.tls.enabled) (ne $expose "None") }}
+{{- fail "relays speak TLS themselves: with tls.enabled=false say relays.expose=None, and name other relays in config.derp.urls" }}
+{{- end }}
+{{- if and .Values.clients.preferQuorum (ne .Values.clients.type "ClusterIP") }}
+{{- fail "clients.preferQuorum needs an Ingress that falls back when no pod has a quorum: set clients.type=ClusterIP" }}
+{{- end }}
+{{- if and .Values.clients.nodePort (eq .Values.clients.type "ClusterIP") }}
+{{- fail "clients.nodePort needs clients.type=NodePort or LoadBalancer" }}
+{{- end }}
+{{- if and (eq $expose "LoadBalancer") (or .Values.relays.separateStun .Values.relays.addresses) }}
+{{- if lt (len (.Values.relays.addresses | default list)) $replicas }}
+{{- fail (printf "relays.addresses needs %d addresses, one for each member; with relays.separateStun its two Services share it" $replicas) }}
+{{- end }}
+{{- end }}
+{{- range .Values.extraVolumeMounts }}
+{{- if regexMatch "^/(etc|var/lib)/hsraft(/|$)" .mountPath }}
+{{- fail (printf "extraVolumeMounts: %s is inside a volume of the chart; mount it elsewhere" .mountPath) }}
+{{- end }}
+{{- end }}
+{{- $restore := .Values.restore | default dict }}
+{{- $hasLocation := or (dig "cluster" "backup_url" "" .Values.config) (dig "cluster" "backup_dir" "" .Values.config) .Values.secretEnv .Values.extraEnv }}
+{{- if and $restore.enabled (not (or $restore.from $hasLocation)) }}
+{{- fail "restore.enabled needs backups: set config.cluster.backup_url, config.cluster.backup_dir or restore.from" }}
+{{- end }}
+
+{{- /* Kubernetes only switches pods off, and the cluster goes on counting their votes. The entry point of a member that has
+left ends with HSR-3021, or the program with HSR-3017. */}}
+{{- $running := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | int }}
+{{- $voting := list }}
+{{- range untilStep $replicas $running 1 }}
+{{- $pod := printf "%s-%d" $name . }}
+{{- $status := dig "status" "containerStatuses" list (lookup "v1" "Pod" $.Release.Namespace $pod) | toJson }}
+{{- if not (regexMatch "HSR-30(17|21)" $status) }}
+{{- $voting = prepend $voting $pod }}
+{{- end }}
+{{- end }}
+{{- if $voting }}
+{{- fail (printf "replicas=%d would switch off members that still vote, and can end the quorum. First run `hsraft leave --force` in each of: %s" $replicas (join ", " $voting)) }}
+{{- end }}
