@@ -11,7 +11,7 @@
   import { resource } from '../state/resource.svelte';
   import { session } from '../state/session.svelte';
   import { command } from '../text/commands';
-  import { findUser } from '../text/users';
+  import { findUsers } from '../text/users';
 
   interface Props {
     login: WaitingLogin;
@@ -28,8 +28,9 @@
   /** A typing mistake must not create a user, so the tick holds for one name only. */
   let confirmedName = $state('');
   const name = $derived(typed.trim());
-  const owner = $derived(findUser(users.value ?? [], name));
-  const isNew = $derived(name !== '' && users.value !== undefined && !owner);
+  const matches = $derived(findUsers(users.value ?? [], name));
+  const owner = $derived(matches.length === 1 ? matches[0] : undefined);
+  const isNew = $derived(name !== '' && users.value !== undefined && matches.length === 0);
   const isBarred = $derived(owner ? !owners.includes(owner) : isNew && !may.write('users'));
   const creates = $derived(isNew && confirmedName === name);
   const line = $derived(
@@ -69,7 +70,9 @@
     {#each owners as one (one.id)}<option value={one.name}></option>{/each}
   </datalist>
   {#if users.problem}<ProblemText problem={users.problem} again={() => users.read()} />{/if}
-  {#if isBarred}
+  {#if matches.length > 1}
+    <p class="bad" role="alert">{t.add.ambiguousUser(name)}</p>
+  {:else if isBarred}
     <p class="bad" role="alert">{t.add.notForUser(name)}</p>
   {:else if isNew}
     <label class="tick">

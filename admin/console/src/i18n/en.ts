@@ -335,6 +335,8 @@ export const en = {
     needsApproval: 'Needs approval, if machine approval is on in the settings',
     ownKeys: 'You can have 20 valid keys, each for at most 90 days. They do not skip machine approval.',
     approveByOthers: 'Its routes await approval by an administrator.',
+    ambiguousUser: (name: string) =>
+      `Several users have the name or mail address ${name}. Enter one that only one of them has, or rename a user.`,
     notForUser: (name: string) => `You cannot add machines for ${name}: the user is suspended or beyond your role.`,
     keyFor: (owner: string) => `Key for ${owner}`,
     setAside:
@@ -885,6 +887,7 @@ export const en = {
       'create api key': 'Create API key',
       'expire api key': 'Expire API key',
       'delete api key': 'Delete API key',
+      'update api key': 'Change OAuth client',
       'rename node': 'Rename machine',
       'delete node': 'Delete machine',
       'move node': 'Change owner',

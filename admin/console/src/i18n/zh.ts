@@ -358,6 +358,7 @@ export const zh: Messages = {
     needsApproval: '设备加入后仍需批准（设置中开启设备批准时）',
     ownKeys: '您最多可持有 20 个有效密钥，每个最长 90 天。如已开启设备批准，设备加入后仍需批准。',
     approveByOthers: '其路由等待管理员批准。',
+    ambiguousUser: (name) => `有多个用户的名称或邮箱是 ${name}。请输入能唯一确定用户的名称或邮箱，或先重命名用户。`,
     notForUser: (name) => `无法为 ${name} 添加设备：该用户已停用，或超出您的权限范围。`,
     keyFor: (owner) => `${owner} 的密钥`,
     setAside: '表单已与此密钥不符，因此将其隐藏，密钥本身仍然有效。请按修改后的表单创建新密钥。',

@@ -21,7 +21,7 @@
   import { command } from '../text/commands';
   import { tagProblem } from '../text/tags';
   import { isNetwork, upLine, type System } from '../text/up';
-  import { findUser } from '../text/users';
+  import { findUsers } from '../text/users';
 
   const t = $derived(lang.t);
   const may = $derived(session.may);
@@ -79,9 +79,10 @@
   let tagInput = $state<TagInput>();
   let routeInput = $state<TagInput>();
 
-  const owner = $derived(kind === 'user' ? findUser(users.value ?? [], user.trim()) : undefined);
+  const matches = $derived(kind === 'user' ? findUsers(users.value ?? [], user.trim()) : []);
+  const owner = $derived(matches.length === 1 ? matches[0] : undefined);
   const isNewUser = $derived(
-    kind === 'user' && user.trim() !== '' && users.value !== undefined && !owner && may.write('users'),
+    kind === 'user' && user.trim() !== '' && users.value !== undefined && matches.length === 0 && may.write('users'),
   );
   const isSelfService = $derived(may.hasRoles && may.isSelfService(owner?.id));
   const waits = $derived(needsApproval && !isSelfService);
@@ -122,7 +123,7 @@
       return;
     }
     if (kind === 'user' && users.value && !isNewUser && !(owner && owners.includes(owner))) {
-      problem = asProblem(new Error(t.add.notForUser(user.trim())));
+      problem = asProblem(new Error((matches.length > 1 ? t.add.ambiguousUser : t.add.notForUser)(user.trim())));
       return;
     }
     isBusy = true;

@@ -37,6 +37,9 @@
   const upgrade = resource(() => client.get<UpgradeStatus>('/api/v1/cluster/upgrade'), ['member', 'cluster']);
   const found = $derived(status ? reasons(t, status) : []);
   const backups = $derived((status?.members ?? []).filter((member) => member.backup !== null));
+  /** Each member reports only its own test restores, and the one that acts now may not have made the last. */
+  const verifiedAt = (place: string) =>
+    Math.max(...backups.map(({ backup }) => (backup?.place === place ? backup.verifiedAt : 0)));
   /** Members usually show the same certificate; then it is told once. */
   const shownCertificates = $derived.by(() => {
     const groups = new Map<string, { members: string; row: ClientCertificateInfo }>();
@@ -259,7 +262,7 @@
                   <dt>{t.cluster.backupFull}</dt>
                   <dd><Moment at={backup.fullAt} otherwise={t.cluster.notYet} /></dd>
                   <dt>{t.cluster.backupTried}</dt>
-                  <dd><Moment at={backup.verifiedAt} otherwise={t.cluster.notYet} /></dd>
+                  <dd><Moment at={verifiedAt(backup.place)} otherwise={t.cluster.notYet} /></dd>
                 {/if}
               </dl>
               {#each [backup.error, backup.trialError, backup.pruneError].filter(Boolean) as error (error)}<p

@@ -6,7 +6,7 @@ import { accessText } from '../../src/text/access';
 import { actor, fieldText, subject } from '../../src/text/audit';
 import { problemBadge, routeBadges } from '../../src/text/badges';
 import { linkState, places } from '../../src/text/links';
-import { findUser } from '../../src/text/users';
+import { findUsers } from '../../src/text/users';
 
 describe('the log', () => {
   const names = { node: { 1: 'web1', 2: 'web2' }, user: { 1: 'ann' }, caller: { abc: 'deploy' } };
@@ -96,6 +96,8 @@ test('a user is found by name or mail address, the exact spelling first', () => 
     { name: 'Ann', email: '' },
     { name: 'ann', email: 'ann@example.com' },
   ];
-  const found = ['ann', 'ANN', 'Ann@Example.com', 'bob', ''].map((text) => findUser(users, text)?.name);
-  expect(found).toEqual(['ann', 'Ann', 'ann', undefined, undefined]);
+  const found = ['ann', 'ANN', 'Ann@Example.com', 'bob', ''].map((text) =>
+    findUsers(users, text).map(({ name }) => name),
+  );
+  expect(found).toEqual([['ann'], ['Ann', 'ann'], ['ann'], [], []]);
 });

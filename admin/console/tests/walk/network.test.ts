@@ -92,7 +92,8 @@ test('a member without a quorum shows its own links as broken, and the rest as u
 
 test('working backups show their age', async () => {
   const page = await visit('cluster');
-  for (const fact of ['Up to date as of', 'Last full backup']) await see(page, `dt:text-is("${fact}") + dd time`);
+  for (const fact of ['Up to date as of', 'Last full backup', 'Last test restore'])
+    await see(page, `dt:text-is("${fact}") + dd time`);
   expect(await page.locator('pre', { hasText: 'backup_dir' }).count()).toBe(0);
   await inspectAll(page, 'cluster-backups', 2200);
 });
