@@ -110,7 +110,7 @@ cluster_of() { bin/hsraft data status --data-dir "$1" --output json-line | sed -
 has_no_cluster() { prints '"state":"empty"' bin/hsraft data status --data-dir "$1" --output json-line || fail "$1 is not empty"; }
 is_whole() {
     local name
-    for name in hs1 hs2 hs3; do prints '"canLose":1' hsraft "$name" status --output json-line || return 1; done
+    for name in hs1 hs2 hs3; do prints '"can_lose":1' hsraft "$name" status --output json-line || return 1; done
     ! prints '"draining":true' hsraft hs1 members --output json-line
 }
 is_backed_up() { prints "$(cluster_of hs1)" bin/hsraft snapshot list "$work/backup" --output json-line; }
@@ -135,7 +135,7 @@ first=$(cluster_of hs1)
 passed "three empty volumes become one cluster"
 
 lose hs3
-eventually prints '"canLose":0' hsraft hs2 status --output json-line
+eventually prints '"can_lose":0' hsraft hs2 status --output json-line
 exits 20 "would lose the quorum" in_pod hs2 member stop 1s
 in_pod hs2 member stop 3m >hook.log 2>&1 &
 hook=$!
@@ -155,7 +155,7 @@ passed "the hook waits for a member that replaces its volume, and keeps its turn
 lose hs2 hs3
 exits 0 "not part of a quorum" in_pod hs1 member stop 3m
 # The container can end before the command does.
-in_pod hs1 member pause 2>/dev/null || true
+in_pod hs1 member pause 2>/dev/null || [ -e hs1/entrypoint-paused ] || fail "hs1 was not paused"
 ended hs1
 start hs1
 eventually logs hs1 "hs1 is paused"
@@ -220,7 +220,7 @@ start hs1
 eventually logs hs1 "the backup location holds cluster"
 has_no_cluster hs1
 in_pod hs1 member create-cluster --ignore-backups 2>/dev/null
-eventually prints '"canLose":0' hsraft hs1 status --output json-line
+eventually prints '"can_lose":0' hsraft hs1 status --output json-line
 [ ! -e hs1/entrypoint-ignore-backups ] || fail "the request for a new cluster outlived it"
 eventually is_backed_up
 lose hs1
@@ -235,5 +235,5 @@ eventually prints bob hsraft hs1 users list
 lose hs1
 sed -i "s|backup_dir: [^,]*, ||" config.yaml
 start hs1
-eventually prints '"canLose":0' hsraft hs1 status --output json-line
+eventually prints '"can_lose":0' hsraft hs1 status --output json-line
 passed "a backup location that is unreadable, empty or holds another cluster is named"

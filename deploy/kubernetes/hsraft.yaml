@@ -1,4 +1,4 @@
-# hsraft without Helm. Written by render.sh from chart 4fe24108430949e0; change the chart, or a copy of this.
+# hsraft without Helm. Written by render.sh from chart e0faf25f1536125f; change the chart, or a copy of this.
 # README.md says what to put in place of hs.example.com, and which two Secrets come first.
 ---
 # The members' own ports are for members.

@@ -25,8 +25,16 @@ fn the_chart_fits_the_program() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn the_start_script_founds_one_cluster() {
-    run("the_start_script_founds_one_cluster", Command::new("bash").arg("deploy/container/test.sh"));
+fn the_start_script_creates_one_cluster() {
+    run("the_start_script_creates_one_cluster", Command::new("bash").arg("deploy/container/test.sh"));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_start_script_works_on_volumes() {
+    let program = chaos_tests::programs::hsraft().unwrap();
+    let mut script = Command::new("bash");
+    run("the_start_script_works_on_volumes", script.arg("deploy/container/volumes.sh").env("HSRAFT_BIN", program));
 }
 
 /// A script that lacks a tool prints `skipped: WHY`, which becomes a skip of the test.

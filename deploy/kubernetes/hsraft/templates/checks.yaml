@@ -27,14 +27,14 @@
 {{- fail "restore.enabled needs backups: set config.cluster.backup_url, config.cluster.backup_dir or restore.from" }}
 {{- end }}
 
-{{- /* Kubernetes only switches pods off, and the cluster goes on counting their votes. The entry point of a member that has
-left ends with HSR-3021, or the program with HSR-3017. */}}
+{{- /* Kubernetes only switches pods off, and the cluster goes on counting their votes. That a member has left shows
+in the last lines of its container's log, which are part of the pod's status. */}}
 {{- $running := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | int }}
 {{- $voting := list }}
 {{- range untilStep $replicas $running 1 }}
 {{- $pod := printf "%s-%d" $name . }}
 {{- $status := dig "status" "containerStatuses" list (lookup "v1" "Pod" $.Release.Namespace $pod) | toJson }}
-{{- if not (regexMatch "HSR-30(17|21)" $status) }}
+{{- if not (regexMatch "this member was removed from the cluster|HSR-30(17|21)" $status) }}
 {{- $voting = prepend $voting $pod }}
 {{- end }}
 {{- end }}
