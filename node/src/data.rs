@@ -98,6 +98,8 @@ fn set_aside(folder: &Path, force: bool, output: &Output, world: &World) -> Resu
     let mut aside = None;
     if data_dir::contents(disk, folder).map_err(problem)? == Contents::Interrupted {
         aside = data_dir::resume(disk, folder).map_err(problem)?;
+        give_to_owner(folder, world)?;
+        output.notice(&format!("completed an interrupted restore, recovery or set-aside in {shown}"));
     }
     if !data_dir::is_untouched(disk, folder).map_err(|error| unusable(folder, error))? {
         // Before the question: a running member and a read-only volume are refused whatever the answer.
@@ -105,7 +107,7 @@ fn set_aside(folder: &Path, force: bool, output: &Output, world: &World) -> Resu
         let contents = data_dir::contents(disk, folder).map_err(problem)?;
         let question = format!("{shown} holds {contents}, which will not start any more. Set its data aside?");
         if matches!(contents, Contents::Member(_)) && !force && output.answer(&question) != Some(true) {
-            let text = "nothing was changed: the question was not answered with yes; --force answers yes";
+            let text = "the member stays: the question was not answered with yes; --force answers yes";
             return Err(Problem::of(&codes::FLAG_MISSING, text));
         }
         aside = data_dir::set_aside(folder, world).map_err(problem)?;

@@ -96,13 +96,17 @@ pub fn create_dir_all(folder: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// Gives a file, or a folder with everything in it, to the owner of `like`: root creates them for a service. Does
-/// nothing for other users, who cannot give files away and, on a volume that belongs to root, need not.
+/// Gives a file, or a folder with everything in it, to the owner of the data folder `like`: root creates them for a
+/// service. Does nothing for other users, who cannot give files away.
 pub fn give_to_owner_of(like: &Path, made: &Path) -> io::Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
-    give(&fs::metadata(like)?, made)
+    let folder = fs::metadata(like)?;
+    // A volume belongs to root whoever runs the member; the member's lock stays, also when its data is set aside.
+    let member =
+        fs::symlink_metadata(like.join("LOCK.hsraft")).ok().filter(|lock| folder.uid() == 0 && lock.uid() != 0);
+    give(&member.unwrap_or(folder), made)
 }
 
 /// Follows no symbolic link: the owner of the folder could point one at a file of root.

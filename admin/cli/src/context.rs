@@ -100,6 +100,10 @@ fn socket(global: &GlobalOptions, file: &Value, folder: &Path) -> PathBuf {
         .or_else(|| variable("HSRAFT_UNIX_SOCKET"))
         .or_else(|| variable("HEADSCALE_UNIX_SOCKET"))
         .or_else(|| Some(folder.join(file.get("unix_socket")?.as_str()?)))
+        .or_else(|| {
+            let data = variable("HSRAFT_CLUSTER_DATA_DIR").or_else(|| variable("HEADSCALE_CLUSTER_DATA_DIR"))?;
+            Some(folder.join(data).join("hsraft.sock")).filter(|socket| socket.exists())
+        })
         .or_else(|| Some(folder.join(file.get("cluster")?.get("data_dir")?.as_str()?).join("hsraft.sock")))
         .or_else(usual)
         .unwrap_or_else(|| PathBuf::from(SOCKETS[0]))

@@ -6,7 +6,7 @@ use api::{files, problem::Problem, systemd};
 use cli::{Output, backup::KeyArgs};
 use raft::{
     World,
-    backup::{RecoveryKey, ReplayStart, SealingKey},
+    backup::{BackupObject, RecoveryKey, ReplayResult, ReplayStart, SealingKey},
 };
 use state_machine::{State, Timestamp, codes};
 
@@ -56,7 +56,7 @@ async fn read_backups(
     output: &Output,
     world: &World,
 ) -> Result<RestorableStates, Problem> {
-    let (mut found, mut problem) = (RestorableStates::default(), None);
+    let mut found = RestorableStates::default();
     let file = Path::new(&location.name);
     if file.is_file() {
         let full = read_file(file, world)?;
@@ -71,22 +71,48 @@ async fn read_backups(
         found.add(location.name.clone(), full.state, full.head.term);
         return Ok(found);
     }
+    // The time of the newest file among the repositories that were read, and among those that failed.
+    let (mut newest_read, mut newest_failed) = (None, None);
     for repository in location.require_repositories(world).await? {
-        match raft::backup::replay(&repository, at.map(|at| at.0), ReplayStart::Newest).await {
+        let times: Vec<u64> = repository.items().await.map_err(failed)?.iter().map(BackupObject::taken_ms).collect();
+        let (oldest, newest) = (times.iter().min().copied(), times.iter().max().copied());
+        let problem = match raft::backup::replay(&repository, at.map(|at| at.0), ReplayStart::Newest).await {
+            Ok(ReplayResult { stopped: Some(why), had_read_error: true, .. }) => Problem::of(
+                &codes::START_PLACE,
+                format!(
+                    "{}: a file cannot be read, so the latest changes would be missing: {why}; nothing was changed; try \
+                     again, or move that file away to restore without them",
+                    repository.name()
+                ),
+            ),
             Ok(done) => {
                 if let Some(why) = &done.stopped {
                     output.notice(&format!("{}: {why}", repository.name()));
                 }
                 found.add(repository.name(), done.state, done.term);
+                newest_read = newest_read.max(newest);
+                continue;
             }
-            Err(error) => {
-                output.notice(&error.to_string());
-                problem = Some(error);
-            }
+            Err(error) => failed(error),
+        };
+        output.notice(&problem.to_string());
+        // A cluster that began after the requested time is not a candidate.
+        let newest = newest.filter(|_| at.is_none_or(|at| oldest <= Some(at.0)));
+        if newest_failed.as_ref().is_none_or(|(known, _)| *known < newest) {
+            newest_failed = Some((newest, problem));
         }
     }
-    match problem {
-        Some(error) if found.0.is_empty() => Err(failed(error)),
+    match newest_failed {
+        Some((_, problem)) if found.0.is_empty() => Err(problem),
+        // An older cluster has keys and access that were revoked since.
+        Some((newest, problem)) if newest > newest_read => {
+            let text = format!(
+                "the newest backups cannot be restored: {problem}; an older cluster is restored only when its folder is \
+                 named: hsraft snapshot restore {} …",
+                found.0[0].source
+            );
+            Err(Problem::of(problem.code(), text).exiting(problem.exit))
+        }
         _ => Ok(found),
     }
 }
@@ -247,5 +273,13 @@ mod tests {
              2023-11-14T22:13:20Z  {target}/old  0 users, 0 nodes   hsraft snapshot restore {target}/old …\n"
         );
         assert_eq!(*text.lock().unwrap(), expected);
+
+        let damaged = folder.path().join("newest");
+        world.disk.create_dir_all(&damaged).unwrap();
+        let name = BackupObject::Full { index: 1, taken_ms: 1_900_000_000_000 }.file_name();
+        world.disk.write(&damaged.join(name), b"damaged").unwrap();
+        let refused = read_backups(&location, None, &output, &world).await.err().unwrap();
+        assert!(refused.exit == 41 && refused.to_string().contains("only when its folder is named"), "{refused}");
+        assert!(read_backups(&location, Some(Timestamp(1_850_000_000_000)), &output, &world).await.is_ok());
     }
 }

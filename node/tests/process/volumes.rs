@@ -233,8 +233,13 @@ async fn a_read_only_or_full_volume_is_named_and_stays_as_it_is() {
         machine.refuses(line, 16, "MiB are free").await;
         machine.shell("rm data/filler").await;
     }
-    hs1.run(&recover).await;
+    // What root writes becomes the member's, although the volume belongs to root.
+    Machine { user: ROOT, folder: hs1.folder.clone(), ..hs1 }.run(&recover).await;
     hs1.assert_serves_the_tailnet("bob").await;
+
+    // A location that may hold backups is not reported as empty.
+    hs2.shell("mkdir -p backups/cluster; chmod 700 backups/cluster").await;
+    hs2.refuses("snapshot list backups", 16, "may not read").await;
 
     // Root restores for a service, on a volume that belongs to the service's user.
     hs2.shell(&format!("chown {POD_USER} data")).await;

@@ -30,6 +30,8 @@ fn files(disk: &dyn Disk, path: &std::path::Path, under: &str, levels: usize) ->
         match disk.list(&path.join(&name)) {
             Ok(below) if !below.is_empty() && levels > 0 => found.extend(files(disk, path, &name, levels - 1)?),
             Ok(below) if !below.is_empty() => {}
+            // A folder that cannot be read may hold backups; only root can read a volume's lost+found.
+            Err(error) if error.kind() != io::ErrorKind::NotADirectory && name != "lost+found" => return Err(error),
             _ => found.push(name),
         }
     }

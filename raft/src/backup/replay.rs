@@ -30,6 +30,8 @@ pub struct ReplayResult {
     /// Why the replay ended early: a gap or damage without a later full backup; none when it reached the end or the
     /// requested time.
     pub stopped: Option<String>,
+    /// A file could not be read, as opposed to a damaged one: if the replay ended early, another attempt may get further.
+    pub had_read_error: bool,
 }
 
 /// The last index that the segments cover without a gap from `index`.
@@ -83,7 +85,9 @@ pub async fn replay(
             Ok(head) if until_ms.is_some_and(|until| head.state_ms > until) => {}
             Ok(_) => match repository.full(full).await {
                 Ok(full) if begin == ReplayStart::Newest => {
-                    return replay_from(repository, &items, full, until_ms, false).await;
+                    let mut done = replay_from(repository, &items, full, until_ms, false).await?;
+                    done.had_read_error |= matches!(damage, Some(BackupError::Disk { .. }));
+                    return Ok(done);
                 }
                 Ok(full) => return replay_all_fulls(repository, &items, full, until_ms).await,
                 Err(error) => damage = Some(error),
@@ -155,7 +159,16 @@ async fn replay_from(
 ) -> Result<ReplayResult, BackupError> {
     let crate::backup::format::FullBackup { head, state } = full;
     let term = head.term;
-    let mut done = ReplayResult { head, state, term, entries: 0, compared: 0, gaps: Vec::new(), stopped: None };
+    let mut done = ReplayResult {
+        head,
+        state,
+        term,
+        entries: 0,
+        compared: 0,
+        gaps: Vec::new(),
+        stopped: None,
+        had_read_error: false,
+    };
     let begin = done.state.revision().0;
     let is_later = |item: &BackupObject| matches!(item, BackupObject::Segment { last, .. } if *last > begin);
     let later: Vec<BackupObject> = items.iter().filter(|item| is_later(item)).cloned().collect();
@@ -196,6 +209,7 @@ async fn replay_from(
                 let (segment, entries) = match read {
                     Ok(read) => read,
                     Err(error) => {
+                        done.had_read_error |= matches!(error, BackupError::Disk { .. });
                         damage = Some((*last, error.to_string()));
                         continue;
                     }

@@ -83,7 +83,9 @@ fn only_files_of_the_member_are_deleted() {
     assert_member(disk, folder, "abc");
     drop(lock);
 
+    put_member(disk, &folder.join(replace::STAGING), "staged");
     assert_eq!(wipe(disk, folder).unwrap(), ["backups", "config.yaml"]);
+    assert!(disk.list(&folder.join(replace::STAGING)).unwrap().is_empty());
     assert_eq!(contents(disk, folder).unwrap(), Contents::Left);
     assert_eq!(member_files(disk, folder).unwrap(), ["left"]);
     discard_new_member(disk, folder).unwrap();

@@ -7,7 +7,7 @@ use std::{io, path::Path};
 
 use world::Disk;
 
-use super::{FILES, FOLDERS, other_files};
+use super::{FILES, FOLDERS, other_files, replace::STAGING};
 use crate::identity;
 
 /// Deletes a member's files from a folder that no process uses, keys first. Returns the names of other files.
@@ -26,6 +26,10 @@ pub fn wipe(disk: &dyn Disk, folder: &Path) -> io::Result<Vec<String>> {
         for name in disk.list(&below)? {
             disk.remove(&below.join(name))?;
         }
+    }
+    // An interrupted restore or recovery leaves a whole member there.
+    if !disk.list(&folder.join(STAGING))?.is_empty() {
+        disk.remove_folder(&folder.join(STAGING))?;
     }
     // Last: it identifies the owner of the rest.
     disk.remove(&folder.join(identity::FILE))?;

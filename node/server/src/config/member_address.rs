@@ -87,6 +87,10 @@ fn default_peer_listen(configured_address: Option<&str>, around: &MachineContext
     match (&around.resident, &around.machine) {
         (Some(MemberDirInfo { listen: None, .. }), _) | (None, None) => earlier,
         (Some(MemberDirInfo { listen: Some(before), .. }), _) if before.ip().is_loopback() => *before,
+        // A restored member has never listened, so it chooses its port as a new one does.
+        (Some(MemberDirInfo { listen: Some(before), address, .. }), _) if address.is_empty() => {
+            everywhere(configured_address.and_then(port_of).unwrap_or(before.port()))
+        }
         (Some(MemberDirInfo { listen: Some(before), .. }), _) => everywhere(before.port()),
         (None, Some(_)) => everywhere(configured_address.and_then(port_of).unwrap_or(PEER_PORT)),
     }
@@ -185,6 +189,13 @@ mod tests {
         // The machine has another address now.
         let moved = resident(Some("[::]:7443"), "10.0.0.77:7443");
         assert_eq!(place("", Some(moved)), expected("old", "[::]:7443", "10.0.0.2:7443"));
+    }
+
+    #[test]
+    fn a_restored_member_listens_on_the_port_that_it_advertises() {
+        let restored = || Some(resident(Some("[::]:7443"), ""));
+        assert_eq!(place("peer_advertise_addr: 'a.example.com:9000'", restored()).1, "[::]:9000");
+        assert_eq!(place("", restored()), expected("old", "[::]:7443", "10.0.0.2:7443"));
     }
 
     #[test]
