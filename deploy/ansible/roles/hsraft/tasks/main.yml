@@ -35,7 +35,8 @@
 
 # Otherwise the other machines would look again, and report that the first one was not reached.
 - name: Stop if there is no cluster
-  ansible.builtin.meta: end_play
+  ansible.builtin.fail:
+    msg: there is no cluster to join; see the error of {{ hsraft_plan.found }}
   when: hsraft_plan.found not in ansible_play_hosts + ['']
 
 - name: Look again, now that there is a cluster
