@@ -263,6 +263,7 @@ fn member_options(
         unix_socket: Some(d.path("unix_socket").unwrap_or_else(|| data_dir.join("hsraft.sock"))),
         unix_socket_mode: unix_socket_mode(d),
         allowed_origins: d.list("http.cors.allowed_origins"),
+        trusted_proxies: Vec::new(),
         peer_listen,
         timing: d.choice("cluster.timing", [Timing::lan(), Timing::lan(), Timing::cautious(), Timing::wan()]),
         space: space(d),

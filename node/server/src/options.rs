@@ -50,6 +50,8 @@ pub struct Options {
     pub unix_socket_mode: u32,
     /// Pages from these origins may ask the API from a browser; empty: none.
     pub allowed_origins: Vec<String>,
+    /// Reverse proxies whose forwarding headers say where a request came from.
+    pub trusted_proxies: Vec<ipnet::IpNet>,
 
     pub peer_listen: SocketAddr,
     /// `host:port` other members dial. Port 0: the port that was bound.
@@ -455,6 +457,7 @@ impl Options {
             unix_socket: None,
             unix_socket_mode: 0o600,
             allowed_origins: Vec::new(),
+            trusted_proxies: Vec::new(),
             peer_listen: anywhere,
             peer_advertise: "127.0.0.1:0".to_owned(),
             address_source: AddressSource::Configured,

@@ -87,6 +87,8 @@ pub enum Feature {
     HealthProbes,
     /// A login stores the address that it came from.
     LoginSources,
+    /// The settings have DNS names that stand for nodes.
+    DnsAliases,
 }
 
 impl Feature {
@@ -121,6 +123,7 @@ impl Feature {
             | Feature::AuditedReports
             | Feature::HealthProbes
             | Feature::LoginSources
+            | Feature::DnsAliases
             | Feature::WithdrawnRoutes => 7,
         }
     }

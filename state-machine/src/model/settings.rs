@@ -34,6 +34,10 @@ pub struct Settings {
     pub search_domains: Vec<String>,
     /// `dns.extra_records`.
     pub extra_records: Vec<DnsRecord>,
+    /// The `CNAME` entries of `dns.extra_records`: alias → name of a node or of another record. Lower case, without a
+    /// dot at either end.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub dns_aliases: BTreeMap<String, String>,
     /// `node.expiry` in seconds; 0 = node keys do not expire.
     pub node_expiry_secs: u64,
     /// `node.ephemeral.inactivity_timeout` in seconds.
@@ -93,6 +97,9 @@ impl Settings {
         if level < crate::Feature::SharedSignInRules.level() {
             settings.oidc = None;
         }
+        if level < crate::Feature::DnsAliases.level() {
+            settings.dns_aliases.clear();
+        }
         settings
     }
 
@@ -124,6 +131,7 @@ impl Default for Settings {
             split_dns: BTreeMap::new(),
             search_domains: Vec::new(),
             extra_records: Vec::new(),
+            dns_aliases: BTreeMap::new(),
             node_expiry_secs: 0,
             ephemeral_inactivity_secs: 30 * 60,
             presence_grace_secs: 10,

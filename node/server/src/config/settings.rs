@@ -47,6 +47,7 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         split_dns,
         search_domains: document.list("dns.search_domains").into_iter().map(|name| undotted(&name)).collect(),
         extra_records: extra_records(document, files),
+        dns_aliases: BTreeMap::new(),
         node_expiry_secs: document.duration("node.expiry").as_secs(),
         ephemeral_inactivity_secs: ephemeral(document).as_secs(),
         presence_grace_secs: document.duration("presence.grace").as_secs(),
