@@ -34,6 +34,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("server", &["admin", "api", "bucket", "derp", "netmap", "policy", "raft", "state-machine", "tailcfg", "world"]),
     ("node", &["api", "bucket", "cli", "derp", "headscale", "policy", "raft", "server", "state-machine", "world"]),
     ("chaos-tests", &["derp", "netmap", "policy", "raft", "resilience", "server", "state-machine", "tailcfg", "world"]),
+    ("fuzz", &["api", "derp", "policy", "raft", "server", "state-machine", "world"]),
 ];
 
 /// Crates without input and output: their whole dependency tree is checked.

@@ -13,6 +13,8 @@ mod proxy;
 #[cfg(feature = "s3")]
 mod s3;
 mod settings;
+#[cfg(feature = "s3")]
+mod tls;
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 

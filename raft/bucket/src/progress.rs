@@ -49,7 +49,8 @@ fn until_stalled(
 /// With a client of its own: the library's does not tell how much it has sent.
 async fn upload(request: HttpRequest, is_direct: bool) -> Result<HttpResponse, HttpError> {
     let (head, body) = request.into_parts();
-    let client = reqwest::Client::builder()
+    let client = crate::tls::client_builder()
+        .map_err(failed)?
         .user_agent(concat!("hsraft/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(CONNECT_WITHIN)
         .redirect(reqwest::redirect::Policy::none())

@@ -8,11 +8,13 @@ use object_store::{
 };
 use url::{Host, Url};
 
+use crate::tls::with_system_roots;
+
 /// A client that takes no proxy.
 pub fn direct_client(options: &ClientOptions) -> object_store::Result<HttpClient> {
     // The library has no switch for it: a proxy of one's own replaces the environment's, and everything is excluded.
     let options = options.clone().with_proxy_url("http://proxy.invalid").with_proxy_excludes("*,0.0.0.0/0,::/0");
-    ReqwestConnector::default().connect(&options)
+    ReqwestConnector::default().connect(&with_system_roots(&options)?)
 }
 
 /// Makes clients that follow `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` for all but local addresses.
@@ -21,8 +23,8 @@ pub struct ProxyConnector;
 
 impl HttpConnector for ProxyConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let (direct, proxied) = (direct_client(options)?, ReqwestConnector::default().connect(options)?);
-        Ok(HttpClient::new(ProxyChoice { direct, proxied }))
+        let proxied = ReqwestConnector::default().connect(&with_system_roots(options)?)?;
+        Ok(HttpClient::new(ProxyChoice { direct: direct_client(options)?, proxied }))
     }
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{
-    BackoffConfig, ClientOptions, ObjectStore, RetryConfig,
+    BackoffConfig, ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig,
     aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum},
     path::Path,
 };
@@ -33,6 +33,8 @@ struct Bucket {
     store: AmazonS3,
     /// The same with checksums in writes.
     checksummed: AmazonS3,
+    /// The same with a DELETE request for each object: some servers refuse the request that deletes many.
+    deleting_singly: AmazonS3,
     checksum: SendChecksum,
     /// A write was refused for want of a checksum.
     wants_checksum: AtomicBool,
@@ -52,6 +54,7 @@ pub fn open(
         name: config.url.trim_end_matches('/').to_owned(),
         prefix,
         checksummed: builder.clone().with_checksum_algorithm(Checksum::SHA256).build().map_err(client)?,
+        deleting_singly: builder.clone().with_disable_bulk_delete(true).build().map_err(client)?,
         store: builder.build().map_err(client)?,
         checksum: settings.checksum,
         wants_checksum: AtomicBool::new(false),
@@ -115,7 +118,7 @@ fn builder(
 
 impl Bucket {
     fn at(&self, name: &str) -> Path {
-        name.split('/').filter(|part| !part.is_empty()).fold(self.prefix.clone(), |path, part| path.child(part))
+        name.split('/').filter(|part| !part.is_empty()).fold(self.prefix.clone(), |path, part| path.join(part))
     }
 }
 
@@ -261,7 +264,7 @@ impl ObjectStorage for Bucket {
 
     fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
-            match self.store.delete(&self.at(name)).await {
+            match self.deleting_singly.delete(&self.at(name)).await {
                 Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
                 Err(error) => Err(failed(Permission::Delete)(error)),
             }
