@@ -20,7 +20,7 @@ PREPARE_CLIENTS = prepared="$$(deploy/build/prepare.sh go=golang-go update-ca-ce
 	export TAILSCALED="$${TAILSCALED:-$$clients/tailscaled}" TAILSCALE="$${TAILSCALE:-$$clients/tailscale}"
 TARGET = $${CARGO_TARGET_DIR:-target}
 
-.PHONY: help run stop test lint lint-scripts package network bench sim night torture
+.PHONY: help run stop test lint lint-scripts package network bench sim night torture fuzz
 
 help:
 	@echo "make run    set up and start a three-member cluster on this machine; a second run continues with its data"
@@ -31,6 +31,7 @@ help:
 	@echo "make network  the package on machines with delay, NAT and slow links, with real clients (root; long)"
 	@echo "make bench  measure 10,000 clients and the relay on one core (minutes)"
 	@echo "make torture  kill, isolate and corrupt real members; measurements against goals in torture.txt (an hour)"
+	@echo "make fuzz   each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" chooses the time and targets"
 	@echo "make sim    200 seeds of the simulation (minutes)"
 	@echo "make night  $(NIGHT_SEEDS) seeds of the simulation and every mutant; report in night.md (hours)"
 
@@ -99,6 +100,10 @@ bench:
 	fi; \
 	ulimit -n "$$(ulimit -H -n)"; \
 	for what in $(BENCH); do "$(TARGET)/debug/examples/bench" $$what; done
+
+fuzz:
+	@$(PREPARE); \
+	chaos-tests/fuzz/run.sh $(FUZZ)
 
 sim:
 	@$(PREPARE); \
