@@ -101,6 +101,14 @@ class Plan(unittest.TestCase):
         self.assertIn("hs1: cluster abc; hs2: cluster xyz", told["stop"])
         self.assertEqual((told["found"], told["join"]), ("", []))
 
+    def test_variables_of_a_restore_are_refused_without_it(self):
+        names = ["hsraft_recovery_key_file", "hsraft_restore_from", "hsraft_restore_at"]
+        for name in names:
+            values = ["set" if other == name else "" for other in names]
+            self.assertTrue(module.restore_problem(False, *values).startswith(f"{name}: no effect without hsraft_restore"))
+            self.assertEqual(module.restore_problem(True, *values), "")
+        self.assertEqual(module.restore_problem(False, "", None, ""), "")
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -90,8 +90,20 @@ def of_play(hosts, hostvars, reached, replace=""):
     return plan(list(hosts), seen, replace)
 
 
+def restore_problem(restore, recovery_key_file, restore_from, restore_at):
+    """Empty, unless variables of a restore are set without `hsraft_restore`: the run could then found an empty cluster."""
+    named = {"hsraft_recovery_key_file": recovery_key_file, "hsraft_restore_from": restore_from, "hsraft_restore_at": restore_at}
+    given = [name for name, value in named.items() if value]
+    if given and not restore:
+        return (
+            f"{', '.join(given)}: no effect without hsraft_restore; nothing was changed; to restore, add -e hsraft_restore=true, "
+            "otherwise leave out what belongs to a restore"
+        )
+    return ""
+
+
 class FilterModule:
     """For templates: groups.hsraft | hsraft_plan(hostvars, ansible_play_hosts)"""
 
     def filters(self):
-        return {"hsraft_plan": of_play}
+        return {"hsraft_plan": of_play, "hsraft_restore_problem": restore_problem}

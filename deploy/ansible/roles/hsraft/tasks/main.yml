@@ -10,6 +10,15 @@
       hsraft_url is a URL without a path, such as https://hs.example.com; hsraft_name has small letters, digits and hyphens;
       the machine is in the group {{ hsraft_group }}; a certificate comes with its key
 
+- name: Refuse variables of a restore that was not asked for
+  vars:
+    hsraft_problem: >-
+      {{ hsraft_restore | bool | hsraft_restore_problem(hsraft_recovery_key_file, hsraft_restore_from, hsraft_restore_at) }}
+  ansible.builtin.fail:
+    msg: "{{ hsraft_problem }}"
+  when: hsraft_problem | length > 0
+  any_errors_fatal: true
+
 - name: Install the program
   ansible.builtin.import_tasks: install.yml
 
