@@ -8,7 +8,7 @@ case ${CARGO_CRATE_NAME:-} in
     server | raft) level=0 ;;
     *) level=1 ;;
 esac
-exec "$@" -C opt-level=$level -C overflow-checks -C passes=sancov-module \
+exec "$@" -C opt-level="$level" -C overflow-checks -C passes=sancov-module \
     -C llvm-args=-sanitizer-coverage-level=4 \
     -C llvm-args=-sanitizer-coverage-inline-8bit-counters \
     -C llvm-args=-sanitizer-coverage-pc-table \

@@ -16,8 +16,8 @@ pub const LOGIN: &str = "hskey-authreq-";
 pub const LOGIN_LEN: usize = 24;
 /// Characters of a public prefix.
 pub const PREFIX_LEN: usize = 12;
-/// Characters of the public part of an API key before Headscale 0.28.
-const OLD_PREFIX_LEN: usize = 7;
+/// Characters of the public part of an API key before Headscale 0.28; keys made by 0.23 have the longer one.
+const OLD_PREFIX_LENS: [usize; 2] = [7, 10];
 /// Characters of a pre-auth key before Headscale 0.28.
 const OLD_AUTH_LEN: usize = 48;
 /// Characters of a secret.
@@ -57,13 +57,13 @@ pub fn split<'a>(kind: &str, text: &'a str) -> Option<(&'a str, &'a str)> {
     (is_word(prefix) && is_word(secret) && secret.len() == SECRET_LEN).then_some((prefix, secret))
 }
 
-/// Keys of Headscale before 0.28: API keys `<7>.<secret>`, pre-auth keys 48 hex digits, whose first twelve serve as
+/// Keys of Headscale before 0.28: API keys `<prefix>.<secret>`, pre-auth keys 48 hex digits, whose first twelve serve as
 /// prefix.
 fn split_old<'a>(kind: &str, text: &'a str) -> Option<(&'a str, &'a str)> {
     match kind {
         API => {
             let (prefix, secret) = text.split_once('.')?;
-            let fits = prefix.len() == OLD_PREFIX_LEN && (20..=72).contains(&secret.len());
+            let fits = OLD_PREFIX_LENS.contains(&prefix.len()) && (20..=72).contains(&secret.len());
             (fits && is_word(prefix) && is_word(secret)).then_some((prefix, secret))
         }
         AUTH if text.len() == OLD_AUTH_LEN && text.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
@@ -84,12 +84,17 @@ pub fn hash(secret: &str) -> [u8; 32] {
 
 /// The public prefix in a text: `<12>`, `hskey-api-<12>`, the masked `hskey-api-<12>-***` or the whole key.
 pub fn public_prefix<'a>(kind: &str, text: &'a str) -> &'a str {
+    if let Some((prefix, _)) = split(kind, text.trim()) {
+        return prefix;
+    }
     let rest = text.trim().strip_prefix(kind).unwrap_or(text.trim());
-    match rest.split_at_checked(PREFIX_LEN) {
+    let prefix = match rest.split_at_checked(PREFIX_LEN) {
         Some((prefix, more)) if more.starts_with('-') => prefix,
         // `<7>.<secret>` and the masked `<7>***`.
         _ => rest.split(['*', '.']).next().unwrap_or(rest).trim_end_matches('-'),
-    }
+    };
+    // Errors quote the result, and the rest of a mistyped key is secret.
+    &prefix[..prefix.floor_char_boundary(PREFIX_LEN)]
 }
 
 /// A key as lists show it.
@@ -155,9 +160,12 @@ mod tests {
         assert_eq!(public_prefix(API, &dashes), "a-b_c-d_e-fg");
         assert_eq!(split(API, &format!("ab-_d12.{}", "s".repeat(32))).unwrap().0, "ab-_d12");
         assert_eq!(split(API, &format!("ab-_d1.{}", "s".repeat(32))), None);
+        assert_eq!(split(API, &format!("ab-_d12345.{}", "s".repeat(43))).unwrap().0, "ab-_d12345");
         let hex = "0123456789ab".repeat(4);
         assert_eq!(split(AUTH, &hex), Some(("0123456789ab", &hex[12..])));
         assert_eq!(split(AUTH, &hex[1..]), None);
+        assert_eq!(public_prefix(AUTH, &hex), "0123456789ab");
+        assert_eq!(public_prefix(AUTH, &hex[1..]), "123456789ab0");
         assert_eq!(public_prefix(API, "ab-_d1x***"), "ab-_d1x");
     }
 

@@ -1,3 +1,5 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| _ = fuzz::policy::check(input));
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    fuzz::policy::check(input);
+});

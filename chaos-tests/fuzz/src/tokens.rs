@@ -24,9 +24,10 @@ fn is_recovery_key(text: &str) -> bool {
 
 fn is_key(kind: &str, text: &str) -> bool {
     let public = key_format::public_prefix(kind, text);
+    assert!(public.len() <= key_format::PREFIX_LEN, "errors quote this part");
     let Some((prefix, secret)) = key_format::split(kind, text) else { return false };
     assert!(text.contains(prefix) && text.ends_with(secret) && secret.len() >= 20);
-    assert!(public.len() < secret.len(), "the public part of a key must not have room for its secret");
+    assert_eq!(public, prefix);
     true
 }
 
