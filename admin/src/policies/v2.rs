@@ -72,8 +72,19 @@ fn text(state: &State) -> &str {
     state.policy().map_or(DEFAULT_POLICY, |version| &version.text)
 }
 
+/// `gitops-pusher` computes the same from its file, to tell its own writes from those of others.
 fn etag(text: &str) -> String {
+    etag_of_bytes(hujson::format(text).as_deref().unwrap_or(text))
+}
+
+/// The ETag that older members give, which a caller may have read before an upgrade.
+fn etag_of_bytes(text: &str) -> String {
     hex::encode(Sha256::digest(text))
+}
+
+/// A proxy that compresses a reply marks its ETag as weak.
+fn bare_etag(header: &str) -> &str {
+    header.trim_start_matches("W/").trim_matches('"')
 }
 
 fn written(state: &State, as_hujson: bool) -> Result<PolicyReply, ApiError> {
@@ -113,12 +124,12 @@ pub async fn set(
     refuse_in_file_mode(&api)?;
     let state = api.current().await?;
     let over = state.policy().map_or(0, |version| version.number);
-    let seen = headers.get(header::IF_MATCH).and_then(|value| value.to_str().ok()).map(|tag| tag.trim_matches('"'));
+    let seen = headers.get(header::IF_MATCH).and_then(|value| value.to_str().ok()).map(bare_etag);
     let fits = match seen {
         None | Some("") => true,
         // Also after a reset, so that what was destroyed can be created again.
         Some(DEFAULT_ETAG) => text(&state) == DEFAULT_POLICY,
-        Some(tag) => tag == etag(text(&state)),
+        Some(tag) => tag == etag(text(&state)) || tag == etag_of_bytes(text(&state)),
     };
     // The first try of a repeated request has changed it.
     if !fits && !caller.request.as_ref().is_some_and(|request| request.was_applied(&state)) {

@@ -3,9 +3,13 @@
 //! [`standardize`] replaces everything that is not plain JSON by spaces, so that positions stay the same, and checks
 //! the whole text. Duplicate names in an object are refused, because the second value would silently replace the first.
 
+mod format;
+
 use std::{collections::BTreeSet, fmt};
 
 use serde_json::Value;
+
+pub use format::format;
 
 /// The longest text that is read.
 pub const BYTES_MAX: usize = 1024 * 1024;
