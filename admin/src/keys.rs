@@ -1,6 +1,7 @@
 //! Pre-auth keys, API keys and OAuth clients.
 
 pub(crate) mod api_keys;
+pub(crate) mod appended_attributes;
 mod new_keys;
 pub(crate) mod oauth;
 pub(crate) mod pre_auth_keys;

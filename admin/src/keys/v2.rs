@@ -14,6 +14,7 @@ use state_machine::{ApiKey, ApiKeyRole, Command, Feature, PreAuthKey, State, Tim
 
 use super::{
     api_keys::with_descendants,
+    appended_attributes::AppendedAttributes,
     new_keys,
     oauth::{CLIENT, CLIENTS_OWN},
 };
@@ -272,10 +273,14 @@ pub struct CreateKeyRequest {
 pub async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
+    attributes: AppendedAttributes,
     Json(request): StrictJson<CreateKeyRequest>,
 ) -> Result<Reply<Key>, ApiError> {
     match request.key_type.as_str() {
-        "" | "auth" => create_auth(&api, &caller, request).await,
+        "" | "auth" => create_auth(&api, &caller, request, attributes).await,
+        "client" if attributes != AppendedAttributes::default() => {
+            Err(ApiError::invalid("ephemeral and preauthorized belong to auth keys, not to clients; leave them out"))
+        }
         "client" => create_client(&api, &caller, request).await,
         "federated" => Err(ApiError::not_implemented("federated identities are not supported; create a client")),
         other => Err(ApiError::invalid(format!("keyType is {other:?}; it can be auth or client"))),
@@ -298,7 +303,12 @@ fn expiration(api: &Api, secs: i64) -> Result<Option<Timestamp>, ApiError> {
     Ok((secs > 0).then(|| api.now().after(Duration::from_secs(secs))))
 }
 
-async fn create_auth(api: &Api, caller: &Caller, request: CreateKeyRequest) -> Result<Reply<Key>, ApiError> {
+async fn create_auth(
+    api: &Api,
+    caller: &Caller,
+    request: CreateKeyRequest,
+    attributes: AppendedAttributes,
+) -> Result<Reply<Key>, ApiError> {
     caller.rights.admit(write(Scope::AuthKeys).delegated())?;
     let create = request.capabilities.devices.create;
     refuse_if(!request.scopes.is_empty(), "scopes", "an auth key has none; for an OAuth client set keyType to client")?;
@@ -311,10 +321,11 @@ async fn create_auth(api: &Api, caller: &Caller, request: CreateKeyRequest) -> R
              hsraft preauthkeys create --user NAME",
         ));
     }
+    let preauthorized = attributes.preauthorized.unwrap_or(create.preauthorized);
     let key = PreAuthKey {
         reusable: create.reusable,
-        ephemeral: create.ephemeral,
-        not_preauthorized: !create.preauthorized && api.backend.latest().has(Feature::KeysWithoutPreauthorization),
+        ephemeral: attributes.ephemeral.unwrap_or(create.ephemeral),
+        not_preauthorized: !preauthorized && api.backend.latest().has(Feature::KeysWithoutPreauthorization),
         tags,
         expiration: expiration(api, request.expiry_seconds)?.or(Some(api.now().after(Duration::from_secs(LIFE_SECS)))),
         description: request.description,

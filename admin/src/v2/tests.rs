@@ -224,6 +224,38 @@ async fn a_clients_secret_is_an_auth_key_for_tailscale() {
     assert_eq!(status, 401);
 }
 
+/// The requests of a client whose secret has `?preauthorized=true&ephemeral=true` or the like appended.
+#[tokio::test]
+async fn an_attribute_that_lands_in_the_base_url_has_its_effect() {
+    let cluster = tailnet();
+    let target = async |path: &str| {
+        let (status, headers, _) = send(&cluster, By::Nobody, "POST", path, &[], String::new()).await;
+        (status == 307).then(|| headers["location"].to_str().unwrap().to_owned())
+    };
+    assert_eq!(target("/?preauthorized=true/api/v2/oauth/token").await.unwrap(), "/api/v2/oauth/token");
+    assert_eq!(target("/?preauthorized=true/api/v2/tailnet/-/acl").await, None);
+
+    let token = token_of(&cluster, &["auth_keys"]).await;
+    let by = By::Bearer(&token);
+    let create = json!({ "ephemeral": true, "preauthorized": false, "tags": ["tag:k8s"] });
+    let request = json!({ "capabilities": { "devices": { "create": create } } });
+    let keys = async |attribute: &str| target(&format!("/?{attribute}/api/v2/tailnet/-/keys")).await.unwrap();
+    for (attribute, ephemeral, preauthorized) in
+        [("preauthorized=true", true, true), ("ephemeral=0", false, false), ("", true, false)]
+    {
+        let key = ok(&cluster, by, "POST", &keys(attribute).await, request.clone()).await;
+        let made = &key["capabilities"]["devices"]["create"];
+        assert_eq!((&made["ephemeral"], &made["preauthorized"]), (&json!(ephemeral), &json!(preauthorized)), "{key}");
+    }
+    for (attribute, named) in [("reusable=true", "reusable"), ("ephemeral=perhaps", "true or false")] {
+        let message = no(&cluster, by, "POST", &keys(attribute).await, request.clone(), 400).await;
+        assert!(message.contains(named), "{message}");
+    }
+    no(&cluster, By::Nobody, "POST", &keys("preauthorized=true").await, request, 401).await;
+    let client = json!({ "keyType": "client", "scopes": ["dns"] });
+    no(&cluster, By::Socket, "POST", &keys("ephemeral=true").await, client, 400).await;
+}
+
 #[tokio::test]
 async fn keys_come_and_go() {
     let cluster = tailnet();
@@ -303,6 +335,26 @@ async fn a_policy_is_written_over_the_one_that_was_seen() {
     assert!(reply["message"].is_string(), "{reply}");
     let fails = json!([{ "src": "tag:k8s", "accept": ["tag:k8s:22"] }]);
     assert!(ok(&cluster, By::Socket, "POST", validate, fails).await.get("message").is_some());
+}
+
+#[tokio::test]
+async fn the_etag_is_the_hash_of_the_formatted_policy() {
+    use sha2::{Digest, Sha256};
+
+    let cluster = tailnet();
+    let hash = |text: &str| format!("\"{}\"", hex::encode(Sha256::digest(text)));
+    let write = async |tag: &str, text: &str| {
+        let headers = [("if-match", tag)];
+        let (status, headers, _) =
+            send(&cluster, By::Socket, "POST", "/api/v2/tailnet/-/acl", &headers, text.to_owned()).await;
+        (status == 200).then(|| headers["etag"].to_str().unwrap().to_owned())
+    };
+    let ours = "{\r\n  // ours\r\n  \"acls\": [ ]\r\n}";
+    let tag = write("", ours).await.unwrap();
+    assert_eq!(tag, hash("{\n\t// ours\n\t\"acls\": [],\n}\n"));
+    assert!(write(&hash(ours), ours).await.is_some(), "the ETag of an older member");
+    assert!(write(&format!("W/{tag}"), &ours.replace("ours", "theirs")).await.is_some());
+    assert_eq!(write(&tag, ours).await, None, "a changed comment is a change");
 }
 
 #[tokio::test]
