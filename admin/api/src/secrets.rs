@@ -61,6 +61,17 @@ pub fn is_secret_name(name: &str) -> bool {
     keys.chain(NAMES.iter().copied()).any(|end| ends_with(&words, end) || ends_with(&lower_case, end))
 }
 
+/// A URL for people to read: `…` takes the place of `user:password`, either of which may be a secret.
+pub fn without_credentials(url: &str) -> String {
+    let scheme = url.find("://").filter(|at| !url[..*at].contains([':', '@'])).map_or(0, |at| at + "://".len());
+    match url::Url::parse(url).ok().filter(url::Url::has_host) {
+        Some(parsed) if parsed.username().is_empty() && parsed.password().is_none() => url.to_owned(),
+        Some(parsed) => format!("{}://…@{}", parsed.scheme(), &parsed[url::Position::BeforeHost..]),
+        // A password with a `/` or `#` that was not escaped may be why it is no URL.
+        None => url.rfind('@').map_or_else(|| url.to_owned(), |at| format!("{}…{}", &url[..scheme], &url[at..])),
+    }
+}
+
 /// What follows the prefix of a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecretShape {
@@ -129,6 +140,21 @@ mod tests {
         }
         for name in ["bypass", "nodeKey", "access_key_id", "tsig_key_name", "tokens", ""] {
             assert!(!is_secret_name(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_url_is_shown_without_its_credentials() {
+        for (url, shown) in [
+            ("https://ann:canary@example.com:8443/a?b=c", "https://…@example.com:8443/a?b=c"),
+            ("https://canary@example.com/", "https://…@example.com/"),
+            ("https://:can@ary@example.com/", "https://…@example.com/"),
+            ("https://ann:can/ar#y@example.com/", "https://…@example.com/"),
+            ("ann:canary@example.com/?next=a://b", "…@example.com/?next=a://b"),
+            ("https://example.com/ann@example.com", "https://example.com/ann@example.com"),
+            ("given", "given"),
+        ] {
+            assert_eq!(without_credentials(url), shown);
         }
     }
 

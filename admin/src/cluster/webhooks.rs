@@ -6,6 +6,7 @@ use api::{
     Empty,
     cluster::{NewWebhook, Tried, WebhookInfo, WebhookList},
     key_format,
+    secrets::without_credentials,
 };
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
@@ -28,6 +29,7 @@ const CHAT_SECRET_BYTES_MAX: usize = 256;
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct CreateWebhookRequest {
+    /// `user:password@` in it is sent as Basic authentication, and is never shown again.
     url: String,
     /// Event types, `default` or `all`. Empty: `default`.
     events: BTreeSet<String>,
@@ -44,7 +46,7 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
     let newest = state.audit_log().get_max().map_or(0, |(number, _)| *number);
     let view = |row: &Webhook| WebhookInfo {
         id: row.id.clone(),
-        url: row.url.clone(),
+        url: without_credentials(&row.url),
         events: row.events.iter().cloned().collect(),
         format: row.format,
         created_at: Some(row.created_at),
@@ -61,7 +63,7 @@ pub(crate) async fn create(
     Json(request): StrictJson<CreateWebhookRequest>,
 ) -> Result<Reply<NewWebhook>, ApiError> {
     let url = url::Url::parse(&request.url)
-        .map_err(|why| ApiError::invalid(format!("{:?} is not a URL: {why}", request.url)))?;
+        .map_err(|why| ApiError::invalid(format!("{:?} is not a URL: {why}", without_credentials(&request.url))))?;
     let format = choose_format(&url, request.format)?;
     let events = expand_events(request.events, &*api.current().await?)?;
     let mut id = [0; 4];

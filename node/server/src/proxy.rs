@@ -41,9 +41,17 @@ impl ProxySettings {
             (!text.is_empty()).then(|| text.to_owned())
         };
         let proxy = |name: &str| {
-            let text = read(name).or_else(|| read("ALL_PROXY"))?;
+            let (name, text) = [name, "ALL_PROXY"].into_iter().find_map(|name| Some((name, read(name)?)))?;
             let text = if text.contains("://") { text } else { format!("http://{text}") };
-            Url::parse(&text).ok().filter(|url| url.host_str().is_some())
+            let url = Url::parse(&text).ok().filter(|url| url.host_str().is_some());
+            if url.is_none() {
+                tracing::warn!(
+                    "{name} is ignored, because {:?} is not a URL; write http://host:port, and a / # or ? in a password \
+                     as %2F, %23 or %3F",
+                    api::secrets::without_credentials(&text)
+                );
+            }
+            url
         };
         let direct = read("NO_PROXY").unwrap_or_default().to_lowercase();
         let direct = direct.split([',', ' ']).filter(|host| !host.is_empty()).map(str::to_owned).collect();
@@ -87,14 +95,20 @@ impl ProxySettings {
     }
 }
 
-/// The value of `Proxy-Authorization`, when the proxy's URL has a name.
-pub fn authorization(proxy: &Url) -> Option<String> {
+/// The value of `Authorization` or `Proxy-Authorization` for a URL with `user:password@`.
+pub fn authorization(url: &Url) -> Option<String> {
+    let (user, password) = credentials(url)?;
+    Some(format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{password}"))))
+}
+
+/// The user name and the password of a URL, without percent-encoding. One of them may be empty.
+pub fn credentials(url: &Url) -> Option<(String, String)> {
     let plain = |text: &str| {
         let pair = format!("x={}", text.replace('+', "%2B").replace('&', "%26"));
         url::form_urlencoded::parse(pair.as_bytes()).next().map(|(_, value)| value.into_owned()).unwrap_or_default()
     };
-    let credentials = format!("{}:{}", plain(proxy.username()), plain(proxy.password().unwrap_or_default()));
-    (!proxy.username().is_empty()).then(|| format!("Basic {}", BASE64_STANDARD.encode(credentials)))
+    let is_given = !url.username().is_empty() || url.password().is_some();
+    is_given.then(|| (plain(url.username()), plain(url.password().unwrap_or_default())))
 }
 
 /// A connection to the proxy.
@@ -168,6 +182,8 @@ mod tests {
     fn credentials_of_a_proxy_are_decoded() {
         let proxy = Url::parse("http://ann:p%40ss+w&x@proxy:3128").unwrap();
         assert_eq!(authorization(&proxy).unwrap(), format!("Basic {}", BASE64_STANDARD.encode("ann:p@ss+w&x")));
+        let nameless = Url::parse("http://:word@proxy").unwrap();
+        assert_eq!(authorization(&nameless).unwrap(), format!("Basic {}", BASE64_STANDARD.encode(":word")));
         assert_eq!(authorization(&Url::parse("http://proxy").unwrap()), None);
     }
 }

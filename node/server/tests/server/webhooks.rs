@@ -1,4 +1,4 @@
-//! A chat robot hears of a node that goes offline and of a key that expires.
+//! Webhooks at real receivers: a chat robot, replies of any shape, and credentials in the URL.
 
 use std::time::Duration;
 
@@ -42,14 +42,17 @@ async fn robot(codes: Vec<u32>) -> (String, tokio::sync::mpsc::Receiver<String>)
     (url, texts)
 }
 
-async fn create_webhook(member: &Member, request: Value) -> String {
+/// Calls a path below `/api/v1/cluster` as an administrator.
+async fn call(member: &Member, method: &str, path: &str, request: Value) -> String {
     let secret = "k".repeat(64);
     let key =
         ApiKey { prefix: "hooktester01".into(), secret_sha256: api::key_format::hash(&secret), ..ApiKey::default() };
-    member.done(Command::CreateApiKey { key }).await;
-    let body = request.to_string();
+    if member.server.cluster().latest().api_key_by_prefix(&key.prefix).is_none() {
+        member.done(Command::CreateApiKey { key }).await;
+    }
+    let body = if request.is_null() { String::new() } else { request.to_string() };
     let head = format!(
-        "POST /api/v1/cluster/webhooks HTTP/1.1\r\nhost: x\r\nauthorization: Bearer hskey-api-hooktester01-{secret}\r\n\
+        "{method} /api/v1/cluster/{path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer hskey-api-hooktester01-{secret}\r\n\
          content-type: application/json\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
         body.len()
     );
@@ -65,7 +68,7 @@ async fn a_robot_that_refuses_first_hears_of_an_offline_node_and_its_key() {
     let (url, mut texts) = robot(vec![130_101, 0]).await;
     let events = ["nodeOffline", "nodeKeyExpiringInOneDay"];
     let request = json!({ "url": url, "format": "dingtalk", "secret": SECRET, "events": events });
-    let reply = create_webhook(&member, request).await;
+    let reply = call(&member, "POST", "webhooks", request).await;
     assert!(reply.starts_with("HTTP/1.1 200") && !reply.contains(SECRET), "{reply}");
     let holds_secret = |(_, row): (_, Vec<u8>)| row.windows(SECRET.len()).any(|bytes| bytes == SECRET.as_bytes());
     assert!(!cluster.latest().rows().any(holds_secret));
@@ -92,5 +95,46 @@ async fn a_robot_that_refuses_first_hears_of_an_offline_node_and_its_key() {
     within(cluster.watch().wait_for(|state| state.node_events().is_empty())).await.unwrap();
     assert_eq!(member.metric("hsraft_webhook_requests_total{result=\"failed\"}"), 1.0);
     drop(cluster);
+    within(member.server.drain()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_alone_decides_and_credentials_are_sent_but_not_shown() {
+    let member = Member::start().await;
+    let mut listener = member.world.net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let url = format!("http://ann:canary%2F@ü@{address}/hook");
+    call(&member, "POST", "webhooks", json!({ "url": url })).await;
+    let id = member.server.cluster().latest().webhooks().keys().next().unwrap().clone();
+    let path = format!("webhooks/{id}/test");
+    let long = "x".repeat(70_000);
+    for (reply, expected) in [
+        (format!("200 OK\r\ncontent-length: 70000\r\n\r\n{long}"), r#"{"status":200}"#),
+        ("202 Accepted\r\ncontent-length: 9\r\n\r\nunending".to_owned(), r#"{"status":202}"#),
+        ("200 OK\r\ntransfer-encoding: chunked\r\n\r\nno chunk\r\n".to_owned(), r#"{"status":200}"#),
+        (format!("502 Bad Gateway\r\ncontent-length: 70000\r\n\r\n{long}"), "the receiver answers 502"),
+    ] {
+        // The connection stays open until the member has judged the reply.
+        let receiver = async {
+            let (mut stream, mut request) = (listener.accept().await.unwrap().0, String::new());
+            while !request.ends_with("}]") {
+                request.push(stream.read_u8().await.unwrap().into());
+            }
+            // The member may close the connection before the body is written.
+            _ = stream.write_all(format!("HTTP/1.1 {reply}").as_bytes()).await;
+            (request, stream)
+        };
+        let ((request, _stream), result) = tokio::join!(within(receiver), call(&member, "POST", &path, Value::Null));
+        assert!(result.contains(expected) && !result.contains("canary"), "{result}");
+        let header = format!("authorization: Basic {}\r\n", STANDARD.encode("ann:canary/@ü"));
+        assert!(request.contains(&header) && !request.contains("canary"), "{request}");
+    }
+
+    let list = call(&member, "GET", "webhooks", Value::Null).await;
+    assert!(list.contains(&format!("http://…@{address}/hook")), "{list}");
+    let audit = call(&member, "GET", "audit", Value::Null).await;
+    assert!(audit.contains(&address.to_string()) && !audit.contains("canary"), "{audit}");
+    let refused = call(&member, "POST", "webhooks", json!({ "url": "https://ann:canary/1@example.com" })).await;
+    assert!(refused.contains("is not a URL") && !refused.contains("canary"), "{refused}");
     within(member.server.drain()).await;
 }

@@ -9,6 +9,7 @@ use state_machine::{Timestamp, Webhook, WebhookFormat};
 use url::Url;
 
 use super::{batch::WebhookBatch, chat};
+use crate::{fetch::StatusIsEnough, proxy};
 
 /// Shorter parts of a URL are taken for words, not for tokens.
 const TOKEN_LEN_MIN: usize = 16;
@@ -28,7 +29,12 @@ pub fn request(
         WebhookFormat::WeCom | WebhookFormat::DingTalk => json!({ "msgtype": "text", "text": { "content": text() } }),
         WebhookFormat::Feishu => json!({ "msg_type": "text", "content": { "text": text() } }),
     };
-    let mut request = Request::post(&webhook.url).header(header::CONTENT_TYPE, "application/json");
+    // Parsing escapes what may not stand in a request as it was typed, such as letters outside ASCII.
+    let mut url = Url::parse(&webhook.url).ok()?;
+    let mut request = Request::post(url.as_str()).header(header::CONTENT_TYPE, "application/json");
+    if !reports_errors_in_body(webhook.format) {
+        request = request.extension(StatusIsEnough);
+    }
     let seconds = at.0 / 1000;
     match webhook.format {
         WebhookFormat::Json => {
@@ -37,7 +43,6 @@ pub fn request(
         // Signs the time in milliseconds and the secret (open.dingtalk.com/document/group/custom-robot-access).
         WebhookFormat::DingTalk if !secret.is_empty() => {
             let sign = STANDARD.encode(hmac_sha256(secret, &time_and_secret(at.0, secret)));
-            let mut url = Url::parse(&webhook.url).ok()?;
             url.query_pairs_mut().append_pair("timestamp", &at.0.to_string()).append_pair("sign", &sign);
             request = request.uri(url.as_str());
         }
@@ -52,12 +57,17 @@ pub fn request(
     request.body(Bytes::from(body.to_string())).ok()
 }
 
-/// Why the receiver did not take a request. WeCom, DingTalk and Feishu report most failures with status 200.
+/// These services report most failures with status 200.
+fn reports_errors_in_body(format: WebhookFormat) -> bool {
+    matches!(format, WebhookFormat::WeCom | WebhookFormat::DingTalk | WebhookFormat::Feishu)
+}
+
+/// Why the receiver did not take a request.
 pub fn check_reply(webhook: &Webhook, reply: &Response<Bytes>) -> Result<(), String> {
     let (status, format) = (reply.status(), webhook.format);
     let body: Value = serde_json::from_slice(reply.body()).unwrap_or_default();
     let (code, message) = match format {
-        WebhookFormat::Json | WebhookFormat::Slack if status.is_success() => return Ok(()),
+        _ if status.is_success() && !reports_errors_in_body(format) => return Ok(()),
         WebhookFormat::Json => (None, None),
         // Slack's reason is one word, such as `channel_is_archived`.
         WebhookFormat::Slack => (None, std::str::from_utf8(reply.body()).ok().filter(|text| !text.contains(' '))),
@@ -76,10 +86,15 @@ pub fn check_reply(webhook: &Webhook, reply: &Response<Bytes>) -> Result<(), Str
     }
 }
 
-/// A receiver's text for the log, without the token of the URL, which it may repeat.
+/// A receiver's text for the log, without the token and the credentials of the URL, which it may repeat.
 fn quote(webhook: &Webhook, text: &str) -> String {
     let tokens = webhook.url.split(['/', '?', '&', '=']).skip(3).filter(|part| part.len() >= TOKEN_LEN_MIN);
-    chat::plain(&tokens.fold(text.to_owned(), |text, token| text.replace(token, "…")))
+    let url = Url::parse(&webhook.url).ok();
+    let header = url.as_ref().and_then(proxy::authorization).unwrap_or_default();
+    let (user, password) = url.as_ref().and_then(proxy::credentials).unwrap_or_default();
+    let credentials = [header.trim_start_matches("Basic "), if password.is_empty() { &user } else { &password }];
+    let secrets = credentials.into_iter().filter(|secret| !secret.is_empty()).chain(tokens);
+    chat::plain(&secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "…")))
 }
 
 /// `t=<Unix seconds>,v1=<HMAC-SHA256 of "seconds.body" in hexadecimal digits>`, as receivers of Tailscale's webhooks
@@ -158,6 +173,12 @@ mod tests {
         body["timestamp"] = json!("1800000000");
         body["sign"] = json!("9v1RMq91+HB06XXZOjTfMRe+dhUnr9N1OMqbtFMRAhg=");
         assert_eq!(sent(Feishu, "SECexample"), (URL.into(), body));
+    }
+
+    #[test]
+    fn credentials_that_a_receiver_repeats_are_not_quoted() {
+        let webhook = Webhook { url: "https://ann:p%40ss@chat.example/".into(), ..webhook(WeCom) };
+        assert_eq!(quote(&webhook, "wrong: p@ss in Basic YW5uOnBAc3M="), "wrong: … in Basic …");
     }
 
     #[test]
