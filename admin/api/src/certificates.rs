@@ -9,6 +9,17 @@ use crate::types::Moment;
 /// Replaces the ACME directory where the operator provides the certificate: none is ordered.
 pub const MANUAL_CERTIFICATE: &str = "given";
 
+/// How the error of a certificate begins when the ACME server did not get the response to its challenge.
+pub const VALIDATION_FAILED: &str = "the ACME server could not validate the name";
+
+/// What the next attempt after such an error waits for, besides its time.
+pub const EARLY_RETRY: &str = "as soon as one more member serves the name (at most five attempts an hour)";
+
+/// Whether the error of a certificate may be caused by a member that was not running.
+pub fn is_validation_failure(error: &str) -> bool {
+    error.starts_with(VALIDATION_FAILED)
+}
+
 /// Everything about certificates.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]

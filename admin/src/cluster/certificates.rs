@@ -4,8 +4,9 @@
 use api::{
     Empty,
     certificates::{
-        CaRotation, CaStatus, CertificateStatus, ClientCertificateInfo, DataKeyRotationReply, MANUAL_CERTIFICATE,
-        ManagedCertificateInfo, MemberCertificateInfo, RenewReply, SealingKeyRotationReply, SetClientCertificateReply,
+        CaRotation, CaStatus, CertificateStatus, ClientCertificateInfo, DataKeyRotationReply, EARLY_RETRY,
+        MANUAL_CERTIFICATE, ManagedCertificateInfo, MemberCertificateInfo, RenewReply, SealingKeyRotationReply,
+        SetClientCertificateReply, is_validation_failure,
     },
 };
 use axum::{Extension, Json as Reply};
@@ -76,8 +77,9 @@ pub(crate) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         }
     }
     for row in state.certificates().values().filter(|row| row.failures > 0) {
+        let sooner = if is_validation_failure(&row.error) { format!(", or {EARLY_RETRY}") } else { String::new() };
         warnings.push(format!(
-            "obtaining the certificate for {} failed {} in a row: {}; next attempt at {}",
+            "obtaining the certificate for {} failed {} in a row: {}; next attempt at {}{sooner}",
             row.request.name,
             counted(row.failures, "time"),
             row.error,
@@ -147,7 +149,7 @@ fn view(api: &Api, state: &State) -> CertificateStatus {
     });
     let fetched = state.certificates().values().map(|row| ManagedCertificateInfo {
         name: row.request.name.clone(),
-        directory: row.request.directory.clone(),
+        directory: api::secrets::without_credentials(&row.request.directory),
         challenge: match row.request.challenge {
             _ if row.request.directory == MANUAL_CERTIFICATE => "",
             AcmeChallengeKind::Http01 => "HTTP-01",

@@ -3,10 +3,12 @@
 //! Account, orders, challenge responses and certificates are rows of the replicated state: the leader talks to the ACME
 //! server, every member answers its challenges, and a new leader resumes where the previous one stopped.
 
+pub mod early_retry;
 pub mod renewal;
 
 use std::{future::Future, path::PathBuf, pin::Pin, time::Duration};
 
+use api::certificates::{EARLY_RETRY, VALIDATION_FAILED};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use instant_acme::{
@@ -36,6 +38,9 @@ const RETRY_MAX: Duration = Duration::from_secs(3600);
 /// Older orders have expired at the ACME server.
 const ORDER_AGE_MAX: Duration = Duration::from_secs(6 * 3600);
 
+/// The types of errors that come from asking a member for the response to a challenge (RFC 8555, 6.7).
+const VALIDATION_ERRORS: [&str; 5] = [":connection", ":dns", ":incorrectResponse", ":tls", ":unauthorized"];
+
 /// Takes the place of the directory URL when certificates are set by an operator: `hsraft cert set`.
 pub use api::certificates::MANUAL_CERTIFICATE;
 
@@ -48,9 +53,7 @@ pub enum AcmeError {
     NoExternalAccount,
     #[error("the ACME server offers no {0} challenge for this name")]
     NoChallenge(&'static str),
-    #[error(
-        "the ACME server could not validate the name ({0}); does it resolve to this cluster, and is the port open?"
-    )]
+    #[error("{VALIDATION_FAILED} ({0}); does each of its addresses lead to a running member, and is the port open?")]
     ChallengeFailed(String),
     #[error("the ACME server sent an unusable certificate: {0}")]
     Unusable(String),
@@ -130,7 +133,7 @@ impl OrderAttempt<'_> {
         };
         if order.state().status == OrderStatus::Pending {
             Box::pin(self.notify_ready(row, &mut order)).await?;
-            let polled = order.poll_ready(&RetryPolicy::new().timeout(POLL_TIMEOUT)).await?;
+            let polled = order.poll_ready(&RetryPolicy::new().timeout(POLL_TIMEOUT)).await.map_err(order_failure)?;
             if polled == OrderStatus::Invalid {
                 let mut authorizations = order.authorizations();
                 return Err(match authorizations.next().await {
@@ -174,7 +177,7 @@ impl OrderAttempt<'_> {
         let bytes = Zeroizing::new(serde_json::to_vec(&made).map_err(instant_acme::Error::from)?);
         let put = self.cluster.put_secret(&secret, &bytes, self.by).await.map_err(cluster)?;
         put.answer.map_err(cluster)?;
-        tracing::info!(directory = row.request.directory, "ACME account created");
+        tracing::info!(directory = api::secrets::without_credentials(&row.request.directory), "ACME account created");
         Ok(account)
     }
 
@@ -269,7 +272,9 @@ impl OrderAttempt<'_> {
         };
         let wait = retry_after(row.failures).max(requested);
         let name = row.request.name.clone();
-        tracing::warn!(name, error = %error_chain(error), again_in_secs = wait.as_secs(), "certificate order failed");
+        let (again_in_secs, or) =
+            (wait.as_secs(), matches!(error, AcmeError::ChallengeFailed(_)).then_some(EARLY_RETRY));
+        tracing::warn!(name, error = %error_chain(error), again_in_secs, or, "certificate order failed");
         let command = Command::FailCertificate { name, error: error_chain(error), retry_at: self.now().after(wait) };
         if let Err(error) = self.propose(command).await {
             tracing::debug!(%error, "cannot record the failed certificate order");
@@ -307,6 +312,18 @@ async fn new_order(row: &ManagedCertificate, account: &Account) -> Result<Order,
 fn challenge_failure(challenges: &[instant_acme::Challenge]) -> AcmeError {
     let detail = challenges.iter().find_map(|challenge| challenge.error.as_ref()?.detail.as_deref());
     AcmeError::ChallengeFailed(format!("{:.300}", detail.unwrap_or("it gives no reason")))
+}
+
+/// Some servers put the reason into the order too.
+fn order_failure(error: instant_acme::Error) -> AcmeError {
+    match error {
+        instant_acme::Error::Api(instant_acme::Problem { r#type: Some(kind), detail, .. })
+            if VALIDATION_ERRORS.iter().any(|end| kind.ends_with(end)) =>
+        {
+            AcmeError::ChallengeFailed(format!("{:.300}", detail.unwrap_or(kind)))
+        }
+        other => other.into(),
+    }
 }
 
 fn cluster(error: impl ToString) -> AcmeError {

@@ -213,7 +213,8 @@ fn print_address_hint(config: &Config) {
 fn print_certificate_hint(config: &Config, is_given: bool) {
     match &config.options.client_acme {
         Some(acme) if acme.request.directory != MANUAL_CERTIFICATE => print_notice(&format!(
-            "Its certificate is being fetched for {}, whose address in DNS must be this machine's; see: hsraft cert status",
+            "Its certificate is being fetched for {}, and comes when each address of that name in DNS leads to a running \
+             member; see: hsraft cert status",
             acme.request.name
         )),
         Some(_) if !is_given => {

@@ -29,7 +29,7 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use super::two_with;
+use super::{joined, two_with};
 use crate::common::{Member, within};
 
 const NAME: &str = "hs.example.com";
@@ -509,4 +509,24 @@ async fn a_failure_is_told_and_not_repeated_at_once() {
     assert!((250_000..=300_000).contains(&wait), "{wait} ms");
     assert_eq!((authority.orders(), row.order.as_ref()), (1, None));
     member.server.drain().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_validation_is_repeated_when_another_member_serves_the_name() {
+    let authority = Authority::start(Duration::from_secs(86_400)).await;
+    let acme = authority.acme(AcmeChallengeKind::Http01);
+    let one = Member::start_with(|options| options.client_acme = Some(acme.clone())).await;
+    authority.ask.send_replace(Some(Ask::Tls(one.server.client_addr())));
+    let failed =
+        |state: &Arc<state_machine::State>| state.certificates().get(NAME).is_some_and(|row| row.failures == 1);
+    drop(within(one.server.cluster().watch().wait_for(failed)).await.unwrap());
+
+    authority.ask.send_replace(None);
+    let two = joined(&one, "hs2", |options| options.client_acme = Some(acme.clone())).await;
+    authority.ask.send_replace(Some(Ask::Http(two.server.plain_addr().unwrap())));
+    // The scheduled attempt is five minutes away, far beyond the patience of this test.
+    issued(&authority, &two, "").await;
+    assert_eq!(authority.orders(), 2);
+    one.server.drain().await;
+    two.server.drain().await;
 }
