@@ -24,6 +24,7 @@ pub mod join;
 mod lab;
 mod lab_command;
 mod language;
+mod logins;
 mod nodes;
 mod oauth_clients;
 pub mod old_syntax;

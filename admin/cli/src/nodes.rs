@@ -13,6 +13,7 @@ use state_machine::{Timestamp, counted};
 
 use super::{
     context::CommandContext,
+    logins,
     output::{Format, Output},
     table::{Table, lines, moment},
     users::declined,
@@ -30,6 +31,9 @@ pub enum NodeCommand {
         /// Show only nodes with this text in their note, name, user, tags or addresses
         #[arg(long, conflicts_with = "node")]
         search: Option<String>,
+        /// Show only this node: id or name
+        #[arg(short, long, conflicts_with_all = ["user", "search", "node"])]
+        identifier: Option<String>,
         /// Ignored: tags are always shown
         #[arg(short, long, hide = true)]
         tags: bool,
@@ -119,7 +123,7 @@ pub enum NodeCommand {
         #[arg(required = true, num_args = 1..=2)]
         addresses: Vec<String>,
     },
-    /// List nodes that wait for approval (node.approval)
+    /// List nodes that wait for approval (node.approval), and logins that wait
     #[command(after_help = "Example:\n  hsraft nodes waiting")]
     Waiting,
     /// Approve a waiting node
@@ -142,6 +146,9 @@ pub enum NodeCommand {
 /// What can be done with logins that wait.
 #[derive(Debug, Subcommand)]
 pub enum AuthCommand {
+    /// List logins that wait, with their ids
+    #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft auth list -o json | jq -r '.[] | .id + \" \" + .hostname'")]
+    List,
     /// Register the node
     #[command(after_help = "Example:\n  hsraft auth register --user alice --auth-id hskey-authreq-…")]
     Register {
@@ -197,7 +204,7 @@ const WARNINGS_MAX: usize = 20;
 
 pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
-        NodeCommand::List { node: Some(node), .. } => {
+        NodeCommand::List { node: Some(node), .. } | NodeCommand::List { identifier: Some(node), .. } => {
             let nodes = vec![ctx.client.get::<OneNode>(&format!("/api/v1/node/{}", escape(&node))).await?.node];
             ctx.output.show(&nodes, || table(&nodes, ctx.now).render())?;
             show_warnings(&warnings_of(&nodes), &ctx.output);
@@ -259,7 +266,9 @@ pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem>
         }
         NodeCommand::Waiting => {
             let reply: NodeList = ctx.client.get("/api/v1/cluster/nodes/waiting").await?;
-            ctx.output.show(&reply.nodes, || table(&reply.nodes, ctx.now).render())
+            ctx.output.show(&reply.nodes, || table(&reply.nodes, ctx.now).render())?;
+            logins::mention(ctx).await;
+            Ok(())
         }
         NodeCommand::Approve { node } => {
             change(ctx, cluster_path(&node, "approval"), json!({ "approved": true }), "Node approved\n").await
@@ -302,6 +311,7 @@ async fn list(user: Option<String>, search: Option<String>, ctx: &CommandContext
 
 pub async fn run_auth(word: AuthCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
+        AuthCommand::List => logins::list(ctx).await,
         AuthCommand::Register { user, auth_id } => {
             let body = json!({ "user": user, "authId": auth_id });
             let reply: OneNode = ctx.client.post("/api/v1/auth/register", body).await?;

@@ -49,6 +49,9 @@ fn words_of_headscale() {
         "machines show",
         "machine list -n alice",
         "nodes list -t",
+        "nodes list --identifier prod-web-bj-001",
+        "-n guest node ls -t",
+        "auth list",
         "nodes list-routes",
         "nodes lsr -i 3",
         "nodes routes",
@@ -189,6 +192,7 @@ fn nonsense_is_refused_with_exit_code_2() {
     for line in [
         "nodes",
         "users rename -i 1 -o xml",
+        "nodes list -i 1 -u alice",
         "apikeys expire",
         "apikeys expire -i 1 -p abc",
         "nodes expire -i 1 -d -e 2030-01-01T00:00:00Z",
