@@ -17,8 +17,9 @@ use axum::{
 };
 use ipnet::IpNet;
 use serde::Serialize;
+use serde_json::Value;
 use sha2::{Digest, Sha256};
-use state_machine::{Command, NodeId, State};
+use state_machine::{Command, NodeId, State, Timestamp};
 
 use super::{
     pages::{self, NodeListQuery},
@@ -70,20 +71,35 @@ async fn mark(request: Request, next: Next) -> Response {
     response
 }
 
+/// Go's zero time, by which Headscale said "never" while it had these paths.
+const NEVER: &str = "0001-01-01T00:00:00Z";
+
+/// A node as scripts for `/machine` read it. Times are whole seconds: jq's `fromdateiso8601` takes no fraction, and
+/// Python before 3.11 only three or six digits.
+fn machine_from(node: Node) -> Value {
+    let whole = |time: Option<Timestamp>| time.map(|time| Timestamp(time.0 / 1000 * 1000));
+    let (expiry, last_seen, created_at) = (whole(node.expiry), whole(node.last_seen), whole(node.created_at));
+    let mut machine = serde_json::json!(Node { expiry, last_seen, created_at, ..node });
+    if expiry.is_none() {
+        machine["expiry"] = NEVER.into();
+    }
+    machine
+}
+
 /// Reply around one node, under the name it had.
 #[derive(Serialize)]
 pub(crate) struct MachineReply {
-    machine: Node,
+    machine: Value,
 }
 
 type OneMachine = Result<Reply<MachineReply>, ApiError>;
 
 fn renamed(Reply(reply): Reply<types::OneNode>) -> Reply<MachineReply> {
-    Reply(MachineReply { machine: reply.node })
+    Reply(MachineReply { machine: machine_from(reply.node) })
 }
 
 async fn machines(Shared(api): Shared<Api>, query: Query<NodeListQuery>) -> Result<Response, ApiError> {
-    Ok(pages::asked(api.read(&query).await?, &query)?.written("machines"))
+    Ok(pages::asked(api.read(&query).await?, &query)?.written_as("machines", machine_from))
 }
 
 async fn machine(shared: Shared<Api>, id: Path<String>, query: Query) -> OneMachine {
@@ -140,17 +156,17 @@ pub(crate) struct LegacyRoute {
     id: u64,
     node: Node,
     /// The same, for consoles before 0.23.
-    machine: Node,
+    machine: Value,
     prefix: String,
     advertised: bool,
     enabled: bool,
     is_primary: bool,
     #[serde(with = "types::Moment")]
-    created_at: Option<state_machine::Timestamp>,
+    created_at: Option<Timestamp>,
     #[serde(with = "types::Moment")]
-    updated_at: Option<state_machine::Timestamp>,
+    updated_at: Option<Timestamp>,
     #[serde(with = "types::Moment")]
-    deleted_at: Option<state_machine::Timestamp>,
+    deleted_at: Option<Timestamp>,
 }
 
 /// Reply around routes.
@@ -174,7 +190,7 @@ fn of_node(state: &State, node: &state_machine::Node) -> Vec<LegacyRoute> {
         LegacyRoute {
             id: route_id(node.id, &prefix),
             node: shown.clone(),
-            machine: shown.clone(),
+            machine: machine_from(shown.clone()),
             prefix: prefix.to_string(),
             advertised: node.hostinfo.routable_ips.contains(&prefix),
             enabled: node.approved_routes.contains(&prefix),
@@ -244,6 +260,16 @@ async fn change(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_of_a_machine_are_whole_seconds_and_never_null() {
+        assert_eq!(machine_from(Node::default())["expiry"], "0001-01-01T00:00:00Z");
+        let time = Some(Timestamp(1_767_225_600_120));
+        let machine = machine_from(Node { expiry: time, last_seen: time, created_at: time, ..Node::default() });
+        for field in ["expiry", "lastSeen", "createdAt"] {
+            assert_eq!(machine[field], "2026-01-01T00:00:00Z", "{field}");
+        }
+    }
 
     #[test]
     fn numbers_of_routes_stay() {

@@ -14,7 +14,7 @@ use axum::{
 use futures::StreamExt;
 use ipnet::IpNet;
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use state_machine::{NodeId, State, UserId};
 
 use crate::{status::ApiError, users};
@@ -89,18 +89,23 @@ impl NodePages {
     }
 
     /// `{"nodes": […]}`; with `next`, the id to go on after, when a page ends before the list does.
-    pub fn written(mut self, name: &str) -> Response {
+    pub fn written(self, name: &str) -> Response {
+        self.written_as(name, |node| node)
+    }
+
+    /// The same with each node in another form.
+    pub fn written_as<T: Serialize + 'static>(mut self, name: &str, form: fn(Node) -> T) -> Response {
         let mut first = format!("{{\"{name}\":[").into_bytes();
-        let whole = self.write_some(&mut first, true);
+        let whole = self.write_some(&mut first, true, form);
         // A short list has a length, as every other answer.
         let body = match whole {
             true => Body::from(first),
             false => {
                 let begun = futures::stream::once(async { Ok::<_, Infallible>(Bytes::from(first)) });
-                let rest = futures::stream::unfold(Some(self), |pages| async move {
+                let rest = futures::stream::unfold(Some(self), move |pages| async move {
                     let mut pages = pages?;
                     let mut piece = Vec::new();
-                    let whole = pages.write_some(&mut piece, false);
+                    let whole = pages.write_some(&mut piece, false, form);
                     Some((Ok(Bytes::from(piece)), (!whole).then_some(pages)))
                 });
                 Body::from_stream(begun.chain(rest))
@@ -110,12 +115,12 @@ impl NodePages {
     }
 
     /// Writes some nodes, and the end of the list when there are no more: then the answer is true.
-    fn write_some(&mut self, piece: &mut Vec<u8>, mut first: bool) -> bool {
+    fn write_some<T: Serialize>(&mut self, piece: &mut Vec<u8>, mut first: bool, form: fn(Node) -> T) -> bool {
         for node in self.by_ref().take(AT_A_TIME) {
             if !std::mem::take(&mut first) {
                 piece.push(b',');
             }
-            serde_json::to_writer(&mut *piece, &node).expect("nodes can be written as JSON");
+            serde_json::to_writer(&mut *piece, &form(node)).expect("nodes can be written as JSON");
         }
         let more = self.peek().is_some();
         if more && self.left != Some(0) {
