@@ -27,13 +27,18 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/console/", get(files::show))
         .route("/console/{file}", get(files::show))
         .route("/console/assets/{file}", get(files::show))
+        .route("/favicon.ico", get(files::icon))
         .merge(route::router("", session::ROUTES))
 }
 
-/// Leads a browser that opens the bare address of a member to the console.
+/// Leads a browser that opens the bare address of a member to the console. Others get a 200, as from Headscale: load
+/// balancers probe this path by default.
 pub(crate) fn from_root(uri: &Uri, headers: &HeaderMap) -> Option<Response> {
     let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    (uri.path() == "/" && accept.contains("text/html")).then(|| Redirect::to("/console/").into_response())
+    (uri.path() == "/").then(|| match accept.contains("text/html") {
+        true => Redirect::to("/console/").into_response(),
+        false => "hsraft\n".into_response(),
+    })
 }
 
 /// Where browsers reach the cluster: the members by themselves, and all of them by their shared name.

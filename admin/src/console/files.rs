@@ -52,6 +52,11 @@ pub(super) async fn show(Shared(api): Shared<Api>, uri: Uri, headers: HeaderMap)
     answer
 }
 
+/// `GET /favicon.ico`, which browsers ask for on pages that name no icon.
+pub(super) async fn icon(shared: Shared<Api>, headers: HeaderMap) -> Response {
+    show(shared, Uri::from_static("/console/icon.svg"), headers).await
+}
+
 fn file(place: usize, as_gzip: bool) -> Response {
     let (name, content) = FILES[place];
     // The name of an asset has the hash of its content.

@@ -167,7 +167,8 @@ async fn the_files_are_open_and_guarded() {
 
     let browser = anybody.ask("GET", "/", &[("accept", "text/html,*/*")], "").await;
     assert_eq!((browser.status, browser.head("location")), (303, "/console/"));
-    assert_eq!(anybody.ask("GET", "/", &[("accept", "*/*")], "").await.status, 404);
+    assert_eq!(anybody.ask("GET", "/", &[("accept", "*/*")], "").await.status, 200);
+    assert_eq!(anybody.ask("GET", "/favicon.ico", &[], "").await.head("content-type"), "image/svg+xml");
 }
 
 const SESSION: &str = "/api/v1/cluster/session";

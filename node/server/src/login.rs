@@ -8,8 +8,11 @@
 //! | `provider.rs` | requests to the provider, and verification of its tokens |
 //! | `rules.rs` | allowed domains, groups and users, and which claims are stored |
 //! | `pages.rs` | the HTML pages |
+//! | `setup_pages.rs`, `apple_profile.rs` | how to connect Windows and Apple devices |
 
+mod apple_profile;
 pub mod flow;
 pub mod pages;
 pub mod provider;
 pub mod rules;
+pub mod setup_pages;

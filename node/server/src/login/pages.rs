@@ -122,6 +122,7 @@ main{max-width:34rem;margin:12vh auto 2rem;padding:2rem 2.25rem;background:var(-
 @media(max-width:40rem){main{margin:0;min-height:100vh;border:0;border-radius:0;padding:1.5rem}}\
 .mark{margin:0 0 1.25rem;color:var(--soft);font-weight:600;letter-spacing:.02em}h1{font-size:1.45rem;line-height:1.3;margin:0 0 1rem}\
 h2{font-size:1rem;margin:1.5rem 0 .25rem}p{margin:.5rem 0}.why{font-weight:600}.code{margin-top:1.75rem;color:var(--soft);font:.85rem ui-monospace,monospace}\
+ol,ul{margin:.5rem 0;padding-left:1.4rem}li{margin:.35rem 0}li pre{margin:.5rem 0}a{color:var(--deed)}code{font:.9rem ui-monospace,monospace}\
 dl{display:grid;grid-template-columns:max-content 1fr;gap:.35rem 1.25rem;margin:1.25rem 0}dt{color:var(--soft)}dd{margin:0;overflow-wrap:anywhere}\
 pre{background:var(--ground);padding:.9rem 1rem;border-radius:.4rem;white-space:pre-wrap;overflow-wrap:anywhere;font:.9rem/1.5 ui-monospace,monospace}\
 form{display:flex;gap:.75rem;margin-top:1.75rem;flex-wrap:wrap}button,a.yes{display:inline-block;text-decoration:none;font:inherit;padding:.6rem 1.4rem;border-radius:.45rem;border:1px solid var(--line);\

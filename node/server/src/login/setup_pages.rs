@@ -1,0 +1,142 @@
+//! `/windows` and `/apple`: how to connect a device. Open to everybody: they show nothing but the server's URL.
+
+use axum::{
+    Router,
+    extract::{Path, State as Shared},
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use http::{HeaderMap, StatusCode, header};
+use raft::Cluster;
+use state_machine::codes;
+
+use super::{
+    apple_profile::{self, APPS, AppleApp},
+    pages::{self, Language, escaped},
+};
+
+/// The pages and the profiles.
+pub fn router(cluster: Cluster) -> Router {
+    Router::new()
+        .route("/windows", get(windows))
+        .route("/apple", get(apple))
+        .route("/apple/{app}", get(profile))
+        .with_state(cluster)
+}
+
+/// From the settings, not from the request: its `Host` may be one member's, or anything.
+fn server_url(cluster: &Cluster) -> String {
+    cluster.latest().settings().server_url.clone()
+}
+
+async fn windows(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Response {
+    let (language, url) = (Language::of(&headers), server_url(&cluster));
+    let inner = steps(&[
+        download(language, "windows"),
+        language.choose("In PowerShell, run:", "在 PowerShell 中运行：").to_owned() + &login_command(&url),
+        follow_link(language),
+    ]) + &format!(
+        "<h2>{}</h2><p>{}</p>{}",
+        language.choose("Servers and shared computers", "服务器和共用电脑"),
+        language.choose(
+            "With a pre-auth key from your administrator no browser is needed, and this stays connected after you sign out \
+             of Windows:",
+            "使用管理员提供的预认证密钥时无需浏览器，注销 Windows 后也保持连接："
+        ),
+        pages::command(&format!("tailscale up --login-server {url} --auth-key KEY --unattended")),
+    );
+    pages::page(StatusCode::OK, language, language.choose("Connect a Windows computer", "连接 Windows 电脑"), &inner)
+}
+
+async fn apple(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Response {
+    let (language, url) = (Language::of(&headers), server_url(&cluster));
+    let with_url = |english, chinese| language.choose(english, chinese).to_owned() + &pages::command(&url);
+    let phone = steps(&[
+        download(language, "ios"),
+        with_url(
+            "On the app's login screen, open the menu, choose <b>Use custom coordination server</b> and enter:",
+            "在应用的登录界面打开菜单，选择 <b>Use custom coordination server</b>，然后输入：",
+        ),
+        follow_link(language),
+    ]);
+    let mac = steps(&[
+        download(language, "mac"),
+        language.choose("In Terminal, run:", "在“终端”中运行：").to_owned()
+            + &login_command(&url)
+            + language.choose(
+                "If the command is not found, hold Option, click Tailscale in the menu bar, and add an account under \
+                 <b>Debug → Custom Login Server</b>.",
+                "如果找不到该命令，请按住 Option 键点按菜单栏中的 Tailscale，在 <b>Debug → Custom Login Server</b> 下添加账户。",
+            ),
+        follow_link(language),
+    ]);
+    let tv = steps(&[
+        language.choose("Install Tailscale from the App Store.", "从 App Store 安装 Tailscale。").to_owned(),
+        with_url(
+            "Under <b>Settings → Apps → Tailscale</b>, set the alternate coordination server to:",
+            "在<b>设置 → App → Tailscale</b> 中，将 Alternate Coordination Server URL 设为：",
+        ),
+        language
+            .choose(
+                "Open the app and scan its QR code, or ask your administrator, who finds the login with \
+                 <code>hsraft auth list</code>.",
+                "打开应用并扫描二维码；也可以请管理员用 <code>hsraft auth list</code> 找到此登录并批准。",
+            )
+            .to_owned(),
+    ]);
+    let link = |app: AppleApp, english, chinese| {
+        format!("<li><a href=\"/apple/{}\">{}</a></li>", app.name, language.choose(english, chinese))
+    };
+    let inner = format!(
+        "<h2>{}</h2>{phone}<h2>Mac</h2>{mac}<h2>Apple TV</h2>{tv}<h2>{}</h2><p>{}</p><ul>{}{}{}</ul>",
+        language.choose("iPhone and iPad", "iPhone 和 iPad"),
+        language.choose("Configuration profiles", "配置描述文件"),
+        language.choose(
+            "A profile sets the server for you. Download it, install it in Settings, then restart Tailscale and log in. It \
+             is not signed, and changes nothing else.",
+            "描述文件可以代为设置服务器地址。下载后在“设置”中安装，然后重启 Tailscale 并登录。文件未签名，不会更改其他设置。"
+        ),
+        link(apple_profile::IOS, "iPhone and iPad", "iPhone 和 iPad"),
+        link(apple_profile::MACOS_APP_STORE, "Mac, app from the App Store", "Mac（App Store 版）"),
+        link(apple_profile::MACOS_STANDALONE, "Mac, app from tailscale.com", "Mac（tailscale.com 独立版）"),
+    );
+    pages::page(StatusCode::OK, language, language.choose("Connect an Apple device", "连接 Apple 设备"), &inner)
+}
+
+async fn profile(Shared(cluster): Shared<Cluster>, Path(name): Path<String>) -> Response {
+    let Some(app) = APPS.iter().find(|app| app.name == name) else {
+        let names = APPS.map(|app| app.name).join(", ");
+        let text = format!("no such profile; after /apple/ write one of: {names} [{}]\n", codes::NOT_FOUND);
+        // 400, as Headscale answers.
+        return (StatusCode::BAD_REQUEST, text).into_response();
+    };
+    let headers = [
+        (header::CONTENT_TYPE, apple_profile::MEDIA_TYPE.to_owned()),
+        // macOS knows a downloaded profile by its extension.
+        (header::CONTENT_DISPOSITION, format!("inline; filename=\"hsraft-{}.mobileconfig\"", app.name)),
+        (header::CACHE_CONTROL, "no-cache".to_owned()),
+    ];
+    (headers, app.profile(&server_url(&cluster))).into_response()
+}
+
+/// A numbered list of HTML that is already escaped.
+fn steps(steps: &[String]) -> String {
+    format!("<ol><li>{}</li></ol>", steps.join("</li><li>"))
+}
+
+fn download(language: Language, system: &str) -> String {
+    let text = language.choose("Install Tailscale", "安装 Tailscale");
+    format!("<a href=\"https://tailscale.com/download/{}\">{text}</a>{}", escaped(system), language.choose(".", "。"))
+}
+
+fn login_command(url: &str) -> String {
+    pages::command(&format!("tailscale login --login-server {url}"))
+}
+
+fn follow_link(language: Language) -> String {
+    let text = language.choose(
+        "Open the link that Tailscale shows. Sign in there, or send the link to your administrator.",
+        "打开 Tailscale 显示的链接并登录，或把链接发给管理员。",
+    );
+    text.to_owned()
+}
