@@ -29,6 +29,7 @@ use crate::{
     access::{ChangeRates, Rights},
     console::session,
     idempotency::IdempotencyKey,
+    refused_keys::{KeyFault, KeyKind, RefusedKeyLog},
     status::ApiError,
     throttle::Throttle,
 };
@@ -85,6 +86,7 @@ impl Caller {
 #[derive(Default)]
 pub struct AuthState {
     throttle: Throttle,
+    refused_keys: RefusedKeyLog,
     pub change_rates: ChangeRates,
     /// When a key's last use was last written to the log, by prefix.
     touched: Mutex<BTreeMap<String, Instant>>,
@@ -104,33 +106,44 @@ pub enum AuthError {
 }
 
 /// Counts a failed authentication by address.
-pub fn record_failure(api: &Api, from: Option<IpAddr>, path: &str) -> AuthError {
-    // A good key is served even from an address where others fail: behind a proxy all callers share one.
+pub fn record_failure(api: &Api, from: Option<IpAddr>) -> AuthError {
+    // A good key is served even from an address where others fail: behind a NAT all callers share one.
     if let Some(wait) = api.guard.throttle.wait(from, Instant::now()) {
         return AuthError::RateLimited(wait);
     }
     api.guard.throttle.failed(from, Instant::now());
-    tracing::warn!(from = ?from, path, "API key refused");
     AuthError::InvalidKey
 }
 
-/// The key that a text proves, whatever it may do, and who calls with it.
+/// The key that a text proves, whatever it may do, and who calls with it. `kind` and `path` are for the log.
 pub async fn authenticate(
     api: &Api,
+    kind: KeyKind,
     text: &str,
     from: Option<IpAddr>,
-    path: &str,
+    path: &'static str,
 ) -> Result<(ApiKey, Caller), AuthError> {
-    let known = match session::is_session(text) {
-        true => session::key_of(api, text, from).await,
+    let is_session = session::is_session(text);
+    // A request without a key presents none, and sessions end every day.
+    let log = |fault| {
+        if !text.is_empty() && !is_session {
+            api.guard.refused_keys.record(kind, fault, from, path);
+        }
+    };
+    let known = match is_session {
+        true => session::key_of(api, text, from).await.ok_or(KeyFault::Unknown),
         false => known_key(api, text, from).await,
     };
-    let Some(key) = known else {
-        let error = record_failure(api, from, path);
+    let key = known.map_err(|fault| {
+        log(fault);
+        let error = record_failure(api, from);
         // The tabs of an ended session fail many times at once, and have to learn that it ended.
-        return Err(if session::is_session(text) { AuthError::InvalidKey } else { error });
+        if is_session { AuthError::InvalidKey } else { error }
+    })?;
+    let Some(rights) = Rights::of_valid_key(&api.backend.latest(), &key, api.now()) else {
+        log(if key.is_expired(api.now()) { KeyFault::Expired } else { KeyFault::Suspended });
+        return Err(AuthError::InvalidKey);
     };
-    let rights = Rights::of_valid_key(&api.backend.latest(), &key, api.now()).ok_or(AuthError::InvalidKey)?;
     touch(api, &key);
     let caller = Caller::with_key(session::caller_name(&key, from), &key, rights);
     Ok((key, caller))
@@ -151,47 +164,48 @@ pub async fn key_by_prefix(api: &Api, prefix: &str, from: Option<IpAddr>) -> Opt
 
 /// The key that a text authenticates. A key that is unknown here may have been created through another member a moment
 /// ago; the leader is asked about it, unless the caller failed too often.
-async fn known_key(api: &Api, text: &str, from: Option<IpAddr>) -> Option<ApiKey> {
-    let (prefix, _) = key_format::split(key_format::API, text)?;
-    let now = (api.options.now)();
-    let state = api.backend.latest();
-    if let Some(key) = state.api_key_by_prefix(prefix) {
-        return match key.bcrypt.is_some() && key.secret_sha256 == [0; 32] {
-            true => verify_bcrypt_key(api, key, text, from).await,
-            false => verify_key(&state, text, now).cloned(),
-        };
+async fn known_key(api: &Api, text: &str, from: Option<IpAddr>) -> Result<ApiKey, KeyFault> {
+    let (prefix, secret) = key_format::split(key_format::API, text).ok_or(KeyFault::Unknown)?;
+    let mut state = api.backend.latest();
+    if state.api_key_by_prefix(prefix).is_none() {
+        check_not_throttled(api, from)?;
+        let confirmed = tokio::time::timeout(CATCH_UP, api.backend.confirm()).await;
+        state = confirmed.ok().and_then(Result::ok).ok_or(KeyFault::Unconfirmed)?;
     }
-    if api.guard.throttle.wait(from, Instant::now()).is_some() {
-        return None;
+    let key = state.api_key_by_prefix(prefix).ok_or(KeyFault::Unknown)?;
+    let is_expired = key.is_expired(api.now());
+    match key.bcrypt.as_ref().filter(|_| key.secret_sha256 == [0; 32]) {
+        // Not worth the slow hash: no secret opens it.
+        Some(_) if is_expired => return Err(KeyFault::Expired),
+        Some(hash) => verify_bcrypt_key(api, (prefix, secret), hash, from).await?,
+        None if !bool::from(key.secret_sha256.ct_eq(&key_format::hash(secret))) => return Err(KeyFault::Unknown),
+        None if is_expired => return Err(KeyFault::Expired),
+        None => {}
     }
-    let state = tokio::time::timeout(CATCH_UP, api.backend.confirm()).await.ok()?.ok()?;
-    verify_key(&state, text, now).cloned()
+    Ok((**key).clone())
+}
+
+/// Before a check that is expensive.
+fn check_not_throttled(api: &Api, from: Option<IpAddr>) -> Result<(), KeyFault> {
+    api.guard.throttle.wait(from, Instant::now()).map_or(Ok(()), |_| Err(KeyFault::Unconfirmed))
 }
 
 /// The first use of a key with a bcrypt hash of another server: its SHA-256 is stored, so that later uses are fast.
-async fn verify_bcrypt_key(api: &Api, key: &ApiKey, text: &str, from: Option<IpAddr>) -> Option<ApiKey> {
-    let (prefix, secret) = key_format::split(key_format::API, text)?;
-    let expired = key.expiration.is_some_and(|expiration| expiration <= api.now());
-    if expired || api.guard.throttle.wait(from, Instant::now()).is_some() {
-        return None;
-    }
-    if !verify_bcrypt(secret, key.bcrypt.as_ref()?).await {
-        return None;
+async fn verify_bcrypt_key(
+    api: &Api,
+    (prefix, secret): (&str, &str),
+    hash: &str,
+    from: Option<IpAddr>,
+) -> Result<(), KeyFault> {
+    check_not_throttled(api, from)?;
+    if !verify_bcrypt(secret, hash).await {
+        return Err(KeyFault::Unknown);
     }
     let command = Command::LearnApiKey { prefix: prefix.to_owned(), secret_sha256: key_format::hash(secret) };
     if let Err(failure) = api.backend.propose("api", command).await {
         tracing::debug!(?failure, "could not store the SHA-256 hash of an API key");
     }
-    Some(key.clone())
-}
-
-/// The key a text proves, if it is one of ours and has not expired.
-pub fn verify_key<'a>(state: &'a State, text: &str, now: Timestamp) -> Option<&'a ApiKey> {
-    let (prefix, secret) = key_format::split(key_format::API, text)?;
-    let key = state.api_key_by_prefix(prefix)?;
-    let same: bool = key.secret_sha256.ct_eq(&key_format::hash(secret)).into();
-    let expired = key.expiration.is_some_and(|expiration| expiration <= now.max(state.now()));
-    (same && !expired).then_some(&**key)
+    Ok(())
 }
 
 pub fn bearer(headers: &HeaderMap) -> Option<&str> {
@@ -254,6 +268,18 @@ pub async fn verify_bcrypt(secret: &str, hash: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fake_cluster::FakeCluster;
+
+    #[tokio::test]
+    async fn without_a_quorum_a_new_key_is_not_taken_for_a_guess() {
+        let cluster = FakeCluster::new();
+        let api = cluster.api(false);
+        let text = format!("{}{}-{}", key_format::API, "p".repeat(12), "s".repeat(64));
+        assert_eq!(known_key(&api, &text, None).await.err(), Some(KeyFault::Unknown));
+        cluster.quorum.store(false, std::sync::atomic::Ordering::Relaxed);
+        assert_eq!(known_key(&api, &text, None).await.err(), Some(KeyFault::Unconfirmed));
+        assert_eq!(known_key(&api, "no key at all", None).await.err(), Some(KeyFault::Unknown));
+    }
 
     #[tokio::test]
     async fn a_slow_proof() {

@@ -120,7 +120,7 @@ async fn authorize_call(api: &Api, call: &CallMetadata) -> Result<Caller, Status
         return Err(coded(status, &codes::UNAUTHORIZED));
     };
     let method = call.path.rsplit('/').next().unwrap_or_default();
-    admit(api, Interface::Grpc, key.trim(), call.from, &call.path, permission_of_method(method)).await.map_err(
+    admit(api, Interface::Grpc, key.trim(), call.from, permission_of_method(method)).await.map_err(
         |denied| match denied {
             AuthError::InvalidKey => coded(Status::unauthenticated("invalid token"), &codes::UNAUTHORIZED),
             AuthError::RateLimited(wait) => coded(

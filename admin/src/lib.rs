@@ -15,9 +15,10 @@
 //! | `grpc` | the same operations for Headscale's own command line |
 //! | `console` | the files of the web console, and its sessions |
 //! | `access` | what each role may do, and the check of each request and change |
-//! | `auth.rs`, `throttle.rs` | API keys, and how often one may fail |
+//! | `auth.rs`, `throttle.rs`, `refused_keys.rs` | API keys, how often one may fail, and the log line when it does |
 //! | `openapi` | OpenAPI, Swagger and a page, derived from the routes and the types of their handlers |
 //! | `request`, `idempotency.rs` | reading requests; one that is sent twice changes once |
+//! | `prefixes.rs` | prefixes with host bits |
 //! | `status.rs` | refusal → HTTP status, one table |
 //! | `stale.rs`, `polled.rs` | replies that may be old; long replies that are cached |
 //! | `cors.rs` | which pages a browser may let ask |
@@ -40,6 +41,8 @@ pub mod nodes;
 mod openapi;
 mod policies;
 mod polled;
+mod prefixes;
+pub mod refused_keys;
 mod request;
 mod route;
 #[cfg(test)]
@@ -139,6 +142,9 @@ fn router_over(api: Api) -> Router {
 }
 
 async fn unknown_path(uri: Uri, headers: HeaderMap) -> Response {
+    if let Some(redirect) = keys::appended_attributes::redirect(&uri) {
+        return redirect;
+    }
     match (grpc::is_meant(&headers), console::from_root(&uri, &headers)) {
         (true, _) => grpc::unknown_method(uri.path()),
         (false, Some(answer)) => answer,

@@ -28,7 +28,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("resilience", &[]),
     ("api", &["permission", "policy", "state-machine"]),
     ("cli", &["api", "netmap", "policy", "resilience", "state-machine"]),
-    ("headscale", &["api", "state-machine", "tailcfg"]),
+    ("headscale", &["api", "policy", "state-machine", "tailcfg"]),
     // The command line, the databases and the maps only in tests.
     ("admin", &["api", "cli", "headscale", "netmap", "policy", "raft", "state-machine", "tailcfg"]),
     ("server", &["admin", "api", "bucket", "derp", "netmap", "policy", "raft", "state-machine", "tailcfg", "world"]),
@@ -190,9 +190,9 @@ fn every_refusal_has_a_code() {
         if probes.contains(&name.as_str()) {
             continue;
         }
-        for (at, _) in code.match_indices("text(StatusCode::").chain(code.match_indices("eprintln!(\"hsraft: ")) {
+        for (at, _) in code.match_indices("text(StatusCode::").chain(code.match_indices("!(\"hsraft: ")) {
             let call: String = code[at..].chars().take(120).collect();
-            let fine = ["text(StatusCode::OK", "text(StatusCode::FOUND", "eprintln!(\"hsraft: {}\", problem.page())"];
+            let fine = ["text(StatusCode::OK", "text(StatusCode::FOUND", "!(\"hsraft: {}\", language.describe("];
             let is_fine = fine.iter().any(|fine| call.starts_with(fine)) || call.contains("[{code}]");
             assert!(is_fine, "{name} refuses without a code: {call}");
             seen += 1;

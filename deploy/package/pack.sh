@@ -54,7 +54,7 @@ for shell in bash:bash-completion/completions/hsraft zsh:zsh/site-functions/_hsr
 done
 doc=$tree/usr/share/doc/hsraft
 mkdir -p "$doc"
-cp -r deploy/runbooks deploy/prometheus deploy/proxies deploy/ansible deploy/grafana "$doc/"
+cp -r deploy/runbooks deploy/prometheus deploy/proxies deploy/fail2ban deploy/ansible deploy/grafana "$doc/"
 install -m 0644 deploy/config/config.yaml "$doc/config.yaml"
 install -m 0644 README.md CHANGELOG.md LICENSE-MIT LICENSE-APACHE "$doc/"
 chmod -R u=rwX,go=rX "$tree"

@@ -3,6 +3,8 @@
 
 #[path = "process/language.rs"]
 mod language;
+#[path = "process/logs.rs"]
+mod logs;
 #[path = "process/members.rs"]
 mod members;
 #[path = "process/restart.rs"]
@@ -182,8 +184,8 @@ async fn a_hang_up_takes_over_what_can_be_taken_over() {
     // Everything moves, and one thing that cannot.
     let second = put_certificate(process.folder.path());
     fs::write(process.file("policy.hujson"), "// two\n{}").unwrap();
-    fs::write(process.file("records.json"), r#"[{"name": "a.example.net", "value": "100.64.0.9"}]"#).unwrap();
     let moved = config.replace("level: info", "level: debug").replace("name: hs1", "name: hs9");
+    let moved = moved.replace("extra_records_path: records.json", "extra_records: [{name: a, value: 100.64.0.9}]");
     fs::write(process.file("config.yaml"), moved).unwrap();
     process.signal("HUP").await;
     let output = process.wait_for_log(&["reloaded in part"]).await;
@@ -256,6 +258,31 @@ async fn the_sample_configuration_can_be_used() {
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success() && printed.is_empty(), "{printed}");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "the configuration is valid\n");
+}
+
+#[tokio::test]
+async fn configtest_and_serve_refuse_with_the_same_words_and_code() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("old.json"), r#"{"acls": [{"action": "accept", "src": ["ann"], "dst": ["*:*"]}]}"#)
+        .unwrap();
+    for (line, code, why) in [
+        ("prefixes: {v4: 100.64.0.1/32}", 2, "c.yaml:11: prefixes.v4: "),
+        ("acl_policy_path: old.json", 2, "hsraft policy convert"),
+        ("tls_cert_path: old.json\ntls_key_path: old.json", 16, "c.yaml:11: tls_cert_path: "),
+    ] {
+        fs::write(folder.path().join("c.yaml"), format!("{BASE}dns: {{magic_dns: false}}\n{line}\n")).unwrap();
+        let mut errors = Vec::new();
+        for word in ["configtest", "serve"] {
+            let mut command = Command::new(PROGRAM);
+            command.arg(word).env("HEADSCALE_CONFIG", "c.yaml").current_dir(&folder).kill_on_drop(true);
+            let output = tokio::time::timeout(TIMEOUT, command.output()).await.unwrap().unwrap();
+            let printed = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.code() == Some(code) && printed.contains(why), "{word}: {printed}");
+            errors.push(printed.lines().last().unwrap().to_owned());
+        }
+        assert_eq!(errors[0], errors[1]);
+        assert!(!folder.path().join("data").exists());
+    }
 }
 
 #[tokio::test]

@@ -22,6 +22,7 @@ use crate::{
     auth::{self, AuthError, Caller},
     idempotency,
     keys::oauth,
+    refused_keys::KeyKind,
     request::Shared,
     route,
     status::ApiError,
@@ -35,18 +36,28 @@ pub enum Interface {
     Grpc,
 }
 
-/// The caller behind a credential, if it may use the route. `path` is for the log.
+impl Interface {
+    /// What all its paths begin with.
+    fn root(self) -> &'static str {
+        match self {
+            Interface::RestV1 => route::V1,
+            Interface::RestV2 => route::V2,
+            Interface::Grpc => "/headscale.v1.HeadscaleService",
+        }
+    }
+}
+
+/// The caller behind a credential, if it may use the route.
 pub async fn admit(
     api: &Api,
     interface: Interface,
     credential: &str,
     from: Option<IpAddr>,
-    path: &str,
     need: Permission,
 ) -> Result<Caller, AuthError> {
     let caller = match interface == Interface::RestV2 && credential.starts_with(oauth::TOKEN) {
-        true => oauth::prove(api, credential, from, path).await?,
-        false => auth::authenticate(api, credential, from, path).await?.1,
+        true => oauth::prove(api, credential, from).await?,
+        false => auth::authenticate(api, KeyKind::ApiKey, credential, from, interface.root()).await?.1,
     };
     let rights = &caller.rights;
     let is_member = rights.is_member();
@@ -85,8 +96,7 @@ async fn run(api: Api, interface: Interface, credential: String, request: Reques
     // Unknown paths return 404, but only to authenticated callers.
     let template = request.extensions().get::<MatchedPath>();
     let need = template.map_or(ANY_KEY, |path| permission_of_route(request.method().as_str(), path.as_str()));
-    let path = request.uri().path().to_owned();
-    let caller = match admit(&api, interface, &credential, from, &path, need).await {
+    let caller = match admit(&api, interface, &credential, from, need).await {
         Ok(caller) => caller,
         Err(AuthError::InvalidKey) if interface == Interface::RestV1 => return unauthorized(),
         Err(AuthError::InvalidKey) => {

@@ -37,7 +37,7 @@ async fn roles_by_route() {
     for method in proto.split("rpc ").skip(1).map(|rest| rest.split('(').next().unwrap().trim()) {
         for (caller, mark) in callers.iter().zip("OANIDRMuc".chars()) {
             let need = grpc::permission_of_method(method);
-            let admitted = admit(&api, Interface::Grpc, &sample.keys[caller], None, method, need).await;
+            let admitted = admit(&api, Interface::Grpc, &sample.keys[caller], None, need).await;
             table.push(if admitted.is_ok() { mark } else { '-' });
         }
         table += &format!("  gRPC   {method}\n");

@@ -29,6 +29,7 @@ use crate::{
     access::Rights,
     auth::{self, AuthError},
     openapi::{Output, Signature},
+    refused_keys::KeyKind,
     request::{RemoteAddress, Shared, StrictJson},
     route::{Route, routes},
     status::ApiError,
@@ -164,7 +165,7 @@ async fn open(
     _: StrictJson<Empty>,
 ) -> SessionReply {
     let text = auth::bearer(&headers).unwrap_or_default();
-    answer(&api, auth::authenticate(&api, text, from, PATH).await.map(|(key, _)| key))
+    answer(&api, auth::authenticate(&api, KeyKind::ApiKey, text, from, PATH).await.map(|(key, _)| key))
 }
 
 /// `GET`: a new session for one that still holds, by its text or by the cookie.
@@ -172,7 +173,7 @@ async fn renew(Shared(api): Shared<Api>, headers: HeaderMap, RemoteAddress(from)
     let texts = [auth::bearer(&headers), cookie(&headers)];
     let mut denied = AuthError::InvalidKey;
     for text in texts.into_iter().flatten().filter(|text| !text.is_empty()) {
-        match auth::authenticate(&api, text, from, PATH).await {
+        match auth::authenticate(&api, KeyKind::ApiKey, text, from, PATH).await {
             Ok((key, _)) => return answer(&api, Ok(key)),
             Err(error) => denied = error,
         }
@@ -188,7 +189,7 @@ async fn close(
 ) -> ([(HeaderName, String); 1], Reply<Empty>) {
     let text = auth::bearer(&headers).unwrap_or_default();
     if is_session(text)
-        && let Ok((key, caller)) = auth::authenticate(&api, text, from, PATH).await
+        && let Ok((key, caller)) = auth::authenticate(&api, KeyKind::ApiKey, text, from, PATH).await
         && key.person().is_some()
     {
         // Every role may end its own session. Without a quorum the cookie has to go all the same.

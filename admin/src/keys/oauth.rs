@@ -28,6 +28,7 @@ use crate::{
     access::{Rights, Scopes},
     auth::{self, AuthError, Caller},
     openapi::{Input, Output, Signature},
+    refused_keys::KeyKind,
     request::{RemoteAddress, Shared, Text, from_pairs, not_understood, pairs, parsed},
     route::{Route, routes},
     status::ApiError,
@@ -188,7 +189,7 @@ async fn token(
     }
     let (id, secret) = auth::basic(&headers).unwrap_or((request.client_id, request.client_secret));
     let text = as_key(&secret);
-    let (key, caller) = match auth::authenticate(&api, &text, from, "/api/v2/oauth/token").await {
+    let (key, caller) = match auth::authenticate(&api, KeyKind::OauthSecret, &text, from, "/api/v2/oauth/token").await {
         Ok(found) => found,
         Err(AuthError::RateLimited(wait)) => return Err(TokenError::RateLimited(wait)),
         Err(_) => return Err(TokenError::invalid_client("unknown client, or wrong secret")),
@@ -282,8 +283,8 @@ fn hmac_key(api: &Api) -> hmac::Key {
 }
 
 /// Who calls with a token, and what they may.
-pub(crate) async fn prove(api: &Api, text: &str, from: Option<IpAddr>, path: &str) -> Result<Caller, AuthError> {
-    let Some((key, claims)) = read(api, text, from).await else { return Err(auth::record_failure(api, from, path)) };
+pub(crate) async fn prove(api: &Api, text: &str, from: Option<IpAddr>) -> Result<Caller, AuthError> {
+    let Some((key, claims)) = read(api, text, from).await else { return Err(auth::record_failure(api, from)) };
     let rights = Rights::of_valid_key(&api.backend.latest(), &key, api.now()).ok_or(AuthError::InvalidKey)?;
     let by = match from {
         Some(from) => format!("oauth client {} from {}", key.prefix, from.to_canonical()),

@@ -31,7 +31,7 @@ struct WaitingLogin {
     hostname: String,
     os: String,
     client_version: String,
-    /// Where the request came from, as the member saw it: behind a proxy, the proxy. Null before feature level 7.
+    /// Where the request came from, or the proxy if that is not in `trusted_proxies`. Null before feature level 7.
     source_address: Option<IpAddr>,
     /// Those it asks for.
     tags: BTreeSet<String>,

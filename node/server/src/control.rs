@@ -5,6 +5,7 @@
 //! | `key.rs` | `GET /key`: our Noise key |
 //! | `ts2021.rs` | `/ts2021`: upgrade → Noise → HTTP/2 |
 //! | `register.rs` | `/machine/register`: login, logout, and waiting for approval |
+//! | `refused_keys.rs` | the log line for a refused pre-auth key |
 //! | `map.rs`, `session.rs`, `wire.rs` | `/machine/map`: reports in, maps out |
 //! | `reports.rs` | what clients report, many of them in one command |
 //! | `connection.rs`, `redial.rs` | HTTP/2: pings that detect frozen clients, GOAWAY, and who can take it |
@@ -24,6 +25,7 @@ mod map;
 mod misc;
 pub mod noise;
 pub mod redial;
+mod refused_keys;
 pub mod register;
 pub mod reports;
 mod session;
@@ -51,7 +53,11 @@ use world::{Clock, Entropy};
 use zeroize::Zeroizing;
 
 use crate::{
-    atlas::FirstMapQueue, listen::ConnectionSlot, observe::Metrics, options::ServerLimits, presence::Presence,
+    atlas::FirstMapQueue,
+    listen::{ConnectionSlot, forwarded::TrustedProxies},
+    observe::Metrics,
+    options::ServerLimits,
+    presence::Presence,
 };
 use body::{ControlResponse, error_response};
 use connection::ClientLink;
@@ -77,6 +83,8 @@ pub struct Control {
     pub entropy: Entropy,
     pub limits: ServerLimits,
     pub metrics: Metrics,
+    pub(crate) proxies: Arc<TrustedProxies>,
+    refused_keys: refused_keys::RefusedPreAuthKeys,
     /// Cancelled when the member shuts down.
     pub drain: CancellationToken,
     /// Cancelled, and replaced, when the current connections move to other members.
@@ -107,6 +115,7 @@ pub struct ControlDependencies {
     pub entropy: Entropy,
     pub limits: ServerLimits,
     pub metrics: Metrics,
+    pub trusted_proxies: Vec<ipnet::IpNet>,
     pub name: String,
     pub noise_private: Zeroizing<[u8; 32]>,
     pub cut: CancellationToken,
@@ -119,7 +128,7 @@ pub struct NoisePeer {
     pub machine_key: MachineKey,
     /// As the handshake carried it; requests repeat it.
     pub version: u16,
-    /// The other end of the connection: the client, or a proxy before it.
+    /// The client's address, or that of a proxy which is not in `trusted_proxies`.
     pub source: std::net::IpAddr,
     /// Cancelled when the connection ends or is about to be ended: its streams end first.
     pub leaving: CancellationToken,
@@ -166,6 +175,8 @@ impl Control {
             entropy: parts.entropy,
             limits: parts.limits,
             metrics: parts.metrics,
+            proxies: Arc::new(TrustedProxies::new(parts.trusted_proxies)),
+            refused_keys: refused_keys::RefusedPreAuthKeys::default(),
             name: parts.name,
             noise_private: parts.noise_private,
             challenge,

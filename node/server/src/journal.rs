@@ -5,7 +5,10 @@ use std::{
     fs::File,
     io::{self, Write},
     os::{fd::AsFd, unix::fs::MetadataExt},
-    sync::OnceLock,
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use tracing::{Level, Metadata};
@@ -22,8 +25,23 @@ pub fn is_listening() -> bool {
     })
 }
 
+static AS_EVENTS: AtomicBool = AtomicBool::new(false);
+
+/// From now on [`write_line`] goes through the log: in a JSON log, one line of plain text stops `jq`.
+pub(crate) fn write_lines_as_events() {
+    AS_EVENTS.store(true, Ordering::Relaxed);
+}
+
 /// Writes a line beside the log, with a priority if standard error is the journal.
 pub fn write_line(level: Level, text: &str) {
+    // The last words of a process are written whatever the filter says.
+    if AS_EVENTS.load(Ordering::Relaxed) && tracing::enabled!(Level::ERROR) {
+        return match level {
+            Level::ERROR => tracing::error!("{text}"),
+            Level::WARN => tracing::warn!("{text}"),
+            _ => tracing::info!("{text}"),
+        };
+    }
     let text = format!("{text}\n");
     let message = match is_listening() {
         true => PriorityWriter(priority(level)).write_all(text.as_bytes()),

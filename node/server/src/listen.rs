@@ -8,11 +8,17 @@ pub mod challenge;
 mod client;
 pub mod client_port;
 mod connection_limit;
+pub mod forwarded;
 mod http_version;
 pub mod tls;
 mod vanishing;
 
-use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use axum::{body::Body as AnyBody, extract::ConnectInfo};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -110,7 +116,7 @@ async fn route(
     let answer = match (request.method(), path.as_str()) {
         // Pages in a browser read it too, wherever they came from.
         (&Method::GET, "/key") => with_origin(key::answer(request.uri().query(), services.control.public_key())),
-        (_, "/ts2021") => ts2021::upgrade(&services.control, request, from.ip(), slot, services.tls.is_some()),
+        (_, "/ts2021") => serve_control(services, request, from.ip(), slot).await,
         (_, "/derp") if services.relay.is_some() => serve_relay(services, request, from),
         (&Method::POST, "/verify") => verify(&services.control, request).await,
         (&Method::GET, "/robots.txt") => text(StatusCode::OK, "User-agent: *\nDisallow: /\n"),
@@ -123,9 +129,29 @@ async fn route(
     with_security_headers(answer.map(AnyBody::new))
 }
 
+/// From its upgrade on, a proxy's connection belongs to one client. It counts for that client's address, so that one
+/// client cannot use up the limit for all behind the proxy.
+async fn serve_control(
+    services: &Arc<ClientServices>,
+    request: Request<Incoming>,
+    peer: IpAddr,
+    mut slot: Arc<ConnectionSlot>,
+) -> ControlResponse {
+    let client = services.control.proxies.client_of(peer, &request);
+    if client != peer.to_canonical() {
+        let Some(moved) = slot.move_to(client).await else {
+            let text = "too many connections from this address; try again";
+            return error_response(StatusCode::TOO_MANY_REQUESTS, &codes::TOO_OFTEN, text);
+        };
+        slot = Arc::new(moved);
+    }
+    ts2021::upgrade(&services.control, request, client, slot, services.tls.is_some())
+}
+
 /// A client of the relay whose request was not the first on its connection: proxies keep connections to us alive. (The
 /// relay itself looks at the first.)
 fn serve_relay(services: &Arc<ClientServices>, mut request: Request<Incoming>, from: SocketAddr) -> ControlResponse {
+    let from = SocketAddr::new(services.control.proxies.client_of(from.ip(), &request), from.port());
     let wants =
         request.headers().get(header::UPGRADE).is_some_and(|word| word.as_bytes().eq_ignore_ascii_case(b"derp"));
     let web_socket = web_socket(request.headers(), "derp");

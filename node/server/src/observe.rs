@@ -1,5 +1,7 @@
 //! Logs and metrics of a member, and whether it is well.
 
+mod log_lines;
+
 use std::io::IsTerminal;
 
 use prometheus::{
@@ -10,6 +12,8 @@ use state_machine::{MemberState, State};
 use tracing_subscriber::{EnvFilter, layer::SubscriberExt, reload, util::SubscriberInitExt};
 
 use crate::journal::{self, JournalWriter};
+pub use log_lines::LogFormat;
+use log_lines::LogLines;
 
 /// Changes what the log tells while it runs. Cheap to clone.
 #[derive(Clone)]
@@ -28,7 +32,7 @@ impl LogFilter {
 
 /// Starts writing the log to standard error. `filter` is a level or a filter as `RUST_LOG` takes it; a second call does
 /// nothing.
-pub fn start_logging(filter: &str, json: bool) -> LogFilter {
+pub fn start_logging(filter: &str, format: LogFormat) -> LogFilter {
     // Where a line comes from matters to those who ask for details.
     let detailed = ["debug", "trace"].iter().any(|level| filter.contains(level));
     let filter =
@@ -36,19 +40,23 @@ pub fn start_logging(filter: &str, json: bool) -> LogFilter {
     let (filter, handle) = reload::Layer::new(filter);
     let registry = tracing_subscriber::registry().with(filter);
     let layer = tracing_subscriber::fmt::layer();
+    let json = format != LogFormat::Text;
     let started = match (journal::is_listening(), json) {
-        (true, true) => registry.with(layer.json().with_writer(JournalWriter)).try_init(),
+        (true, true) => registry.with(layer.json().with_writer(LogLines(format, JournalWriter))).try_init(),
         (true, false) => {
             let layer = layer.without_time().with_level(false).with_target(detailed).with_ansi(false);
-            registry.with(layer.with_writer(JournalWriter)).try_init()
+            registry.with(layer.with_writer(LogLines(format, JournalWriter))).try_init()
         }
-        (false, true) => registry.with(layer.json().with_writer(std::io::stderr)).try_init(),
+        (false, true) => registry.with(layer.json().with_writer(LogLines(format, std::io::stderr))).try_init(),
         (false, false) => {
             let layer = layer.with_ansi(std::io::stderr().is_terminal());
-            registry.with(layer.with_writer(std::io::stderr)).try_init()
+            registry.with(layer.with_writer(LogLines(format, std::io::stderr))).try_init()
         }
     };
-    if journal::is_listening() {
+    if json && started.is_ok() {
+        journal::write_lines_as_events();
+    }
+    if json || journal::is_listening() {
         journal::log_panics();
     }
     match started {

@@ -88,6 +88,10 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
         state = control.cluster.confirm().await.unwrap_or(state);
         planned = decide(&state);
     }
+    let key_refused = |refusal: &Refusal| {
+        control.refused_keys.record(&peer, request.auth_key().unwrap_or_default(), refusal);
+        refused(refusal)
+    };
     match planned {
         RegistrationPlan::Known(node) => {
             peer.slot.proved();
@@ -103,13 +107,13 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
                         tskey-client-…?baseURL=https://SERVER, and --advertise-tags says what for";
             registration_error(&codes::KEY_UNKNOWN, message)
         }
-        RegistrationPlan::InvalidKey => refused(&Refusal::KeyUnknown),
+        RegistrationPlan::InvalidKey => key_refused(&Refusal::KeyUnknown),
         RegistrationPlan::Propose(Command::RegisterWithKey { prefix, secret_sha256, .. }) => {
             upgrade_key_hash(control, &state, &prefix, &request).await;
             let client = registration(control, &peer, &request, version);
-            propose(control, Command::RegisterWithKey { client, prefix, secret_sha256 }).await
+            propose(control, Command::RegisterWithKey { client, prefix, secret_sha256 }, key_refused).await
         }
-        RegistrationPlan::Propose(command) => propose(control, command).await,
+        RegistrationPlan::Propose(command) => propose(control, command, refused).await,
         RegistrationPlan::StartLogin => begin(control, &peer, &request, version).await,
         RegistrationPlan::AwaitLogin(login) => wait(control, &peer, &request, version, login).await,
     }
@@ -249,7 +253,11 @@ fn registration(control: &Control, peer: &NoisePeer, request: &RegisterRequest, 
     }
 }
 
-async fn propose(control: &Arc<Control>, command: Command) -> ControlResponse {
+async fn propose(
+    control: &Arc<Control>,
+    command: Command,
+    refused: impl FnOnce(&Refusal) -> ControlResponse,
+) -> ControlResponse {
     let applied = match control.cluster.propose(&control.name, command).await {
         Ok(applied) => applied,
         Err(error) => {
@@ -275,7 +283,7 @@ async fn begin(control: &Arc<Control>, peer: &NoisePeer, request: &RegisterReque
     let source = control.cluster.latest().has(Feature::LoginSources).then(|| peer.source.to_canonical());
     let client = ClientRegistration { source, ..registration(control, peer, request, version) };
     let id = LoginId(format!("{LOGIN_TAG}{}", crate::keys::random_text(&control.entropy, LOGIN_ID_LENGTH)));
-    propose(control, Command::BeginLogin { client, id }).await
+    propose(control, Command::BeginLogin { client, id }, refused).await
 }
 
 /// Holds the request until the login's row changes, at whichever member that happens.

@@ -43,6 +43,7 @@ impl ConnectionLimiter {
 
     /// A slot for a connection; `None` when the limit is reached, in total or for this address.
     pub fn enter(limiter: &Arc<ConnectionLimiter>, from: IpAddr) -> Option<ConnectionSlot> {
+        limiter.metrics.connections.inc();
         limiter.request(from, 0)?.try_recv().ok()
     }
 
@@ -52,7 +53,12 @@ impl ConnectionLimiter {
         limiter: &Arc<ConnectionLimiter>,
         from: IpAddr,
     ) -> Option<impl Future<Output = Option<ConnectionSlot>> + use<>> {
-        let (limiter, slot) = (limiter.clone(), limiter.request(from, WAITING_MAX)?);
+        limiter.metrics.connections.inc();
+        limiter.turn(from)
+    }
+
+    fn turn(self: &Arc<Self>, from: IpAddr) -> Option<impl Future<Output = Option<ConnectionSlot>> + use<>> {
+        let (limiter, slot) = (self.clone(), self.request(from, WAITING_MAX)?);
         Some(async move {
             let slot = tokio::time::timeout(limiter.limits.handshake, slot).await;
             slot.inspect_err(|_| limiter.count_refusal("address")).ok()?.ok()
@@ -61,7 +67,6 @@ impl ConnectionLimiter {
 
     fn request(self: &Arc<Self>, from: IpAddr, waiting_max: usize) -> Option<oneshot::Receiver<ConnectionSlot>> {
         let (from, (sender, slot)) = (derp::source_of(from), oneshot::channel());
-        self.metrics.connections.inc();
         let mut counts = self.counts.lock().expect("no panic while locked");
         if counts.all >= self.limits.connections_max || counts.all + counts.waiting >= self.limits.sockets_max {
             self.count_refusal("all");
@@ -126,6 +131,12 @@ pub struct ConnectionSlot {
 }
 
 impl ConnectionSlot {
+    /// A slot of the client's address, in its turn, for a connection that has counted for its proxy so far.
+    pub async fn move_to(&self, client: IpAddr) -> Option<ConnectionSlot> {
+        self.proved();
+        self.limiter.turn(client)?.await
+    }
+
     /// The connection has authenticated as a node: it no longer counts for its address.
     pub fn proved(&self) {
         let from = self.unauthenticated_from.lock().expect("no panic while locked").take();
@@ -190,6 +201,20 @@ mod tests {
         assert_eq!(metrics.connections_refused.with_label_values(&["address"]).get(), 1);
         let counts = limiter.counts.lock().unwrap();
         assert!(counts.queues.is_empty() && counts.unauthenticated.is_empty() && counts.waiting == 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_client_does_not_use_up_the_limit_of_its_proxy() {
+        let metrics = Metrics::new(&prometheus::Registry::new()).unwrap();
+        let limits = ServerLimits { unauthenticated_per_address_max: 1, ..ServerLimits::default() };
+        let limiter = ConnectionLimiter::new(limits, metrics.clone());
+        let through_proxy = async |client: [u8; 4]| {
+            ConnectionLimiter::enter(&limiter, IpAddr::from([10, 0, 0, 1])).unwrap().move_to(client.into()).await
+        };
+        let _first = through_proxy([192, 0, 2, 1]).await.unwrap();
+        assert!(through_proxy([192, 0, 2, 1]).await.is_none());
+        let _other = through_proxy([192, 0, 2, 2]).await.unwrap();
+        assert_eq!((metrics.connections.get(), metrics.connections_open.get()), (3, 2));
     }
 
     #[test]

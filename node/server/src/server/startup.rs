@@ -95,6 +95,7 @@ impl ServerParts {
             entropy: world.entropy.clone(),
             limits: self.options.limits,
             metrics: metrics.clone(),
+            trusted_proxies: self.options.trusted_proxies.clone(),
             name: name.clone(),
             noise_private,
             cut: self.closing.cut.clone(),
@@ -153,7 +154,7 @@ impl ServerParts {
             provider.report_to(self.cluster.clone());
             self.run("sign-in", provider.discover_for_ever());
         }
-        login::flow::router(Arc::new(handler))
+        login::flow::router(Arc::new(handler)).merge(login::setup_pages::router(self.cluster.clone()))
     }
 
     /// Opens all ports: last, when everything behind them can serve.
@@ -164,6 +165,8 @@ impl ServerParts {
         certificate: Option<&Arc<ServedCertificate>>,
     ) -> Result<Addresses, StartError> {
         let ServerParts { options, world, cluster, metrics, closing, .. } = self;
+        let api = listen::forwarded::with_client_address(services.api, control.proxies.clone());
+        let services = ClientServices { api, ..services };
         let grpc = self.open_grpc(&services, certificate).await?;
         let addr = options.client_listen;
         // Before the admin socket: a change made there takes effect at the client port at once.

@@ -5,8 +5,11 @@
 mod common;
 
 mod asked_to_log_in;
+mod behind_proxy;
+mod config_verdict;
 mod consoles;
 mod derp_map;
+mod extra_records;
 mod failover;
 mod grpc;
 mod old_keys;
@@ -14,6 +17,7 @@ mod one_member;
 mod policy_file;
 mod relay;
 mod settings_file;
+mod setup_pages;
 mod sign_in;
 mod small_questions;
 mod ssh_check;

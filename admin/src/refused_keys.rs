@@ -1,0 +1,85 @@
+//! The log line for a refused key. fail2ban reads it (`deploy/fail2ban`), so its wording and the order of its fields stay.
+//!
+//! No text of the caller is in the line: it could imitate another line, or name another address.
+
+use std::net::IpAddr;
+
+use tokio::time::Instant;
+
+use crate::throttle::Throttle;
+
+/// What was presented.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyKind {
+    ApiKey,
+    OauthSecret,
+    PreAuthKey,
+}
+
+/// Why it was refused. Only `Unknown` can be a guess; honest callers run into the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyFault {
+    /// The cluster has no such key: wrong, malformed or deleted.
+    Unknown,
+    Expired,
+    /// A pre-auth key for one node.
+    Used,
+    /// Its user is suspended.
+    Suspended,
+    /// It may be valid: this member could not ask the leader, or did not, because the address failed too often.
+    Unconfirmed,
+}
+
+/// Writes the lines, as many for an address as [`Throttle`] allows.
+#[derive(Default)]
+pub struct RefusedKeyLog {
+    guesses: Throttle,
+    /// Counted apart, so that other failures cannot hide guesses.
+    others: Throttle,
+}
+
+impl RefusedKeyLog {
+    /// `path` is where the interface begins, not what the request said.
+    pub fn record(&self, kind: KeyKind, fault: KeyFault, from: Option<IpAddr>, path: &'static str) {
+        if !self.has_room(fault, from, Instant::now()) {
+            return;
+        }
+        let what = match kind {
+            KeyKind::ApiKey => "API key",
+            KeyKind::OauthSecret => "OAuth secret",
+            KeyKind::PreAuthKey => "pre-auth key",
+        };
+        let reason = match fault {
+            KeyFault::Unknown => "unknown",
+            KeyFault::Expired => "expired",
+            KeyFault::Used => "used",
+            KeyFault::Suspended => "suspended",
+            KeyFault::Unconfirmed => "unconfirmed",
+        };
+        let from = from.map(|from| tracing::field::display(from.to_canonical()));
+        tracing::warn!(reason, from, path, "{what} refused");
+    }
+
+    fn has_room(&self, fault: KeyFault, from: Option<IpAddr>, now: Instant) -> bool {
+        let lines = if fault == KeyFault::Unknown { &self.guesses } else { &self.others };
+        let has_room = lines.wait(from, now).is_none();
+        if has_room {
+            lines.failed(from, now);
+        }
+        has_room
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_is_bounded_and_hides_no_guess() {
+        let (log, now) = (RefusedKeyLog::default(), Instant::now());
+        let lines = |fault, from: [u8; 4]| (0..100).filter(|_| log.has_room(fault, Some(from.into()), now)).count();
+        assert_eq!(lines(KeyFault::Expired, [192, 0, 2, 1]), 30);
+        assert_eq!(lines(KeyFault::Unknown, [192, 0, 2, 1]), 30);
+        assert_eq!(lines(KeyFault::Unknown, [192, 0, 2, 2]), 30);
+    }
+}
