@@ -30,6 +30,41 @@ const RESERVED_V4: [(u128, u128); 2] = [
 /// is free, because a prefix may lie in them.
 const TAILSCALE_RESERVED_V4: [[u8; 4]; 2] = [[100, 100, 0, 0], [100, 100, 100, 0]];
 
+/// Alibaba Cloud's internal services, which every machine there uses. A node with such an address would get the
+/// queries that its peers send to them.
+const CLOUD_SERVICES: [(&str, &[[u8; 4]]); 4] = [
+    ("Alibaba Cloud's DNS resolvers", &[[100, 100, 2, 136], [100, 100, 2, 138]]),
+    ("Alibaba Cloud's package mirrors", &[[100, 100, 2, 148], [100, 100, 2, 158]]),
+    ("Alibaba Cloud's metadata service", &[[100, 100, 100, 200]]),
+    (
+        "Alibaba Cloud's time servers",
+        &[
+            [100, 100, 3, 1],
+            [100, 100, 3, 2],
+            [100, 100, 3, 3],
+            [100, 100, 5, 1],
+            [100, 100, 5, 2],
+            [100, 100, 5, 3],
+            [100, 100, 61, 88],
+        ],
+    ),
+];
+
+/// Alibaba Cloud has more services here, at addresses that differ by region. Used only when nothing else is free, or
+/// when a range or pool lies in it.
+const CLOUD_SERVICE_RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(100, 100, 0, 0), 16);
+
+fn cloud_service_at(address: Ipv4Addr) -> Option<&'static str> {
+    CLOUD_SERVICES.iter().find(|(_, addresses)| addresses.contains(&address.octets())).map(|(name, _)| *name)
+}
+
+impl Node {
+    /// The service of a cloud provider that has the same address. The node got it by an import, or before level 7.
+    pub fn conflicting_cloud_service(&self) -> Option<&'static str> {
+        cloud_service_at(self.ipv4?)
+    }
+}
+
 /// The IPv6 counterpart of 100.100.100.100.
 const RESERVED_V6: [(u128, u128); 1] = {
     let dns = Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, 0, 0x53).to_bits();
@@ -90,6 +125,11 @@ impl AddressPools {
 }
 
 impl State {
+    /// The service of a cloud provider because of which no node gets this address.
+    pub(crate) fn service_reserving(&self, address: Ipv4Addr) -> Option<&'static str> {
+        cloud_service_at(address).filter(|_| self.has(crate::Feature::CloudServiceAddresses))
+    }
+
     /// For a node of this owner.
     pub(crate) fn reach_of(&self, user: Option<UserId>, tags: &BTreeSet<String>) -> AddressPools {
         let owner = user.filter(|_| tags.is_empty()).and_then(|user| self.user(user));
@@ -106,10 +146,7 @@ impl State {
         if self.has(crate::Feature::ReservedAddresses) {
             kept.extend(TAILSCALE_RESERVED_V4.map(|first| IpNet::V4(Ipv4Net::new_assert(first.into(), 24))));
         }
-        // Disjoint and sorted.
-        kept = IpNet::aggregate(&kept);
-        kept.sort_unstable();
-        AddressPools { own, kept }
+        AddressPools { own, kept: disjoint(&kept) }
     }
 
     /// Chooses one address of each family that the tailnet has. Changes nothing.
@@ -170,10 +207,18 @@ impl State {
         fits: impl Fn(u128) -> bool + Copy,
     ) -> Option<u128> {
         let own = AddressPools::spans(&reach.own, ipv4);
+        let is_allowed = |address: u128| !ipv4 || self.service_reserving(Ipv4Addr::from_bits(address as u32)).is_none();
         if own.is_empty() {
-            let kept = AddressPools::spans(&reach.kept, ipv4);
-            let outside = (!kept.is_empty()).then(|| first_free_address(free, start, &kept, fits)).flatten();
-            return outside.or_else(|| first_free_address(free, start, &[], fits));
+            let outside = |nets: &[IpNet]| {
+                let leave_out = AddressPools::spans(nets, ipv4);
+                first_free_address(free, start, &leave_out, |address| fits(address) && is_allowed(address))
+            };
+            let avoids_cloud = ipv4 && self.has(crate::Feature::CloudServiceAddresses);
+            let with_cloud = avoids_cloud.then(|| disjoint(&[&reach.kept[..], &[CLOUD_SERVICE_RANGE.into()]].concat()));
+            return with_cloud
+                .and_then(|nets| outside(&nets))
+                .or_else(|| outside(&reach.kept))
+                .or_else(|| outside(&[]));
         }
         own.into_iter().find_map(|(low, high)| {
             let start = match self.settings().allocation {
@@ -183,7 +228,7 @@ impl State {
             let rest = [(0, low.saturating_sub(1)), (high.saturating_add(1), u128::MAX)];
             // A range of a single address is used as it is, also when it ends in .0. The first address of an IPv6
             // network belongs to its routers (RFC 4291, 2.6.1).
-            let usable = |address| low == high || (fits(address) && (ipv4 || address != low));
+            let usable = |address| is_allowed(address) && (low == high || (fits(address) && (ipv4 || address != low)));
             first_free_address(free, start, &rest, |address| (low..=high).contains(&address) && usable(address))
         })
     }
@@ -195,6 +240,13 @@ impl State {
             AddressAllocation::Random => low + mix_seed(seed) % (high - low + 1),
         }
     }
+}
+
+/// The same addresses as sorted prefixes that do not overlap.
+fn disjoint(nets: &[IpNet]) -> Vec<IpNet> {
+    let mut nets = IpNet::aggregate(&nets.to_vec());
+    nets.sort_unstable();
+    nets
 }
 
 fn exhausted(reach: &AddressPools, ipv4: bool, prefix: String) -> Refusal {

@@ -17,6 +17,7 @@
 //! | `upgrade_losses.rs` | who loses access at the next feature level |
 //! | `deadlines.rs` | what happens without a request, and when |
 //! | `rows.rs`, `snapshot.rs`, `codec.rs` | storage formats, with versions |
+//! | `dns_names.rs` | what extra records and aliases mean |
 //! | `text.rs` | counts in messages |
 //! | `invariants.rs` | what must be true after every command |
 //! | `mutants.rs` | deliberate errors that the simulation must find; only in its own build |
@@ -27,6 +28,7 @@ pub mod codec;
 pub mod codes;
 pub mod command;
 mod deadlines;
+mod dns_names;
 mod free_ranges;
 mod indexes;
 mod invariants;
@@ -47,6 +49,7 @@ mod upgrade_losses;
 pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature};
 pub use codec::DecodeError;
 pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange};
+pub use dns_names::DnsNames;
 pub use model::*;
 pub use outcome::{CommandResult, ObjectKind, Outcome, Refusal};
 pub use state::State;

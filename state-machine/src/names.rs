@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use tailcfg::TAGS_MAX;
+
 use crate::{apply::Feature, model::*, state::State};
 
 /// RFC 1035, 2.3.4.
@@ -13,9 +15,26 @@ const DEFAULT_LABEL: &str = "node";
 /// How many numbers are tried in order before the search takes larger steps.
 const NUMBERS_IN_ORDER: u64 = 16;
 
-/// Converts a host name to a DNS label: lower case, with one dash for a run of invalid characters. Consecutive dashes
-/// of the name itself are kept: `xn--fiqs8s` has a meaning.
+/// What iOS, and systems without a configured name, report as their host name.
+const PLACEHOLDER: &str = "localhost";
+
+/// Converts a host name to a DNS label as `dnsname.SanitizeHostname` does: separators become dashes, and other invalid
+/// characters are dropped. Empty if nothing is left.
+fn sanitize(hostname: &str) -> String {
+    let name = LOCAL_SUFFIXES.iter().fold(hostname, |name, suffix| name.strip_suffix(suffix).unwrap_or(name));
+    // The limit applies to the bytes of the host name, also to those that are dropped.
+    let bytes = name.bytes().take(LABEL_BYTES_MAX).map(|byte| if b" .@_".contains(&byte) { b'-' } else { byte });
+    let valid = bytes.filter(|byte| byte.is_ascii_alphanumeric() || *byte == b'-');
+    let label: String = valid.map(|byte| char::from(byte.to_ascii_lowercase())).collect();
+    label.trim_matches('-').to_owned()
+}
+
 fn label(hostname: &str) -> String {
+    Some(sanitize(hostname)).filter(|label| !label.is_empty()).unwrap_or_else(|| DEFAULT_LABEL.to_owned())
+}
+
+/// The same at level 6: one dash for a run of invalid characters. Consecutive dashes of the name itself are kept.
+fn label_at_level_6(hostname: &str) -> String {
     let mut dashed = String::new();
     let lower = hostname.trim().to_ascii_lowercase();
     let mut rest = strip_local_suffix(&lower);
@@ -40,8 +59,10 @@ fn label_below_level_6(hostname: &str) -> String {
     )
 }
 
+const LOCAL_SUFFIXES: [&str; 3] = [".local", ".localdomain", ".lan"];
+
 fn strip_local_suffix(hostname: &str) -> &str {
-    [".local", ".localdomain", ".lan"].iter().find_map(|suffix| hostname.strip_suffix(suffix)).unwrap_or(hostname)
+    LOCAL_SUFFIXES.iter().find_map(|suffix| hostname.strip_suffix(suffix)).unwrap_or(hostname)
 }
 
 fn truncate_label(dashed: &str) -> String {
@@ -53,7 +74,38 @@ fn truncate_label(dashed: &str) -> String {
 impl State {
     /// The label of a node with this host name, if no other node has it.
     pub(crate) fn label_of(&self, hostname: &str) -> String {
-        if self.has(Feature::TailscaleLabels) { label(hostname) } else { label_below_level_6(hostname) }
+        if self.has(Feature::SanitizedHostnames) {
+            label(hostname)
+        } else if self.has(Feature::TailscaleLabels) {
+            label_at_level_6(hostname)
+        } else {
+            label_below_level_6(hostname)
+        }
+    }
+
+    /// Whether a label says nothing about the machine. Every resolver answers `localhost` itself.
+    pub(crate) fn is_placeholder(&self, label: &str) -> bool {
+        label == PLACEHOLDER && self.has(Feature::SanitizedHostnames)
+    }
+
+    /// A free name from the host name, or from the device's model if that is a placeholder.
+    pub(crate) fn name_for_new_node(&self, hostname: &str, hostinfo: &Hostinfo) -> String {
+        let label = self.label_of(hostname);
+        let model = self.is_placeholder(&label).then(|| sanitize(&tailcfg::device_model(&hostinfo.raw)));
+        self.unique_name(&model.filter(|model| !model.is_empty()).unwrap_or(label), None)
+    }
+
+    /// Checks all tags, and their number.
+    pub(crate) fn check_tags(&self, tags: &BTreeSet<String>) -> Result<(), String> {
+        if tags.len() > TAGS_MAX {
+            return Err(format!("{} tags are more than the {TAGS_MAX} allowed", tags.len()));
+        }
+        // Headscale's text for a missing prefix is kept.
+        let is_current = |tag: &str| self.has(Feature::HeadscaleTags) && tag.starts_with("tag:");
+        tags.iter().try_for_each(|tag| match is_current(tag) {
+            true => policy::check_tag(tag).map_err(|why| format!("{tag:?}: {why}")),
+            false => check_tag_below_level_7(tag),
+        })
     }
 
     /// The label itself if it is free (or this node's own), otherwise with a number: `laptop-1`, `laptop-2`, ….
@@ -62,7 +114,7 @@ impl State {
     /// the next one, so the search then doubles its steps, and narrows down to a free number after a used one.
     pub(crate) fn unique_name(&self, label: &str, node: Option<NodeId>) -> String {
         let free = |name: &str| self.node_by_name(name).is_none_or(|other| Some(other.id) == node);
-        if free(label) {
+        if free(label) && !self.is_placeholder(label) {
             return label.to_owned();
         }
         let number_is_free = |number: u64| free(&numbered(label, number));
@@ -124,7 +176,7 @@ pub(crate) fn check_user_name(name: &str) -> Result<(), String> {
 }
 
 /// `tag:` and a letter, then letters, digits and dashes.
-pub(crate) fn check_tag(tag: &str) -> Result<(), String> {
+fn check_tag_below_level_7(tag: &str) -> Result<(), String> {
     let Some(name) = tag.strip_prefix("tag:") else {
         return Err(format!("tag {tag:?} must start with 'tag:'"));
     };
@@ -135,14 +187,6 @@ pub(crate) fn check_tag(tag: &str) -> Result<(), String> {
         return Err(format!("{tag:?}: tag names have at most 50 letters, digits and dashes"));
     }
     Ok(())
-}
-
-/// Checks all tags, and their number.
-pub(crate) fn check_tags(tags: &BTreeSet<String>) -> Result<(), String> {
-    if tags.len() > 100 {
-        return Err(format!("{} tags are more than the 100 allowed", tags.len()));
-    }
-    tags.iter().try_for_each(|tag| check_tag(tag))
 }
 
 /// The public part of a key. Imported keys have other lengths.
@@ -161,7 +205,13 @@ mod tests {
     fn host_names_become_labels() {
         let table = [
             ("laptop", "laptop"),
-            ("Alice's MacBook Pro", "alice-s-macbook-pro"),
+            ("Alice's MacBook Pro", "alices-macbook-pro"),
+            ("Ann’s Mac mini (2)", "anns-mac-mini-2"),
+            ("Jörgs iPad", "jrgs-ipad"),
+            ("localhost.localdomain", "localhost"),
+            ("nas.lan.local", "nas"),
+            ("ann@DESKTOP_7", "ann-desktop-7"),
+            ("Galaxy S24+", "galaxy-s24"),
             ("printer.local", "printer"),
             ("db.eu_west.example.com", "db-eu-west-example-com"),
             ("--x--", "x"),
@@ -169,14 +219,16 @@ mod tests {
             ("...", "node"),
             ("日本", "node"),
             ("localhost", "localhost"),
-            ("server-北京-01", "server-01"),
-            ("a  b   c", "a-b-c"),
+            ("server-北京-01", "server--01"),
+            ("a  b", "a--b"),
             ("a--b", "a--b"),
             ("xn--fiqs8s", "xn--fiqs8s"),
         ];
         for (hostname, expected) in table {
             assert_eq!(label(hostname), expected, "{hostname}");
         }
+        assert_eq!(label(&format!("{}x", "名".repeat(21))), "node");
+        assert_eq!(label_at_level_6("Ann's server-北京-01"), "ann-s-server-01");
         assert_eq!(label_below_level_6("server-北京-01"), "server----01");
         assert_eq!(label(&"x".repeat(80)).len(), 63);
         assert_eq!(label(&format!("{}-{}", "x".repeat(62), "y")), "x".repeat(62));
@@ -195,10 +247,10 @@ mod tests {
     #[test]
     fn tags_and_users() {
         for tag in ["tag:web", "tag:Web-1", "tag:a"] {
-            check_tag(tag).unwrap();
+            check_tag_below_level_7(tag).unwrap();
         }
         for tag in ["web", "tag:", "tag:1", "tag:a b", "tag:-a", "tag:ä"] {
-            assert!(check_tag(tag).is_err(), "{tag}");
+            assert!(check_tag_below_level_7(tag).is_err(), "{tag}");
         }
         for name in ["alice", "Alice.B", "a", "alice@example.com", "svc-1_x"] {
             check_user_name(name).unwrap();

@@ -106,8 +106,9 @@ pub(crate) async fn create(
 /// Reads `10.0.0.0/24`, or one address.
 fn network(text: &str) -> Result<IpNet, ApiError> {
     let alone = || text.parse::<std::net::IpAddr>().ok().map(IpNet::from);
-    let network = text.parse::<IpNet>().ok().or_else(alone).map(|network| network.trunc());
-    network.ok_or_else(|| ApiError::invalid(format!("{text:?} is not a network; write for example 10.0.0.0/24")))
+    let network = text.parse::<IpNet>().ok().or_else(alone);
+    let invalid = || ApiError::invalid(format!("{text:?} is not a network; write for example 10.0.0.0/24"));
+    crate::prefixes::network_of(network.ok_or_else(invalid)?)
 }
 
 /// Where a joiner may call: this member first, then the others that vote.

@@ -330,6 +330,7 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     warnings.extend(failing_services(state, raft_view));
     warnings.extend(super::tailnet_warnings::warnings(state, raft_view));
     warnings.extend(super::certificates::warnings(state, raft_view));
+    warnings.extend(crate::nodes::warnings::for_status(state));
     warnings.extend(crate::policies::questions::warnings(state));
     warnings.extend(state.policy_in_force().and_then(|policy| super::upgrade::loss_warning(state, policy)));
     warnings

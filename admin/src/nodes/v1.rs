@@ -197,7 +197,7 @@ pub(crate) fn parse_routes(texts: &[String]) -> Result<BTreeSet<IpNet>, ApiError
     for text in texts.iter().map(|text| text.trim()).filter(|text| !text.is_empty()) {
         let route = text.parse::<IpNet>().or_else(|_| text.parse().map(|address: std::net::IpAddr| address.into()));
         let route = route.map_err(|_| ApiError::invalid(format!("{text:?} is not a route, such as 10.0.0.0/24")))?;
-        routes.insert(route.trunc());
+        routes.insert(crate::prefixes::network_of(route)?);
     }
     if routes.iter().any(|route| route.prefix_len() == 0) {
         routes.extend(["0.0.0.0/0", "::/0"].map(|text| text.parse::<IpNet>().expect("a prefix")));

@@ -1,6 +1,9 @@
-//! Problems that clients report about their machines, as sentences.
+//! Problems of nodes, as sentences: those that clients report about their machines, and those that the server finds.
 
-use state_machine::Node;
+use std::{collections::BTreeMap, net::IpAddr};
+
+use state_machine::{DnsNames, Node, State};
+use tailcfg::Omission;
 
 /// Flags of `tailcfg.MapRequest.DebugFlags`, with what to do about them.
 const FLAGS: [(&str, &str); 3] = [
@@ -30,7 +33,66 @@ pub fn of(node: &Node) -> Vec<String> {
     // Everything with a flag is also in the client's own list of warnings.
     let is_new = |name: &str| !node.debug_flags.contains(&format!("warn-{name}"));
     let health = node.health.iter().filter(|(name, _)| is_new(name)).map(|(_, text)| text.clone());
-    node.debug_flags.iter().map(|flag| in_words(flag).to_owned()).chain(health).collect()
+    node.debug_flags.iter().map(|flag| in_words(flag).to_owned()).chain(health).chain(found_by_server(node)).collect()
+}
+
+fn found_by_server(node: &Node) -> impl Iterator<Item = String> + use<> {
+    let conflict = node.ipv4.zip(node.conflicting_cloud_service()).map(|(address, service)| {
+        format!(
+            "its address {address} is also that of {service}, which its peers there cannot reach; give it another: \
+             hsraft nodes set-ip --identifier {} ADDRESS",
+            node.id
+        )
+    });
+    Omission::all_in(&node.hostinfo.raw).into_iter().map(|omission| omission.to_string()).chain(conflict)
+}
+
+/// `hsraft status` shows no more warnings of one kind.
+const IN_STATUS_MAX: usize = 5;
+
+/// The warnings of `hsraft status` about what the server finds.
+pub(crate) fn for_status(state: &State) -> Vec<String> {
+    let of_nodes = state.nodes().values().flat_map(|node| {
+        found_by_server(node).map(move |warning| format!("node {} ({}): {warning}", node.id, node.given_name))
+    });
+    [first_few(of_nodes), first_few(dns_warnings(state).into_iter())].concat()
+}
+
+fn first_few(mut warnings: impl Iterator<Item = String>) -> Vec<String> {
+    let mut shown: Vec<String> = warnings.by_ref().take(IN_STATUS_MAX).collect();
+    if let (Some(last), more @ 1..) = (shown.last_mut(), warnings.count()) {
+        *last += &format!(" (and {more} more like this)");
+    }
+    shown
+}
+
+/// Aliases without an answer, and names that hide a node.
+fn dns_warnings(state: &State) -> Vec<String> {
+    let names = DnsNames::of(state.settings());
+    let no_target = |alias: &String| {
+        let target = state.settings().dns_aliases.get(alias).map_or("", String::as_str);
+        format!("the DNS alias {alias} has no answer: {target} is no node and no other entry of dns.extra_records")
+    };
+    let missing = names.of_nodes.iter().filter(|(name, _)| state.node_by_name(name).is_none());
+    let unanswered =
+        missing.flat_map(|(_, aliases)| aliases).filter(|alias| state.settings().dns_aliases.contains_key(*alias));
+    let node_called = |name: &str| {
+        let label = name.strip_suffix(&state.settings().base_domain)?.strip_suffix('.')?;
+        state.node_by_name(label)
+    };
+    let is_other = |node: &Node, address: &IpAddr| {
+        node.ipv4.map(IpAddr::from) != Some(*address) && node.ipv6.map(IpAddr::from) != Some(*address)
+    };
+    let by_records =
+        names.records.iter().filter_map(|(name, address)| node_called(name).filter(|node| is_other(node, address)));
+    let by_aliases = names.of_nodes.iter().flat_map(|(target, aliases)| {
+        aliases.iter().filter_map(|alias| node_called(alias)).filter(move |node| node.given_name != *target)
+    });
+    let hidden: BTreeMap<_, _> = by_records.chain(by_aliases).map(|node| (node.id, &node.given_name)).collect();
+    let hidden = hidden.into_iter().map(|(id, name)| {
+        format!("an entry of dns.extra_records has the name of node {id} ({name}) and hides it; rename one of them")
+    });
+    unanswered.chain(&names.unresolved).map(no_target).chain(hidden).collect()
 }
 
 #[cfg(test)]
@@ -47,5 +109,16 @@ mod tests {
             ..Node::default()
         };
         assert_eq!(of(&node), [FLAGS[0].1, "warn-new", "DNS is slow"]);
+    }
+
+    #[test]
+    fn the_server_adds_what_it_finds() {
+        let mut node = Node { ipv4: Some([100, 100, 2, 136].into()), ..Node::default() };
+        node.hostinfo.raw = r#"{"OmittedByServer":{"RoutableIPs":76},"OS":"linux"}"#.into();
+        let warnings = of(&node);
+        assert!(warnings[0].starts_with("the server ignores 76 of the advertised routes"), "{warnings:?}");
+        assert!(warnings[1].contains("Alibaba Cloud's DNS resolvers"), "{warnings:?}");
+        let shown = first_few((0..8).map(|number| number.to_string()));
+        assert_eq!(shown, ["0", "1", "2", "3", "4 (and 3 more like this)"]);
     }
 }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use policy::{ParsedPolicy, UnmatchedKind, UnmatchedName};
-use state_machine::State;
+use policy::{ParsedPolicy, Policy, PolicyWarning, TailnetSettings, UnmatchedKind, UnmatchedName, is_exit_route};
+use state_machine::{Settings, State};
 
 use crate::cluster::upgrade::loss_warning;
 
 /// More are not of use to anybody.
 const ABSENT_SHOWN: usize = 20;
 
-/// Warnings about a policy: outdated syntax, and names that match nothing. Tags without nodes are usual in a growing
+/// Warnings about a policy: outdated syntax, entries without effect, and names that match nothing. Tags without nodes are usual in a growing
 /// tailnet.
 pub(crate) fn policy_warnings(parsed: &ParsedPolicy, state: &State) -> Vec<String> {
     let mut absent = parsed.policy.absent(&state.inventory_to_check(&parsed.policy));
@@ -18,10 +18,27 @@ pub(crate) fn policy_warnings(parsed: &ParsedPolicy, state: &State) -> Vec<Strin
     parsed
         .warnings
         .iter()
+        .chain(&parsed.policy.ineffective_with(&tailnet_settings(state.settings())))
+        .chain(&exit_node_warnings(&parsed.policy, state))
         .map(ToString::to_string)
         .chain(shown(&absent))
         .chain(loss_warning(state, &parsed.policy))
         .collect()
+}
+
+/// Only in a tailnet that has an exit node.
+fn exit_node_warnings(policy: &Policy, state: &State) -> Vec<PolicyWarning> {
+    let routes = state.nodes().values().flat_map(|node| node.enabled_routes());
+    let (exit_routes, subnets): (Vec<_>, Vec<_>) = routes.partition(is_exit_route);
+    if exit_routes.is_empty() { Vec::new() } else { policy.rules_without_exit_node(&subnets) }
+}
+
+fn tailnet_settings(settings: &Settings) -> TailnetSettings {
+    TailnetSettings {
+        resolvers: settings.nameservers.iter().chain(settings.split_dns.values().flatten()).cloned().collect(),
+        prefixes: settings.prefix_v4.map(Into::into).into_iter().chain(settings.prefix_v6.map(Into::into)).collect(),
+        node_certificates: !settings.node_certificates.is_off(),
+    }
 }
 
 fn shown(absent: &[UnmatchedName]) -> Vec<String> {

@@ -41,9 +41,9 @@ pub(crate) async fn set(
     let read = |text: &String| {
         let alone = || text.trim().parse::<IpAddr>().ok().map(IpNet::from);
         let range = text.trim().parse::<IpNet>().ok().or_else(alone);
-        range.ok_or_else(|| {
+        crate::prefixes::exact(range.ok_or_else(|| {
             ApiError::invalid(format!("{text:?} is not an address range; write for example 100.64.8.0/24"))
-        })
+        })?)
     };
     let ranges = request.ranges.iter().map(read).collect::<Result<BTreeSet<IpNet>, ApiError>>()?;
     let user = users::find(&*api.current().await?, &id)?.id;

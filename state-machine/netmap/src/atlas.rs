@@ -16,11 +16,12 @@ use state_machine::{NodeId, Revision, State, mutants};
 
 use crate::{
     delta::DeltaCache,
-    derp, dial_plan, dns, filter,
+    derp, dial_plan, filter,
     node::{PeerView, RenderedNode},
     peer_ranges::{PeerRange, range_of},
     policy_in_force::PolicyInForce,
     profiles, ssh,
+    viewer_dns::{AliasTargets, SharedDns},
     wire::{FrameBuilder, SharedBytes, to_bytes},
 };
 
@@ -45,6 +46,8 @@ pub(crate) struct AtlasInner {
     /// The profiles of those owners.
     pub profiles: OrdMap<u64, SharedBytes>,
     pub pages: SharedFields,
+    /// The same `Arc` in all atlases in which the same nodes have aliases.
+    pub alias_targets: Arc<AliasTargets>,
     /// The deltas that were computed from earlier atlases to this one.
     pub deltas: DeltaCache,
 }
@@ -54,10 +57,7 @@ pub(crate) struct AtlasInner {
 pub(crate) struct SharedFields {
     pub derp_map: SharedBytes,
     derp_map_without_backups: SharedBytes,
-    /// Without the node's own name: see [`SharedFields::own_names`].
-    pub dns: SharedBytes,
-    /// Whether a node is told that it may have certificates for its own name.
-    pub own_names: bool,
+    pub dns: Arc<SharedDns>,
     /// A JSON string; absent while the tailnet has no name.
     pub domain: Option<SharedBytes>,
     pub debug: Option<SharedBytes>,
@@ -89,6 +89,7 @@ impl Viewer<'_> {
 impl Atlas {
     /// Builds an atlas from scratch.
     pub fn draw(state: &Arc<State>) -> Atlas {
+        let pages = SharedFields::draw(state);
         let mut inner = AtlasInner {
             state: state.clone(),
             rules: PolicyInForce::of(state),
@@ -99,7 +100,8 @@ impl Atlas {
             sources: Arc::default(),
             owners: OrdMap::new(),
             profiles: OrdMap::new(),
-            pages: SharedFields::draw(state),
+            alias_targets: Arc::new(pages.dns.targets(state)),
+            pages,
             deltas: DeltaCache::default(),
         };
         for (id, row) in state.nodes() {
@@ -126,6 +128,9 @@ impl Atlas {
             moved.extend(old.nodes.keys().filter(|node| !before.same_class_and_attributes(after, node.0)));
         }
         let same_routing = before.same(after) || before.same_routing(after);
+        let pages = old.pages.redraw(&old.state, state);
+        let mut alias_targets = Arc::new(pages.dns.targets(state));
+        keep(&mut alias_targets, &old.alias_targets);
         let mut inner = AtlasInner {
             state: state.clone(),
             rules: rules.clone(),
@@ -136,7 +141,8 @@ impl Atlas {
             sources: old.sources.clone(),
             owners: old.owners.clone(),
             profiles: old.profiles.clone(),
-            pages: old.pages.redraw(&old.state, state),
+            pages,
+            alias_targets,
             deltas: DeltaCache::default(),
         };
         // What a class sees of a node can change while the node does not.
@@ -294,14 +300,6 @@ impl AtlasInner {
 }
 
 impl SharedFields {
-    /// The DNS configuration of a node, with the names for which it may have certificates.
-    pub fn dns_for(&self, rendered: &RenderedNode) -> SharedBytes {
-        match self.own_names {
-            true => dns::with_own_name(&self.dns, &rendered.facts.name).into(),
-            false => self.dns.clone(),
-        }
-    }
-
     pub fn derp_map_for(&self, viewer: &RenderedNode) -> &SharedBytes {
         if derp::uses_backups(&viewer.row) { &self.derp_map } else { &self.derp_map_without_backups }
     }
@@ -317,8 +315,7 @@ impl SharedFields {
         SharedFields {
             derp_map: to_bytes(&derp::map(state, true)),
             derp_map_without_backups: to_bytes(&derp::map(state, false)),
-            dns: to_bytes(&dns::config(settings)),
-            own_names: !settings.node_certificates.is_off(),
+            dns: Arc::new(SharedDns::of(settings)),
             domain: domain(settings).map(|domain| to_bytes(&tailcfg::strip_escaped(domain))),
             debug: (!settings.logtail).then(|| to_bytes(&debug)),
             dial_plans: dial_plan::pages(state),
@@ -344,8 +341,8 @@ impl SharedFields {
     }
 }
 
-/// Keeps the old bytes where they are equal, so that later comparisons are comparisons of pointers.
-fn keep(new: &mut SharedBytes, old: &SharedBytes) {
+/// Keeps the old value where they are equal, so that later comparisons are comparisons of pointers.
+fn keep<T: PartialEq + ?Sized>(new: &mut Arc<T>, old: &Arc<T>) {
     if *new == *old {
         *new = old.clone();
     }

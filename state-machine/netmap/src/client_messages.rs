@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ipnet::IpNet;
 use serde::Serialize;
 use state_machine::{Node, Settings};
-use tailcfg::{ClientVersion, DisplayMessage, READS_DISPLAY_MESSAGES, Severity};
+use tailcfg::{ClientVersion, DisplayMessage, Omission, READS_DISPLAY_MESSAGES, Severity};
 
 use crate::{
     Atlas,
@@ -101,6 +101,19 @@ fn messages(atlas: &Atlas, viewer: &RenderedNode) -> Messages {
         };
         messages.insert("waits-for-approval", message);
         return messages;
+    }
+    let omitted = Omission::all_in(&node.hostinfo.raw);
+    if !omitted.is_empty() {
+        let message = DisplayMessage {
+            title: "This machine reports more than the server stores".to_owned(),
+            text: format!(
+                "The rest is in use, but {}.",
+                omitted.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+            ),
+            severity: if omitted.iter().any(Omission::is_routes) { Severity::Medium } else { Severity::Low },
+            impacts_connectivity: false,
+        };
+        messages.insert("report-too-large", message);
     }
     let waiting = |route: &&IpNet| !node.approved_routes.contains(route);
     if node.hostinfo.routable_ips.iter().any(|route| waiting(&route)) {

@@ -18,6 +18,7 @@ use crate::{
     atlas::{AtlasInner, changed_keys},
     capability, client_messages, dial_plan, map,
     node::{self, EncodedPeer, NodeDifference, NodeInfo, PeerView, RenderedNode},
+    viewer_dns::DnsView,
     wire::{FrameBuilder, FrameTime, SharedBytes, to_bytes},
 };
 
@@ -78,8 +79,11 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
     {
         frame.page("DERPMap", pages.derp_map_for(new));
     }
-    if pages.own_names && (shared.dns_moved || old.facts.name != new.facts.name) {
-        frame.page("DNSConfig", &pages.dns_for(new));
+    if shared.dns_moved || shared.aliases_moved || !Arc::ptr_eq(old, new) {
+        let view = DnsView::of(latest, new);
+        if shared.dns_moved || view != DnsView::of(known, old) {
+            view.write(&mut frame, &pages.dns);
+        }
     }
     let [plan_before, plan] =
         [known, latest].map(|atlas| dial_plan::dial_plan_of(&atlas.inner().pages.dial_plans, viewer));
@@ -109,9 +113,10 @@ pub(crate) struct ClassDelta {
     /// User id → profile.
     profiles: BTreeMap<u64, SharedBytes>,
     derp_map_moved: bool,
-    /// The DNS configuration, if it is the same for all.
-    dns: Option<SharedBytes>,
+    /// Whether the part of the DNS configuration changed that all viewers share.
     dns_moved: bool,
+    /// Whether aliases may lead to other addresses.
+    aliases_moved: bool,
     ssh_policy: Option<SharedBytes>,
     domain: Option<SharedBytes>,
     debug: Option<SharedBytes>,
@@ -152,8 +157,11 @@ impl AtlasComparison<'_> {
             }
         }
         shared.derp_map_moved = !old.pages.same_derp_maps(&new.pages);
-        shared.dns_moved = old.pages.dns != new.pages.dns || old.pages.own_names != new.pages.own_names;
-        shared.dns = (shared.dns_moved && !new.pages.own_names).then(|| new.pages.dns.clone());
+        shared.dns_moved = old.pages.dns != new.pages.dns;
+        // A peer that appears, or gets another address, is sent whole.
+        let mut peers = shared.changed.iter().map(|(id, _)| id).chain(&shared.removed);
+        shared.aliases_moved =
+            old.alias_targets != new.alias_targets || peers.any(|id| new.alias_targets.contains_key(id));
         shared.domain = new.pages.domain.clone().filter(|_| old.pages.domain != new.pages.domain);
         // Clients keep this setting until their process ends; it cannot be taken back.
         shared.debug = new.pages.debug.clone().filter(|_| old.pages.debug != new.pages.debug);
@@ -280,7 +288,6 @@ impl ClassDelta {
         }
         frame.list("PeersChanged", self.changed.iter().filter(|one| is_other(one)).map(|(_, peer)| &**peer));
         frame.list("PeersChangedPatch", self.patched.iter().filter(|one| is_other(one)).map(|(_, patch)| &**patch));
-        page(&mut frame, "DNSConfig", &self.dns);
         page(&mut frame, "Domain", &self.domain);
         frame.list("UserProfiles", self.profiles.values().chain(own_profile).map(|profile| &**profile));
         page(&mut frame, "SSHPolicy", &self.ssh_policy);

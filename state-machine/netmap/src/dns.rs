@@ -1,12 +1,12 @@
-//! The DNS configuration of nodes.
+//! The part of the DNS configuration that follows from the settings: resolvers, zones and search domains.
 
 use std::collections::BTreeMap;
 
 use ipnet::{Ipv4Net, Ipv6Net};
 use state_machine::Settings;
-use tailcfg::{DnsConfig, DnsRecord, DnsResolver, is_plain};
+use tailcfg::{DnsConfig, DnsResolver, is_plain};
 
-/// The configuration for all nodes.
+/// Without records, and without what `viewer_dns.rs` adds for each node.
 pub(crate) fn config(settings: &Settings) -> DnsConfig {
     let global = resolvers(settings, "", &settings.nameservers);
     let (resolvers, fallback_resolvers) =
@@ -18,33 +18,18 @@ pub(crate) fn config(settings: &Settings) -> DnsConfig {
         fallback_resolvers,
         domains: domains.map(|name| bare(name)).filter(|name| is_name(name)).map(str::to_owned).collect(),
         proxied: settings.magic_dns,
-        cert_domains: Vec::new(),
-        extra_records: settings
-            .extra_records
-            .iter()
-            .filter(|record| is_name(&record.name))
-            .map(|record| DnsRecord::new(&record.name, record.value))
-            .collect(),
-        exit_node_filtered_set: own_zone(settings).map(|zone| format!(".{zone}")).into_iter().collect(),
+        ..DnsConfig::default()
     }
-}
-
-/// The same for a node that may have certificates for its own name.
-pub(crate) fn with_own_name(config: &[u8], full_name: &str) -> Vec<u8> {
-    let name = serde_json::to_vec(bare(full_name)).expect("a text");
-    let fields = config.strip_suffix(b"}").expect("an object");
-    let comma: &[u8] = if fields.ends_with(b"{") { b"" } else { b"," };
-    [fields, comma, b"\"CertDomains\":[", &name, b"]}"].concat()
 }
 
 /// Split DNS, and with MagicDNS the zones clients answer themselves: the base domain and the reverse zones.
 fn routes(settings: &Settings) -> BTreeMap<String, Vec<DnsResolver>> {
     let mut routes = BTreeMap::new();
     for (suffix, servers) in &settings.split_dns {
-        let (suffix, servers) = (bare(suffix), resolvers(settings, suffix, servers));
-        // An empty list would mean that clients answer the suffix themselves.
-        if is_name(suffix) && !servers.is_empty() {
-            routes.insert(suffix.to_owned(), servers);
+        let (suffix, usable) = (bare(suffix), resolvers(settings, suffix, servers));
+        // An empty list means that clients answer the suffix themselves, so it must be what was configured.
+        if is_name(suffix) && (servers.is_empty() || !usable.is_empty()) {
+            routes.insert(suffix.to_owned(), usable);
         }
     }
     if settings.magic_dns {
@@ -60,7 +45,7 @@ fn routes(settings: &Settings) -> BTreeMap<String, Vec<DnsResolver>> {
 
 /// The zone of the nodes' names. An exit node does not answer queries for it on behalf of other nodes: it may see nodes
 /// that the policy hides from them.
-fn own_zone(settings: &Settings) -> Option<&str> {
+pub(crate) fn own_zone(settings: &Settings) -> Option<&str> {
     Some(bare(&settings.base_domain)).filter(|zone| settings.magic_dns && is_name(zone))
 }
 
@@ -128,13 +113,6 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_told_its_own_name() {
-        let output = |config: &[u8]| String::from_utf8(with_own_name(config, "laptop.example.net.")).unwrap();
-        assert_eq!(output(b"{}"), r#"{"CertDomains":["laptop.example.net"]}"#);
-        assert_eq!(output(br#"{"Proxied":true}"#), r#"{"Proxied":true,"CertDomains":["laptop.example.net"]}"#);
-    }
-
-    #[test]
     fn what_clients_cannot_read_is_left_out() {
         let settings = Settings {
             base_domain: "example.net".into(),
@@ -142,6 +120,7 @@ mod tests {
             split_dns: [
                 ("corp.example.".to_owned(), vec!["10.0.0.1".to_owned()]),
                 ("bad".to_owned(), vec!["x".to_owned()]),
+                ("records.example".to_owned(), vec![]),
             ]
             .into(),
             search_domains: vec!["corp.example.".into(), "qu\"ote".into()],
@@ -151,7 +130,7 @@ mod tests {
         assert_eq!(dns.fallback_resolvers.len(), 1);
         assert_eq!(dns.domains, ["example.net", "corp.example"]);
         assert_eq!(dns.routes["corp.example"].len(), 1);
-        assert!(dns.routes["example.net"].is_empty());
+        assert!(dns.routes["example.net"].is_empty() && dns.routes["records.example"].is_empty());
         assert!(!dns.routes.contains_key("bad"));
         assert!(config(&Settings { override_local_dns: true, ..settings }).fallback_resolvers.is_empty());
     }

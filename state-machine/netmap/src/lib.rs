@@ -12,6 +12,7 @@
 //! | `policy_in_force.rs` | the compiled policy |
 //! | `node_routes.rs` | what of a node depends on the viewer |
 //! | `filter.rs` `ssh.rs` `dns.rs` `derp.rs` `dial_plan.rs` `profiles.rs` | the other fields of a map |
+//! | `viewer_dns.rs` | the DNS configuration of one node: NextDNS profiles, aliases of its peers |
 //! | `client_messages.rs` | health messages for users of clients |
 //! | `preview.rs` | the effect of a policy, without a server |
 //! | `capability.rs` | what older clients understand |
@@ -40,6 +41,7 @@ mod policy_in_force;
 pub mod preview;
 mod profiles;
 mod ssh;
+mod viewer_dns;
 pub mod wire;
 
 pub use atlas::Atlas;

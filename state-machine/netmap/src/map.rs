@@ -4,6 +4,7 @@ use state_machine::NodeId;
 
 use crate::{
     Atlas, MapFrame, capability, client_messages, dial_plan, peer_ranges,
+    viewer_dns::DnsView,
     wire::{FrameBuilder, FrameTime},
 };
 
@@ -24,7 +25,7 @@ pub fn full_map_frame(atlas: &Atlas, viewer: NodeId, moment: &FrameTime) -> Opti
     frame.page("Node", &rendered.self_json(&inner.state));
     frame.page("DERPMap", pages.derp_map_for(rendered));
     let mut owners = peer_ranges::write_peers(&mut frame, inner, &atlas.viewer_of(rendered), viewer);
-    frame.page("DNSConfig", &pages.dns_for(rendered));
+    DnsView::of(atlas, rendered).write(&mut frame, &pages.dns);
     if let Some(domain) = &pages.domain {
         frame.page("Domain", domain);
     }

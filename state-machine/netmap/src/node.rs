@@ -369,7 +369,7 @@ fn object(text: &str) -> Box<RawValue> {
     raw.unwrap_or_else(|| RawValue::from_string("{}".to_owned()).expect("an empty object"))
 }
 
-fn addresses(row: &Node, only_ipv6: bool) -> Vec<IpNet> {
+pub(crate) fn addresses(row: &Node, only_ipv6: bool) -> Vec<IpNet> {
     let v4 = row.ipv4.filter(|_| !only_ipv6 || row.ipv6.is_none()).map(|ip| IpNet::from(std::net::IpAddr::from(ip)));
     let v6 = row.ipv6.map(|ip| IpNet::from(std::net::IpAddr::from(ip)));
     v4.into_iter().chain(v6).collect()

@@ -1,22 +1,12 @@
 //! What of a node depends on the viewer: its addresses, routes and attributes.
 
-use ::policy::{Capabilities, CompiledPolicy, DISABLE_IPV4, is_exit_route};
+use ::policy::{
+    Capabilities, CompiledPolicy, DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FUNNEL, SUGGEST_EXIT_NODE, WARN_FUNNEL_NO_HTTPS,
+    is_exit_route,
+};
 use ipnet::IpNet;
 use serde_json::value::RawValue;
 use tailcfg::CapMap;
-
-/// The attribute that makes clients suggest a peer as exit node (`tailcfg.NodeAttrSuggestExitNode`).
-const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
-
-/// An attribute that the peers must know as well: whether names below the node's name resolve to it
-/// (`nodecap.DNSSubdomainResolve`).
-const SHOWN_TO_PEERS: &str = "dns-subdomain-resolve";
-
-/// Funnel: access from the internet. This server has no relay for it.
-const FUNNEL: &str = "funnel";
-
-/// Sent with Funnel when no certificates are available (`tailcfg.CapabilityWarnFunnelNoHTTPS`).
-const WARN_FUNNEL_NO_HTTPS: &str = "https://tailscale.com/cap/warn-funnel-no-https";
 
 /// A node as a viewer sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,13 +68,13 @@ pub(crate) fn add_attributes(capabilities: &mut CapMap, attributes: &Capabilitie
 
 /// Whether one of the node's attributes is shown to peers.
 pub(crate) fn shown_to_peers(attributes: &Capabilities) -> bool {
-    attributes.contains_key(SHOWN_TO_PEERS)
+    attributes.contains_key(DNS_SUBDOMAIN_RESOLVE)
 }
 
 /// Adds the attributes that peers must know.
 pub(crate) fn add_shown_to_peers(capabilities: &mut CapMap, attributes: &Capabilities) {
     if shown_to_peers(attributes) {
-        capabilities.entry(SHOWN_TO_PEERS.to_owned()).or_default();
+        capabilities.entry(DNS_SUBDOMAIN_RESOLVE.to_owned()).or_default();
     }
 }
 

@@ -40,7 +40,9 @@ fn catch_up(sessions: &mut BTreeMap<NodeId, Session>, viewer: NodeId, latest: &A
     sessions.get_mut(&viewer).expect("still there").known = latest.clone();
 }
 
-fn live(seed: u64, steps: usize) {
+/// Returns the DNS configurations that were compared, as text.
+fn live(seed: u64, steps: usize) -> String {
+    let mut compared = String::new();
     let mut tailnet = Tailnet::new(seed);
     let mut atlas = Atlas::draw(&tailnet.latest());
     let mut sessions: BTreeMap<NodeId, Session> = BTreeMap::new();
@@ -75,16 +77,19 @@ fn live(seed: u64, steps: usize) {
                 assert_eq!(difference(&now, &expected), None, "full is what the state says");
                 let received = naive::translated(session.mirror.picture());
                 assert_eq!(difference(&received, &expected), None, "seed {seed} step {step} viewer {viewer}");
+                compared += &expected["Pages"]["DNSConfig"].to_string();
             }
         }
     }
     assert!(tailnet.state.nodes().len() > 1, "seed {seed} was too dull");
+    compared
 }
 
 #[test]
 fn first_map_and_deltas_make_the_last_map() {
-    for seed in 1..=12 {
-        live(seed, 250);
+    let compared: String = (1..=16).map(|seed| live(seed, 250)).collect();
+    for part in ["nextdns.io/aa11", "nextdns.io/cc33?device_ip", "\"wiki.", "\"git.corp.example", "\"AAAA\""] {
+        assert!(compared.contains(part), "no map had {part}");
     }
 }
 

@@ -3,14 +3,14 @@
 //! Tests are about users, tags and addresses. Users and tags need no nodes: a policy may be written before the first
 //! machine joins.
 
-use std::net::IpAddr;
+use std::{collections::BTreeSet, net::IpAddr};
 
 use crate::{
     Policy, PolicyEdition,
     compile::ssh::{allows_login_as, local_part, shared_users},
-    error::{PolicyError, ReadError},
+    error::{PolicyError, ReadError, or_convert},
     language::{
-        alias::{AddressSet, Alias},
+        alias::{self, AddressSet, Alias, AliasError},
         document::{Document, SshRule, SshTest, SshUser, Test},
         ports,
         references::Reference,
@@ -159,7 +159,9 @@ fn failures(document: &Document, tailnet: &Tailnet, test: &Test, failed: &mut Ve
     if test.accept.is_empty() && test.deny.is_empty() {
         return fail(FailureScope::Every, "has neither accept nor deny".into());
     }
-    let sources = match source(document, tailnet, &test.source) {
+    let range = samples_of_range(document, tailnet, &test.source);
+    let is_source_range = range.is_some();
+    let sources = match range.map_or_else(|| source(document, tailnet, &test.source), Ok) {
         Ok(sources) => sources,
         Err(what) => return fail(FailureScope::Every, what),
     };
@@ -188,14 +190,20 @@ fn failures(document: &Document, tailnet: &Tailnet, test: &Test, failed: &mut Ve
                 fail(FailureScope::This, format!("dst={word:?} is nobody"));
                 continue;
             }
-            let wrong = sources.iter().any(|source| {
-                let own = || vec![source.clone()];
-                let targets = parties.clone().unwrap_or_else(own);
-                targets.iter().any(|target| {
+            let is_target_range = word.starts_with("*:");
+            let is_wrong_for = |source: &PolicySubject| {
+                let targets = parties.as_deref().unwrap_or(std::slice::from_ref(source));
+                let is_wrong = |target: &PolicySubject| {
                     let connection = Connection { source, target, port, protocols: &protocols, routers };
                     allows(document, tailnet, &connection) != expected
-                })
-            });
+                };
+                // A range is accepted if a part of it is, as in Headscale.
+                if expected && is_target_range { targets.iter().all(is_wrong) } else { targets.iter().any(is_wrong) }
+            };
+            let wrong = match expected && is_source_range {
+                true => sources.iter().all(is_wrong_for),
+                false => sources.iter().any(is_wrong_for),
+            };
             if wrong {
                 // The address may belong to a node that rules match by another name.
                 let some_node = |party: &PolicySubject| party.is_address() && party.addresses.iter().any(is_tailnet);
@@ -223,7 +231,7 @@ fn source(document: &Document, tailnet: &Tailnet, word: &str) -> Result<Vec<Poli
     if word.is_empty() {
         return Err("src must be specified".into());
     }
-    let (alias, _) = document.names.alias(word).map_err(|error| format!("src={}", error.message))?;
+    let (alias, _) = document.names.alias(word).map_err(|error| format!("src={}", describe(document, error)))?;
     match &alias {
         Alias::Wildcard | Alias::AnyAddress | Alias::Internet | Alias::SelfNodes => {
             return Err(format!("src={word:?} is nobody in particular"));
@@ -232,6 +240,37 @@ fn source(document: &Document, tailnet: &Tailnet, word: &str) -> Result<Vec<Poli
         _ => {}
     }
     Ok(PolicySubject::meant(&document.names, tailnet, &alias))
+}
+
+/// For `*` or a prefix: the nodes in it, and one address of each part of it that rules name.
+fn samples_of_range(document: &Document, tailnet: &Tailnet, word: &str) -> Option<Vec<PolicySubject>> {
+    let nets = match document.names.alias(word).ok().filter(|_| document.edition >= PolicyEdition::Third)?.0 {
+        Alias::Wildcard => TAILNET_PREFIXES.iter().filter_map(|prefix| alias::net(prefix)).collect(),
+        Alias::Nets(nets) if !is_single(&nets) => nets.nets,
+        _ => return None,
+    };
+    let is_inside = |address: &IpAddr| nets.iter().any(|net| net.contains(address));
+    let aliases = document
+        .rules
+        .iter()
+        .flat_map(|rule| rule.sources.iter().chain(rule.targets.iter().map(|target| &target.alias)));
+    let named = aliases.flat_map(|alias| if let Alias::Nets(named) = alias { named.nets.as_slice() } else { &[] });
+    let addresses: BTreeSet<IpAddr> = nets.iter().chain(named).map(|net| net.addr()).filter(is_inside).collect();
+    let nodes = tailnet.nodes.values().filter(|node| node.addresses().any(|address| is_inside(&address)));
+    let others =
+        addresses.into_iter().map(|address| PolicySubject { addresses: vec![address], ..PolicySubject::default() });
+    Some(others.chain(nodes.map(|node| PolicySubject::of_node(tailnet, node))).collect())
+}
+
+/// What `*` means in a test.
+const TAILNET_PREFIXES: [&str; 2] = ["100.64.0.0/10", "fd7a:115c:a1e0::/48"];
+
+/// Refusals are replicated, so older editions keep their text without the hint.
+fn describe(document: &Document, error: AliasError) -> String {
+    match error.hint.filter(|_| document.edition >= PolicyEdition::Third) {
+        Some(hint) => format!("{} ({hint})", error.message),
+        None => error.message,
+    }
 }
 
 /// `None` for `autogroup:self`: the user of the source.
@@ -248,11 +287,20 @@ fn target(
     let port = match (port.parse::<u16>(), has_ports) {
         (Ok(0), false) => None,
         (Ok(port @ 1..), true) => Some(port),
-        (_, true) => return Err(format!("dst={word:?}: the port must be one number from 1 to 65535")),
+        (_, true) => {
+            let what = format!("dst={word:?}: the port must be one number from 1 to 65535");
+            return Err(if port.contains(['*', ',', '-']) { or_convert(document.edition, &what) } else { what });
+        }
         (_, false) => return Err(format!("dst={word:?}: this protocol has no ports: write 0 for the port")),
     };
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let (alias, _) = document.names.alias(host).map_err(|error| format!("dst={word:?}: {}", error.message))?;
+    let host = &alias::without_brackets(document.edition, host);
+    if host == "*"
+        && let Some(samples) = samples_of_range(document, tailnet, host)
+    {
+        return Ok((Some(samples), port));
+    }
+    let (alias, _) =
+        document.names.alias(host).map_err(|error| format!("dst={word:?}: {}", describe(document, error)))?;
     match &alias {
         Alias::SelfNodes => return Ok((None, port)),
         Alias::Wildcard | Alias::AnyAddress | Alias::Internet => {
@@ -297,7 +345,10 @@ fn ssh_failures(document: &Document, tailnet: &Tailnet, test: &SshTest, failed: 
         return fail(FailureScope::This, format!("src={:?} is nobody", test.source));
     }
     for target in &test.targets {
-        let parties = PolicySubject::meant(&document.names, tailnet, target);
+        let parties = match target {
+            Alias::SelfNodes => sources.iter().filter(|source| source.user.is_some()).cloned().collect(),
+            target => PolicySubject::meant(&document.names, tailnet, target),
+        };
         if parties.is_empty() {
             fail(FailureScope::This, format!("dst={:?} is nobody", target.to_string()));
             continue;
@@ -310,8 +361,14 @@ fn ssh_failures(document: &Document, tailnet: &Tailnet, test: &SshTest, failed: 
         for (users, expected) in expectations {
             for user in users {
                 let pairs = sources.iter().flat_map(|source| parties.iter().map(move |target| (source, target)));
+                let pairs = pairs.filter(|(source, own)| *target != Alias::SelfNodes || source.shares_user(own));
+                // Headscale counts a login after a check as accepted.
+                let is_enough = |entry: SshDecision| {
+                    document.edition >= PolicyEdition::Third
+                        && (entry, expected) == (SshDecision::Checked, SshDecision::Accepted)
+                };
                 let mut entries = pairs.map(|(source, target)| entry(document, source, target, user));
-                if let Some(entry) = entries.find(|entry| *entry != expected) {
+                if let Some(entry) = entries.find(|entry| *entry != expected && !is_enough(*entry)) {
                     let word = |entry| match entry {
                         SshDecision::Denied => "denied",
                         SshDecision::Checked => "checked",

@@ -12,6 +12,9 @@ pub enum PolicyEdition {
     /// The first released edition.
     First,
     /// Follows Tailscale's own control plane where the first edition did not. It refuses SSH to other users' machines.
-    #[default]
     Second,
+    /// Also accepts what Headscale 0.29 accepts and Tailscale has no rule against. It refuses attributes that harm
+    /// clients.
+    #[default]
+    Third,
 }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::edition::PolicyEdition;
+
 /// A position in a text; both values start at 1, columns count characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TextPosition {
@@ -76,6 +78,15 @@ impl From<PolicyError> for PolicyWarning {
     fn from(rejection: PolicyError) -> PolicyWarning {
         let place = rejection.place;
         PolicyWarning { message: PolicyError { place: None, ..rejection }.to_string(), place }
+    }
+}
+
+/// A hint about something that older versions of Headscale accepted. Refusals are replicated, so older editions keep
+/// their text.
+pub(crate) fn or_convert(edition: PolicyEdition, hint: &str) -> String {
+    match edition >= PolicyEdition::Third {
+        true => format!("{hint}; hsraft policy convert --file FILE updates a policy from an older Headscale"),
+        false => hint.to_owned(),
     }
 }
 

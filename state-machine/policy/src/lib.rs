@@ -4,20 +4,23 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `hujson.rs` | the text format: JSON with comments and trailing commas |
+//! | `hujson.rs`, `hujson/` | the text format: JSON with comments and trailing commas; its standard layout |
 //! | `saved_text.rs` | files as editors save them |
 //! | `edition.rs` | [`PolicyEdition`]: which texts are valid |
 //! | `language/` | text → document: all sections, aliases and errors |
 //! | `policy.rs` | [`Policy`]: what follows from the document alone: owners of tags, approvers of routes |
+//! | `attribute_effects.rs` | the table of node attributes: what each does, or why it does nothing |
 //! | `tailnet.rs` | [`Tailnet`]: users and nodes |
 //! | `compile/` | document and tailnet → relations between classes of nodes |
 //! | `compiled_policy.rs` | [`CompiledPolicy`]: packet filters, SSH rules, attributes, routes, who sees whom |
 //! | `checks.rs` `subjects.rs` | the policy's own tests |
 //! | `ranges.rs` | sets of addresses |
+//! | `tag.rs` | [`check_tag`]: what a tag is |
 
 pub mod hujson;
 pub mod saved_text;
 
+mod attribute_effects;
 mod checks;
 mod compile;
 mod compiled_policy;
@@ -27,10 +30,14 @@ mod language;
 mod policy;
 mod ranges;
 mod subjects;
+mod tag;
 mod tailnet;
 
+pub use attribute_effects::{
+    DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FLOW_LOGS, FUNNEL, NextDns, SUGGEST_EXIT_NODE, TailnetSettings,
+    WARN_FUNNEL_NO_HTTPS,
+};
 pub use compile::{
-    attributes::DISABLE_IPV4,
     explain::{AccessVerdict, RuleExplanation},
     filter::{Capabilities, FilterRule, FilterTemplate},
     sources::{SourceList, tailnet_addresses},
@@ -46,4 +53,5 @@ pub use language::{
 };
 pub use policy::{ParsedPolicy, Policy};
 pub use ranges::{Ranges, internet};
+pub use tag::check_tag;
 pub use tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route, name_key, name_keys};

@@ -1,20 +1,25 @@
 //! A parsed policy.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use ipnet::IpNet;
 
 use crate::{
+    attribute_effects::TailnetSettings,
     compile::indexed::IndexedDocument,
     edition::PolicyEdition,
     error::{PolicyError, PolicyWarning, TextPosition},
     language::{
         alias::Alias,
-        document::Document,
+        document::{Document, RequiringEntry, Rule, Target},
         read,
         references::{self, UnmatchedName},
         ssh::is_several_people,
     },
+    ranges::{Ranges, internet, overlap},
     subjects,
     tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route, name_key},
 };
@@ -57,7 +62,10 @@ impl Policy {
             Ok(parsed) => return Ok(parsed.policy),
             Err(rejection) => rejection,
         };
-        let Ok(ParsedPolicy { policy, .. }) = Policy::parse_as(PolicyEdition::First, text) else {
+        let older = [PolicyEdition::Second, PolicyEdition::First];
+        let Some(ParsedPolicy { policy, .. }) =
+            older.into_iter().find_map(|edition| Policy::parse_as(edition, text).ok())
+        else {
             return Err(rejection);
         };
         let closed = policy.document.ssh.iter().filter(|rule| rule.targets.iter().any(is_several_people));
@@ -65,7 +73,11 @@ impl Policy {
             message: "this SSH rule lets nobody in on other people's machines any more".to_owned(),
             place: Some(TextPosition::of(text, rule.at)),
         });
-        let outdated = std::iter::once(PolicyWarning::from(rejection)).chain(closed).collect();
+        let withheld = policy.document.withheld.first().map(|(at, name)| PolicyWarning {
+            message: format!("attr {name:?} is not sent to any node"),
+            place: Some(TextPosition::of(text, *at)),
+        });
+        let outdated = std::iter::once(PolicyWarning::from(rejection)).chain(closed).chain(withheld).collect();
         Ok(Policy { outdated, ..policy })
     }
 
@@ -116,6 +128,51 @@ impl Policy {
     /// tailnet.
     pub fn check_alone(&self) -> Result<Vec<String>, PolicyError> {
         crate::checks::run_alone(self)
+    }
+
+    /// Entries that have no effect with these settings, in the order of the text.
+    pub fn ineffective_with(&self, settings: &TailnetSettings) -> Vec<PolicyWarning> {
+        let warning = |entry: &RequiringEntry| {
+            let message = format!("{} has no effect: {}", entry.name, entry.requirement.unmet_by(settings)?);
+            Some(PolicyWarning { message, place: Some(TextPosition::of(&self.text, entry.at)) })
+        };
+        self.document.requirements.iter().filter_map(warning).take(read::WARNINGS_MAX).collect()
+    }
+
+    /// Rules whose public destinations only an exit node could deliver, for sources that no rule gives one. Headscale
+    /// offers exit nodes for such rules. `subnets` are the approved subnet routes.
+    pub fn rules_without_exit_node(&self, subnets: &[IpNet]) -> Vec<PolicyWarning> {
+        let offers_exit_node = |target: &Target| match &target.alias {
+            Alias::Wildcard | Alias::Internet => true,
+            Alias::Nets(named) => named.nets.iter().any(is_exit_route),
+            _ => false,
+        };
+        let rules = || self.document.rules.iter();
+        let served = rules().filter(|rule| rule.targets.iter().any(offers_exit_node));
+        let served: BTreeSet<&Alias> = served.flat_map(|rule| &rule.sources).collect();
+        let is_served = |source: &Alias| {
+            let is_user = matches!(source, Alias::User(_) | Alias::Group(_));
+            served.contains(source) || served.contains(&Alias::Wildcard) || (is_user && served.contains(&Alias::Member))
+        };
+        let internet = internet();
+        let is_unrouted = |net: &IpNet| {
+            let alone = Ranges::of(&[*net]);
+            alone.without(&internet) != alone && !subnets.iter().any(|subnet| overlap(subnet, net))
+        };
+        let warning = |rule: &Rule| {
+            let is_public = |alias: &&Alias| matches!(alias, Alias::Nets(named) if named.nets.iter().any(is_unrouted));
+            let alias = rule.targets.iter().map(|target| &target.alias).find(is_public)?;
+            let message = format!(
+                "no subnet route leads to dst {:?}, and this rule offers no exit node: for that, allow autogroup:internet",
+                alias.to_string()
+            );
+            Some(PolicyWarning { message, place: Some(TextPosition::of(&self.text, rule.at)) })
+        };
+        rules()
+            .filter(|rule| !rule.sources.iter().all(is_served))
+            .filter_map(warning)
+            .take(read::WARNINGS_MAX)
+            .collect()
     }
 
     /// Names in the text that match nobody in this tailnet, in the order of the text.

@@ -152,6 +152,15 @@ pub fn internet() -> Ranges {
     Ranges::of(&[net("0.0.0.0/0"), net("2000::/3")]).without(&Ranges::of(&private.map(net)))
 }
 
+/// Whether destinations give a node a route. Exit routes need all addresses of a family, and come as a pair, because
+/// clients take only a peer with both for an exit node.
+pub(crate) fn covers_route(destinations: &[IpNet], route: &IpNet) -> bool {
+    match route.prefix_len() {
+        0 => destinations.iter().any(|net| net.prefix_len() == 0),
+        _ => destinations.iter().any(|net| overlap(net, route)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

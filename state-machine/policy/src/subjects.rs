@@ -10,7 +10,7 @@ use crate::{
         document::{Document, Rule},
         ports::{DEFAULT_PROTOCOLS, PolicyPorts},
     },
-    ranges::{Ranges, internet, overlap},
+    ranges::{Ranges, covers_route, internet},
     tailnet::{PolicyNode, PolicyUser, Tailnet, is_exit_route, is_tailnet},
 };
 
@@ -68,6 +68,7 @@ impl PolicySubject {
                 nodes.map(|node| PolicySubject::of_node(tailnet, node)).collect()
             }
             Alias::Nets(nets) => nets.nets.iter().map(|net| PolicySubject::at(tailnet, net.addr())).collect(),
+            Alias::Wildcard => tailnet.nodes.values().map(|node| PolicySubject::of_node(tailnet, node)).collect(),
             Alias::User(name) if tailnet.users.is_empty() => {
                 let email = if name.contains('@') { name.clone() } else { String::new() };
                 let user = Arc::new(PolicyUser { name: name.clone(), email, ..PolicyUser::default() });
@@ -243,7 +244,7 @@ fn route_covers(alias: &Alias, route: &IpNet) -> bool {
     match alias {
         Alias::Wildcard => true,
         Alias::Internet => is_exit_route(route),
-        Alias::Nets(nets) => !is_exit_route(route) && nets.nets.iter().any(|net| overlap(net, route)),
+        Alias::Nets(nets) => covers_route(&nets.nets, route),
         _ => false,
     }
 }

@@ -69,7 +69,7 @@ fn complaints_say_what_is_wrong() {
             "capability name must not be in the tailscale.com domain",
         ),
         (
-            r#"{"grants":[{"src":["*"],"dst":["*"],"app":{"nope":[]}}]}"#,
+            r#"{"grants":[{"src":["*"],"dst":["*"],"app":{"https://example.com/cap/x":[]}}]}"#,
             "capability name must have the form {domain}/{path}",
         ),
         (r#"{"tagOwners":{"tag:1":[]}}"#, "tagOwners[\"tag:1\"]: tag names must start with a letter, after 'tag:'"),
@@ -94,8 +94,8 @@ fn complaints_say_what_is_wrong() {
             "[ssh] example.org is not associated with this Tailnet",
         ),
         (
-            r#"{"sshTests":[{"src":"ann@","dst":["*"],"accept":["root"]}]}"#,
-            "SSH tests dst contains disallowed element \"*\"",
+            r#"{"sshTests":[{"src":"ann@","dst":["autogroup:internet"],"accept":["root"]}]}"#,
+            "SSH tests dst contains disallowed element \"autogroup:internet\"",
         ),
         (r#"{"derpMap":{}}"#, "use derp.paths in the configuration"),
         (r#"{"acls":[],"acl":[]}"#, "unknown field \"acl\" (known here: groups"),
@@ -329,14 +329,6 @@ fn who_owns_tags_and_whose_routes_are_approved() {
     assert!(approves(3, None, "192.168.0.0/16"), "a prefix that covers all subnets");
     assert!(!approves(3, None, "0.0.0.0/0"), "being an exit node is a right of its own");
     assert!(approves(1, Some(3), "0.0.0.0/0") && approves(1, Some(3), "::/0"));
-}
-
-#[test]
-fn an_attribute_without_effect_gets_a_warning() {
-    let parsed = Policy::parse(r#"{"nodeAttrs":[{"target":["*"],"attr":["funnel","drive:share"]}]}"#).unwrap();
-    let warnings: Vec<String> = parsed.warnings.iter().map(ToString::to_string).collect();
-    assert_eq!(warnings.len(), 1, "{warnings:?}");
-    assert!(warnings[0].contains("\"funnel\" has no effect here"), "{warnings:?}");
 }
 
 #[test]

@@ -45,6 +45,11 @@ impl State {
             return Err(Refusal::AddressTaken { address: address.to_string(), node });
         }
         let unfit = |why: String| Err(Refusal::AddressUnfit { address: address.to_string(), why });
+        if let IpAddr::V4(address) = address
+            && let Some(service) = self.service_reserving(address)
+        {
+            return unfit(format!("it is reserved for {service}"));
+        }
         let (prefix, free) = match address {
             IpAddr::V4(one) => {
                 (self.settings().prefix_v4.map(IpNet::from), self.indexes.free_ipv4.has(one.to_bits().into()))

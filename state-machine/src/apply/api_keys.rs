@@ -50,7 +50,7 @@ impl State {
     }
 
     fn check_api_key(&self, key: &ApiKey) -> Result<(), Refusal> {
-        names::check_tags(&key.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+        self.check_tags(&key.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         check_text(ObjectKind::ApiKey, "description", &key.description, DESCRIPTION_BYTES_MAX)?;
         if key.scopes.len() > SCOPES_MAX || key.scopes.iter().any(|scope| !is_scope(scope)) {
             return Err(invalid(

@@ -57,7 +57,7 @@ pub enum Feature {
     ExpiredRoutersOffline,
     /// The IPv4 ranges that Tailscale reserves are not allocated.
     ReservedAddresses,
-    /// Host names become DNS labels by Tailscale's rules.
+    /// In a host name, a run of invalid characters becomes one dash.
     TailscaleLabels,
     /// Nodes have notes.
     NodeNotes,
@@ -89,6 +89,18 @@ pub enum Feature {
     LoginSources,
     /// The settings have DNS names that stand for nodes.
     DnsAliases,
+    /// The base domain may have underscores, as Headscale and clients allow.
+    UnderscoresInBaseDomain,
+    /// An external DERP region may have an id that members have skipped.
+    RegionIdsBetweenMembers,
+    /// Policies are read in the third edition of the language.
+    ThirdPolicyEdition,
+    /// A tag is any word after `tag:`.
+    HeadscaleTags,
+    /// Host names become DNS labels exactly as in Tailscale, and no new node is called `localhost`.
+    SanitizedHostnames,
+    /// The addresses of Alibaba Cloud's internal services are not allocated.
+    CloudServiceAddresses,
 }
 
 impl Feature {
@@ -124,6 +136,12 @@ impl Feature {
             | Feature::HealthProbes
             | Feature::LoginSources
             | Feature::DnsAliases
+            | Feature::UnderscoresInBaseDomain
+            | Feature::RegionIdsBetweenMembers
+            | Feature::ThirdPolicyEdition
+            | Feature::HeadscaleTags
+            | Feature::SanitizedHostnames
+            | Feature::CloudServiceAddresses
             | Feature::WithdrawnRoutes => 7,
         }
     }

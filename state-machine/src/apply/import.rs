@@ -30,9 +30,11 @@ impl State {
         for key in batch.api_keys {
             count += u64::from(next.import_api_key(key)?);
         }
+        let mut used_keys: BTreeSet<PreAuthKeyId> =
+            self.nodes().values().filter_map(|node| node.pre_auth_key).collect();
         for node in batch.nodes {
             let (id, seen) = (node.id, batch.last_seen.get(&node.id).copied());
-            if next.import_node(node)? {
+            if next.import_node(node, &mut used_keys)? {
                 count += 1;
                 next.put_presence(id, Presence { last_seen: seen, ..Presence::default() });
             }
@@ -82,7 +84,7 @@ impl State {
         }
         check_id(ObjectKind::PreAuthKey, key.id.0)?;
         names::check_key_prefix(&key.prefix).map_err(|why| invalid(ObjectKind::PreAuthKey, why))?;
-        names::check_tags(&key.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+        self.check_tags(&key.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         check_bcrypt(ObjectKind::PreAuthKey, &key.bcrypt)?;
         match key.user {
             Some(user) => drop(self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?),
@@ -119,11 +121,13 @@ impl State {
         Ok(true)
     }
 
-    fn import_node(&mut self, node: Node) -> Result<bool, Refusal> {
+    /// `used_keys` are those that have let a node in.
+    fn import_node(&mut self, node: Node, used_keys: &mut BTreeSet<PreAuthKeyId>) -> Result<bool, Refusal> {
         if let Some(known) = self.node(node.id) {
             return unchanged_or_taken(**known == node, ObjectKind::Node, node.id);
         }
-        self.check_import_of_node(&node)?;
+        self.check_import_of_node(&node, used_keys)?;
+        used_keys.extend(node.pre_auth_key);
         let facts = self.cluster_mut();
         facts.last_node = facts.last_node.max(node.id.0);
         // The sequential search for addresses continues after the imported ones.
@@ -133,7 +137,7 @@ impl State {
         Ok(true)
     }
 
-    fn check_import_of_node(&self, node: &Node) -> Result<(), Refusal> {
+    fn check_import_of_node(&self, node: &Node, used_keys: &BTreeSet<PreAuthKeyId>) -> Result<(), Refusal> {
         let wrong = |why: String| invalid(ObjectKind::Node, format!("node {}: {why}", node.id));
         check_id(ObjectKind::Node, node.id.0)?;
         if node.machine_key.is_zero() || node.node_key.is_zero() {
@@ -143,7 +147,7 @@ impl State {
             return Err(wrong("it has no address".into()));
         }
         names::check_label(&node.given_name).map_err(&wrong)?;
-        names::check_tags(&node.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+        self.check_tags(&node.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         check_text(ObjectKind::Node, "host name", &node.hostname, 255)?;
         check_hostinfo(&node.hostinfo)?;
         let user = node.user;
@@ -152,8 +156,7 @@ impl State {
         }
         if let Some(id) = node.pre_auth_key {
             let key = self.pre_auth_key(id).ok_or_else(|| not_found(ObjectKind::PreAuthKey, id))?;
-            let others = self.nodes().values().filter(|other| other.pre_auth_key == Some(id)).count();
-            if !key.used || (!key.reusable && others > 0) {
+            if !key.used || (!key.reusable && used_keys.contains(&id)) {
                 return Err(wrong(format!("pre-auth key {id} cannot have let it in")));
             }
         }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::{
     command::ClientRegistration,
     model::*,
-    names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     state::State,
 };
@@ -114,7 +113,7 @@ impl State {
         };
         let known = self.node_this_login_renews(&client, user);
         let tagged = known.as_ref().ok().and_then(Option::as_deref).filter(|_| self.has(Feature::TagsFromOneSource));
-        if names::check_tags(&tags).is_err() || !tags.iter().all(|tag| self.may_log_in_with_tag(person, tag, tagged)) {
+        if self.check_tags(&tags).is_err() || !tags.iter().all(|tag| self.may_log_in_with_tag(person, tag, tagged)) {
             return Err(Refusal::TagsNotPermitted { tags: tags.into_iter().collect() });
         }
         let owner = NodeAssignment {

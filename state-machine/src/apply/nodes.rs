@@ -86,7 +86,7 @@ impl State {
     /// Replaces all tags. The user of a tagged node is kept, so that removing the tags restores it.
     pub(super) fn set_node_tags(&mut self, id: NodeId, tags: BTreeSet<String>) -> CommandResult {
         let node = self.known_node(id)?;
-        names::check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+        self.check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         self.check_tags_exist(&tags)?;
         if tags.is_empty() && node.user.is_none() {
             return Err(invalid(ObjectKind::Tag, format!("node {id} has no owner and must keep at least one tag")));

@@ -71,7 +71,13 @@ impl State {
 
     /// The edition of the policy language at this feature level.
     pub fn policy_edition(&self) -> PolicyEdition {
-        if self.has(Feature::SecondPolicyEdition) { PolicyEdition::Second } else { PolicyEdition::First }
+        if self.has(Feature::ThirdPolicyEdition) {
+            PolicyEdition::Third
+        } else if self.has(Feature::SecondPolicyEdition) {
+            PolicyEdition::Second
+        } else {
+            PolicyEdition::First
+        }
     }
 
     /// Adds the routes that the policy approves automatically. Routes stay approved, or withdrawn.

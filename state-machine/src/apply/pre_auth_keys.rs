@@ -12,7 +12,7 @@ use super::{api_keys::DESCRIPTION_BYTES_MAX, check_text, invalid, not_found};
 impl State {
     pub(super) fn create_pre_auth_key(&mut self, key: PreAuthKey) -> CommandResult {
         names::check_key_prefix(&key.prefix).map_err(|why| invalid(ObjectKind::PreAuthKey, why))?;
-        names::check_tags(&key.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+        self.check_tags(&key.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         check_text(ObjectKind::PreAuthKey, "description", &key.description, DESCRIPTION_BYTES_MAX)?;
         if let Some(user) = key.user {
             self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?;

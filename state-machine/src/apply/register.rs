@@ -6,20 +6,18 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use tailcfg::{HOSTINFO_BYTES_MAX, ROUTES_MAX, TAGS_MAX, TEXT_BYTES_MAX};
+
 use crate::{
     allocate::ChosenAddresses,
     command::ClientRegistration,
     model::*,
-    mutants, names,
+    mutants,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     state::State,
 };
 
 use super::{check_text, feature_levels::Feature, invalid};
-
-/// The maximum size of `Hostinfo` as JSON; clients send about 1 KiB.
-const HOSTINFO_BYTES_MAX: usize = 64 * 1024;
-const ROUTES_MAX: usize = 1_024;
 
 impl State {
     pub(super) fn register_with_key(
@@ -115,8 +113,7 @@ impl State {
     /// Whether the user owns the tag now, or an administrator has put it on this node of the user.
     pub(super) fn may_log_in_with_tag(&self, user: &User, tag: &String, node: Option<&Node>) -> bool {
         let alone = BTreeSet::from([tag.clone()]);
-        is_assigned(Some(user.id), tag, node)
-            || (names::check_tags(&alone).is_ok() && self.may_bring_tags(user, &alone))
+        is_assigned(Some(user.id), tag, node) || (self.check_tags(&alone).is_ok() && self.may_bring_tags(user, &alone))
     }
 
     /// [`Node::claimed_tags`] after a login.
@@ -157,13 +154,13 @@ impl State {
             permit(requested, may_have)?;
             let own = node.filter(|node| node.user == key.user).into_iter().flat_map(|node| &node.tags);
             let tags = own.filter(|tag| may_have(tag)).chain(requested).cloned().collect();
-            names::check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+            self.check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
             return Ok((key.user, tags));
         }
         let has = |tag: &String| key.tags.is_empty() && node.is_some_and(|node| node.tags.contains(tag));
         let owns = |tag: &String| {
             let tag = BTreeSet::from([tag.clone()]);
-            names::check_tags(&tag).is_ok() && person.is_some_and(|person| self.may_bring_tags(person, &tag))
+            self.check_tags(&tag).is_ok() && person.is_some_and(|person| self.may_bring_tags(person, &tag))
         };
         permit(requested, |tag| key.tags.contains(tag) || has(tag) || owns(tag))?;
         let mut tags: BTreeSet<String> = key.tags.union(requested).cloned().collect();
@@ -171,7 +168,7 @@ impl State {
         if let Some(node) = node.filter(|node| user.is_some() && node.user == user) {
             tags.extend(node.tags.iter().cloned());
         }
-        names::check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+        self.check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         Ok((user, tags))
     }
 
@@ -221,7 +218,7 @@ impl State {
     pub(super) fn enter(&mut self, client: &ClientRegistration, owner: NodeAssignment) -> Result<NodeId, Refusal> {
         let reach = self.reach_of(owner.user, &owner.tags);
         let chosen: ChosenAddresses = self.choose_addresses(&reach, client.seed)?;
-        let given_name = self.unique_name(&self.label_of(&client.hostname), None);
+        let given_name = self.name_for_new_node(&client.hostname, &client.hostinfo);
         let facts = self.cluster_mut();
         facts.last_node += 1;
         let mut id = NodeId(facts.last_node);
@@ -325,7 +322,7 @@ impl State {
     pub(super) fn take_hostname(&self, node: &mut Node, hostname: String) {
         let (old, new) = (self.label_of(&node.hostname), self.label_of(&hostname));
         node.hostname = hostname;
-        if old != new && !node.renamed {
+        if old != new && !node.renamed && !self.is_placeholder(&new) {
             node.given_name = self.unique_name(&new, Some(node.id));
         }
     }
@@ -396,10 +393,11 @@ pub(super) fn check_client(client: &ClientRegistration) -> Result<(), Refusal> {
     if client.machine_key.is_zero() || client.node_key.is_zero() {
         return Err(invalid(ObjectKind::Node, "a registration needs a machine key and a node key"));
     }
-    check_text(ObjectKind::Node, "host name", &client.hostname, 255)?;
+    check_text(ObjectKind::Node, "host name", &client.hostname, TEXT_BYTES_MAX)?;
     check_hostinfo(&client.hostinfo)
 }
 
+/// The server shortens what clients send to these limits before it proposes anything.
 pub(super) fn check_hostinfo(hostinfo: &Hostinfo) -> Result<(), Refusal> {
     if hostinfo.raw.len() > HOSTINFO_BYTES_MAX {
         return Err(invalid(ObjectKind::Node, format!("Hostinfo is longer than {HOSTINFO_BYTES_MAX} bytes")));
@@ -407,9 +405,9 @@ pub(super) fn check_hostinfo(hostinfo: &Hostinfo) -> Result<(), Refusal> {
     if hostinfo.routable_ips.len() > ROUTES_MAX {
         return Err(invalid(ObjectKind::Route, format!("more than {ROUTES_MAX} routes are advertised")));
     }
-    if hostinfo.request_tags.len() > 100 {
-        return Err(invalid(ObjectKind::Tag, "more than 100 tags are requested"));
+    if hostinfo.request_tags.len() > TAGS_MAX {
+        return Err(invalid(ObjectKind::Tag, format!("more than {TAGS_MAX} tags are requested")));
     }
-    check_text(ObjectKind::Node, "operating system", &hostinfo.os, 255)?;
-    check_text(ObjectKind::Node, "client version", &hostinfo.ipn_version, 255)
+    check_text(ObjectKind::Node, "operating system", &hostinfo.os, TEXT_BYTES_MAX)?;
+    check_text(ObjectKind::Node, "client version", &hostinfo.ipn_version, TEXT_BYTES_MAX)
 }

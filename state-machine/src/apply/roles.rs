@@ -2,7 +2,6 @@
 
 use crate::{
     model::*,
-    names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     state::State,
 };
@@ -26,7 +25,7 @@ impl State {
             let why = "the role delegated-admin needs users or tags to manage, and no other role takes any";
             return Err(invalid(ObjectKind::User, why));
         }
-        names::check_tags(&delegation.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+        self.check_tags(&delegation.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         delegation.users.iter().try_for_each(|user| self.known_user(*user).map(drop))
     }
 

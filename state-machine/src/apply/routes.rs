@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ipnet::IpNet;
+use tailcfg::ROUTES_MAX;
 
 use crate::{
     model::*,
@@ -12,8 +13,6 @@ use crate::{
 };
 
 use super::{feature_levels::Feature, invalid};
-
-const ROUTES_MAX: usize = 1_024;
 
 impl State {
     /// Replaces all approved routes. A route may be approved before it is advertised.

@@ -9,15 +9,16 @@ use ipnet::IpNet;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::{Map, Value, value::RawValue};
 
-use crate::lenient::{FieldKind, MessageFields};
-
-/// The maximum size of a stored Hostinfo, without its NetInfo.
-pub const HOSTINFO_BYTES_MAX: usize = 64 << 10;
+use crate::{
+    hostinfo_limits::to_bounded_text,
+    lenient::{FieldKind, MessageFields},
+};
 
 /// A Hostinfo: its text, and the fields that the server reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hostinfo {
-    /// A JSON object without `NetInfo` and `null`, in the spelling of `tailcfg.go`.
+    /// A JSON object without `NetInfo` and `null`, in the spelling of `tailcfg.go`. One that is too large is
+    /// shortened, here and in the fields below: see [`Omission`](crate::Omission).
     pub raw: String,
     /// `Hostname`.
     pub hostname: String,
@@ -41,10 +42,7 @@ impl Hostinfo {
     fn from_normal(mut object: Map<String, Value>) -> Result<Hostinfo, &'static str> {
         let net_info = object.remove("NetInfo");
         let preferred_derp = net_info.as_ref().and_then(|info| info.get("PreferredDERP")).and_then(Value::as_u64);
-        let raw = Value::Object(object).to_string();
-        if raw.len() > HOSTINFO_BYTES_MAX {
-            return Err("Hostinfo is longer than 64 KiB");
-        }
+        let raw = to_bounded_text(object);
         let ReadFields { hostname, os, ipn_version, routable_ips, request_tags, ssh_host_keys } =
             serde_json::from_str(&raw).map_err(|_| "Hostinfo has unusable fields")?;
         Ok(Hostinfo {
@@ -88,6 +86,12 @@ impl<'de> Deserialize<'de> for Hostinfo {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Hostinfo, D::Error> {
         Hostinfo::from_normal(Map::deserialize(deserializer)?).map_err(de::Error::custom)
     }
+}
+
+/// `DeviceModel` of a stored Hostinfo, such as `iPhone15,3`; empty if it has none.
+pub fn device_model(raw: &str) -> String {
+    let hostinfo: Value = serde_json::from_str(raw).unwrap_or_default();
+    hostinfo["DeviceModel"].as_str().unwrap_or_default().to_owned()
 }
 
 /// The Hostinfo for peers, without serial numbers, tokens and hardware addresses. An empty object for an invalid

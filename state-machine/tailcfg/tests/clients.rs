@@ -113,8 +113,6 @@ fn what_no_client_writes_is_refused() {
     assert!(matches!(from_client_json::<MapRequest>(deep(100_000).as_bytes()), Err(DecodeError::Syntax(_))));
     let long = vec![b' '; (1 << 20) + 1];
     assert!(matches!(from_client_json::<MapRequest>(&long), Err(DecodeError::TooLong { .. })));
-    let many = format!(r#"{{"Hostinfo":{{"X":"{}"}}}}"#, "x".repeat(70_000));
-    assert!(matches!(from_client_json::<MapRequest>(many.as_bytes()), Err(DecodeError::Content(_))));
 
     for text in [
         "",

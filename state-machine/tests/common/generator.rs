@@ -474,7 +474,8 @@ impl Generator {
     }
 
     fn tags(&mut self) -> BTreeSet<String> {
-        ["tag:web", "tag:db"].into_iter().filter(|_| self.rng.often(50)).map(str::to_owned).collect()
+        let tags = [("tag:web", 50), ("tag:db", 50), ("tag:db_eu", 5)];
+        tags.into_iter().filter(|(_, percent)| self.rng.often(*percent)).map(|(tag, _)| tag.to_owned()).collect()
     }
 
     /// Mostly an existing user.

@@ -442,8 +442,9 @@ impl Story {
     }
 
     fn client(&self, words: &Words) -> Result<ClientRegistration, String> {
+        let model = words.get("model").map(|model| format!("\"DeviceModel\":\"{model}\",")).unwrap_or_default();
         let hostinfo = Hostinfo {
-            raw: format!("{{\"Hostname\":\"{}\"}}", words.text("host")).into(),
+            raw: format!("{{{model}\"Hostname\":\"{}\"}}", words.text("host")).into(),
             routable_ips: words.list("routes")?.into_iter().collect(),
             request_tags: words.list("request-tags")?.into_iter().collect(),
             ..Hostinfo::default()

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use h2::RecvStream;
 use http::{Request, Response, StatusCode, header};
 use state_machine::{Node, SessionId, State, codes};
-use tailcfg::{MapRequest, MapRequestKind, from_client_json};
+use tailcfg::{MapRequest, MapRequestKind, Omission, from_client_json};
 use tokio::sync::mpsc;
 
 use super::{
@@ -70,10 +70,20 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
     if let Some(latency) = request.hostinfo.as_ref().and_then(|hostinfo| hostinfo.derp_latency) {
         control.metrics.derp_latency_seconds.observe(latency.as_secs_f64());
     }
+    log_omissions(&node, &request);
     match request.kind() {
         MapRequestKind::Update => update(control, &node, &request).await,
         MapRequestKind::Stream => stream(control, peer, node, request),
         MapRequestKind::Once => once(control, &node, &request).await,
+    }
+}
+
+/// Once for each stream, and when a report first exceeds a limit.
+fn log_omissions(node: &Node, request: &MapRequest) {
+    if request.kind() == MapRequestKind::Stream || Omission::all_in(&node.hostinfo.raw).is_empty() {
+        for omission in request.hostinfo.iter().flat_map(|hostinfo| Omission::all_in(&hostinfo.raw)) {
+            tracing::warn!(node = %node.id, name = node.given_name, "{omission}");
+        }
     }
 }
 

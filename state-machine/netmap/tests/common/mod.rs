@@ -182,7 +182,7 @@ impl Tailnet {
         };
         let row = self.state.node(node).unwrap().clone();
         let fresh = self.fresh();
-        match self.roll(37) {
+        match self.roll(41) {
             0 => {
                 let command = Command::CreateUser {
                     name: [format!("u{}", fresh % 4), format!("user{fresh}")][self.roll(2) as usize].clone(),
@@ -292,6 +292,22 @@ impl Tailnet {
             34 => {
                 let role = [Role::Owner, Role::Admin, Role::Auditor, Role::Member][self.roll(4) as usize];
                 let _ = self.apply(Command::SetUserRole { user, role, delegation: Delegation::default() });
+            }
+            37 | 38 => {
+                let mut settings = (**self.state.settings()).clone();
+                settings.nameservers = vec![["https://dns.nextdns.io/cc33", "9.9.9.9"][self.roll(2) as usize].into()];
+                let record = DnsRecord { name: "wiki".into(), kind: "A".into(), value: [192, 0, 2, 1].into() };
+                settings.extra_records = vec![record; self.roll(2) as usize];
+                if self.state.has(Feature::DnsAliases) {
+                    let alias = ["git", "ci", "git.corp.example"][self.roll(3) as usize];
+                    let target = [&row.given_name, &row.given_name, "web"][self.roll(3) as usize];
+                    settings.dns_aliases.insert(alias.into(), target.into());
+                }
+                self.must(Command::ApplySettings { settings });
+            }
+            39 => {
+                let ipv4 = Some([100, 65, (fresh >> 8) as u8, fresh as u8].into());
+                let _ = self.apply(Command::SetNodeAddresses { node, ipv4, ipv6: None });
             }
             35 => _ = self.apply(Command::SuspendUser { user }),
             36 => _ = self.apply(Command::RestoreUser { user }),

@@ -80,13 +80,15 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         peers.insert(peer.id.to_string(), node);
         profiles.insert(owner(peer), profile(state, owner(peer)));
     }
+    let attributes: Vec<&String> = node["CapMap"].as_object().unwrap().keys().collect();
+    let dns = dns(state, own, &attributes, &peers);
     json!({
         "Node": node,
         "Peers": peers,
         "UserProfiles": profiles.into_values().collect::<Vec<_>>(),
         "Messages": messages(state, own),
         "PacketFilters": {"base": eye.map(|eye| naive.filter(eye)).unwrap_or_default()},
-        "Pages": pages(state, own, eye.map(|eye| naive.ssh(eye)).unwrap_or_default()),
+        "Pages": pages(state, dns, eye.map(|eye| naive.ssh(eye)).unwrap_or_default()),
     })
 }
 
@@ -263,7 +265,8 @@ fn profile(state: &State, owner: u64) -> Value {
     profile
 }
 
-fn pages(state: &State, row: &Node, ssh_policy: Vec<Value>) -> Value {
+/// Aliases here name nodes directly.
+fn dns(state: &State, row: &Node, attributes: &[&String], peers: &Map<String, Value>) -> Value {
     let settings = state.settings();
     let mut dns = json!({"Domains": [settings.base_domain]});
     let mut routes: BTreeMap<String, Value> = BTreeMap::new();
@@ -273,15 +276,59 @@ fn pages(state: &State, row: &Node, ssh_policy: Vec<Value>) -> Value {
         routes.insert("0.e.1.a.c.5.1.1.a.7.d.f.ip6.arpa".into(), json!([]));
         routes.extend((64..128).map(|octet| (format!("{octet}.100.in-addr.arpa"), json!([]))));
         dns["Routes"] = json!(routes);
-        dns["ExitNodeFilteredSet"] = json!([format!(".{}", settings.base_domain)]);
+    }
+    let forms = |name: &str| match name.contains('.') {
+        true => vec![name.to_owned()],
+        false => vec![name.to_owned(), format!("{name}.{}", settings.base_domain)],
+    };
+    let mut records = Vec::new();
+    for record in &settings.extra_records {
+        records
+            .extend(forms(&record.name).iter().map(|name| json!({"Name": name, "Type": "A", "Value": record.value})));
+    }
+    let mut hidden: Vec<String> =
+        settings.magic_dns.then(|| format!(".{}", settings.base_domain)).into_iter().collect();
+    for node in state.nodes().values().filter(|node| node.id == row.id || peers.contains_key(&node.id.to_string())) {
+        let aliases = settings.dns_aliases.iter().filter(|(_, target)| **target == node.given_name);
+        for name in aliases.flat_map(|(alias, _)| forms(alias)) {
+            records.push(json!({"Name": name, "Type": "A", "Value": node.ipv4}));
+            records.push(json!({"Name": name, "Type": "AAAA", "Value": node.ipv6}));
+            if !settings.magic_dns || !name.ends_with(&settings.base_domain) {
+                hidden.push(name);
+            }
+        }
+    }
+    if !records.is_empty() {
+        dns["ExtraRecords"] = json!(records);
+    }
+    if !hidden.is_empty() {
+        dns["ExitNodeFilteredSet"] = json!(hidden);
     }
     if !settings.nameservers.is_empty() {
-        let resolvers: Vec<_> = settings.nameservers.iter().map(|addr| json!({"Addr": addr})).collect();
+        let resolvers: Vec<_> =
+            settings.nameservers.iter().map(|addr| json!({"Addr": resolver(addr, row, attributes)})).collect();
         dns["FallbackResolvers"] = json!(resolvers);
     }
     if settings.node_certificates != NodeCertificateMode::Off {
         dns["CertDomains"] = json!([format!("{}.{}", row.given_name, settings.base_domain)]);
     }
+    dns
+}
+
+fn resolver(address: &str, row: &Node, attributes: &[&String]) -> String {
+    let Some(usual) = address.strip_prefix("https://dns.nextdns.io/") else { return address.to_owned() };
+    let has = |what: &str| attributes.contains(&&format!("nextdns:{what}"));
+    let profile = ["aa11", "bb22"].into_iter().find(|profile| has(profile)).unwrap_or(usual);
+    if has("no-device-info") {
+        return format!("https://dns.nextdns.io/{profile}");
+    }
+    let escapes = [(" ", "+"), ("'", "%27"), ("\"", "%22"), ("\\", "%5C"), ("名", "%E5%90%8D")];
+    let name = escapes.iter().fold(row.hostname.clone(), |name, (text, escape)| name.replace(text, escape));
+    format!("https://dns.nextdns.io/{profile}?device_ip={}&device_model=linux&device_name={name}", row.ipv4.unwrap())
+}
+
+fn pages(state: &State, dns: Value, ssh_policy: Vec<Value>) -> Value {
+    let settings = state.settings();
     let mut regions = Map::new();
     for (id, region) in state.derp_regions() {
         let nodes =

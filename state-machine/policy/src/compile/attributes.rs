@@ -1,6 +1,7 @@
 //! Node attributes from `nodeAttrs`.
 
 use super::{classes::ClassKey, filter::Capabilities, indexed::IndexedDocument};
+use crate::attribute_effects::{DISABLE_IPV4, RANDOMIZE_CLIENT_PORT};
 
 /// The attributes of all nodes of a class: attribute → values, mostly none.
 pub(crate) fn of_role(program: &IndexedDocument, role: &ClassKey) -> Capabilities {
@@ -16,13 +17,10 @@ pub(crate) fn of_role(program: &IndexedDocument, role: &ClassKey) -> Capabilitie
         }
     }
     if program.document.randomize_client_port {
-        attributes.entry("randomize-client-port".to_owned()).or_default();
+        attributes.entry(RANDOMIZE_CLIENT_PORT.to_owned()).or_default();
     }
     if program.document.disable_ipv4 {
         attributes.entry(DISABLE_IPV4.to_owned()).or_default();
     }
     attributes
 }
-
-/// The attribute that hides a node's IPv4 address (`tailcfg.NodeAttrDisableIPv4`).
-pub const DISABLE_IPV4: &str = "disable-ipv4";

@@ -14,7 +14,7 @@ use super::{
     indexed::{Destination, IndexedDocument, IndexedRule, IndexedSources},
 };
 use crate::{
-    ranges::{Ranges, internet, overlap},
+    ranges::{Ranges, covers_route, internet, overlap},
     tailnet::is_exit_route,
 };
 
@@ -253,7 +253,7 @@ fn targets_cover_route(rule: &IndexedRule, route: &IpNet) -> bool {
         Destination::Anything => true,
         Destination::Internet => is_exit_route(route),
         Destination::Own | Destination::Owners(_) => false,
-        Destination::Nets(_, nets) => !is_exit_route(route) && nets.iter().any(|net| overlap(net, route)),
+        Destination::Nets(_, nets) => covers_route(nets, route),
     })
 }
 

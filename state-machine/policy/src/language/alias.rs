@@ -4,6 +4,8 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use ipnet::IpNet;
 
+use crate::{edition::PolicyEdition, error::or_convert};
+
 /// A name for nodes or addresses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Alias {
@@ -56,6 +58,7 @@ pub enum UserRole {
 /// The names that a policy defines, for reading aliases.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DefinedNames {
+    pub edition: PolicyEdition,
     /// `group:…` → users as in [`Alias::User`].
     pub groups: BTreeMap<String, Vec<Alias>>,
     /// Host → its addresses.
@@ -107,7 +110,7 @@ impl DefinedNames {
                 true => plain(Alias::Tag(word.to_owned())),
                 false => Err(AliasError {
                     message: format!("tag not found: {word:?}"),
-                    hint: Some(format!("define it: \"tagOwners\": {{ {word:?}: [] }}")),
+                    hint: Some(or_convert(self.edition, &format!("define it: \"tagOwners\": {{ {word:?}: [] }}"))),
                 }),
             };
         }
@@ -137,7 +140,22 @@ impl DefinedNames {
         }
         let name = !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
         let hint = format!("for a user write {:?}; a host must be defined in \"hosts\"", modern_user(word));
-        Err(AliasError { message: format!("{word:?}: invalid address"), hint: name.then_some(hint) })
+        Err(AliasError {
+            message: format!("{word:?}: invalid address"),
+            hint: name.then(|| or_convert(self.edition, &hint)),
+        })
+    }
+}
+
+/// Removes the brackets of `[fd7a::1]:22`, the usual notation for addresses with ports. Headscale also reads
+/// `[fd7a::]/48`.
+pub(crate) fn without_brackets(edition: PolicyEdition, host: &str) -> String {
+    match host.strip_prefix('[').and_then(|host| host.rsplit_once(']')) {
+        Some((inside, "")) => inside.to_owned(),
+        Some((inside, length)) if edition >= PolicyEdition::Third && length.starts_with('/') => {
+            format!("{inside}{length}")
+        }
+        _ => host.to_owned(),
     }
 }
 

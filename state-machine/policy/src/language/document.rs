@@ -10,7 +10,7 @@ use super::{
     ports::PolicyPorts,
     references::Reference,
 };
-use crate::edition::PolicyEdition;
+use crate::{attribute_effects::Requirement, edition::PolicyEdition};
 
 /// All sections.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +34,19 @@ pub(crate) struct Document {
     pub ssh_tests: Vec<SshTest>,
     /// In the order of the sections.
     pub mentions: Vec<Reference>,
+    pub requirements: Vec<RequiringEntry>,
+    /// Harmful attributes that an older edition accepted, with their byte positions. No node gets them.
+    pub withheld: Vec<(u32, String)>,
+}
+
+/// An entry that has an effect only with certain settings.
+#[derive(Clone, Debug)]
+pub(crate) struct RequiringEntry {
+    /// Byte position.
+    pub at: u32,
+    /// As warnings name it.
+    pub name: String,
+    pub requirement: Requirement,
 }
 
 /// An ACL or a grant.

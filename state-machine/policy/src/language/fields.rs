@@ -1,7 +1,7 @@
 //! Reads objects, lists and strings of a policy, with errors that contain the position.
 
 use super::tree::{LocatedKey, LocatedValue, TreeValue};
-use crate::error::ReadError;
+use crate::{edition::PolicyEdition, error::ReadError};
 
 /// The fields of one object; those that nobody takes are unknown.
 pub(crate) struct ObjectFields<'a> {
@@ -9,25 +9,31 @@ pub(crate) struct ObjectFields<'a> {
     pub at: u32,
     fields: Vec<Option<&'a (LocatedKey, LocatedValue)>>,
     known: Vec<&'static str>,
+    edition: PolicyEdition,
 }
 
 impl<'a> ObjectFields<'a> {
     /// `what` names the object in errors.
-    pub fn of(value: &'a LocatedValue, what: &str) -> Result<ObjectFields<'a>, ReadError> {
+    pub fn of(edition: PolicyEdition, value: &'a LocatedValue, what: &str) -> Result<ObjectFields<'a>, ReadError> {
         match &value.tree {
             TreeValue::Object(fields) => {
-                Ok(ObjectFields { at: value.at, fields: fields.iter().map(Some).collect(), known: Vec::new() })
+                Ok(ObjectFields { at: value.at, fields: fields.iter().map(Some).collect(), known: Vec::new(), edition })
             }
             _ => Err(ReadError::new(value.at, format!("{what} must be an object, not {}", value.kind()))),
         }
     }
 
-    /// Takes a field by its name, ignoring case; `null` counts as absent.
+    /// Takes a field by its name, ignoring case; `null` counts as absent. Headscale also ignores `_` and `-`.
     pub fn take(&mut self, name: &'static str) -> Result<Option<&'a LocatedValue>, ReadError> {
         self.known.push(name);
         let mut found: Option<&'a (LocatedKey, LocatedValue)> = None;
+        let is_ignored = |c: &u8| self.edition >= PolicyEdition::Third && b"_-".contains(c);
+        let is_named = |key: &str| {
+            let letters = key.bytes().filter(|c| !is_ignored(c)).map(|c| c.to_ascii_lowercase());
+            letters.eq(name.bytes().map(|c| c.to_ascii_lowercase()))
+        };
         for field in &mut self.fields {
-            if let Some(given) = field.filter(|(key, _)| key.name.eq_ignore_ascii_case(name)) {
+            if let Some(given) = field.filter(|(key, _)| is_named(&key.name)) {
                 if found.is_some() {
                     return Err(ReadError::new(given.0.at, format!("{name:?} is given twice")));
                 }

@@ -10,7 +10,7 @@ use super::{
     read::PolicyReader,
     tree::{LocatedKey, LocatedValue},
 };
-use crate::{edition::PolicyEdition, error::ReadError};
+use crate::{edition::PolicyEdition, error::ReadError, tag::check_tag};
 
 /// Accepts users as `user:NAME` or without an `@`, because a group cannot contain anything else.
 fn member(reader: &mut PolicyReader, word: &str, at: u32) -> Alias {
@@ -116,14 +116,18 @@ pub(crate) fn hosts(value: Option<&LocatedValue>) -> Result<BTreeMap<String, IpN
     Ok(hosts)
 }
 
-/// Why the name of a tag is invalid (`tailcfg.CheckTag`).
-pub(crate) fn check_tag(tag: &str) -> Result<(), &'static str> {
-    let name = tag.strip_prefix("tag:").ok_or("tags must start with 'tag:'")?;
-    match name.bytes().next() {
-        None => Err("tag names must not be empty"),
-        Some(first) if !first.is_ascii_alphabetic() => Err("tag names must start with a letter, after 'tag:'"),
-        _ if name.bytes().all(|c| c.is_ascii_alphanumeric() || b"-_.".contains(&c)) => Ok(()),
-        _ => Err("tag names can only contain numbers, letters, or dashes"),
+/// Why a policy cannot define a tag. Tailscale and Headscale both want a letter first.
+fn check_defined_tag(edition: PolicyEdition, tag: &str) -> Result<(), &'static str> {
+    let name = tag.strip_prefix("tag:").unwrap_or_default();
+    if !name.is_empty() && !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
+        return Err("tag names must start with a letter, after 'tag:'");
+    }
+    if edition >= PolicyEdition::Third || name.is_empty() {
+        return check_tag(tag);
+    }
+    match name.bytes().all(|c| c.is_ascii_alphanumeric() || b"-_.".contains(&c)) {
+        true => Ok(()),
+        false => Err("tag names can only contain numbers, letters, or dashes"),
     }
 }
 
@@ -134,12 +138,14 @@ pub(crate) fn tag_owners(
     value: Option<&LocatedValue>,
 ) -> Result<BTreeMap<String, Vec<Alias>>, ReadError> {
     let given = value.map_or(Ok(&[][..]), |value| entries(value, "tagOwners"))?;
-    let mut names = DefinedNames { groups: groups.clone(), ..DefinedNames::default() };
+    let mut names = DefinedNames { edition: reader.edition, groups: groups.clone(), ..DefinedNames::default() };
     for (key, _) in given {
         let tag = key.name.as_str();
-        check_tag(tag).map_err(|what| ReadError::new(key.at, format!("tagOwners[{tag:?}]: {what}")))?;
-        if tag.contains(['_', '.']) {
-            reader.warn(key.at, format!("{tag:?}: the hosted control plane takes only letters, numbers and dashes"));
+        check_defined_tag(reader.edition, tag)
+            .map_err(|what| ReadError::new(key.at, format!("tagOwners[{tag:?}]: {what}")))?;
+        if !tag["tag:".len()..].bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-') {
+            let why = "tailscale up --advertise-tags takes only letters, digits and dashes";
+            reader.warn(key.at, format!("{tag:?} can be given only by a key or by hsraft nodes tag: {why}"));
         }
         names.tag_owners.insert(tag.to_owned(), Vec::new());
     }

@@ -31,11 +31,11 @@ impl fmt::Display for PolicyPorts {
 }
 
 /// `*`, `22`, `80-90`, or several with commas.
-pub(crate) fn parse_list(text: &str) -> Result<Vec<PolicyPorts>, String> {
-    text.split(',').map(|part| parse_range(part.trim())).collect()
+pub(crate) fn parse_list(edition: PolicyEdition, text: &str) -> Result<Vec<PolicyPorts>, String> {
+    text.split(',').map(|part| parse_range(edition, part.trim())).collect()
 }
 
-fn parse_range(text: &str) -> Result<PolicyPorts, String> {
+fn parse_range(edition: PolicyEdition, text: &str) -> Result<PolicyPorts, String> {
     if text == "*" {
         return Ok(PolicyPorts::ALL);
     }
@@ -51,7 +51,8 @@ fn parse_range(text: &str) -> Result<PolicyPorts, String> {
     };
     let first = number(first, "first")?;
     let last = last.map_or(Ok(first), |last| number(last, "last"))?;
-    if first == 0 {
+    // Headscale reads `0-65535`.
+    if first == 0 && (last == 0 || edition < PolicyEdition::Third) {
         return Err(wrong("first port must be >0, or use '*' for wildcard"));
     }
     if first > u64::from(u16::MAX) || last > u64::from(u16::MAX) {
@@ -115,8 +116,10 @@ mod tests {
 
     #[test]
     fn ranges() {
+        let parse_list = |text| parse_list(PolicyEdition::Third, text);
         let range = |first, last| PolicyPorts { first, last };
         assert_eq!(parse_list("22,80-443, *").unwrap(), [range(22, 22), range(80, 443), PolicyPorts::ALL]);
+        assert_eq!(parse_list("0-65535").unwrap(), [PolicyPorts::ALL]);
         let complaint = |text| parse_list(text).unwrap_err();
         assert_eq!(complaint("ssh"), "port range \"ssh\": invalid first integer");
         assert_eq!(complaint("0"), "port range \"0\": first port must be >0, or use '*' for wildcard");

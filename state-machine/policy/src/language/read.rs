@@ -6,18 +6,18 @@ use ipnet::IpNet;
 
 use super::{
     alias::{Alias, AliasError, DefinedNames},
-    document::{Document, NodeAttributes, Rule, Section, SshTest, Test},
+    document::{Document, RequiringEntry, Rule, Section, SshTest, Test},
     fields::{ObjectFields, entries, list, texts},
-    ip_sets, names,
+    host_bits, ip_sets, names, node_attributes,
     references::Reference,
     rules, ssh,
     tree::{self, LocatedValue},
 };
 use crate::{
+    attribute_effects::Requirement,
     edition::PolicyEdition,
     error::{PolicyError, PolicyWarning, ReadError, TextPosition},
     hujson,
-    ranges::overlap,
 };
 
 /// The maximum number of rules of one kind. The limit of the hosted control plane is not published; the largest known
@@ -33,16 +33,35 @@ pub(crate) struct PolicyReader<'a> {
     text: &'a str,
     warnings: Vec<PolicyWarning>,
     mentions: Vec<Reference>,
+    requirements: Vec<RequiringEntry>,
+    /// See [`Document::withheld`].
+    pub withheld: Vec<(u32, String)>,
 }
 
-/// Further warnings are dropped.
-const WARNINGS_MAX: usize = 200;
+/// One more warning says that there are others.
+pub(crate) const WARNINGS_MAX: usize = 200;
 
 impl PolicyReader<'_> {
     pub fn warn(&mut self, at: u32, message: String) {
-        if self.warnings.len() < WARNINGS_MAX {
+        if self.has_room_for_warnings() {
+            let is_last = self.warnings.len() == WARNINGS_MAX;
+            let message = if is_last { "more warnings are shown once these are corrected".to_owned() } else { message };
             self.warnings.push(PolicyWarning { message, place: Some(TextPosition::of(self.text, at)) });
         }
+    }
+
+    pub fn has_room_for_warnings(&self) -> bool {
+        self.warnings.len() <= WARNINGS_MAX
+    }
+
+    /// Records that an entry has an effect only with certain settings.
+    pub fn require(&mut self, at: u32, name: String, requirement: Requirement) {
+        self.requirements.push(RequiringEntry { at, name, requirement });
+    }
+
+    /// The fields of an object; `what` names it in errors.
+    pub fn fields<'v>(&self, value: &'v LocatedValue, what: &str) -> Result<ObjectFields<'v>, ReadError> {
+        ObjectFields::of(self.edition, value, what)
     }
 
     /// Parses an alias for nodes, and warns about a deprecated spelling.
@@ -71,23 +90,26 @@ pub(crate) fn document(text: &str, edition: PolicyEdition) -> Result<(Arc<Docume
         false => error.into(),
     })?;
     let tree = tree::build(&plain);
-    let mut reader = PolicyReader { edition, text, warnings: Vec::new(), mentions: Vec::new() };
-    match sections(&mut reader, &tree) {
-        Ok(document) => Ok((Arc::new(Document { mentions: reader.mentions, ..document }), reader.warnings)),
-        Err(fault) => Err(fault.in_text(text)),
-    }
+    let (warnings, mentions, requirements, withheld) = Default::default();
+    let mut reader = PolicyReader { edition, text, warnings, mentions, requirements, withheld };
+    let document = sections(&mut reader, &tree).map_err(|fault| fault.in_text(text))?;
+    host_bits::warn(&mut reader, &tree);
+    let PolicyReader { warnings, mentions, requirements, withheld, .. } = reader;
+    Ok((Arc::new(Document { mentions, requirements, withheld, ..document }), warnings))
 }
 
 fn looks_like_yaml(text: &str) -> bool {
-    let first = text.lines().map(str::trim_end).find(|line| !line.trim_start().is_empty() && !line.starts_with('#'));
-    first.is_some_and(|line| line == "---" || (line.ends_with(':') && !line.contains(['{', '"', '['])))
+    let first = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
+    let is_key = |word: &str| word.trim_matches('"').chars().all(char::is_alphabetic);
+    first.is_some_and(|line| line == "---" || line.split_once(':').is_some_and(|(key, _)| is_key(key)))
 }
 
 fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, ReadError> {
-    let mut fields = ObjectFields::of(tree, "a policy").map_err(|fault| fault.hint("write { \"acls\": [ … ] }"))?;
+    let mut fields = reader.fields(tree, "a policy").map_err(|fault| fault.hint("write { \"acls\": [ … ] }"))?;
     let mut document = Document { edition: reader.edition, ..Document::default() };
 
-    let mut known = DefinedNames { groups: names::groups(reader, fields.take("groups")?)?, ..DefinedNames::default() };
+    let groups = names::groups(reader, fields.take("groups")?)?;
+    let mut known = DefinedNames { edition: reader.edition, groups, ..DefinedNames::default() };
     known.hosts = names::hosts(fields.take("hosts")?)?;
     known.ip_sets = ip_sets::ip_sets(reader.edition, &known, fields.take("ipsets")?)?;
     known.tag_owners = names::tag_owners(reader, &known.groups, fields.take("tagOwners")?)?;
@@ -113,7 +135,7 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     }
     super::recorders::warn(reader, &document);
     for value in bounded(fields.take("nodeAttrs")?, "nodeAttrs")? {
-        document.node_attributes.push(node_attributes(reader, &known, value)?);
+        document.node_attributes.push(node_attributes::entry(reader, &known, value)?);
     }
     if let Some(value) = fields.take("autoApprovers")? {
         (document.approvers, document.exit_approvers) = auto_approvers(reader, &known, value)?;
@@ -126,8 +148,12 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     }
     document.randomize_client_port = fields.flag("randomizeClientPort")?;
     document.disable_ipv4 = fields.flag("disableIPv4")?;
+    if document.disable_ipv4 {
+        reader.require(tree.at, "disableIPv4".to_owned(), Requirement::Ipv6Addresses);
+    }
     if let Some(value) = fields.take("OneCGNATRoute")? {
-        reader.warn(value.at, "OneCGNATRoute does nothing here: clients decide it themselves".into());
+        let instead = "give nodes the attribute one-cgnat?v=true or one-cgnat?v=false";
+        reader.warn(value.at, format!("OneCGNATRoute does nothing here: {instead}"));
     }
     refuse_foreign_sections(&mut fields)?;
     fields.finish()?;
@@ -173,77 +199,6 @@ fn bounded<'a>(value: Option<&'a LocatedValue>, what: &str) -> Result<&'a [Locat
     }
 }
 
-fn node_attributes(
-    reader: &mut PolicyReader,
-    names: &DefinedNames,
-    value: &LocatedValue,
-) -> Result<NodeAttributes, ReadError> {
-    let mut fields = ObjectFields::of(value, "an entry of nodeAttrs")?;
-    let mut targets = Vec::new();
-    for (word, at) in fields.texts("target")? {
-        let wrong = |message: String| ReadError::new(at, message);
-        match reader.alias(names, word, at) {
-            Ok(alias @ (Alias::SelfNodes | Alias::Internet | Alias::AnyAddress)) => {
-                return Err(wrong(format!("{alias} not valid as a target of nodeAttrs")));
-            }
-            Ok(alias) => targets.push(alias),
-            Err(error) => return Err(ReadError { hint: error.hint, ..wrong(error.message) }),
-        }
-    }
-    let mut attributes = Vec::new();
-    for (word, at) in fields.texts("attr")? {
-        if word.trim().is_empty() {
-            return Err(ReadError::new(at, "attr values cannot be empty"));
-        }
-        if word.contains(['"', '\\']) || word.chars().any(char::is_control) {
-            return Err(ReadError::new(
-                at,
-                format!("attr {word:?}: quotes, backslashes and control characters are not allowed"),
-            ));
-        }
-        if word.trim() == "funnel" {
-            let why = "attr \"funnel\" has no effect here: this server has no relay for access from the internet";
-            reader.warn(at, why.to_owned());
-        }
-        attributes.push(word.to_owned());
-    }
-    let app = rules::app(&mut fields)?;
-    let pools = fields.texts("ipPool")?;
-    let pools_at = pools.first().map(|(_, at)| *at);
-    let mut nets = Vec::new();
-    for (word, at) in pools {
-        let net =
-            super::alias::net(word).ok_or_else(|| ReadError::new(at, format!("ipPool: {word:?}: invalid prefix")))?;
-        if reader.edition >= PolicyEdition::Second {
-            check_pool(&net).map_err(|what| {
-                let hint = "name a part of 100.64.0.0/10 without 100.100.0.0/24, 100.100.100.0/24 and 100.115.92.0/23";
-                ReadError::new(at, format!("IPPool({}): {what}", word.trim())).hint(hint)
-            })?;
-        }
-        nets.push(net.trunc());
-    }
-    if let Some(Alias::Nets(named)) = targets.iter().find(|target| matches!(target, Alias::Nets(_)))
-        && let Some(at) = pools_at
-    {
-        reader.warn(at, format!("ipPool: {:?} is an address, and a node has none before it gets one", named.name));
-    }
-    fields.finish()?;
-    Ok(NodeAttributes { targets, attributes, app, pools: nets })
-}
-
-/// Pools must be inside the range that clients accept, and outside the addresses that Tailscale reserves ("Reserved IP
-/// addresses" in its documentation).
-fn check_pool(net: &IpNet) -> Result<(), &'static str> {
-    let known = |text: &str| text.parse::<IpNet>().expect("a prefix");
-    if ["100.100.0.0/24", "100.100.100.0/24", "100.115.92.0/23"].iter().any(|reserved| overlap(&known(reserved), net)) {
-        return Err("network within reserved range");
-    }
-    match ["100.64.0.0/10", "fd7a:115c:a1e0::/48"].iter().any(|tailnet| known(tailnet).contains(net)) {
-        true => Ok(()),
-        false => Err("network outside of 100.64.0.0/10"),
-    }
-}
-
 type Approvers = (Vec<(IpNet, Vec<Alias>)>, Vec<Alias>);
 
 fn auto_approvers(
@@ -251,7 +206,7 @@ fn auto_approvers(
     names: &DefinedNames,
     value: &LocatedValue,
 ) -> Result<Approvers, ReadError> {
-    let mut fields = ObjectFields::of(value, "autoApprovers")?;
+    let mut fields = reader.fields(value, "autoApprovers")?;
     let mut routes: BTreeMap<IpNet, Vec<Alias>> = BTreeMap::new();
     for (key, value) in fields.take("routes")?.map_or(Ok(&[][..]), |value| entries(value, "routes"))? {
         let what = format!("autoApprovers.routes[{:?}]", key.name);
@@ -285,7 +240,7 @@ fn test(
     index: usize,
     value: &LocatedValue,
 ) -> Result<Test, ReadError> {
-    let mut fields = ObjectFields::of(value, "a test")?;
+    let mut fields = reader.fields(value, "a test")?;
     let mut mention = |word: &str, at: u32| {
         if let Ok((alias, _)) = names.alias(word) {
             reader.mention(&alias, at);
@@ -318,7 +273,7 @@ fn ssh_test(
     index: usize,
     value: &LocatedValue,
 ) -> Result<SshTest, ReadError> {
-    let mut fields = ObjectFields::of(value, "an SSH test")?;
+    let mut fields = reader.fields(value, "an SSH test")?;
     let (source, at) = fields.text("src")?.unwrap_or_default();
     if let Ok((alias, _)) = names.alias(source) {
         reader.mention(&alias, at);
@@ -331,6 +286,14 @@ fn ssh_test(
             Ok(alias @ (Alias::User(_) | Alias::Tag(_))) => targets.push(alias),
             Ok(Alias::Nets(nets)) if nets.nets.iter().all(|net| net.prefix_len() == net.max_prefix_len()) => {
                 targets.push(Alias::Nets(nets));
+            }
+            Ok(alias @ (Alias::Group(_) | Alias::Member | Alias::Tagged | Alias::SelfNodes | Alias::Wildcard))
+                if reader.edition >= PolicyEdition::Third =>
+            {
+                targets.push(alias);
+            }
+            Err(error) if reader.edition >= PolicyEdition::Third && !word.contains(':') => {
+                return Err(ReadError { hint: error.hint, ..wrong(format!("unknown element {word:?}")) });
             }
             Err(_) if word.starts_with("tag:") => return Err(wrong(format!("unknown tag {word:?}"))),
             Err(_) if word.starts_with("group:") => return Err(wrong(format!("unknown group {word:?}"))),

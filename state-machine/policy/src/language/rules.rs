@@ -5,14 +5,18 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{
-    alias::{Alias, AliasError, DefinedNames},
+    alias::{self, Alias, AliasError, DefinedNames},
     document::{Rule, Section, Target, Traffic},
     fields::{ObjectFields, entries, list},
     ports::{self, PolicyPorts, WITH_PORTS},
     read::PolicyReader,
     tree::{LocatedValue, TreeValue},
 };
-use crate::{edition::PolicyEdition, error::ReadError};
+use crate::{
+    attribute_effects::{APP_CONNECTORS, NO_APP_CONNECTORS, is_own_capability},
+    edition::PolicyEdition,
+    error::ReadError,
+};
 
 /// `{"action": "accept", "proto": "tcp", "src": […], "dst": ["host:ports"]}`.
 pub(crate) fn acl(
@@ -21,13 +25,19 @@ pub(crate) fn acl(
     index: usize,
     value: &LocatedValue,
 ) -> Result<Rule, ReadError> {
-    let mut fields = ObjectFields::of(value, "an ACL")?;
+    let mut fields = reader.fields(value, "an ACL")?;
     match fields.text("action")? {
         Some(("accept", _)) => {}
         Some((action, _)) if reader.edition >= PolicyEdition::Second && action.eq_ignore_ascii_case("accept") => {}
         Some((action, at)) => {
             return Err(ReadError::new(at, format!("action={action:?} is not supported"))
                 .hint("write \"accept\": what no rule accepts is denied"));
+        }
+        None if reader.edition >= PolicyEdition::Third => {
+            reader.warn(
+                value.at,
+                "an ACL without an action accepts, as in Headscale: write \"action\": \"accept\"".into(),
+            );
         }
         None => {
             return Err(ReadError::new(value.at, "action=\"\" is not supported").hint("write \"action\": \"accept\""));
@@ -67,21 +77,25 @@ pub(crate) fn grant(
     index: usize,
     value: &LocatedValue,
 ) -> Result<Rule, ReadError> {
-    let mut fields = ObjectFields::of(value, "a grant")?;
+    let mut fields = reader.fields(value, "a grant")?;
     let sources = sources(reader, names, &mut fields, ["src", "src"])?;
     let mut targets = Vec::new();
     for (word, at) in fields.texts("dst")? {
-        targets.push(Target { alias: destination(reader, names, word, at)?, ports: Vec::new() });
+        targets.push(Target { alias: destination(reader, names, word, at, Section::Grants)?, ports: Vec::new() });
     }
     let mut traffic: Vec<Traffic> = Vec::new();
     for (word, at) in fields.texts("ip")? {
         let (protocol, ports) = traffic_of(reader.edition, word).map_err(|message| ReadError::new(at, message))?;
+        if lacks_ports(protocol, &ports) {
+            let effect = "clients ignore them for ICMP, and let no other such protocol through";
+            reader.warn(at, format!("ip={word:?}: this protocol has no ports: {effect}; write * for them"));
+        }
         match traffic.iter_mut().find(|traffic| traffic.protocol == protocol) {
             Some(traffic) => traffic.ports.extend(ports),
             None => traffic.push(Traffic { protocol, ports }),
         }
     }
-    let app = app(&mut fields)?;
+    let app = app(reader, &mut fields, AppPlace::Grant)?;
     if traffic.is_empty() && app.is_empty() {
         return Err(ReadError::new(value.at, "ip and app can not both be empty")
             .hint("write \"ip\": [\"*\"] to allow everything"));
@@ -98,6 +112,9 @@ pub(crate) fn grant(
             }
             false => return Err(ReadError::new(at, format!("via can only be a tag, not {word:?}"))),
         }
+    }
+    if !via.is_empty() && !app.is_empty() {
+        reader.warn(value.at, "app has no effect in a grant with via: write a second grant for it".into());
     }
     refuse_postures(&mut fields)?;
     fields.finish()?;
@@ -151,7 +168,13 @@ fn sources(
 }
 
 /// What `dst` may contain.
-fn destination(reader: &mut PolicyReader, names: &DefinedNames, word: &str, at: u32) -> Result<Alias, ReadError> {
+fn destination(
+    reader: &mut PolicyReader,
+    names: &DefinedNames,
+    word: &str,
+    at: u32,
+    section: Section,
+) -> Result<Alias, ReadError> {
     let alias = reader.alias(names, word, at).map_err(|AliasError { message, hint }| {
         let message = format!("dst={word:?}: {message}");
         ReadError { hint, ..ReadError::new(at, message) }
@@ -159,8 +182,14 @@ fn destination(reader: &mut PolicyReader, names: &DefinedNames, word: &str, at: 
     match &alias {
         Alias::AnyAddress => return Err(ReadError::new(at, "cannot use autogroup:danger-all as a dst")),
         Alias::Nets(nets) if nets.nets.iter().any(|net| net.prefix_len() == 0) => {
-            let message = format!("dst {word:?}: to allow all IP addresses, use \"*\" or \"autogroup:internet\"");
-            return Err(ReadError::new(at, message));
+            // Headscale refuses only the prefix itself, and only in grants.
+            let is_allowed = section == Section::Acls || names.hosts.contains_key(word.trim());
+            if !is_allowed || reader.edition < PolicyEdition::Third {
+                let message = format!("dst {word:?}: to allow all IP addresses, use \"*\" or \"autogroup:internet\"");
+                return Err(ReadError::new(at, message));
+            }
+            let includes = "includes all nodes and subnets; for exit nodes alone write autogroup:internet";
+            reader.warn(at, format!("dst {word:?} {includes}"));
         }
         _ => {}
     }
@@ -176,17 +205,16 @@ fn target(
     protocol: Option<u8>,
 ) -> Result<Target, ReadError> {
     let (host, ports) = word.trim().rsplit_once(':').unwrap_or((word, ""));
-    // `[fd7a::1]:22` is the usual notation for addresses with ports.
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let ports = ports::parse_list(ports).map_err(|message| {
+    let host = alias::without_brackets(reader.edition, host);
+    let ports = ports::parse_list(reader.edition, ports).map_err(|message| {
         ReadError::new(at, format!("dst={word:?}: {message}"))
             .hint("write ports after the last colon: \"tag:server:22,80-90\" or \"tag:server:*\"")
     })?;
-    if protocol.is_some_and(|protocol| !WITH_PORTS.contains(&protocol)) && ports != [PolicyPorts::ALL] {
+    if lacks_ports(protocol, &ports) {
         let message = format!("dst={word:?}: protocol {} has no ports", ports::protocol_name(protocol.unwrap_or(0)));
         return Err(ReadError::new(at, message).hint("write * for the ports"));
     }
-    Ok(Target { alias: destination(reader, names, host, at)?, ports })
+    Ok(Target { alias: destination(reader, names, &host, at, Section::Acls)?, ports })
 }
 
 /// `*`, `443`, `tcp:443`, `udp:53-54`, `icmp:*`.
@@ -195,11 +223,16 @@ fn traffic_of(edition: PolicyEdition, word: &str) -> Result<(Option<u8>, Vec<Pol
         Some((protocol, ports)) => (ports::parse_protocol(edition, protocol)?, ports),
         None => (None, word.trim()),
     };
-    let ports = ports::parse_list(ports)?;
-    match protocol.is_some_and(|protocol| !WITH_PORTS.contains(&protocol)) && ports != [PolicyPorts::ALL] {
+    let ports = ports::parse_list(edition, ports)?;
+    match lacks_ports(protocol, &ports) && edition < PolicyEdition::Third {
         true => Err(format!("ip={word:?}: this protocol has no ports: write * for them")),
         false => Ok((protocol, ports)),
     }
+}
+
+/// Whether ports are given for a protocol that has none.
+fn lacks_ports(protocol: Option<u8>, ports: &[PolicyPorts]) -> bool {
+    protocol.is_some_and(|protocol| !WITH_PORTS.contains(&protocol)) && ports != [PolicyPorts::ALL]
 }
 
 fn protocol(edition: PolicyEdition, value: Option<&LocatedValue>) -> Result<Option<u8>, ReadError> {
@@ -227,29 +260,37 @@ const TAILSCALE_CAPABILITIES: [&str; 9] = [
     "tailscale.com/cap/golink",
     "tailscale.com/cap/secrets",
     "tailscale.com/cap/tailsql",
-    "tailscale.com/app-connectors",
+    APP_CONNECTORS,
 ];
 
+/// Where `app` is written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AppPlace {
+    Grant,
+    NodeAttributes,
+}
+
 /// `{domain/path: [value, …]}`.
-pub(crate) fn app(fields: &mut ObjectFields) -> Result<BTreeMap<String, Vec<Value>>, ReadError> {
+pub(crate) fn app(
+    reader: &mut PolicyReader,
+    fields: &mut ObjectFields,
+    place: AppPlace,
+) -> Result<BTreeMap<String, Vec<Value>>, ReadError> {
     let mut app = BTreeMap::new();
     for (key, value) in fields.take("app")?.map_or(Ok(&[][..]), |value| entries(value, "app"))? {
         let name = key.name.as_str();
-        let (domain, path) = name.split_once('/').unwrap_or((name, ""));
-        let is_domain = domain.contains('.') && domain.bytes().all(|c| c.is_ascii_alphanumeric() || b"-.".contains(&c));
-        let is_path = !path.is_empty() && !path.bytes().any(|c| c.is_ascii_whitespace() || b"\"\\".contains(&c));
-        if !is_domain || !is_path {
-            return Err(ReadError::new(
-                key.at,
-                format!("{name:?}: capability name must have the form {{domain}}/{{path}}"),
-            ));
-        }
-        let ours = domain == "tailscale.com" || domain.ends_with(".tailscale.com");
-        if ours && !TAILSCALE_CAPABILITIES.contains(&name) {
-            return Err(ReadError::new(
-                key.at,
-                format!("{name:?}: capability name must not be in the tailscale.com domain"),
-            ));
+        if let Err(what) = check_capability(name) {
+            let is_plain = !name.is_empty() && !name.contains(|c: char| c.is_control() || c == '"' || c == '\\');
+            let headscale_accepts =
+                place == AppPlace::Grant && !name.contains("://") && !name.starts_with("tailscale.com/");
+            if reader.edition < PolicyEdition::Third || !is_plain || !headscale_accepts {
+                return Err(ReadError::new(key.at, format!("{name:?}: {what}")));
+            }
+            reader.warn(key.at, format!("{name:?} is granted, but Tailscale would refuse it: {what}"));
+        } else if name == APP_CONNECTORS {
+            reader.warn(key.at, format!("app {name:?} has no effect here: {NO_APP_CONNECTORS}"));
+        } else if place == AppPlace::NodeAttributes && !is_own_capability(name) {
+            reader.warn(key.at, format!("app {name:?} has no effect in nodeAttrs: write it in a grant"));
         }
         let values = match value.is_null() {
             true => Vec::new(),
@@ -258,6 +299,20 @@ pub(crate) fn app(fields: &mut ObjectFields) -> Result<BTreeMap<String, Vec<Valu
         app.insert(name.to_owned(), values);
     }
     Ok(app)
+}
+
+fn check_capability(name: &str) -> Result<(), &'static str> {
+    let (domain, path) = name.split_once('/').unwrap_or((name, ""));
+    let is_domain = domain.contains('.') && domain.bytes().all(|c| c.is_ascii_alphanumeric() || b"-.".contains(&c));
+    let is_path = !path.is_empty() && !path.bytes().any(|c| c.is_ascii_whitespace() || b"\"\\".contains(&c));
+    if !is_domain || !is_path {
+        return Err("capability name must have the form {domain}/{path}");
+    }
+    let is_tailscale = domain == "tailscale.com" || domain.ends_with(".tailscale.com");
+    if is_tailscale && !TAILSCALE_CAPABILITIES.contains(&name) {
+        return Err("capability name must not be in the tailscale.com domain");
+    }
+    Ok(())
 }
 
 fn refuse_postures(fields: &mut ObjectFields) -> Result<(), ReadError> {

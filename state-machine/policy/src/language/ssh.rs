@@ -8,7 +8,10 @@ use super::{
     read::PolicyReader,
     tree::LocatedValue,
 };
-use crate::{edition::PolicyEdition, error::ReadError};
+use crate::{
+    edition::PolicyEdition,
+    error::{ReadError, or_convert},
+};
 
 /// The longest period of a check: a week, as in the hosted control plane.
 const CHECK_PERIOD_MAX_NANOS: i64 = 168 * 3600 * 1_000_000_000;
@@ -19,7 +22,7 @@ pub(crate) fn rule(
     names: &DefinedNames,
     value: &LocatedValue,
 ) -> Result<SshRule, ReadError> {
-    let mut fields = ObjectFields::of(value, "an SSH rule")?;
+    let mut fields = reader.fields(value, "an SSH rule")?;
     let action = fields.text("action")?;
     let spaces_count = reader.edition < PolicyEdition::Second;
     let check = match action.map(|(word, at)| (if spaces_count { word } else { word.trim() }, at)) {
@@ -83,6 +86,7 @@ fn users(edition: PolicyEdition, fields: &mut ObjectFields) -> Result<Vec<SshUse
         let name = word.trim();
         if name.is_empty() || name == "*" {
             let hint = "write autogroup:nonroot for every user but root";
+            let hint = if name == "*" { or_convert(edition, hint) } else { hint.to_owned() };
             return Err(ReadError::new(at, format!("user {word:?} is not valid")).hint(hint));
         }
         // Without a domain it is an ordinary name.
@@ -134,7 +138,10 @@ fn end(
 ) -> Result<Alias, ReadError> {
     match reader.alias(names, word, at) {
         Ok(alias) if fits(&alias) => Ok(alias),
-        Ok(_) => Err(ReadError::new(at, format!("invalid {field} {word:?}")).hint(hint)),
+        Ok(alias) => {
+            let hint = if alias == Alias::Wildcard { or_convert(reader.edition, hint) } else { hint.to_owned() };
+            Err(ReadError::new(at, format!("invalid {field} {word:?}")).hint(hint))
+        }
         Err(error) => {
             let message = format!("invalid {field} {word:?}: {before}{}", error.message);
             Err(ReadError { hint: error.hint, ..ReadError::new(at, message) })
@@ -166,6 +173,10 @@ fn whose_nodes(edition: PolicyEdition, sources: &[Alias], targets: &[Alias], at:
                     target.to_string()
                 );
                 let hint = "write \"dst\": [\"autogroup:self\"] to let people log in on their own machines; give shared machines a tag";
+                let hint = match edition >= PolicyEdition::Third && *target == Alias::Member {
+                    true => format!("Headscale allows this, hsraft does not: {hint}"),
+                    false => hint.to_owned(),
+                };
                 return Err(ReadError::new(at, message).hint(hint));
             }
             _ => {}

@@ -147,7 +147,8 @@ impl<'a> Naive<'a> {
     /// Whether a rule covers a part of a route.
     fn leads(&self, rule: &Rule, route: &IpNet) -> bool {
         rule.dst.iter().any(|(word, _)| match (self.literal(word), *word) {
-            (Some(net), _) => !is_exit(route) && touches(&net, route),
+            (Some(net), _) if is_exit(route) => is_exit(&net),
+            (Some(net), _) => touches(&net, route),
             (None, "*") => true,
             (None, "autogroup:internet") => is_exit(route),
             _ => false,

@@ -122,7 +122,13 @@ impl TestRng {
         if own {
             return self.people();
         }
-        (0..=self.roll(3)).map(|_| self.source()).collect()
+        let mut sources: Vec<String> = (0..=self.roll(3)).map(|_| self.source()).collect();
+        // `*` lists the subnet routes. The reference would merge a rule that repeats one of them with a rule that does
+        // not; the compiler keeps both, which allows the same.
+        if sources.iter().any(|word| word == "*") {
+            sources.retain(|word| word != "office" && !ROUTES.contains(&word.as_str()));
+        }
+        sources
     }
 
     fn acl(&mut self) -> Value {
@@ -135,6 +141,9 @@ impl TestRng {
             }
             (true, 1) => dst = vec!["autogroup:self".into()],
             (true, _) => dst.push("autogroup:self".into()),
+        }
+        if self.roll(10) == 0 {
+            dst.push(self.one(&["0.0.0.0/0", "::/0"]).into());
         }
         let proto = self.one(&["", "", "tcp", "udp", "icmp"]);
         let ports = if proto == "icmp" { &["*"][..] } else { &["*", "22", "80,443", "1000-2000"] };
@@ -203,7 +212,8 @@ impl TestRng {
         }
         let entry = |rng: &mut TestRng| {
             let target = rng.some(&["*", "tag:web", "autogroup:member", "group:b", "u1@", "box", "10.1.0.0/16"], 2);
-            json!({"target": target, "attr": rng.some(&["drive:share", "randomize-client-port", "custom:x"], 2)})
+            let attributes = ["drive:share", "custom:x", "nextdns:aa11", "nextdns:bb22", "nextdns:no-device-info"];
+            json!({"target": target, "attr": rng.some(&attributes, 2)})
         };
         if self.roll(2) == 0 {
             policy["nodeAttrs"] = (0..self.roll(3)).map(|_| entry(self)).collect();
