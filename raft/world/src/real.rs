@@ -4,7 +4,7 @@
 use std::{
     fs,
     io::{self, Write},
-    net::SocketAddr,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs},
     os::unix::{
         ffi::OsStrExt,
         fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt},
@@ -35,6 +35,11 @@ pub fn net(silent_peer: KeepAlivePolicy) -> Arc<dyn Net> {
 /// Random numbers from the operating system.
 pub fn entropy() -> Entropy {
     Entropy::new(|bytes| getrandom::fill(bytes).expect("the operating system gives random bytes"))
+}
+
+/// The addresses of a host, for what is read before there is a runtime. Blocks the calling thread.
+pub fn addresses_of(host: &str) -> Vec<IpAddr> {
+    (host, 0).to_socket_addrs().into_iter().flatten().map(|address| address.ip()).collect()
 }
 
 struct RealClock;
@@ -147,7 +152,7 @@ impl Net for RealNet {
         socket.send_to(bytes, path).map(drop)
     }
 
-    fn resolve<'a>(&'a self, host: &'a str) -> BoxFuture<'a, io::Result<Vec<std::net::IpAddr>>> {
+    fn resolve<'a>(&'a self, host: &'a str) -> BoxFuture<'a, io::Result<Vec<IpAddr>>> {
         Box::pin(async move {
             let host = host.trim_start_matches('[').trim_end_matches(']');
             let found = tokio::net::lookup_host((host, 0)).await?;
@@ -163,9 +168,7 @@ impl Net for RealNet {
 
     fn udp<'a>(&'a self, addr: SocketAddr) -> BoxFuture<'a, io::Result<Box<dyn DatagramSocket>>> {
         Box::pin(async move {
-            let (socket, addr) = open(addr, socket2::Type::DGRAM, socket2::Protocol::UDP)?;
-            socket.set_nonblocking(true)?;
-            socket.bind(&addr.into())?;
+            let (socket, addr) = bind(addr, socket2::Type::DGRAM)?;
             let socket = tokio::net::UdpSocket::from_std(socket.into())?;
             let socket = RealDatagrams { socket, both: addr.is_ipv6() };
             #[cfg(target_os = "linux")]
@@ -178,33 +181,43 @@ impl Net for RealNet {
 }
 
 fn listen(addr: SocketAddr, silent_peer: KeepAlivePolicy) -> io::Result<Box<dyn Listener>> {
-    let (socket, addr) = open(addr, socket2::Type::STREAM, socket2::Protocol::TCP)?;
-    // A restarted member must be able to bind its port while old connections are in TIME_WAIT.
-    socket.set_reuse_address(true)?;
-    socket.set_nonblocking(true)?;
-    socket.bind(&addr.into()).map_err(|error| explain_port(error, addr.port()))?;
+    let (socket, _) = bind(addr, socket2::Type::STREAM).map_err(|error| explain_port(error, addr.port()))?;
     socket.listen(4096)?;
     let listener = tokio::net::TcpListener::from_std(socket.into())?;
     Ok(Box::new(RealListener { listener, silent_peer }))
 }
 
-/// A socket for an address. `[::]` takes callers of both families, and means `0.0.0.0` on a machine without IPv6.
-fn open(
-    addr: SocketAddr,
-    kind: socket2::Type,
-    protocol: socket2::Protocol,
-) -> io::Result<(socket2::Socket, SocketAddr)> {
-    let everywhere = addr.is_ipv6() && addr.ip().is_unspecified();
-    let socket = socket2::Socket::new(socket2::Domain::for_address(addr), kind, Some(protocol));
-    if everywhere {
-        let both = socket.and_then(|socket| socket.set_only_v6(false).map(|()| socket));
-        if let Ok(socket) = both {
-            return Ok((socket, addr));
-        }
-        let addr = SocketAddr::from((std::net::Ipv4Addr::UNSPECIFIED, addr.port()));
-        return Ok((socket2::Socket::new(socket2::Domain::IPV4, kind, Some(protocol))?, addr));
+/// A bound socket, and its address. As in Go, `0.0.0.0` and `[::]` both take callers of both families, and of IPv4 on a
+/// machine without IPv6.
+fn bind(addr: SocketAddr, kind: socket2::Type) -> io::Result<(socket2::Socket, SocketAddr)> {
+    if !addr.ip().is_unspecified() {
+        return bind_exactly(addr, kind);
     }
-    Ok((socket?, addr))
+    let failure = match bind_exactly((Ipv6Addr::UNSPECIFIED, addr.port()).into(), kind) {
+        Ok(bound) => return Ok(bound),
+        Err(error) => error,
+    };
+    let is_taken = failure.kind() == io::ErrorKind::AddrInUse;
+    if is_taken && addr.is_ipv6() {
+        return Err(failure);
+    }
+    let bound = bind_exactly((Ipv4Addr::UNSPECIFIED, addr.port()).into(), kind)?;
+    if is_taken {
+        tracing::warn!(port = addr.port(), "another socket has this port for IPv6; listening on IPv4 only");
+    }
+    Ok(bound)
+}
+
+fn bind_exactly(addr: SocketAddr, kind: socket2::Type) -> io::Result<(socket2::Socket, SocketAddr)> {
+    let socket = socket2::Socket::new(socket2::Domain::for_address(addr), kind, None)?;
+    if addr.ip() == Ipv6Addr::UNSPECIFIED {
+        socket.set_only_v6(false)?;
+    }
+    // A restarted member must be able to bind its port while old connections are in TIME_WAIT.
+    socket.set_reuse_address(kind == socket2::Type::STREAM)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&addr.into())?;
+    Ok((socket, addr))
 }
 
 /// IPv4 callers of a dual-stack socket have mapped addresses.
@@ -250,7 +263,7 @@ impl Listener for RealUnixListener {
 }
 
 /// The address of callers without one.
-const UNSPECIFIED_ADDR: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::UNSPECIFIED), 0);
+const UNSPECIFIED_ADDR: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
 struct RealDatagrams {
     socket: tokio::net::UdpSocket,
@@ -268,7 +281,7 @@ impl DatagramSocket for RealDatagrams {
 
     fn send_to<'a>(&'a self, bytes: &'a [u8], to: SocketAddr) -> BoxFuture<'a, io::Result<usize>> {
         let to = match to.ip() {
-            std::net::IpAddr::V4(v4) if self.both => SocketAddr::from((v4.to_ipv6_mapped(), to.port())),
+            IpAddr::V4(v4) if self.both => SocketAddr::from((v4.to_ipv6_mapped(), to.port())),
             _ => to,
         };
         Box::pin(self.socket.send_to(bytes, to))
@@ -445,5 +458,28 @@ impl Disk for RealDisk {
 
     fn syncing(&self) -> SyncMode {
         SyncMode::Thread
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_ipv4_wildcard_takes_callers_of_every_family_that_the_machine_has() {
+        let net = world().net;
+        let wildcard = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        let (mut tcp, udp) = (net.listen(wildcard).await.unwrap(), net.udp(wildcard).await.unwrap());
+        for ip in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
+            let client = match net.udp((ip, 0).into()).await {
+                Err(_) if ip.is_ipv6() => continue,
+                client => client.unwrap(),
+            };
+            client.send_to(b"?", (ip, udp.local_addr().unwrap().port()).into()).await.unwrap();
+            let _stream =
+                net.connect(&SocketAddr::new(ip, tcp.local_addr().unwrap().port()).to_string()).await.unwrap();
+            assert_eq!(tcp.accept().await.unwrap().1.ip(), ip);
+            assert_eq!(udp.recv_from(&mut [0; 8]).await.unwrap().1.ip(), ip);
+        }
     }
 }
