@@ -8,7 +8,9 @@ use crate::{
     state::{OTHER_REGIONS_MAX, State},
 };
 
-use super::{check_text, feature_levels::BASE_LEVEL, invalid, secrets::check_secret, settings::check_settings};
+use super::{
+    Feature, check_text, feature_levels::BASE_LEVEL, invalid, secrets::check_secret, settings::check_settings,
+};
 
 const REGIONS_MAX: usize = 1_000;
 const NODES_PER_REGION_MAX: usize = 64;
@@ -29,7 +31,7 @@ impl State {
         }
         check_text(ObjectKind::Member, "cluster id", &cluster_id, 64)?;
         self.check_new_member(&member, None)?;
-        check_settings(&settings)?;
+        check_settings(&settings, member.feature_level)?;
         for (name, secret) in &secrets {
             check_secret(name, secret)?;
         }
@@ -125,7 +127,11 @@ impl State {
         if id == 0 || id > 65_535 {
             return Err(invalid(ObjectKind::Region, format!("id {id} is not between 1 and 65535")));
         }
-        if id > OTHER_REGIONS_MAX && id <= self.tables.cluster.last_region {
+        let is_of_member = match self.has(Feature::RegionIdsBetweenMembers) {
+            true => self.members().values().any(|member| member.region_id == id),
+            false => id > OTHER_REGIONS_MAX && id <= self.tables.cluster.last_region,
+        };
+        if is_of_member {
             return Err(invalid(ObjectKind::Region, format!("id {id} belongs to a member of the cluster")));
         }
         if region.nodes.len() > NODES_PER_REGION_MAX {

@@ -10,7 +10,7 @@ use crate::{
     state::State,
 };
 
-use super::{check_text, invalid, not_found};
+use super::{Feature, check_text, invalid, not_found};
 
 /// So that the longest node name, a dot and the domain are a valid DNS name (RFC 1035: 253 visible bytes).
 const BASE_DOMAIN_BYTES_MAX: usize = 253 - names::LABEL_BYTES_MAX - 1;
@@ -42,13 +42,13 @@ impl State {
         if **self.settings() == settings {
             return Ok(Outcome::Unchanged);
         }
-        check_settings(&settings)?;
+        check_settings(&settings, self.feature_level())?;
         self.put_settings(settings);
         Ok(Outcome::Done)
     }
 }
 
-pub(super) fn check_settings(settings: &Settings) -> Result<(), Refusal> {
+pub(super) fn check_settings(settings: &Settings, level: u32) -> Result<(), Refusal> {
     let refuse = |why: String| Err(invalid(ObjectKind::Settings, why));
     if settings.prefix_v4.is_none() && settings.prefix_v6.is_none() {
         return refuse("a tailnet needs prefixes.v4, prefixes.v6 or both".into());
@@ -72,8 +72,12 @@ pub(super) fn check_settings(settings: &Settings) -> Result<(), Refusal> {
         }
     }
     if !settings.base_domain.is_empty() {
-        names::check_domain(&settings.base_domain)
-            .map_err(|why| invalid(ObjectKind::Settings, format!("dns.base_domain: {why}")))?;
+        let takes_underscores = level >= Feature::UnderscoresInBaseDomain.level();
+        // An underscore is then allowed wherever a letter is.
+        if !(takes_underscores && names::check_domain(&settings.base_domain.replace('_', "u")).is_ok()) {
+            names::check_domain(&settings.base_domain)
+                .map_err(|why| invalid(ObjectKind::Settings, format!("dns.base_domain: {why}")))?;
+        }
         if settings.base_domain.len() > BASE_DOMAIN_BYTES_MAX {
             return refuse(format!("dns.base_domain is longer than {BASE_DOMAIN_BYTES_MAX} bytes"));
         }
@@ -92,6 +96,7 @@ pub(super) fn check_settings(settings: &Settings) -> Result<(), Refusal> {
         ("dns.nameservers.split", settings.split_dns.len()),
         ("dns.search_domains", settings.search_domains.len()),
         ("dns.extra_records", settings.extra_records.len()),
+        ("dns.extra_records (CNAME)", settings.dns_aliases.len()),
         ("dns.nameservers", settings.with_exit_node.values().map(|servers| servers.len() + 1).sum()),
     ];
     if let Some((name, length)) = lists.into_iter().find(|(_, length)| *length > LIST_MAX) {
@@ -113,6 +118,16 @@ pub(super) fn check_settings(settings: &Settings) -> Result<(), Refusal> {
     }
     for version in [&settings.latest_client, &settings.secure_client] {
         check_text(ObjectKind::Settings, "auto_update version", version, 64)?;
+    }
+    for name in settings.dns_aliases.iter().flat_map(|(name, target)| [name, target]) {
+        check_text(ObjectKind::Settings, "dns entry", name, 253)?;
+        if name.split('.').any(str::is_empty)
+            || name.contains(|c: char| !c.is_ascii_graphic() || c.is_ascii_uppercase())
+        {
+            return refuse(format!(
+                "dns.extra_records {name:?}: an alias has names in lower case, without empty labels"
+            ));
+        }
     }
     for record in &settings.extra_records {
         let fits = match record.kind.as_str() {

@@ -225,6 +225,7 @@ impl AuditFields for Settings {
             .extra_records
             .iter()
             .map(|record| format!("{} {} {}", record.name, record.kind, record.value))
+            .chain(self.dns_aliases.iter().map(|(name, target)| format!("{name} CNAME {target}")))
             .collect();
         let split = self.split_dns.iter().map(|(suffix, servers)| format!("{suffix}: {}", servers.join(" ")));
         let beside = self.with_exit_node.iter().flat_map(|(suffix, servers)| {
