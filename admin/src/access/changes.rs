@@ -333,6 +333,7 @@ impl Check<'_> {
             split_dns,
             search_domains,
             extra_records,
+            dns_aliases,
             with_exit_node,
             ..
         } = seen.clone();
@@ -343,6 +344,7 @@ impl Check<'_> {
             split_dns,
             search_domains,
             extra_records,
+            dns_aliases,
             with_exit_node,
             ..settings.clone()
         };

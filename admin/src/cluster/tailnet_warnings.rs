@@ -20,5 +20,13 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
             api::terminal::clean_line(&region.code)
         )
     });
-    duplicated.chain(regions).collect()
+    duplicated.chain(regions).chain(no_relay(state)).collect()
+}
+
+fn no_relay(state: &State) -> Option<String> {
+    let has_relay = state.active_members().any(|member| member.relay.is_some())
+        || state.derp_regions().values().flat_map(|region| &region.nodes).any(|node| !node.stun_only);
+    let text = "the DERP map has no relay, so tailscale up does not finish on clients; set derp.server.enabled: true \
+                with an https server_url, or name a DERP map in derp.urls or derp.paths";
+    (!has_relay).then(|| text.to_owned())
 }

@@ -1,6 +1,6 @@
 //! `/api/v1/cluster/dns/records`: extra records that MagicDNS answers (`dns.extra_records`).
 
-use std::net::IpAddr;
+use std::{collections::BTreeMap, net::IpAddr};
 
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
@@ -35,6 +35,10 @@ impl ExtraRecord {
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ExtraRecords {
     records: Vec<ExtraRecord>,
+    /// The `CNAME` entries of the configuration: each name, and the node or record that it stands for.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(default)]
+    aliases: BTreeMap<String, String>,
 }
 
 /// Records to remove and to add, in that order. Others stay, so concurrent changes do not overwrite each other.
@@ -58,13 +62,17 @@ pub(crate) async fn edit(
 ) -> Result<Reply<ExtraRecords>, ApiError> {
     let edit = |settings: &mut Settings| {
         let records = &mut settings.extra_records;
-        // Names from a configuration file are stored as written, so these are not validated.
+        // Older versions stored names from a configuration file as written, so these are not validated.
         for old in &request.remove {
             let address = old.address()?;
             records.retain(|record| !is_same(record, &old.name, address));
         }
         for new in &request.add {
             let (name, value) = (domain(&new.name)?, new.address()?);
+            if settings.dns_aliases.contains_key(&name) {
+                let why = format!("{name} is an alias; remove its CNAME entry from the configuration first");
+                return Err(ApiError::invalid(why));
+            }
             if !records.iter().any(|record| is_same(record, &name, value)) {
                 records.push(DnsRecord { name, kind: if value.is_ipv4() { "A" } else { "AAAA" }.into(), value });
             }
@@ -80,5 +88,8 @@ fn is_same(record: &DnsRecord, name: &str, address: IpAddr) -> bool {
 
 fn reply(settings: &Settings) -> Reply<ExtraRecords> {
     let view = |record: &DnsRecord| ExtraRecord { name: record.name.clone(), value: record.value.to_string() };
-    Reply(ExtraRecords { records: settings.extra_records.iter().map(view).collect() })
+    Reply(ExtraRecords {
+        records: settings.extra_records.iter().map(view).collect(),
+        aliases: settings.dns_aliases.clone(),
+    })
 }
