@@ -16,6 +16,8 @@ metrics_listen_addr: 127.0.0.1:9090
 grpc_listen_addr: 127.0.0.1:50443
 # Serves gRPC without TLS.
 # grpc_allow_insecure: true
+# Reverse proxies whose X-Forwarded-For names the client: addresses or prefixes.
+# trusted_proxies: [127.0.0.1, "::1"]
 
 prefixes:
   # IPv4 addresses of nodes; within 100.64.0.0/10. With only one prefix set there is none of the other family.
@@ -44,8 +46,9 @@ derp:
     # ipv4: 203.0.113.1
     # IPv6 address of the relay in the DERP map; none: no IPv6.
     # ipv6: 2001:db8::1
-  # DERP maps that the leader fetches. Later maps win; a map that cannot be fetched changes nothing. A region with
-  # nomeasurenohome: true is no node's home; homeparams.regionscore prefers regions (0.5) or avoids them (2).
+  # DERP maps that the leader fetches, following redirects. Later maps win; a map that cannot be fetched changes
+  # nothing. A region with nomeasurenohome: true is no node's home; homeparams.regionscore prefers regions (0.5)
+  # or avoids them (2).
   urls: []
   # Files with DERP maps, in Headscale's or Tailscale's form; they win over derp.urls. (Restart when derp.urls is
   # set.)
@@ -79,7 +82,8 @@ log:
 policy:
   # database: policy.path is not read.
   mode: file
-  # The first policy of a cluster. Afterwards: hsraft policy set, or SIGHUP to apply the file.
+  # The first policy of a cluster; an empty file is no policy. Afterwards: hsraft policy set, or SIGHUP to apply
+  # the file.
   path: ""
 
 dns:
@@ -97,7 +101,8 @@ dns:
     split: {corp.example.com: [10.0.0.53]}
   # Search domains beside dns.base_domain. (shared)
   search_domains: []
-  # Further A and AAAA records for clients. (shared)
+  # Further records for clients: A, AAAA, and CNAME to a node or to another record. A name without a dot is also
+  # served below dns.base_domain. (shared)
   extra_records: [{name: printer.tailnet.example.net, type: A, value: 100.64.0.9}]
 
 # Admin socket for the command line on this machine.

@@ -6,7 +6,8 @@ use api::problem::{Problem, exit};
 use cli::{Cli, JoinArgs};
 use node::{
     Server,
-    config::{LogOptions, ReadValues},
+    config::{self, LogOptions, ReadValues, verdict},
+    journal,
     observe::{self, LogFilter},
     options::{AddressSource, BackupStore, JoinTokenSecret, MemberStart, Options},
     reload::ReloadReport,
@@ -21,7 +22,7 @@ use tokio::{
 };
 
 use crate::{
-    RAFT_THREADS, config_problem, error_text, fail_with, heap,
+    RAFT_THREADS, config_problem, environment, error_text, fail_with, heap,
     join_progress::{JoinProgress, print_transfer_progress},
     open_files, print_problem, read, setup,
 };
@@ -35,9 +36,13 @@ pub fn run_member(cli: Cli, join: Option<JoinArgs>, address: Option<(String, Add
         Ok(config) => config,
         Err(error) => return config_problem(&error),
     };
-    node::proxy::use_environment(&std::env::vars().collect());
-    let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| config.log.filter());
-    let log = LogState { filter: observe::start_logging(&filter, config.log.json), options: config.log.clone() };
+    let of_variable = rust_log().map(|text| config::log_filter(&text));
+    let filter = of_variable.clone().and_then(Result::ok).unwrap_or_else(|| config.log.filter());
+    let log = LogState { filter: observe::start_logging(&filter, config.log.format), options: config.log.clone() };
+    if let Some(Err(why)) = of_variable {
+        tracing::warn!("environment variable RUST_LOG: {why}; log.level is used");
+    }
+    node::proxy::use_environment(&environment());
     config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
 
     node::failpoints::watch(&config.options.data_dir);
@@ -45,6 +50,13 @@ pub fn run_member(cli: Cli, join: Option<JoinArgs>, address: Option<(String, Add
         Ok(threads) => threads,
         Err(error) => return fail_with(&codes::START_FATAL, error),
     };
+    // `join` has made its own checks, with the folder and the name of its command line.
+    if join.is_none() {
+        match threads.main.block_on(verdict::judge(&config, &world::real::world())) {
+            Ok(warnings) => warnings.iter().for_each(|warning| tracing::warn!("{warning}")),
+            Err(problem) => return print_problem(problem),
+        }
+    }
     let backup_bucket = match config.backup.as_ref().map(bucket::open).transpose() {
         Ok(place) => place.map(BackupStore),
         Err(error) => return fail_with(&codes::BACKUP_PLACE, error),
@@ -53,17 +65,12 @@ pub fn run_member(cli: Cli, join: Option<JoinArgs>, address: Option<(String, Add
         Some((peer_advertise, address_source)) => Options { peer_advertise, address_source, ..config.options },
         None => config.options,
     };
-    if join.is_none() {
-        if let Some(why) = config.not_for_founding {
-            return print_problem(Problem::of(why.code, why.to_string()).exiting(exit::USAGE));
-        }
-        if !raft::has_identity(&*world::real::world().disk, &given.data_dir) {
-            tracing::warn!(
-                "there is no member in {} yet: a new cluster is created; to join an existing one, stop this and run \
-                 hsraft join",
-                given.data_dir.display()
-            );
-        }
+    if join.is_none() && !raft::has_identity(&*world::real::world().disk, &given.data_dir) {
+        tracing::warn!(
+            "there is no member in {} yet: a new cluster is created; to join an existing one, stop this and run hsraft \
+             join",
+            given.data_dir.display()
+        );
     }
     let begun = match &join {
         None => given,
@@ -175,7 +182,7 @@ async fn run(options: Options, shared: String, join: Option<&JoinArgs>, mut relo
         return exit::OK;
     }
     let code = &codes::START_CATCHING_UP;
-    eprintln!("hsraft: {}; {}: {} [{code}]", code.what, code.why, code.next);
+    journal::write_line(tracing::Level::ERROR, &format!("hsraft: {}; {}: {} [{code}]", code.what, code.why, code.next));
     EXIT_CATCHING_UP
 }
 
@@ -307,6 +314,10 @@ impl Drop for AbortOnDrop {
     }
 }
 
+fn rust_log() -> Option<String> {
+    std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty())
+}
+
 /// The log filter in use.
 struct LogState {
     filter: LogFilter,
@@ -318,7 +329,7 @@ impl LogState {
         if new.level == self.options.level {
             return;
         }
-        if std::env::var_os("RUST_LOG").is_some() {
+        if rust_log().is_some_and(|text| config::log_filter(&text).is_ok()) {
             report.refused.push("log.level (RUST_LOG is set and wins)".to_owned());
             return;
         }

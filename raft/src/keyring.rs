@@ -217,6 +217,14 @@ impl KeyLocation {
     }
 }
 
+/// Whether a new member could use the file that is configured for its sealing key. One that this user may not read passes.
+pub fn check_sealing_key(disk: &dyn Disk, folder: &Path, elsewhere: Option<&Path>) -> Result<(), StartError> {
+    match KeyLocation::new(folder, elsewhere).given(disk) {
+        Err(StartError::Disk { source, .. }) if source.kind() == std::io::ErrorKind::PermissionDenied => Ok(()),
+        given => given.map(drop),
+    }
+}
+
 fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Zeroizing<Vec<u8>>>, StartError> {
     Ok(disk.read(path).map_err(|error| StartError::disk(path, error))?.map(Zeroizing::new))
 }

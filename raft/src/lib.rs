@@ -95,6 +95,7 @@ pub use join::{
     address::{AddressCheck, check_address, find_own_address},
     client::fetch_shared_config,
 };
+pub use keyring::check_sealing_key;
 pub use log::LogEntryInfo;
 pub use metrics::Metrics;
 pub use options::{JOIN_WITHIN, Options, PEER_PORT, StartMode, Timing};

@@ -2,9 +2,10 @@
 //!
 //! The library's time grows with the square of the depth of brackets, and it checks its own limit only afterwards.
 
-use std::{cell::Cell, fmt};
+use std::{cell::Cell, fmt, marker::PhantomData};
 
 use serde::de::{self, DeserializeOwned, DeserializeSeed, VariantAccess};
+use serde_yaml_ng::Value;
 
 /// The longest real files are lists of DNS records, at about 100 bytes a record.
 const BYTES_MAX: usize = 8 << 20;
@@ -67,8 +68,48 @@ impl fmt::Display for YamlError {
 impl std::error::Error for YamlError {}
 
 /// Parses YAML, or JSON, in time and memory that are proportional to its length.
-#[expect(clippy::disallowed_methods, reason = "the limits are checked here")]
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
+    parse_with(text, PhantomData)
+}
+
+/// A configuration file as Go reads it: its first document, with `<<` merged.
+pub fn parse_file(text: &str) -> Result<Value, YamlError> {
+    let mut value: Value = parse(first_document(text).0)?;
+    // What is merged may have a `<<` of its own.
+    for _ in 0..DEPTH_MAX {
+        let before = value.clone();
+        value.apply_merge().map_err(YamlError::Invalid)?;
+        if value == before {
+            break;
+        }
+    }
+    Ok(value)
+}
+
+/// The text up to the end of its first document, and the line of that end if more than comments follow.
+pub fn first_document(text: &str) -> (&str, Option<usize>) {
+    let is_marker = |line: &str| {
+        let rest = line.strip_prefix("---").or_else(|| line.strip_prefix("..."));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(is_space))
+    };
+    let is_content = |line: &str| {
+        let rest = if is_marker(line) { &line[3..] } else { line };
+        !rest.trim().is_empty() && !rest.trim_start().starts_with(['#', '%'])
+    };
+    let (mut end, mut has_begun) = (0, false);
+    for (index, line) in text.split_inclusive('\n').enumerate() {
+        if has_begun && is_marker(line) {
+            return (&text[..end], text[end..].lines().any(is_content).then_some(index + 1));
+        }
+        has_begun |= is_content(line);
+        end += line.len();
+    }
+    (text, None)
+}
+
+/// [`parse`] with a seed, which may borrow from the text.
+#[expect(clippy::disallowed_methods, reason = "the limits are checked here")]
+pub fn parse_with<'de, S: DeserializeSeed<'de>>(text: &'de str, seed: S) -> Result<S::Value, YamlError> {
     if text.len() > BYTES_MAX {
         return Err(YamlError::TooLong);
     }
@@ -82,7 +123,7 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
         None if error.to_string().starts_with("repetition limit") => YamlError::TooManyAliases,
         None => YamlError::Invalid(error),
     })?;
-    serde_yaml_ng::from_str(text).map_err(YamlError::Invalid)
+    seed.deserialize(serde_yaml_ng::Deserializer::from_str(text)).map_err(YamlError::Invalid)
 }
 
 /// Where a character stands inside brackets (libyaml, `scanner.c`).
@@ -277,8 +318,6 @@ impl<'de> de::Visitor<'de> for Measure<'_> {
 
 #[cfg(test)]
 mod tests {
-    use serde_yaml_ng::Value;
-
     use super::*;
 
     #[test]

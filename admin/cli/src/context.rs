@@ -166,7 +166,7 @@ pub fn config(named: Option<&Path>) -> Result<(Value, PathBuf), Problem> {
             Problem::of(&codes::FILE_UNREADABLE, format!("cannot read {}: {error}", file.display()))
         })?;
         if let Some(text) = text {
-            let value = api::yaml::parse(&text).map_err(|error| {
+            let value = api::yaml::parse_file(&text).map_err(|error| {
                 Problem::of(&codes::CONFIG_NOT_YAML, format!("{} is not YAML: {error}", file.display()))
             })?;
             return Ok((value, file.parent().unwrap_or(Path::new("")).to_path_buf()));
@@ -183,7 +183,7 @@ pub fn config(named: Option<&Path>) -> Result<(Value, PathBuf), Problem> {
 fn usual_places() -> Vec<PathBuf> {
     let home = env::var_os("HOME").map(|home| PathBuf::from(home).join(".headscale"));
     let folders = [Some("/etc/hsraft".into()), Some("/etc/headscale".into()), home, Some(PathBuf::from("."))];
-    let names = ["config.yaml", "config.json"];
+    let names = ["config.yaml", "config.yml", "config.json"];
     folders.into_iter().flatten().flat_map(|folder| names.map(|name| folder.join(name))).collect()
 }
 

@@ -1,25 +1,36 @@
 //! The configuration file: Headscale's keys where they mean something here, and a `cluster:` section.
 //!
-//! An unknown key causes a warning, with file, line and the nearest key that exists. Keys that contradict each other
-//! stop the start. Scalar keys can come from the environment (`HSRAFT_SERVER_URL`, or Headscale's
-//! `HEADSCALE_SERVER_URL`), which wins over the file.
+//! A text becomes a tree with lines (`tree.rs`), then keys with the environment laid over them (`sources.rs`), which the
+//! other files read through a `Document`. What Headscale starts with causes at most warnings, with file, line and key.
+//! `trial.rs` and `verdict.rs` then make the checks of a start.
 
 mod cert_dns;
 mod certificate;
-pub mod document;
+mod derp_map;
+mod document;
 pub mod from_headscale;
 pub mod keys;
+mod log;
 pub mod member_address;
 pub mod migrate;
+mod names;
 mod oidc;
 mod probes;
+mod problem;
+pub(crate) mod records;
 #[cfg(test)]
 mod reference;
 mod relay;
+mod resolvers;
 mod settings;
 pub mod shared;
+mod sources;
 mod spelling;
+mod tree;
+mod trial;
 mod values;
+mod variables;
+pub mod verdict;
 mod yaml;
 
 use std::{
@@ -29,6 +40,7 @@ use std::{
     time::Duration,
 };
 
+use ipnet::IpNet;
 use raft::Timing;
 use state_machine::{
     Settings, Timestamp,
@@ -43,11 +55,14 @@ use crate::{
     options::{MemberStart, NoisePrivateKey, Options, ServerLimits},
 };
 use certificate::{acme, cluster_certificate, tls};
-pub use document::{ConfigProblem, ReadValues};
-use document::{Document, ReadFile};
+pub use derp_map::{derp_map, read_derp_map};
+pub use document::ReadValues;
+use document::{Document, Places, ReadFile};
+pub use log::{LogOptions, log_filter};
 use member_address::{MachineContext, MemberAddress};
+pub use problem::ConfigProblem;
 use relay::{derp_maps, relay};
-pub use values::{derp_map, parse_duration};
+pub use values::parse_duration;
 
 /// Where members keep their data unless the file says otherwise.
 pub const DATA_DIR: &str = "/var/lib/hsraft";
@@ -67,7 +82,7 @@ pub struct Config {
     /// The part of the file that joining members take over: without the keys of this machine.
     pub shared: String,
     pub values: ReadValues,
-    noise_key: Option<PathBuf>,
+    places: Places,
 }
 
 /// Something that only the creation of a cluster needs is missing or wrong.
@@ -80,26 +95,6 @@ pub struct FoundingProblem {
 impl std::fmt::Display for FoundingProblem {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.problem.fmt(f)
-    }
-}
-
-/// How the server writes its log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LogOptions {
-    /// `info`, or a filter as `RUST_LOG` takes it.
-    pub level: String,
-    pub json: bool,
-}
-
-impl LogOptions {
-    /// What tracing is told: a level, or a filter as it stands in the file (`info,openraft=debug`).
-    pub fn filter(&self) -> String {
-        match self.level.to_lowercase().as_str() {
-            level @ ("debug" | "trace") => format!("{level},openraft=info,h2=info,hyper=info"),
-            // Headscale's words for what tracing calls error.
-            "fatal" | "panic" => "error".to_owned(),
-            _ => self.level.clone(),
-        }
     }
 }
 
@@ -146,18 +141,8 @@ pub fn parse(text: &str, path: &Path, env: &BTreeMap<String, String>, disk: &dyn
         // A data folder that cannot be read is reported at the start.
         resident: raft::member_dir_info(disk, data_dir).ok().flatten(),
     };
-    let mut config = from_text_at(text, &path.display().to_string(), &folder, env, &read, &around)?;
-    let data_dir = &config.options.data_dir;
-    if !raft::has_identity(disk, data_dir) || raft::is_founding_pending(disk, data_dir) {
-        let noise_key = unreadable_noise_key(&folder, &config, disk);
-        let wrong = noise_key.map(|why| (&codes::CONFIG_WRONG, why));
-        let wrong = wrong.or_else(|| Some((&codes::POLICY_REJECTED, refused_policy(config.options.policy.as_ref()?)?)));
-        config.not_for_founding = wrong.map(|(code, text)| FoundingProblem {
-            code,
-            problem: ConfigProblem { place: path.display().to_string(), line: None, text },
-        });
-    }
-    Ok(config)
+    let founds = |data_dir: &Path| !raft::has_identity(disk, data_dir) || raft::is_founding_pending(disk, data_dir);
+    read_text(text, &path.display().to_string(), &folder, env, &read, &around, &founds)
 }
 
 /// Reads a text that does not depend on the machine.
@@ -171,8 +156,8 @@ pub fn from_text(
     from_text_at(text, file, folder, env, read, &|_| MachineContext::default())
 }
 
-/// Reads a text. `file` is how problems name it, `folder` where relative paths start, `read` opens files it names, `around`
-/// knows the machine and whose a data folder is.
+/// Reads the text for a new cluster. `file` is how problems name it, `folder` where relative paths start, `read` opens
+/// files it names, `around` knows the machine and whose a data folder is.
 pub fn from_text_at(
     text: &str,
     file: &str,
@@ -181,40 +166,56 @@ pub fn from_text_at(
     read: ReadFile<'_>,
     around: &dyn Fn(&Path) -> MachineContext,
 ) -> Result<Config, ConfigError> {
-    if let Some((line, why)) = spelling::mistake(text) {
-        let problem = ConfigProblem { place: file.to_owned(), line: Some(line), text: why };
-        return Err(ConfigError::Problems { problems: vec![problem] });
-    }
-    let mut document = Document::read(text, file, env);
-    if document.is_unparsed {
-        // Every required key would be reported as missing.
-        return Err(ConfigError::Problems { problems: document.errors });
-    }
+    read_text(text, file, folder, env, read, around, &|_| true)
+}
+
+/// `founds`: whether a start with a data folder would create a cluster.
+fn read_text(
+    text: &str,
+    file: &str,
+    folder: &Path,
+    env: &BTreeMap<String, String>,
+    read: ReadFile<'_>,
+    around: &dyn Fn(&Path) -> MachineContext,
+    founds: &dyn Fn(&Path) -> bool,
+) -> Result<Config, ConfigError> {
+    // Alone, or every required key would be reported as missing.
+    let mut document =
+        Document::read(text, file, env).map_err(|error| ConfigError::Problems { problems: vec![error] })?;
     folder.clone_into(&mut document.folder);
     let d = &mut document;
     let settings = settings::read(d, read);
     let data_dir = d.path("cluster.data_dir").unwrap_or_default();
     let address = member_address::read(d, env.get("HOSTNAME").map(String::as_str), &around(&data_dir));
-    let noise_key = d.text("noise.private_key_path").map(PathBuf::from);
-    let options = member_options(d, env, read, settings, data_dir, address, noise_key.as_deref());
-    let log = LogOptions { level: d.text("log.level").unwrap_or_default(), json: is_json(d) };
-    let backup = backup_url(&mut document, env);
-    if document.errors.is_empty() {
-        let shared = shared::shared_part(text);
-        Ok(Config {
-            options,
-            log,
-            backup,
-            warnings: document.warnings,
-            misspelled: document.misspelled.into_iter().map(|(_, problem)| problem).collect(),
-            not_for_founding: None,
-            shared,
-            values: document.values,
-            noise_key,
-        })
-    } else {
-        Err(ConfigError::Problems { problems: document.errors })
+    let noise_key = noise_key(d, read);
+    let options = member_options(d, env, read, settings, data_dir, address);
+    let options = Options { noise_private: noise_key.as_ref().ok().cloned().flatten(), ..options };
+    let (log, backup) = (log::read(d), backup_url(d, env));
+    if !d.errors.is_empty() {
+        let migrated = d.has_old_keys.then(|| migrate::migrate(text).ok()).flatten().filter(|new| new.text != text);
+        let left = migrated.map(|new| match read_text(&new.text, file, folder, env, read, around, founds) {
+            Err(ConfigError::Problems { problems }) => problems.len(),
+            _ => 0,
+        });
+        if left.is_some_and(|left| left < d.errors.len()) {
+            d.errors[0].text += "; the file mixes old and new keys, which this mends: hsraft config migrate";
+        }
+        return Err(ConfigError::Problems { problems: document.errors });
     }
+    let founds = founds(&options.data_dir);
+    let not_for_founding = match trial::refusal(d, &options, founds) {
+        // The cluster has its settings and its policy, so the member starts.
+        Some(FoundingProblem { problem, .. }) if !founds => {
+            d.warnings
+                .push(ConfigProblem { text: format!("{}; the cluster keeps what it has", problem.text), ..problem });
+            None
+        }
+        refused => noise_key.err().filter(|_| founds).or(refused),
+    };
+    let Document { warnings, misspelled, values, places, .. } = document;
+    let misspelled = misspelled.into_iter().map(|(_, problem)| problem).collect();
+    let shared = shared::shared_part(text);
+    Ok(Config { options, log, backup, warnings, misspelled, not_for_founding, shared, values, places })
 }
 
 fn member_options(
@@ -224,7 +225,6 @@ fn member_options(
     settings: Settings,
     data_dir: PathBuf,
     address: MemberAddress,
-    noise_key: Option<&Path>,
 ) -> Options {
     let MemberAddress { name, peer_listen, peer_advertise, source: address_source } = address;
     let server = Url::parse(&settings.server_url).ok();
@@ -236,8 +236,11 @@ fn member_options(
         d.odd("server_url", "is https, but this member speaks plain HTTP; something in front of it must terminate TLS");
     }
     let grpc_insecure = d.flag("grpc_allow_insecure");
-    let grpc_listen = d.address("grpc_listen_addr").filter(|_| speaks_tls || grpc_insecure);
-    let client_url = d.text("cluster.client_url").unwrap_or_default().trim_end_matches('/').to_owned();
+    let grpc_listen = match speaks_tls || grpc_insecure {
+        true => d.address("grpc_listen_addr"),
+        false => None,
+    };
+    let client_url = client_url(d);
     let derp = derp_maps(d, env, read);
     let client_addresses = client_addresses(d);
     let oidc = oidc::read(d, env, read);
@@ -247,7 +250,7 @@ fn member_options(
         address_source,
         relay: relay(d, &data_dir, server.as_ref(), &client_url, client_listen, speaks_tls),
         start: MemberStart::Found,
-        noise_private: noise_key.and_then(read).and_then(|text| noise_private(&text.ok()?)),
+        noise_private: None,
         policy: policy(d, read),
         derp,
         oidc,
@@ -262,8 +265,9 @@ fn member_options(
         metrics_listen: d.address("metrics_listen_addr"),
         unix_socket: Some(d.path("unix_socket").unwrap_or_else(|| data_dir.join("hsraft.sock"))),
         unix_socket_mode: unix_socket_mode(d),
-        allowed_origins: d.list("http.cors.allowed_origins"),
-        trusted_proxies: Vec::new(),
+        allowed_origins: d.usable_items("http.cors.allowed_origins", origin),
+        trusted_proxies: d.usable_items("trusted_proxies", trusted_proxy),
+        extra_records_path: d.path(records::PATH_KEY),
         peer_listen,
         timing: d.choice("cluster.timing", [Timing::lan(), Timing::lan(), Timing::cautious(), Timing::wan()]),
         space: space(d),
@@ -288,14 +292,34 @@ fn member_options(
     }
 }
 
-/// A format that does not exist has never stopped a start.
-fn is_json(d: &mut Document) -> bool {
-    const KEY: &str = "log.format";
-    let format = d.text(KEY).unwrap_or_default().to_lowercase();
-    if !matches!(format.as_str(), "text" | "json") {
-        d.odd(KEY, &format!("{format:?} is neither text nor json; the log is written as text"));
+fn client_url(d: &mut Document) -> String {
+    const KEY: &str = "cluster.client_url";
+    let Some(text) = d.text(KEY) else { return String::new() };
+    let url = names::web_url(&text).map(|url| names::base_url(&url));
+    if url.is_none() {
+        d.odd(
+            KEY,
+            &format!("{} must start with https:// or http:// and name a host; left out", names::shown_url(&text)),
+        );
     }
-    d.noted(KEY, format == "json")
+    d.noted(KEY, url.unwrap_or_default())
+}
+
+/// As browsers send it (RFC 6454, 6.2). Origins of other schemes, such as an app's, stay as they are written.
+fn origin(text: &str) -> Result<String, String> {
+    match names::web_url(text) {
+        Some(url) => Ok(url.origin().ascii_serialization()),
+        None if text == "*" || text == "null" || text.contains("://") => Ok(text.to_owned()),
+        None => Err("is not an origin such as https://admin.example.com".to_owned()),
+    }
+}
+
+fn trusted_proxy(text: &str) -> Result<IpNet, String> {
+    match text.parse().ok().or_else(|| names::ip(text).map(IpNet::from)) {
+        Some(network) if IpNet::prefix_len(&network) > 0 => Ok(network.trunc()),
+        Some(_) => Err("would let every client claim any address".to_owned()),
+        None => Err("is neither an address nor a prefix".to_owned()),
+    }
 }
 
 /// A bucket: where from the file, credentials from the file or, better, the environment.
@@ -318,7 +342,7 @@ fn backup_url(d: &mut Document, env: &BTreeMap<String, String>) -> Option<bucket
     }
     way.allow_http |= d.flag("cluster.backup_s3.allow_http");
     url.as_ref()?;
-    if d.has("cluster.backup_dir") {
+    if !d.is_empty("cluster.backup_dir") {
         d.wrong("cluster.backup_dir", "conflicts with cluster.backup_url; backups go to one place, remove one of them");
     }
     if let Err(error) = bucket::open(&way) {
@@ -366,8 +390,8 @@ fn auto_remove_after(d: &mut Document) -> Option<Duration> {
 fn client_addresses(d: &mut Document) -> Vec<IpAddr> {
     let mut addresses = Vec::new();
     for text in d.list("cluster.client_addresses") {
-        match text.parse::<IpAddr>() {
-            Ok(address) if !address.is_unspecified() && !address.is_multicast() => addresses.push(address),
+        match names::ip(&text) {
+            Some(address) if !address.is_unspecified() && !address.is_multicast() => addresses.push(address),
             _ => {
                 let text = format!("{text:?} is not an address clients can dial; write for example [203.0.113.7]");
                 d.wrong("cluster.client_addresses", &text);
@@ -378,57 +402,66 @@ fn client_addresses(d: &mut Document) -> Vec<IpAddr> {
 }
 
 fn unix_socket_mode(d: &mut Document) -> u32 {
-    let text = d.text("unix_socket_permission").unwrap_or_default();
-    let digits = text.trim_start_matches("0o");
-    match u32::from_str_radix(digits, 8) {
-        Ok(mode) if mode <= 0o777 => mode,
-        _ => {
-            d.wrong("unix_socket_permission", &format!("{text:?} is not an octal mode such as \"0o770\""));
-            0o600
-        }
-    }
+    const KEY: &str = "unix_socket_permission";
+    let text = d.text(KEY).unwrap_or_default();
+    let mode = u32::from_str_radix(text.trim_start_matches("0o"), 8).ok().filter(|mode| *mode <= 0o777);
+    mode.unwrap_or_else(|| {
+        d.odd(KEY, &format!("{text:?} is not an octal mode such as \"0770\"; only the owner may use the socket"));
+        0o600
+    })
 }
 
-/// The configured Noise key could not be read: clients that trust it would reject a cluster created without it.
-fn unreadable_noise_key(folder: &Path, config: &Config, disk: &dyn Disk) -> Option<String> {
-    let key = folder.join(config.noise_key.as_ref()?);
-    if config.options.noise_private.is_some() {
-        return None;
-    }
-    let shown = key.display();
-    let why = match disk.read(&key) {
-        Err(error) => error.to_string(),
+/// Headscale's key file, so that a founded cluster keeps the trust of an older installation's clients. They would
+/// reject a cluster that is created without it.
+fn noise_key(d: &mut Document, read: ReadFile<'_>) -> Result<Option<NoisePrivateKey>, FoundingProblem> {
+    const KEY: &str = "noise.private_key_path";
+    let Some(path) = d.text(KEY) else { return Ok(None) };
+    let shown = d.folder.join(&path).display().to_string();
+    let why = match read(Path::new(&path)) {
         // As Headscale does: there is no server yet that clients would know.
-        Ok(None) => return None,
-        Ok(Some(_)) => format!("{shown} holds no key such as privkey:…"),
+        None => return Ok(None),
+        Some(Err(why)) => why,
+        Some(Ok(text)) => {
+            let mut key = [0; 32];
+            match text.trim().strip_prefix("privkey:").map(|digits| hex::decode_to_slice(digits, &mut key)) {
+                Some(Ok(())) => return Ok(Some(NoisePrivateKey(key))),
+                _ => format!("{shown} holds no key such as privkey:…"),
+            }
+        }
     };
-    Some(format!(
-        "noise.private_key_path: {why}; clients trust this key, so no cluster is founded without it: as root, install \
-         -m 0640 -g hsraft {shown} /etc/hsraft/noise_private.key, and name that file; or remove the line, for a cluster \
-         that no client knows yet"
-    ))
+    let text = format!(
+        "{why}; clients trust this key, so no cluster is founded without it: as root, install -m 0640 -g hsraft {shown} \
+         /etc/hsraft/noise_private.key, and name that file; or remove the line, for a cluster that no client knows yet"
+    );
+    Err(FoundingProblem { code: &codes::CONFIG_WRONG, problem: d.places.problem(KEY, &text) })
 }
 
-/// The first policy could not be used: without one every node may reach all others.
-fn refused_policy(text: &str) -> Option<String> {
-    let error = policy::Policy::parse(text).and_then(|parsed| parsed.policy.check_alone()).err()?;
-    Some(format!(
-        "policy.path: {error}; no cluster is created without its policy; try with: hsraft policy check --file FILE"
-    ))
-}
-
-/// Headscale's key file, so that a founded cluster keeps the trust of an older installation's clients.
-fn noise_private(text: &str) -> Option<NoisePrivateKey> {
-    let mut key = [0; 32];
-    hex::decode_to_slice(text.trim().strip_prefix("privkey:")?, &mut key).ok()?;
-    Some(NoisePrivateKey(key))
+/// With any other word Headscale runs without a policy. Here a file that is named stays in force.
+fn is_policy_in_database(d: &mut Document) -> bool {
+    const KEY: &str = "policy.mode";
+    let mode = d.text(KEY).unwrap_or_default().to_lowercase();
+    let is_database = matches!(mode.as_str(), "database" | "db");
+    if !matches!(mode.as_str(), "database" | "file") {
+        let read = if is_database { "database" } else { "file" };
+        d.odd(KEY, &format!("{mode:?} is neither file nor database; read as {read}"));
+    }
+    d.noted(KEY, is_database)
 }
 
 fn policy(d: &mut Document, read: ReadFile<'_>) -> Option<String> {
-    match d.choice("policy.mode", [true, false]) {
-        true => d.file("policy.path", read),
-        false => None,
+    const KEY: &str = "policy.path";
+    if is_policy_in_database(d) {
+        if !d.is_empty(KEY) {
+            d.odd(KEY, "is not read, since policy.mode is database; apply it with: hsraft policy set --file FILE");
+        }
+        return None;
     }
+    let text = d.file(KEY, read)?;
+    if text.trim().is_empty() {
+        d.odd(KEY, "the file is empty and sets no policy; in a cluster without one, every node may reach all others");
+        return None;
+    }
+    Some(text)
 }
 
 #[cfg(test)]

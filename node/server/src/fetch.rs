@@ -1,4 +1,4 @@
-//! One HTTP request through the world's network: bounded, with a deadline, without redirects.
+//! One HTTP request through the world's network: bounded, with a deadline. Only [`download`] follows redirects.
 
 use std::{
     path::{Path, PathBuf},
@@ -24,6 +24,9 @@ const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A server that asks for a longer pause is asked again after this one.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// As many as Go follows (`net/http`, `defaultCheckRedirect`).
+const REDIRECTS_MAX: usize = 10;
 
 /// Where systems keep their CA bundle.
 const CA_BUNDLES: [&str; 4] = [
@@ -52,6 +55,10 @@ pub enum FetchError {
     Status(StatusCode),
     #[error("the server redirects to {0}; write that URL instead")]
     Redirect(String),
+    #[error("the server redirects more than {REDIRECTS_MAX} times; write the final URL")]
+    TooManyRedirects,
+    #[error("the server redirects to a URL that is not https; write that URL if you trust it")]
+    UnsafeRedirect,
     #[error("the file is longer than {0} bytes")]
     TooLong(usize),
     #[error("the response is incomplete: {0}")]
@@ -63,6 +70,11 @@ pub enum FetchError {
     #[error("the server answers {status} and asks to wait {} s{detail}", wait.as_secs())]
     Throttled { status: StatusCode, wait: Duration, detail: String },
 }
+
+/// An extension of a request whose status alone decides: the body of a 2xx reply is not read, and that of another
+/// reply is left out if it is too long or incomplete.
+#[derive(Clone, Copy)]
+pub struct StatusIsEnough;
 
 /// How long the server asked to wait, if that is among the causes of an error; otherwise zero.
 pub fn requested_wait(error: &(dyn std::error::Error + 'static)) -> Duration {
@@ -91,7 +103,10 @@ pub async fn call_api(
     world: &World,
 ) -> Result<Response<Bytes>, FetchError> {
     let has_body = request.method() != http::Method::HEAD;
-    let answer = exchange(request, bytes_max, authorities, world).await?;
+    api_answer(exchange(request, bytes_max, authorities, world).await?, has_body, world)
+}
+
+fn api_answer(answer: Response<Bytes>, has_body: bool, world: &World) -> Result<Response<Bytes>, FetchError> {
     let (status, first) = (answer.status(), answer.body().trim_ascii_start().first().copied());
     if status.is_redirection() {
         let to = answer.headers().get(header::LOCATION).and_then(|to| to.to_str().ok());
@@ -121,8 +136,50 @@ pub async fn get(
     authorities: Option<&Path>,
     world: &World,
 ) -> Result<Response<Bytes>, FetchError> {
+    document(exchange(get_request(url)?, bytes_max, authorities, world).await?, world)
+}
+
+/// [`get`] that follows redirects.
+pub async fn download(
+    url: &Url,
+    bytes_max: usize,
+    authorities: Option<&Path>,
+    world: &World,
+) -> Result<Response<Bytes>, FetchError> {
+    let mut url = url.clone();
+    for _ in 0..=REDIRECTS_MAX {
+        let answer = exchange(get_request(&url)?, bytes_max, authorities, world).await?;
+        let location = answer.headers().get(header::LOCATION).and_then(|to| to.to_str().ok());
+        match location.filter(|_| matches!(answer.status().as_u16(), 301..=303 | 307 | 308)) {
+            Some(location) => url = redirected(&url, location)?,
+            None => return document(answer, world),
+        }
+    }
+    Err(FetchError::TooManyRedirects)
+}
+
+/// Credentials stay with the server that they were written for.
+fn redirected(from: &Url, location: &str) -> Result<Url, FetchError> {
+    let mut to = from.join(location).map_err(|_| FetchError::NoHost)?;
+    if to.scheme() != "https" && to.scheme() != from.scheme() {
+        return Err(FetchError::UnsafeRedirect);
+    }
+    let is_upgrade = to.host() == from.host() && to.port().is_none() && from.port().is_none();
+    if (to.origin() == from.origin() || is_upgrade) && to.username().is_empty() {
+        to.set_username(from.username())
+            .and_then(|()| to.set_password(from.password()))
+            .map_err(|()| FetchError::NoHost)?;
+    }
+    Ok(to)
+}
+
+fn get_request(url: &Url) -> Result<Request<Bytes>, FetchError> {
     let request = Request::get(url.as_str()).header(header::ACCEPT, "application/json").body(Bytes::new());
-    let answer = call_api(request.map_err(|_| FetchError::NoHost)?, bytes_max, authorities, world).await?;
+    request.map_err(|_| FetchError::NoHost)
+}
+
+fn document(answer: Response<Bytes>, world: &World) -> Result<Response<Bytes>, FetchError> {
+    let answer = api_answer(answer, true, world)?;
     match answer.status() {
         StatusCode::OK => Ok(answer),
         status => Err(FetchError::Status(status)),
@@ -173,7 +230,7 @@ async fn exchange_slowly(
     // A proxy for plain HTTP is told the whole URL.
     let asked = proxy.filter(|_| url.scheme() != "https");
     let target = match (asked, url.query()) {
-        (Some(_), _) => url[..url::Position::AfterQuery].to_owned(),
+        (Some(_), _) => format!("http://{}", &url[url::Position::BeforeHost..url::Position::AfterQuery]),
         (None, Some(query)) => format!("{}?{query}", url.path()),
         (None, None) => url.path().to_owned(),
     };
@@ -185,6 +242,10 @@ async fn exchange_slowly(
     head.uri = target.parse().map_err(|_| FetchError::NoHost)?;
     head.headers.insert(header::HOST, HeaderValue::from_str(&authority).map_err(|_| FetchError::NoHost)?);
     head.headers.insert(header::USER_AGENT, HeaderValue::from_static(concat!("hsraft/", env!("CARGO_PKG_VERSION"))));
+    if let Some(value) = proxy::authorization(&url).and_then(|value| HeaderValue::from_str(&value).ok()) {
+        head.headers.entry(header::AUTHORIZATION).or_insert(value);
+    }
+    let is_status_enough = head.extensions.get::<StatusIsEnough>().is_some();
     if let Some(value) = asked.and_then(proxy::authorization).and_then(|value| HeaderValue::from_str(&value).ok()) {
         head.headers.insert(header::PROXY_AUTHORIZATION, value);
     }
@@ -193,8 +254,12 @@ async fn exchange_slowly(
     let exchange = async {
         let answer = requests.send_request(request).await.map_err(FetchError::Http)?;
         let (head, body) = answer.into_parts();
+        if is_status_enough && head.status.is_success() {
+            return Ok(Response::from_parts(head, Bytes::new()));
+        }
         match Limited::new(body, bytes_max).collect().await {
             Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
+            Err(_) if is_status_enough => Ok(Response::from_parts(head, Bytes::new())),
             Err(error) if error.is::<LengthLimitError>() => Err(FetchError::TooLong(bytes_max)),
             Err(error) => Err(FetchError::Truncated(error.to_string())),
         }
@@ -265,6 +330,20 @@ mod tests {
         assert!(heads[0].starts_with("GET http://hs.example.com/a?b=c HTTP/1.1\r\n"), "{heads:?}");
         assert!(heads[1].starts_with("CONNECT hs.example.com:443 HTTP/1.1\r\n"), "{heads:?}");
         assert!(heads.iter().all(|head| head.to_lowercase().contains("proxy-authorization: basic ")), "{heads:?}");
+    }
+
+    #[test]
+    fn a_redirect_takes_credentials_to_no_other_server_and_keeps_tls() {
+        for (from, location, to) in [
+            ("https://a:b@x.example/1", "/2", Some("https://a:b@x.example/2")),
+            ("http://a:b@x.example/1", "https://x.example/2", Some("https://a:b@x.example/2")),
+            ("https://a:b@x.example/1?key=c", "//y.example/2", Some("https://y.example/2")),
+            ("https://a:b@x.example/1", "https://x.example:8443/2", Some("https://x.example:8443/2")),
+            ("https://x.example/1", "http://x.example/2", None),
+            ("http://x.example/1", "file:///2", None),
+        ] {
+            assert_eq!(redirected(&from.parse().unwrap(), location).ok().as_ref().map(Url::as_str), to, "{location}");
+        }
     }
 
     #[test]

@@ -22,19 +22,24 @@ pub fn random_text(entropy: &Entropy, length: usize) -> String {
     (0..length).map(|_| char::from(LETTERS[entropy.below(LETTERS.len() as u64) as usize])).collect()
 }
 
-/// The private key in a file (`privkey:<64 hex digits>`); made when there is no file.
+/// The private key in a file (`privkey:<64 hex digits>`); none when there is no file.
+pub fn read_private_key(path: &Path, disk: &dyn Disk) -> io::Result<Option<Zeroizing<[u8; 32]>>> {
+    let Some(bytes) = disk.read(path)?.map(Zeroizing::new) else { return Ok(None) };
+    let mut key = Zeroizing::new([0; 32]);
+    let digits = std::str::from_utf8(&bytes).ok().and_then(|text| text.trim().strip_prefix("privkey:"));
+    match digits.map(|digits| hex::decode_to_slice(digits, &mut *key)) {
+        Some(Ok(())) => Ok(Some(key)),
+        _ => Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("{} does not hold privkey:<64 hex digits>; remove it to create a new key", path.display()),
+        )),
+    }
+}
+
+/// The same; made when there is no file.
 pub fn private_key_file(path: &Path, disk: &dyn Disk, entropy: &Entropy) -> io::Result<Zeroizing<[u8; 32]>> {
-    if let Some(bytes) = disk.read(path)? {
-        let bytes = Zeroizing::new(bytes);
-        let mut key = Zeroizing::new([0; 32]);
-        let digits = std::str::from_utf8(&bytes).ok().and_then(|text| text.trim().strip_prefix("privkey:"));
-        return match digits.map(|digits| hex::decode_to_slice(digits, &mut *key)) {
-            Some(Ok(())) => Ok(key),
-            _ => Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("{} does not hold privkey:<64 hex digits>; remove it to create a new key", path.display()),
-            )),
-        };
+    if let Some(key) = read_private_key(path, disk)? {
+        return Ok(key);
     }
     let key = Zeroizing::new(entropy.bytes());
     if let Some(folder) = path.parent() {

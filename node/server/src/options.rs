@@ -28,6 +28,8 @@ pub struct Options {
     pub noise_private: Option<NoisePrivateKey>,
     /// The first policy of a new cluster.
     pub policy: Option<String>,
+    /// The file that the extra records of the settings come from; it is watched.
+    pub extra_records_path: Option<PathBuf>,
     /// DERP regions that are not ours.
     pub derp: DerpMapOptions,
 
@@ -444,6 +446,7 @@ impl Options {
             },
             noise_private: None,
             policy: None,
+            extra_records_path: None,
             derp: DerpMapOptions::default(),
             client_listen: anywhere,
             client_tls: None,

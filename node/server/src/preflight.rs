@@ -2,7 +2,7 @@
 //!
 //! Only new members are refused. A member that has data is started whatever its disk does at that moment.
 
-use std::{io, time::Duration};
+use std::{io, path::Path, time::Duration};
 
 use raft::{
     StartError,
@@ -53,9 +53,12 @@ fn judge_disk(sync: Option<Duration>, options: &Options) -> Result<(), StartErro
 }
 
 /// Below its limit a member refuses writes, and with them the first entries of its cluster.
-fn free_space(options: &Options, world: &World) -> Result<(), StartError> {
+pub(crate) fn free_space(options: &Options, world: &World) -> Result<(), StartError> {
     let (folder, needed) = (&options.data_dir, options.space.low_bytes);
-    let Some(free) = world.disk.free_bytes(folder).ok().flatten().filter(|free| *free < needed) else { return Ok(()) };
+    // The folder may not exist yet.
+    let mut folders = folder.ancestors().chain([Path::new(".")]);
+    let free = folders.find_map(|above| world.disk.free_bytes(above).ok()).flatten();
+    let Some(free) = free.filter(|free| *free < needed) else { return Ok(()) };
     let why = format!(
         "{} MiB are free, and a new member needs more than {} (cluster.disk_low_mib); free some space or enlarge the \
          volume, then run the same command again",

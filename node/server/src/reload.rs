@@ -55,6 +55,7 @@ impl Server {
         let (cluster, by) = (self.cluster(), &self.options.name);
         let propose = async |command| cluster.propose(by, command).await.map(|applied| applied.answer);
 
+        let turn = self.settings_file.take_turn().await;
         let state = cluster.confirm().await.unwrap_or_else(|_| cluster.latest());
         // What older members could not hold waits, and holds up nothing else.
         let level = state.feature_level();
@@ -90,6 +91,8 @@ impl Server {
         if !self.settings_file.settle(by).await {
             report.refused.push("storing what the file says (no quorum; reload again)".to_owned());
         }
+        self.records_file.send_replace(new.extra_records_path.clone());
+        drop(turn);
         if let Some(text) = &new.policy {
             self.policy_file.send_replace(Some(text.as_str().into()));
         }

@@ -3,7 +3,7 @@
 mod error;
 mod startup;
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use prometheus::Registry;
 use raft::{Cluster, StartMode};
@@ -54,6 +54,8 @@ pub struct Server {
     /// What the policy file said when it was last read.
     pub(crate) policy_file: watch::Sender<Option<Arc<str>>>,
     pub(crate) settings_file: tasks::SettingsFile,
+    /// Which file of extra records is watched.
+    pub(crate) records_file: watch::Sender<Option<PathBuf>>,
     /// As it was started.
     pub(crate) options: Options,
     pub(crate) world: World,
@@ -90,6 +92,7 @@ impl Server {
         let noise_private = noise_key(&cluster).await?;
         cluster.metrics().register(&registry)?;
         warn_about_settings_drift(&cluster, &tasks::shared_settings(&options));
+        warn_about_derp_drift(&cluster, &options);
 
         let (tasks, closing) = (TaskTracker::new(), ShutdownSignals::default());
         let parts = ServerParts { options, world, cluster, metrics, registry, tasks, closing };
@@ -126,6 +129,15 @@ impl Server {
             // So that a start that has ended has applied an edited rule. Without a quorum the task goes on by itself.
             drop(tokio::time::timeout(SETTINGS_TIMEOUT, stored).await);
         }
+        let (records_file, path) = watch::channel(options.extra_records_path.clone());
+        let watcher = tasks::extra_records::RecordsWatcher {
+            cluster: cluster.clone(),
+            disk: world.disk.clone(),
+            settings_file: settings_file.clone(),
+            path,
+            by: options.name.clone(),
+        };
+        tasks.spawn(closing.stop.clone().run_until_cancelled_owned(watcher.run()));
         tracing::info!(
             member = %cluster.me(),
             name = options.name,
@@ -137,6 +149,7 @@ impl Server {
         let options = Options { noise_private: None, start: MemberStart::Continue, ..options };
         Ok(Server {
             settings_file,
+            records_file,
             cluster,
             control,
             relay,
@@ -390,5 +403,16 @@ fn warn_about_settings_drift(cluster: &Cluster, file: &Settings) {
                 "the configuration file differs from the cluster's settings; send SIGHUP to apply edits of the file"
             );
         }
+    }
+}
+
+/// A restart applies `derp.paths` only beside `derp.urls`, or while the cluster has no regions.
+fn warn_about_derp_drift(cluster: &Cluster, options: &Options) {
+    let state = cluster.latest();
+    if options.derp.urls.is_empty()
+        && !state.derp_regions().is_empty()
+        && !tasks::has_regions(&state, &tasks::regions_for(&state, &options.derp.fixed_regions()))
+    {
+        tracing::warn!("the regions of derp.paths differ from the cluster's; send SIGHUP to apply them");
     }
 }

@@ -12,6 +12,7 @@ mod derp_map;
 pub mod draining;
 pub mod duplicated_nodes;
 mod elapse;
+pub mod extra_records;
 mod member_loss;
 mod policy_drift;
 mod relay_address;

@@ -175,11 +175,9 @@ fn with_port(text: &str) -> Option<String> {
 }
 
 fn undotted(name: &str) -> String {
-    name.trim_matches('.').to_ascii_lowercase()
+    super::names::domain(name).unwrap_or_else(|| name.trim_matches('.').to_owned())
 }
 
 fn is_name(name: &str) -> bool {
-    let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-    let is_label = |label: &str| !label.is_empty() && label.len() <= 63 && label.bytes().all(fits);
-    name.len() <= 253 && name.split('.').all(is_label)
+    super::names::domain(name).is_some()
 }

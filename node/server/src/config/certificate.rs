@@ -8,9 +8,8 @@ use std::{
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as URL_SAFE_NO_PAD};
 use state_machine::{AcmeChallengeKind, CertificateRequest};
-use url::Url;
 
-use super::document::Document;
+use super::{document::Document, names};
 use crate::{
     acme::MANUAL_CERTIFICATE,
     options::{AcmeOptions, ExternalAccount, TlsFiles},
@@ -26,7 +25,7 @@ pub fn tls(d: &mut Document, cert: &str, key: &str) -> Option<TlsFiles> {
             None
         }
         (None, Some(_)) => {
-            d.wrong(key, &format!("requires {cert}"));
+            d.odd(key, &format!("has no effect without {cert}"));
             None
         }
     }
@@ -39,43 +38,26 @@ pub fn acme(
     client_listen: SocketAddr,
     has_files: bool,
 ) -> Option<AcmeOptions> {
+    const PLAIN: &str = "tls_letsencrypt_listen";
     let host = "tls_letsencrypt_hostname";
     let kind = "tls_letsencrypt_challenge_type";
     let challenge = d.choice(kind, [AcmeChallengeKind::Http01, AcmeChallengeKind::TlsAlpn01]);
     let directory = d.text("acme_url").unwrap_or_default();
-    if !Url::parse(&directory).is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.host_str().is_some()) {
-        d.wrong(
-            "acme_url",
-            &format!("{directory:?} is not the URL of an ACME directory; leave it out for Let's Encrypt"),
-        );
-    }
     let email = d.text("acme_email").unwrap_or_default();
-    let plain = d.text("tls_letsencrypt_listen").filter(|text| text != "none");
-    let name = d.text(host)?.to_lowercase();
+    let has_plain = d.text(PLAIN).is_some_and(|text| !text.eq_ignore_ascii_case("none"));
+    let written = d.text(host)?;
+    let name = names::domain(&written).unwrap_or_default();
+    if names::web_url(&directory).is_none() {
+        let shown = names::shown_url(&directory);
+        d.wrong("acme_url", &format!("{shown} is not the URL of an ACME directory; leave it out for Let's Encrypt"));
+    }
     if has_files {
         d.wrong(host, "conflicts with tls_cert_path and tls_key_path; keep one of them");
     }
-    let is_name =
-        name.contains('.') && name.split('.').all(|label| !label.is_empty()) && name.parse::<IpAddr>().is_err();
-    if !is_name || name.contains(['*', ':', '/', ' ']) {
-        d.wrong(host, &format!("{name:?} is not a name in DNS, such as hs.example.com"));
+    if !name.contains('.') || name.parse::<IpAddr>().is_ok() {
+        d.wrong(host, &format!("{written:?} is not a name in DNS, such as hs.example.com"));
     }
-    let plain_listen = match challenge {
-        AcmeChallengeKind::Http01 => plain.and_then(|text| {
-            // Headscale's spelling of port 80.
-            let text = text.replace(":http", ":80");
-            let full = if text.starts_with(':') { format!("[::]{text}") } else { text.clone() };
-            let parsed: Option<SocketAddr> = full.parse().ok();
-            if parsed.is_none() {
-                d.wrong(
-                    "tls_letsencrypt_listen",
-                    &format!("{text:?} is not an address with a port; write for example :80"),
-                );
-            }
-            parsed
-        }),
-        AcmeChallengeKind::TlsAlpn01 => None,
-    };
+    let plain_listen = if has_plain && challenge == AcmeChallengeKind::Http01 { d.address(PLAIN) } else { None };
     if challenge == AcmeChallengeKind::TlsAlpn01 && client_listen.port() != 443 {
         d.odd(
             kind,
@@ -124,8 +106,12 @@ fn external_account(d: &mut Document) -> Option<ExternalAccount> {
 /// A certificate that people give to the cluster, for all members at once.
 pub fn cluster_certificate(d: &mut Document) -> Option<AcmeOptions> {
     const KEY: &str = "cluster.certificate_name";
-    let name = d.text(KEY)?.to_lowercase();
-    if let Some(other) = ["tls_cert_path", "tls_letsencrypt_hostname"].into_iter().find(|other| d.has(other)) {
+    let written = d.text(KEY)?;
+    let name = names::host(&written).unwrap_or_else(|| written.to_lowercase());
+    if !name.is_ascii() {
+        d.wrong(KEY, &format!("{written:?} is not a name in DNS, such as hs.example.com"));
+    }
+    if let Some(other) = ["tls_cert_path", "tls_letsencrypt_hostname"].into_iter().find(|other| !d.is_empty(other)) {
         d.wrong(KEY, &format!("conflicts with {other}; keep one of them"));
     }
     let request =

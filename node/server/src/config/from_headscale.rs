@@ -12,10 +12,11 @@ use serde_yaml_ng::{Mapping, Value};
 use world::Disk;
 
 use super::{
-    keys::{self, KEYS, Kind, KnownKey, RETIRED, Retired},
+    keys::{self, KnownKey, Retired},
     member_address::MachineContext,
-    migrate, values,
-    yaml::{at, put, take, text_at},
+    migrate, settings,
+    variables::{self, Variable},
+    yaml::{self, at, put, take, text_at},
 };
 use crate::machine::LocalHost;
 
@@ -109,7 +110,15 @@ pub fn plan(text: &str, file: &Path, env: &BTreeMap<String, String>, disk: &dyn 
     let around = |_: &Path| MachineContext { machine: Some(LocalHost::look(disk)), resident: None };
     let place = format!("{FOLDER}/config.yaml");
     let config = super::from_text_at(&plan.config, &place, Path::new(FOLDER), &BTreeMap::new(), &read, &around);
-    let warnings = config.map_err(|error| error.to_string())?.warnings;
+    let super::Config { warnings, not_for_founding, .. } = config.map_err(|error| error.to_string())?;
+    // Every node would lose its address.
+    let is_renumbering = |text: &str| text.starts_with("prefixes.") && text.contains(settings::OUTSIDE);
+    if let Some(warning) = warnings.iter().find(|warning| is_renumbering(&warning.text)) {
+        return Err(format!("{}; nodes would not keep their addresses", warning.text));
+    }
+    if let Some(why) = not_for_founding {
+        return Err(why.problem.text);
+    }
     plan.changes.extend(warnings.into_iter().map(|warning| warning.text));
     Ok(plan)
 }
@@ -120,13 +129,11 @@ fn translated(
     env: &BTreeMap<String, String>,
     read: Read<'_>,
 ) -> Result<MigrationPlan, String> {
-    // Written anew, every section stands on lines of its own, which is what migrating wants.
-    let value: Value = api::yaml::parse(text).map_err(|error| format!("not valid YAML: {error}"))?;
-    let migrated = migrate::migrate(&write(&value)?)?;
-    let mut source: Value = api::yaml::parse(&migrated.text).map_err(|error| error.to_string())?;
-    overlay(&mut source, env);
+    let mut plan = MigrationPlan { folder: folder.to_owned(), ..MigrationPlan::default() };
+    let mut source = yaml::read_nested(text)?;
+    overlay(&mut source, env, &mut plan.left_out);
+    migrate::migrate_value(&mut source, &mut plan.changes);
 
-    let mut plan = MigrationPlan { folder: folder.to_owned(), changes: migrated.changes, ..MigrationPlan::default() };
     let noise_key = text_at(&source, "noise.private_key_path").ok_or(
         "noise.private_key_path is not set: clients know their server by that key; is this Headscale's own file?",
     )?;
@@ -141,6 +148,10 @@ fn translated(
     inline_files(&mut config, read, &mut plan)?;
     if let Some(socket) = text_at(&config, "unix_socket") {
         plan.changes.push(format!("the command line's socket is {SOCKET}, no longer {socket}"));
+    }
+    // The file loses its section `database`, by which the style is chosen otherwise.
+    if text_at(&config, "log.format").is_some_and(|format| format.eq_ignore_ascii_case("json")) {
+        put(&mut config, "log.json_style", "headscale".into());
     }
     put(&mut config, "unix_socket", SOCKET.into());
     put(&mut config, "cluster.data_dir", DATA.into());
@@ -166,12 +177,15 @@ fn write(value: &Value) -> Result<String, String> {
 }
 
 /// Variables win over the file, as they do at Headscale.
-fn overlay(source: &mut Value, env: &BTreeMap<String, String>) {
-    let read = KEYS.iter().filter(|key| key.kind != Kind::Section).map(|key| key.path);
-    let ignored = RETIRED.iter().filter(|(_, retired)| matches!(retired, Retired::Ignored(_))).map(|(key, _)| *key);
-    for key in read.chain(ignored).chain(DATABASE.iter().copied()) {
-        if let Some(text) = env.get(&format!("HEADSCALE_{}", key.to_uppercase().replace('.', "_"))) {
-            put(source, key, text.as_str().into());
+fn overlay(source: &mut Value, env: &BTreeMap<String, String>, left_out: &mut Vec<String>) {
+    for (name, variable) in variables::read(env) {
+        let Some(rest) = name.strip_prefix(variables::HEADSCALE) else { continue };
+        match (DATABASE.iter().find(|key| variables::name_of(key) == rest), variable) {
+            (Some(key), _) => put(source, key, env[name].as_str().into()),
+            (None, Variable::Key { path, text }) if !text.is_empty() && !keys::is_section(path) => {
+                put(source, path, text.into());
+            }
+            (None, _) => left_out.push(format!("{name}: this variable has no effect here")),
         }
     }
 }
@@ -182,14 +196,8 @@ fn keep(from: &Value, above: &str, to: &mut Value, left_out: &mut Vec<String>) {
     for (key, value) in mapping {
         let Some(name) = key.as_str().map(str::to_lowercase) else { continue };
         let path = if above.is_empty() { name } else { format!("{above}.{name}") };
-        let is_empty = match value {
-            Value::Null => true,
-            Value::String(text) => text.is_empty(),
-            Value::Sequence(items) => items.is_empty(),
-            _ => false,
-        };
         match keys::find(&path) {
-            _ if is_empty => {}
+            _ if yaml::is_empty(value) => {}
             // These two come along in another way.
             Some(_) if path == "noise.private_key_path" || path == "database" => {}
             Some(KnownKey::Read(_)) => put(to, &path, value.clone()),
@@ -239,20 +247,22 @@ fn inline_files(config: &mut Value, read: Read<'_>, plan: &mut MigrationPlan) ->
     }
 
     // Headscale's default.
-    let is_file = text_at(config, "policy.mode").is_none_or(|mode| mode == "file");
+    let is_file = text_at(config, "policy.mode").is_none_or(|mode| mode.eq_ignore_ascii_case("file"));
     plan.policy = match is_file {
-        true => PolicySource::File(named(config, "policy.path")?.map(|(path, text)| {
-            plan.changes
-                .push(format!("the policy of {path} is stored in the cluster; change it with: hsraft policy set"));
-            text
-        })),
+        true => PolicySource::File(named(config, "policy.path")?.filter(|(_, text)| !text.trim().is_empty()).map(
+            |(path, text)| {
+                plan.changes
+                    .push(format!("the policy of {path} is stored in the cluster; change it with: hsraft policy set"));
+                text
+            },
+        )),
         false => PolicySource::Database,
     };
     take(config, "policy.path");
     put(config, "policy.mode", "database".into());
 
     if let Some((path, text)) = named(config, "dns.extra_records_path")? {
-        let records: Value = serde_json::from_str(&text).map_err(|error| format!("{path} is not JSON: {error}"))?;
+        let records: Value = api::yaml::parse(&text).map_err(|error| format!("{path} is not JSON: {error}"))?;
         take(config, "dns.extra_records_path");
         put(config, "dns.extra_records", records);
         plan.changes.push(format!(
@@ -266,7 +276,7 @@ fn inline_files(config: &mut Value, read: Read<'_>, plan: &mut MigrationPlan) ->
     // Clients ask a relay for its key each time.
     take(config, "derp.server.private_key_path");
 
-    let maps = at(config, "derp.paths").and_then(values::string_list).unwrap_or_default();
+    let maps = at(config, "derp.paths").map(yaml::texts).unwrap_or_default();
     for (nth, path) in maps.iter().enumerate() {
         let text = read(Path::new(path)).map_err(|why| format!("derp.paths: {why}"))?;
         plan.files.push(NamedFile { to: Path::new(FOLDER).join(format!("derp-{}.yaml", nth + 1)), text });
@@ -345,7 +355,7 @@ tuning: {batcher_workers: 4}
 
     fn read(text: &str) -> super::super::Config {
         let file = |path: &Path| match path.extension().and_then(|end| end.to_str()) {
-            Some("yaml") => Some(Ok("regions: {}".to_owned())),
+            Some("yaml") => Some(Ok("regions: {1: null}".to_owned())),
             _ => Some(Ok(format!("privkey:{}", "07".repeat(32)))),
         };
         super::super::from_text(text, "c", Path::new("/etc/hsraft"), &BTreeMap::new(), &file).unwrap()
@@ -393,9 +403,16 @@ tuning: {batcher_workers: 4}
             ("HEADSCALE_SERVER_URL", "https://other.example.com"),
             ("HEADSCALE_DATABASE_SQLITE_PATH", "/srv/db"),
             ("HEADSCALE_NOISE_PRIVATE_KEY_PATH", "/srv/noise.key"),
+            ("HEADSCALE_EPHEMERAL_NODE_INACTIVITY_TIMEOUT", "2h"),
+            ("HEADSCALE_DNS_NAMESERVERS_SPLIT", r#"{"corp.example": ["10.0.0.1"]}"#),
         ];
         let plan = planned(HEADSCALE, &env).unwrap();
-        assert_eq!(read(&plan.config).options.settings.server_url, "https://other.example.com");
+        let settings = read(&plan.config).options.settings;
+        assert_eq!(
+            (settings.server_url.as_str(), settings.ephemeral_inactivity_secs),
+            ("https://other.example.com", 7_200)
+        );
+        assert_eq!(settings.split_dns["corp.example"], ["10.0.0.1"]);
         assert_eq!(text_at(&plan.source, "database.sqlite.path").as_deref(), Some("/srv/db"));
         assert_eq!(plan.noise_key, Path::new("/srv/noise.key"));
     }

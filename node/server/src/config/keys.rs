@@ -122,6 +122,8 @@ pub const KEYS: &[Key] = &[
         "gRPC port for Headscale's command line. Opened only with a client certificate or grpc_allow_insecure.").sample("127.0.0.1:50443"),
     declare("grpc_allow_insecure", Flag, "false",
         "Serves gRPC without TLS.").commented("true"),
+    declare("trusted_proxies", List, "[]",
+        "Reverse proxies whose X-Forwarded-For names the client: addresses or prefixes.").commented("[127.0.0.1, \"::1\"]"),
     declare("noise.private_key_path", Path, "",
         "Headscale's Noise key, read when a cluster is created, so that clients of that server accept the new one.").changes(OnlyWhenCreated),
     declare("prefixes.v4", Prefix, "100.64.0.0/10",
@@ -149,7 +151,7 @@ pub const KEYS: &[Key] = &[
     declare("derp.server.ipv6", Text, "(by DNS)",
         "IPv6 address of the relay in the DERP map; none: no IPv6.").machine().commented("2001:db8::1"),
     declare("derp.urls", List, "[]",
-        "DERP maps that the leader fetches. Later maps win; a map that cannot be fetched changes nothing. A region with nomeasurenohome: true is no node's home; homeparams.regionscore prefers regions (0.5) or avoids them (2).").sample("[]"),
+        "DERP maps that the leader fetches, following redirects. Later maps win; a map that cannot be fetched changes nothing. A region with nomeasurenohome: true is no node's home; homeparams.regionscore prefers regions (0.5) or avoids them (2).").sample("[]"),
     declare("derp.paths", List, "[]",
         "Files with DERP maps, in Headscale's or Tailscale's form; they win over derp.urls. (Restart when derp.urls is set.)").changes(Reload).sample("[]"),
     declare("derp.auto_update_enabled", Flag, "true",
@@ -190,10 +192,12 @@ pub const KEYS: &[Key] = &[
         "error, warn, info, debug, trace, or a filter such as node::control=debug,info. RUST_LOG wins.").changes(Reload).sample("info"),
     declare("log.format", Choice(&["text", "json"]), "text",
         "Format of log lines.").sample("text"),
+    declare("log.json_style", Choice(&["hsraft", "headscale"]), "(headscale in a file with database, else hsraft)",
+        "Names in the JSON log. headscale: levels in lower case, with time and message."),
     declare("policy.mode", Choice(&["file", "database"]), "file",
         "database: policy.path is not read.").sample("file"),
     declare("policy.path", File, "",
-        "The first policy of a cluster. Afterwards: hsraft policy set, or SIGHUP to apply the file.").changes(RestartWhenAddedOrRemoved).sample("\"\""),
+        "The first policy of a cluster; an empty file is no policy. Afterwards: hsraft policy set, or SIGHUP to apply the file.").changes(RestartWhenAddedOrRemoved).sample("\"\""),
     declare("dns.magic_dns", Flag, "true",
         "Names for nodes, such as laptop.tailnet.example.net.").cluster().sample("true"),
     declare("dns.base_domain", Text, "(required with dns.magic_dns)",
@@ -207,9 +211,9 @@ pub const KEYS: &[Key] = &[
     declare("dns.search_domains", List, "[]",
         "Search domains beside dns.base_domain.").cluster().sample("[]"),
     declare("dns.extra_records", List, "[]",
-        "Further A and AAAA records for clients.").cluster().sample("[{name: printer.tailnet.example.net, type: A, value: 100.64.0.9}]"),
+        "Further records for clients: A, AAAA, and CNAME to a node or to another record. A name without a dot is also served below dns.base_domain.").cluster().sample("[{name: printer.tailnet.example.net, type: A, value: 100.64.0.9}]"),
     declare("dns.extra_records_path", File, "",
-        "The same as a JSON file; instead of dns.extra_records.").cluster(),
+        "The same as a JSON file, instead of dns.extra_records. Edits apply within seconds, without a reload.").cluster(),
     declare("unix_socket", Path, "(hsraft.sock in cluster.data_dir)",
         "Admin socket for the command line on this machine.").sample("/run/hsraft/hsraft.sock"),
     declare("unix_socket_permission", Mode, "0o600",
@@ -373,69 +377,103 @@ pub enum Retired {
     Ignored(&'static str),
     /// The same, with everything below it.
     IgnoredTree(&'static str),
-    /// The new key. `refused`: a start with the old one fails.
-    Renamed { to: &'static str, refused: bool },
-    /// The reason. `refused`: as above.
-    Removed { why: &'static str, refused: bool },
+    /// The new key, which gets its value.
+    Renamed(&'static str),
+    /// The same, and how the meaning differs.
+    Widened(&'static str, &'static str),
+    /// A list whose items are `prefixes.v4` and `prefixes.v6`.
+    Prefixes,
+    /// The reason.
+    Removed(&'static str),
 }
 
-use Retired::{Ignored, IgnoredTree, Removed, Renamed};
+use Retired::{Ignored, IgnoredTree, Prefixes, Removed, Renamed, Widened};
 
 #[rustfmt::skip]
 pub const RETIRED: &[(&str, Retired)] = &[
-    ("trusted_proxies", Ignored("client addresses are used for limits only")),
-    ("derp.server.region_id", Ignored("each member gets a region id when it joins")),
+    ("derp.server.region_id", Ignored("each member gets a region id when it joins, and replaces no region of a DERP map")),
+    ("derp.server.stun.enabled", Ignored("STUN is served when derp.server.stun_listen_addr is set")),
+    ("oidc.enabled", Ignored("sign-in is offered when oidc.issuer is set")),
     ("disable_check_updates", Ignored("the server never checks for updates")),
     ("database", IgnoredTree("state lives in the replicated log; import a Headscale database with `hsraft import`")),
     ("tls_letsencrypt_cache_dir", Ignored("certificates and the ACME account are stored in the cluster, sealed")),
     ("cli", IgnoredTree("read by the command line, not by the server")),
     ("tuning", IgnoredTree("map updates are batched automatically")),
     ("preauth_keys", IgnoredTree("deleted keys are not kept")),
-    ("acl_policy_path", Renamed { to: "policy.path", refused: true }),
-    ("ephemeral_node_inactivity_timeout", Renamed { to: "node.ephemeral.inactivity_timeout", refused: true }),
-    ("oidc.expiry", Renamed { to: "node.expiry", refused: true }),
-    ("allocation", Renamed { to: "prefixes.allocation", refused: false }),
-    ("log_level", Renamed { to: "log.level", refused: false }),
-    ("dns_config.magic_dns", Renamed { to: "dns.magic_dns", refused: true }),
-    ("dns_config.base_domain", Renamed { to: "dns.base_domain", refused: true }),
-    ("dns_config.override_local_dns", Renamed { to: "dns.override_local_dns", refused: true }),
-    ("dns_config.nameservers", Renamed { to: "dns.nameservers.global", refused: true }),
-    ("dns_config.restricted_nameservers", Renamed { to: "dns.nameservers.split", refused: true }),
-    ("dns_config.domains", Renamed { to: "dns.search_domains", refused: true }),
-    ("dns_config.extra_records", Renamed { to: "dns.extra_records", refused: true }),
-    ("dns.nameservers.restricted", Renamed { to: "dns.nameservers.split", refused: false }),
-    ("db_type", Renamed { to: "database.type", refused: false }),
-    ("db_path", Renamed { to: "database.sqlite.path", refused: false }),
-    ("db_host", Renamed { to: "database.postgres.host", refused: false }),
-    ("db_port", Renamed { to: "database.postgres.port", refused: false }),
-    ("db_name", Renamed { to: "database.postgres.name", refused: false }),
-    ("db_user", Renamed { to: "database.postgres.user", refused: false }),
-    (secrets::OLD_POSTGRES_PASSWORD, Renamed { to: secrets::POSTGRES_PASSWORD, refused: false }),
-    ("db_ssl", Renamed { to: "database.postgres.ssl", refused: false }),
-    ("private_key_path", Removed { why: "the protocol it was for was removed; only noise.private_key_path is used", refused: false }),
-    ("node_update_check_interval", Removed { why: "map updates are sent at once", refused: false }),
-    ("dns.use_username_in_magic_dns", Removed { why: "names never contain the user", refused: true }),
-    ("dns_config.use_username_in_magic_dns", Removed { why: "names never contain the user", refused: true }),
-    ("oidc.domain_map", Removed { why: "users are not derived from mail domains", refused: false }),
-    ("oidc.strip_email_domain", Removed { why: "a user is named as the provider names them (preferred_username)", refused: true }),
-    ("oidc.map_legacy_users", Removed { why: "users are known by the provider's own id, never by name", refused: true }),
-    ("ip_prefixes", Renamed { to: "prefixes.v4 and prefixes.v6", refused: true }), // migrate.rs converts the list
+    ("acl_policy_path", Renamed("policy.path")),
+    ("ephemeral_node_inactivity_timeout", Renamed("node.ephemeral.inactivity_timeout")),
+    ("oidc.expiry", Widened("node.expiry", "which also applies to nodes that did not sign in with the provider")),
+    ("allocation", Renamed("prefixes.allocation")),
+    ("log_level", Renamed("log.level")),
+    ("dns_config.magic_dns", Renamed("dns.magic_dns")),
+    ("dns_config.base_domain", Renamed("dns.base_domain")),
+    ("dns_config.override_local_dns", Renamed("dns.override_local_dns")),
+    ("dns_config.nameservers", Renamed("dns.nameservers.global")),
+    ("dns_config.restricted_nameservers", Renamed("dns.nameservers.split")),
+    ("dns_config.domains", Renamed("dns.search_domains")),
+    ("dns_config.extra_records", Renamed("dns.extra_records")),
+    ("dns.nameservers.restricted", Renamed("dns.nameservers.split")),
+    ("db_type", Renamed("database.type")),
+    ("db_path", Renamed("database.sqlite.path")),
+    ("db_host", Renamed("database.postgres.host")),
+    ("db_port", Renamed("database.postgres.port")),
+    ("db_name", Renamed("database.postgres.name")),
+    ("db_user", Renamed("database.postgres.user")),
+    (secrets::OLD_POSTGRES_PASSWORD, Renamed(secrets::POSTGRES_PASSWORD)),
+    ("db_ssl", Renamed("database.postgres.ssl")),
+    ("private_key_path", Removed("the protocol it was for was removed; only noise.private_key_path is used")),
+    ("node_update_check_interval", Removed("map updates are sent at once")),
+    ("dns.use_username_in_magic_dns", Removed("names never contain the user")),
+    ("dns_config.use_username_in_magic_dns", Removed("names never contain the user")),
+    ("oidc.domain_map", Removed("users are not derived from mail domains")),
+    ("oidc.strip_email_domain", Removed("a user is named as the provider names them (preferred_username)")),
+    ("oidc.map_legacy_users", Removed("users are known by the provider's own id, never by name")),
+    ("ip_prefixes", Prefixes),
 ];
 
 impl Retired {
-    /// Whether a start fails.
-    pub fn is_refused(self) -> bool {
-        matches!(self, Renamed { refused: true, .. } | Removed { refused: true, .. })
+    /// Today's name.
+    pub fn new_key(self) -> Option<&'static str> {
+        match self {
+            Renamed(to) | Widened(to, _) => Some(to),
+            Prefixes => Some("prefixes.v4"),
+            Ignored(_) | IgnoredTree(_) | Removed(_) => None,
+        }
+    }
+
+    /// The same where that key is read.
+    pub fn successor(self) -> Option<&'static str> {
+        self.new_key().filter(|to| matches!(find(to), Some(KnownKey::Read(_))))
+    }
+
+    /// Whether `hsraft config migrate` takes it out of a file.
+    pub fn is_migrated(self) -> bool {
+        !matches!(self, Ignored(_) | IgnoredTree(_))
     }
 
     /// Why, or what to write instead.
     pub fn advice(self) -> String {
         match self {
-            Ignored(why) | IgnoredTree(why) | Removed { why, refused: false } => why.to_owned(),
-            Renamed { to, .. } => format!("write {to}"),
-            Removed { why, refused: true } => format!("remove it; {why}"),
+            Ignored(why) | IgnoredTree(why) | Removed(why) => why.to_owned(),
+            Renamed(to) => format!("write {to}"),
+            Widened(to, difference) => format!("write {to}, {difference}"),
+            Prefixes => "write prefixes.v4 and prefixes.v6".to_owned(),
         }
     }
+}
+
+/// Other keys than its successor with which an old key is not read. Headscale starts with such a file, and ignores it.
+pub fn rivals(old: &str) -> &'static [&'static str] {
+    match old.split('.').next() {
+        Some("ip_prefixes") => &["prefixes.v6"],
+        Some("dns_config") => &["dns.base_domain", "dns.magic_dns"],
+        _ => &[],
+    }
+}
+
+/// The key of an item of `ip_prefixes`.
+pub fn prefix_key(prefix: &str) -> &'static str {
+    if prefix.contains(':') { "prefixes.v6" } else { "prefixes.v4" }
 }
 
 /// What is known of a path.
@@ -461,20 +499,27 @@ pub fn key(path: &str) -> &'static Key {
     KEYS.iter().find(|key| key.path == path).unwrap_or_else(|| unreachable!("{path} is not declared"))
 }
 
-fn paths() -> impl Iterator<Item = &'static str> {
+/// All keys, also those that are not read.
+pub fn paths() -> impl Iterator<Item = &'static str> {
     KEYS.iter().map(|key| key.path).chain(RETIRED.iter().map(|(path, _)| *path))
 }
 
 /// Whether some known key lies below `path`.
 pub fn is_section(path: &str) -> bool {
-    paths().any(|key| key.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
+    first_below(path).is_some()
+}
+
+pub fn first_below(path: &str) -> Option<&'static str> {
+    paths().find(|key| key.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
 }
 
 /// The known key that looks most like `path`, if any does.
 pub fn nearest(path: &str) -> Option<&'static str> {
     let leaf = path.rsplit('.').next().unwrap_or(path);
-    paths()
-        .filter(|key| !matches!(find(key), Some(KnownKey::Retired(Renamed { .. } | Removed { .. }))))
+    let ignored = RETIRED.iter().filter(|(_, retired)| !retired.is_migrated()).map(|(key, _)| *key);
+    KEYS.iter()
+        .map(|key| key.path)
+        .chain(ignored)
         .map(|key| {
             let same_leaf = key.rsplit('.').next() == Some(leaf) && leaf.len() > 3;
             (if same_leaf { 1 } else { distance(path, key) }, key)
@@ -484,11 +529,11 @@ pub fn nearest(path: &str) -> Option<&'static str> {
         .map(|(_, key)| key)
 }
 
-/// How many letters to insert, drop or change.
-fn distance(a: &str, b: &str) -> usize {
+/// How many letters to insert, drop or change. No key has a hundred.
+pub fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
+    for (i, x) in a.chars().take(100).enumerate() {
         let mut diagonal = row[0];
         row[0] = i + 1;
         for (j, y) in b.iter().enumerate() {

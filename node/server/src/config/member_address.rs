@@ -34,7 +34,11 @@ const LEGACY_PEER_LISTEN: &str = "127.0.0.1:50444";
 pub fn read(d: &mut Document, host_name: Option<&str>, around: &MachineContext) -> MemberAddress {
     let configured_listen = d.address("cluster.peer_listen_addr");
     let configured_address = advertised_address(d);
-    let peer_listen = configured_listen.unwrap_or_else(|| default_peer_listen(configured_address.as_deref(), around));
+    let mut peer_listen =
+        configured_listen.unwrap_or_else(|| default_peer_listen(configured_address.as_deref(), around));
+    if configured_listen.is_none() && configured_address.is_none() && around.resident.is_none() {
+        avoid_other_ports(d, &mut peer_listen);
+    }
     let (peer_advertise, source) = match configured_address {
         Some(address) => (address, AddressSource::Configured),
         None => address(d, peer_listen, around),
@@ -47,6 +51,19 @@ pub fn read(d: &mut Document, host_name: Option<&str>, around: &MachineContext) 
         peer_advertise: d.noted("cluster.peer_advertise_addr", peer_advertise),
         source,
     }
+}
+
+/// Headscale has no port for members, so its file may use the default one for something else.
+fn avoid_other_ports(d: &mut Document, listen: &mut SocketAddr) {
+    let keys = ["listen_addr", "grpc_listen_addr", "metrics_listen_addr"];
+    let taken: Vec<(&str, u16)> =
+        keys.into_iter().filter_map(|key| Some((key, d.text(key)?.rsplit(':').next()?.parse().ok()?))).collect();
+    let Some((key, usual)) = taken.iter().find(|(_, port)| *port == listen.port()) else { return };
+    while taken.iter().any(|(_, port)| *port == listen.port()) {
+        listen.set_port(listen.port() + 1);
+    }
+    let why = format!("has port {usual}, so other members connect to {}; see cluster.peer_listen_addr", listen.port());
+    d.odd(key, &why);
 }
 
 fn name(d: &mut Document, host_name: Option<&str>, around: &MachineContext) -> String {
@@ -157,7 +174,7 @@ mod tests {
     }
 
     fn place(cluster: &str, resident: Option<MemberDirInfo>) -> (String, String, String) {
-        let mut d = Document::read(&format!("cluster: {{{cluster}}}\n"), "c.yaml", &BTreeMap::new());
+        let mut d = Document::read(&format!("cluster: {{{cluster}}}\n"), "c.yaml", &BTreeMap::new()).unwrap();
         let place = read(&mut d, None, &MachineContext { machine: Some(machine()), resident });
         assert!(d.errors.is_empty(), "{:?}", d.errors);
         (place.name, place.peer_listen.to_string(), place.peer_advertise)
@@ -171,6 +188,7 @@ mod tests {
     fn a_file_that_is_silent_fits_every_machine() {
         assert_eq!(place("", None), expected("hs2", "[::]:7443", "10.0.0.2:7443"));
         assert_eq!(place("name: a", None).0, "a");
+        assert_eq!(place("}\nlisten_addr: :7443\nlog: {", None), expected("hs2", "[::]:7444", "10.0.0.2:7444"));
         let output = place("peer_advertise_addr: 'a.example.com:9000'", None);
         assert_eq!(output, expected("hs2", "[::]:9000", "a.example.com:9000"));
         assert_eq!(place("peer_listen_addr: '0.0.0.0:9000'", None), expected("hs2", "0.0.0.0:9000", "10.0.0.2:9000"));

@@ -6,8 +6,8 @@ use std::ops::Range;
 use serde_yaml_ng::Value;
 
 use super::{
-    keys::{RETIRED, Retired},
-    yaml::at,
+    keys::{self, RETIRED, Retired},
+    yaml::{self, at},
 };
 
 /// A file in today's keys.
@@ -18,69 +18,77 @@ pub struct MigratedConfig {
     pub changes: Vec<String>,
 }
 
-/// The file in today's keys. Refused when it is not YAML, or when a section that must change is written in braces.
+/// A key that goes, or one that comes with its value.
+type Edit = (&'static str, Option<Value>);
+
+/// The file in today's keys. Refused when it is no YAML mapping.
 pub fn migrate(text: &str) -> Result<MigratedConfig, String> {
-    let value = match api::yaml::parse::<Value>(text).map_err(|error| format!("not valid YAML: {error}"))? {
-        Value::Null => Value::Mapping(Default::default()),
-        value @ Value::Mapping(_) => value,
-        _ => return Err("the file must be a YAML mapping of keys and values".to_owned()),
-    };
-    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    let mut value = yaml::read_nested(text)?;
     let mut changes = Vec::new();
-    for (key, retired) in RETIRED {
-        if let Retired::Removed { why, .. } = retired
-            && at(&value, key).is_some()
-        {
-            take(&mut lines, key)?;
-            changes.push(format!("{key} was removed: {why}"));
+    let edits = migrate_value(&mut value, &mut changes);
+    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    let edited = edits.iter().try_for_each(|(key, new)| match new {
+        Some(new) => put(&mut lines, key, new),
+        None => take(&mut lines, key),
+    });
+    let edited = edited.map(|()| lines.into_iter().map(|line| line + "\n").collect::<String>());
+    // Braces, anchors and dotted keys have lines that an edit does not know.
+    let text = match edited.filter(|text| yaml::read_nested(text).is_ok_and(|read| read == value)) {
+        Some(text) => text,
+        None => {
+            changes
+                .push("the file was written anew, without its comments: it cannot be edited line by line".to_owned());
+            serde_yaml_ng::to_string(&value).map_err(|error| error.to_string())?
         }
-    }
-    let mut wanted: Vec<(String, String, Value)> = Vec::new();
-    for (old, retired) in RETIRED {
-        if let Retired::Renamed { to, .. } = retired
-            && *old != "ip_prefixes"
-            && let Some(found) = at(&value, old)
-        {
-            wanted.push(((*old).to_owned(), (*to).to_owned(), found.clone()));
-        }
-    }
-    if let Some(found) = at(&value, "ip_prefixes") {
-        let list = super::values::string_list(found).unwrap_or_default();
-        for (family, is_it) in [("v4", '.'), ("v6", ':')] {
-            let mut prefixes =
-                list.iter().filter(|prefix| prefix.contains(is_it) && (is_it == ':' || !prefix.contains(':')));
-            if let Some(prefix) = prefixes.next() {
-                let new = format!("prefixes.{family}");
-                wanted.push(("ip_prefixes".to_owned(), new, Value::String(prefix.clone())));
-            }
-            changes.extend(
-                prefixes.map(|more| format!("ip_prefixes: {more} was dropped: a tailnet has one prefix per family")),
-            );
-        }
-    }
-    let mut taken: Vec<&str> = Vec::new();
-    for (old, new, found) in &wanted {
-        let known = at(&value, new).filter(|known| !known.is_null());
-        if !taken.contains(&old.as_str()) {
-            take(&mut lines, old)?;
-            taken.push(old);
-        }
-        match known {
-            Some(_) => changes.push(format!("{old} was removed: {new} is set already and takes precedence")),
-            None if found.is_null() => changes.push(format!("{old} was removed: it was empty")),
-            None => {
-                put(&mut lines, new, found)?;
-                changes.push(format!("{old} was renamed to {new}"));
-            }
-        }
-    }
-    let mut text = lines.join("\n");
-    if !text.is_empty() {
-        text.push('\n');
-    }
-    // Whatever went wrong with the lines must not reach a server.
-    api::yaml::parse::<Value>(&text).map_err(|error| format!("cannot edit the file line by line: {error}"))?;
+    };
     Ok(MigratedConfig { text, changes })
+}
+
+/// The same for what [`yaml::read_nested`] returns.
+pub(super) fn migrate_value(value: &mut Value, changes: &mut Vec<String>) -> Vec<Edit> {
+    let before = value.clone();
+    let is_set = |value: &Value, key: &str| at(value, key).is_some_and(|known| !yaml::is_empty(known));
+    let mut edits = Vec::new();
+    for &(old, retired) in RETIRED.iter().filter(|(_, retired)| retired.is_migrated()) {
+        let Some(found) = at(&before, old) else { continue };
+        yaml::take(value, old);
+        edits.push((old, None));
+        let Some(new) = retired.new_key() else {
+            changes.push(format!("{old} was removed: {}", retired.advice()));
+            continue;
+        };
+        let is_prefixes = matches!(retired, Retired::Prefixes);
+        let rivals = keys::rivals(old).iter().filter(|_| is_prefixes);
+        if let Some(winner) = rivals.chain([&new]).find(|key| is_set(value, key)) {
+            changes.push(format!("{old} was removed: {winner} is set already and takes precedence"));
+            continue;
+        }
+        if yaml::is_empty(found) {
+            changes.push(format!("{old} was removed: it was empty"));
+            continue;
+        }
+        let moved = match is_prefixes {
+            true => yaml::texts(found).into_iter().map(|prefix| (keys::prefix_key(&prefix), prefix.into())).collect(),
+            false => vec![(new, found.clone())],
+        };
+        for (new, moved) in moved {
+            if is_set(value, new) {
+                let dropped = moved.as_str().unwrap_or_default();
+                changes.push(format!("{old}: {dropped} was dropped: a tailnet has one prefix per family"));
+                continue;
+            }
+            if at(value, new).is_some() {
+                edits.push((new, None));
+            }
+            yaml::put(value, new, moved.clone());
+            edits.push((new, Some(moved)));
+            changes.push(match retired {
+                Retired::Widened(_, difference) => format!("{old} was renamed to {new}, {difference}"),
+                _ => format!("{old} was renamed to {new}"),
+            });
+        }
+    }
+    edits
 }
 
 /// Where a key stands: its lines and how far it is indented.
@@ -134,9 +142,8 @@ fn find(lines: &[String], path: &str) -> Option<KeyPath> {
 }
 
 /// Takes a key out, and what encloses it when nothing else is left there.
-fn take(lines: &mut Vec<String>, path: &str) -> Result<(), String> {
-    let place = find(lines, path)
-        .ok_or_else(|| format!("{path} is written in flow style ({{…}}); write it over several lines first"))?;
+fn take(lines: &mut Vec<String>, path: &str) -> Option<()> {
+    let place = find(lines, path)?;
     lines.drain(place.lines);
     if let Some((above, _)) = path.rsplit_once('.')
         && let Some(place) = find(lines, above)
@@ -145,11 +152,11 @@ fn take(lines: &mut Vec<String>, path: &str) -> Result<(), String> {
     {
         take(lines, above)?;
     }
-    Ok(())
+    Some(())
 }
 
 /// Puts a value under a new key: into the sections that exist, the rest anew at the end.
-fn put(lines: &mut Vec<String>, path: &str, value: &Value) -> Result<(), String> {
+fn put(lines: &mut Vec<String>, path: &str, value: &Value) -> Option<()> {
     let parts: Vec<&str> = path.split('.').collect();
     let known = (1..parts.len()).rev().find_map(|count| Some((count, find(lines, &parts[..count].join("."))?)));
     let (rest, indent, position) = match known {
@@ -158,11 +165,7 @@ fn put(lines: &mut Vec<String>, path: &str, value: &Value) -> Result<(), String>
             let head = lines[place.lines.start].split_once(':').map_or("", |(_, after)| after.trim());
             let after = head.split('#').next().unwrap_or_default().trim();
             if !after.is_empty() {
-                let section = parts[..count].join(".");
-                return Err(format!(
-                    "{section} is written in flow style ({{…}}) or holds a single value; write it over several lines \
-                     first"
-                ));
+                return None;
             }
             let child = place.lines.clone().skip(1).find(|nth| is_text(&lines[*nth])).map(|nth| indent_of(&lines[nth]));
             (&parts[count..], child.filter(|child| *child > place.indent).unwrap_or(place.indent + 2), place.lines.end)
@@ -172,10 +175,10 @@ fn put(lines: &mut Vec<String>, path: &str, value: &Value) -> Result<(), String>
     for part in rest.iter().rev() {
         new = Value::Mapping([(Value::String((*part).to_owned()), new)].into_iter().collect());
     }
-    let text = serde_yaml_ng::to_string(&new).map_err(|error| error.to_string())?;
+    let text = serde_yaml_ng::to_string(&new).ok()?;
     let new = text.lines().map(|line| format!("{}{line}", " ".repeat(indent)));
     lines.splice(position..position, new.collect::<Vec<_>>());
-    Ok(())
+    Some(())
 }
 
 #[cfg(test)]
@@ -234,13 +237,37 @@ log:
         assert!(options.policy.is_some());
         assert_eq!(options.oidc.as_ref().unwrap().client_id, "hs");
         assert!(
-            migrated.changes.iter().any(|change| change == "oidc.expiry was renamed to node.expiry"),
+            migrated.changes.iter().any(|change| change.starts_with("oidc.expiry was renamed to node.expiry")),
             "{:?}",
             migrated.changes
         );
         // Once is enough.
         let again = migrate(text).unwrap();
         assert_eq!((again.text.as_str(), again.changes.len()), (text.as_str(), 0), "{:?}", again.changes);
+    }
+
+    #[test]
+    fn a_migrated_file_means_what_the_old_one_meant() {
+        let read = |text: &str| {
+            let config =
+                super::super::from_text(text, "c", "".as_ref(), &Default::default(), &|_| Some(Ok("{}".into())));
+            config.unwrap_or_else(|error| panic!("{text}: {error}"))
+        };
+        for old in [
+            "dns_config: {magic_dns: false, restricted_nameservers: [], nameservers: 9.9.9.9}\n",
+            "DNS_Config.Magic_DNS: no\nlog_level: warn\nlog: {format: json}\n",
+            "dns_config:\n  <<: {magic_dns: false}\n  restricted_nameservers:\n    a.example: &ns [10.0.0.1]\n  nameservers: *ns\n",
+            "dns:\n  magic_dns: false\npolicy:\n  path: ''\nacl_policy_path: p\nip_prefixes: ['fd7a:115c:a1e0::/48']\n---\n",
+            "dns:\n  magic_dns: false\nprefixes:\n  v6: fd7a:115c:a1e0::/48\nip_prefixes: [100.64.0.0/10]\n",
+        ] {
+            let old = format!("server_url: http://x\n{old}");
+            let (old, new) = (read(&old), read(&migrate(&old).unwrap().text));
+            assert_eq!(new.warnings, []);
+            assert_eq!(
+                (old.options.settings, old.options.policy, old.log),
+                (new.options.settings, new.options.policy, new.log)
+            );
+        }
     }
 
     #[test]
@@ -254,7 +281,7 @@ log:
     fn lists_at_the_left_and_odd_files() {
         let migrated = migrate("ip_prefixes:\n- 100.64.0.0/10\nprefixes:\n    allocation: random\n").unwrap();
         assert_eq!(migrated.text, "prefixes:\n    allocation: random\n    v4: 100.64.0.0/10\n");
-        for bad in ["[", "- a\n", "dns_config: {magic_dns: true}\n", "log_level: info\nlog: {format: json}\n"] {
+        for bad in ["[", "- a\n"] {
             assert!(migrate(bad).is_err(), "{bad}");
         }
         assert_eq!(migrate("").unwrap().text, "");

@@ -2,25 +2,24 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use serde_yaml_ng::Value;
 use url::Url;
 
-use super::document::{Document, ReadFile};
+use super::{
+    document::{Document, ReadFile},
+    names,
+    problem::Finding,
+};
 use crate::options::{ConsoleRoles, OidcClientSecret, OidcOptions, Pkce};
+
+const MUST_ANSWER: &str = "oidc.only_start_if_oidc_is_available";
 
 /// The section, where it names an issuer.
 pub fn read(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>) -> Option<OidcOptions> {
-    let issuer = d.text("oidc.issuer")?;
-    match Url::parse(&issuer) {
-        Ok(url) if url.scheme() == "https" && url.host_str().is_some() => {}
-        Ok(url) if url.scheme() == "http" && url.host_str().is_some() => {
-            d.odd("oidc.issuer", "is http: anyone on the path can sign in as anybody; use it for tests only");
-        }
-        _ => d.wrong("oidc.issuer", &format!("{issuer:?} is not a URL; write for example https://idp.example.com")),
-    }
+    let issuer = issuer(d)?;
     let client_id = d.text("oidc.client_id").unwrap_or_default();
     if client_id.is_empty() {
-        d.wrong("oidc.client_id", "missing: the client id of this server at the login provider");
+        d.odd("oidc.issuer", "has no effect without oidc.client_id, the id of this server at the login provider");
+        return None;
     }
     let secret = d.secret(api::secrets::OIDC_CLIENT_SECRET, "oidc.client_secret_path", env, open);
     Some(OidcOptions {
@@ -45,11 +44,40 @@ pub fn read(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>
         use_expiry_from_token: d.flag("oidc.use_expiry_from_token"),
         pkce: pkce(d),
         // Not Headscale's default: a member that starts serves nodes that are in already, provider or not.
-        only_start_if_available: d.flag("oidc.only_start_if_oidc_is_available"),
+        only_start_if_available: d.flag(MUST_ANSWER),
         authorities: env.get("SSL_CERT_FILE").map(PathBuf::from),
         issuer,
         client_id,
     })
+}
+
+/// As it is written: tokens must name it letter by letter.
+fn issuer(d: &mut Document) -> Option<String> {
+    const KEY: &str = "oidc.issuer";
+    let issuer = d.text(KEY)?;
+    let Some(url) = Url::parse(&issuer).ok().filter(|url| matches!(url.scheme(), "http" | "https")) else {
+        let shown = names::shown_url(&issuer);
+        let why = format!("{shown} is not a URL; write for example https://idp.example.com");
+        // Only then does Headscale start with it.
+        match !d.is_empty(MUST_ANSWER) && !d.flag(MUST_ANSWER) {
+            true => d.odd(KEY, &format!("{why}; until then nobody signs in with a provider")),
+            false => d.wrong(KEY, &why),
+        }
+        return None;
+    };
+    if url.scheme() == "http" {
+        d.odd(KEY, "is http: anyone on the path can sign in as anybody; use it for tests only");
+    }
+    if url.username().is_empty() && url.password().is_none() {
+        return Some(issuer);
+    }
+    d.odd(
+        KEY,
+        "has a user name or password, which is not used: the provider knows this server by oidc.client_id and \
+         oidc.client_secret",
+    );
+    let rest = &url[url::Position::BeforeHost..];
+    Some(format!("{}://{}", url.scheme(), if issuer.ends_with('/') { rest } else { rest.trim_end_matches('/') }))
 }
 
 /// The only role that everybody may have: with a public provider, everybody is the world.
@@ -85,27 +113,19 @@ const RESERVED_PARAMS: [&str; 8] = [
 fn extra_params(d: &mut Document) -> BTreeMap<String, String> {
     const KEY: &str = "oidc.extra_params";
     let mut params = BTreeMap::new();
-    let Some(value) = d.value(KEY) else { return params };
-    let Value::Mapping(mapping) = value else {
+    let section = d.section(KEY);
+    let entries = section.entries().filter(|all| all.iter().all(|(_, node)| node.is_empty() || node.text().is_some()));
+    if entries.is_none() {
         d.wrong(KEY, "must be a section of names and values");
-        return params;
-    };
-    for (name, value) in &mapping {
-        let text = match value {
-            Value::String(text) => Some(text.clone()),
-            Value::Number(number) => Some(number.to_string()),
-            Value::Bool(flag) => Some(flag.to_string()),
-            _ => None,
-        };
-        match (name.as_str(), text) {
-            (Some(name), Some(_)) if RESERVED_PARAMS.contains(&name) => {
-                d.wrong(KEY, &format!("{name} is set by the server itself"));
-            }
-            (Some(name), Some(text)) => _ = params.insert(name.to_owned(), text),
-            _ => d.wrong(KEY, "must be a section of names and values"),
+    }
+    for (name, node) in entries.unwrap_or_default() {
+        if RESERVED_PARAMS.contains(&name.as_str()) {
+            d.odd_within(KEY, vec![Finding::new(node.line, format!("{name} is set by the server itself; left out"))]);
+        } else {
+            params.insert(name.clone(), node.text().unwrap_or_default().to_owned());
         }
     }
-    params
+    d.noted(KEY, params)
 }
 
 fn pkce(d: &mut Document) -> Pkce {

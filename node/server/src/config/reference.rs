@@ -73,14 +73,46 @@ with values to copy.
 | apply a changed file | `systemctl reload hsraft` on each member; the log names the keys that need a restart |
 | convert a file of Headscale 0.22 to 0.28 | `hsraft config migrate FILE` |
 
+`hsraft configtest` makes the checks of `hsraft serve` and exits with the same code. It opens no configured port, writes nothing
+and contacts nobody, so it does not notice a port in use, a missing permission to write, or a login provider that is down. What a
+running cluster would refuse at a reload, such as a broken policy file, is an error for a new cluster and a warning otherwise.
+
 An unknown key is a warning. Below `oidc` it may be a misspelled restriction, so it is an error for `hsraft configtest`. A member
 still starts with it, refuses sign-in with the login provider, and names the key in `hsraft status` until it is restarted without it.
 
-A single value can come from the environment, which wins over the file: `HSRAFT_` or `HEADSCALE_`, then the key in capitals with
-underscores for dots, such as `HSRAFT_CLUSTER_NAME`. Lists are words separated by blanks or commas.
+## How files are read
+
+These rules also hold for DERP maps and the file of extra records. Problems are reported with file, line and key.
+
+| subject | rule |
+|---|---|
+| format | YAML or JSON, in UTF-8 or UTF-16, up to 8 MiB. Anchors and `<<` work. Only the first document is read. |
+| keys | In any case. In the configuration, `dns.magic_dns: false` is the same as the nested form. |
+| flags | `true`, `yes`, `on`, `1`; `false`, `no`, `off`, `0`. Headscale's configuration reads `yes` and `on` as false, so these get a warning. |
+| empty values | Null, `\"\"`, `[]` and `{}` mean the default. |
+| lists | Also one text: words separated by blanks or commas, or JSON. |
+| listen addresses | `:port`, `0.0.0.0:port` and `[::]:port` listen on IPv4 and IPv6, or on IPv4 where the machine has no IPv6. A host name is resolved at the start. |
+| names and URLs | Sent in lower case and ASCII (IDNA), without final dot or default port. With `oidc.issuer`, `server_url` stays as written, because providers compare the callback URL exactly. |
+| what clients cannot use | A warning: DNS over TLS, DNS over HTTPS of a provider that clients do not know, wildcards, other record types, a relay without a host name, no relay at all. A prefix outside the clients' range is replaced by that range. |
+| relay names | A missing or repeated name is replaced. |
+| `derp.urls` | Up to 10 redirects, but none from https to http. Credentials in a URL go only to its own server. |
+
+Each member looks at the file of `dns.extra_records_path` twice a second, so it may be edited, renamed into place or swapped as a
+Kubernetes volume. An edit, also one made while the member was down, replaces the cluster's records. A file that only differs
+from another member's changes nothing. While the file is missing, empty or invalid the records stay, and `hsraft status` says
+why; write `[]` to remove them all.
+
+## Variables
+
+Every key, also an old one, can come from the environment, which wins over the file: `HSRAFT_` or `HEADSCALE_`, then the key in
+capitals with underscores for dots, such as `HSRAFT_CLUSTER_NAME`. A section is JSON:
+`HEADSCALE_DNS_NAMESERVERS_SPLIT='{\"corp.example.com\": [\"10.0.0.53\"]}'`. An empty `HEADSCALE_` variable is not set; an empty
+`HSRAFT_` variable empties the key. With `server_url` in the environment no file is needed. An unknown variable is a warning,
+except those of the command line and those that Kubernetes sets for a Service.
 
 | variable | meaning |
 |---|---|
+| `HSRAFT_CONFIG`, `HEADSCALE_CONFIG` | the file, without `--config` |
 | `HOSTNAME` | `cluster.name`, where the file has none |
 | `RUST_LOG` | wins over `log.level` |
 | `SSL_CERT_FILE` | CA bundle for ACME, OIDC, `derp.urls` and webhooks |
@@ -113,9 +145,10 @@ pub fn page() -> String {
         );
         KEYS.iter().filter(|key| section(key) == name).for_each(|key| page += &row(key));
     }
-    page += "\n## Keys that are not read\n\n| key | a start with it | advice |\n|---|---|---|\n";
+    page += "\n## Old keys\n\nEach causes a warning. A new key wins over its old one, and `dns_config` is not read beside \
+             `dns.base_domain` or `dns.magic_dns`.\n\n| key | its value is | advice |\n|---|---|---|\n";
     for (key, retired) in RETIRED {
-        let start = if retired.is_refused() { "fails" } else { "warns" };
+        let start = if retired.successor().is_some() { "used" } else { "ignored" };
         writeln!(page, "| `{key}` | {start} | {} |", retired.advice()).expect("a string grows");
     }
     page

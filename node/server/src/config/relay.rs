@@ -11,8 +11,10 @@ use url::Url;
 
 use super::{
     certificate::tls,
+    derp_map::{read_derp_map, relay_address},
     document::{Document, ReadFile},
-    values::derp_map,
+    names,
+    problem::Finding,
 };
 use crate::options::{DerpMapOptions, DerpRegionMap, EmbeddedRelayOptions};
 
@@ -55,12 +57,12 @@ pub fn relay(
         );
     }
     let bound = listen.unwrap_or(client_listen);
-    let host = d
-        .text("cluster.derp_host_name")
-        .or_else(|| face.and_then(|url| url.host_str().map(ToOwned::to_owned)))
-        .unwrap_or_else(|| bound.ip().to_string());
+    let (host, port_of_host) = host_name(d).unwrap_or_else(|| {
+        let of_url = face.and_then(Url::host_str).map(|host| names::host(host).unwrap_or_else(|| host.to_owned()));
+        (of_url.unwrap_or_else(|| bound.ip().to_string()), None)
+    });
     let host = d.noted("cluster.derp_host_name", host);
-    let literal = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+    let literal = names::ip(&host);
     // With an address for a name there is nothing to ask DNS for.
     let (ipv4, ipv6) = match literal {
         Some(IpAddr::V4(v4)) => (v4.to_string(), "none".to_owned()),
@@ -68,7 +70,7 @@ pub fn relay(
         None => (String::new(), String::new()),
     };
     let stun_listen = d.address("derp.server.stun_listen_addr");
-    let port = match d.parsed("cluster.derp_port") {
+    let port = match d.parsed("cluster.derp_port").or(port_of_host) {
         Some(port) => Some(port),
         None if listen.is_some() => None,
         None => face.and_then(Url::port_or_known_default),
@@ -84,12 +86,40 @@ pub fn relay(
         region_code: d.text("derp.server.region_code").unwrap_or_default(),
         region_name: d.text("derp.server.region_name").unwrap_or_default(),
         host_name: host,
-        ipv4: d.text("derp.server.ipv4").unwrap_or(ipv4),
-        ipv6: d.text("derp.server.ipv6").unwrap_or(ipv6),
+        ipv4: address(d, "derp.server.ipv4", IpAddr::is_ipv4).unwrap_or(ipv4),
+        ipv6: address(d, "derp.server.ipv6", IpAddr::is_ipv6).unwrap_or(ipv6),
         port,
         stun_port: d.parsed("cluster.derp_stun_port"),
         insecure_for_tests,
     })
+}
+
+fn host_name(d: &mut Document) -> Option<(String, Option<u16>)> {
+    const KEY: &str = "cluster.derp_host_name";
+    let text = d.text(KEY)?;
+    let read = names::host_and_port(&text);
+    match &read {
+        _ if names::host(&text).is_some() => {}
+        Some((host, _)) => {
+            d.odd(KEY, &format!("{text:?} is more than a host; read as {host}, and a port as cluster.derp_port"));
+        }
+        None => d.odd(KEY, &format!("{text:?} is neither a name in DNS nor an address; left out")),
+    }
+    read
+}
+
+/// What Headscale's sample files have had there, and people forget to replace.
+const SAMPLE_ADDRESSES: [&str; 3] = ["1.2.3.4", "198.51.100.1", "2001:db8::1"];
+
+fn address(d: &mut Document, key: &str, is_family: fn(&IpAddr) -> bool) -> Option<String> {
+    let address = relay_address(&d.text(key)?, is_family).unwrap_or_else(|why| {
+        d.odd(key, &why);
+        "none".to_owned()
+    });
+    if SAMPLE_ADDRESSES.contains(&address.as_str()) {
+        d.odd(key, &format!("{address} is an example, and clients dial it; write this member's address, or remove it"));
+    }
+    Some(d.noted(key, address))
 }
 
 /// With a shorter interval the map's server could take this for an attack.
@@ -100,16 +130,23 @@ const NEVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 /// `derp.paths`, `derp.urls`.
 pub fn derp_maps(d: &mut Document, env: &BTreeMap<String, String>, read: ReadFile<'_>) -> DerpMapOptions {
     let mut urls = Vec::new();
-    for text in d.list("derp.urls") {
+    for (line, text) in d.items("derp.urls") {
         match Url::parse(&text) {
-            Ok(url) if matches!(url.scheme(), "http" | "https") && url.host_str().is_some() => urls.push(url),
-            _ => d.wrong("derp.urls", &format!("{text:?} must start with https:// or http:// and name a host")),
+            Ok(url) if matches!(url.scheme(), "http" | "https") => urls.push(url),
+            _ => {
+                let why = format!("{} must start with https:// or http:// and name a host", names::shown_url(&text));
+                d.wrong_within("derp.urls", &Finding::new(line, why));
+            }
         }
     }
     let every = match d.flag("derp.auto_update_enabled") {
-        true => d.duration("derp.update_frequency").max(DERP_EVERY_MIN),
+        true => d.duration_or_default("derp.update_frequency"),
         false => NEVER,
     };
+    if every < DERP_EVERY_MIN && !urls.is_empty() {
+        d.odd("derp.update_frequency", "is shorter than 1m, which is used instead");
+    }
+    let every = every.clamp(DERP_EVERY_MIN, NEVER);
     let authorities = env.get("SSL_CERT_FILE").map(PathBuf::from);
     let probe_interval = super::probes::interval(d, "derp.probe_interval");
     DerpMapOptions { fixed: derp_regions(d, read), urls, every, probe_interval, authorities }
@@ -119,10 +156,16 @@ pub fn derp_maps(d: &mut Document, env: &BTreeMap<String, String>, read: ReadFil
 fn derp_regions(d: &mut Document, read: ReadFile<'_>) -> DerpRegionMap {
     let mut regions = DerpRegionMap::new();
     for path in d.list("derp.paths") {
-        match d.content("derp.paths", &path, read).as_deref().map(derp_map) {
-            Some(Ok(map)) => regions.extend(map),
-            Some(Err(why)) => d.wrong("derp.paths", &format!("{path}: {why}")),
-            None => {}
+        let Some(text) = d.content("derp.paths", &path, read) else { continue };
+        match read_derp_map(&text, &d.folder.join(&path).display().to_string()) {
+            Ok((map, warnings)) => {
+                if map.is_empty() {
+                    d.odd("derp.paths", &format!("{path} holds no regions"));
+                }
+                d.warnings.extend(warnings);
+                regions.extend(map);
+            }
+            Err(error) => d.errors.push(error),
         }
     }
     d.noted("derp.paths", regions)

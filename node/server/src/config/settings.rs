@@ -7,32 +7,35 @@ use std::{
 
 use ipnet::IpNet;
 use state_machine::{AddressAllocation, Settings};
-use url::Url;
+use url::{Host, Url};
 
 use super::{
     document::{Document, ReadFile},
-    keys,
-    values::{self, Resolver},
+    keys, names,
+    problem::Finding,
+    records::{self, ExtraRecords},
+    resolvers::{self, Resolver},
+    tree::Node,
 };
 
 /// `headscale` has a lower limit, but a client needs a minute to reconnect after a network failure.
 const EPHEMERAL_MIN: Duration = Duration::from_secs(65);
+
+const GLOBAL: &str = "dns.nameservers.global";
+
+/// In the warning about a prefix that is replaced.
+pub const OUTSIDE: &str = "is not within";
 
 /// Reads the shared keys; problems go into the document.
 pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
     let server_url = server_url(document);
     let base_domain = base_domain(document, &server_url);
     let mut with_exit_node = BTreeMap::new();
-    let global = document.value("dns.nameservers.global").unwrap_or_default();
-    let nameservers = resolvers(document, "dns.nameservers.global", "", &global, &mut with_exit_node);
+    let global = global_resolvers(document);
+    let nameservers = addresses("", &global, &mut with_exit_node);
     let split_dns = split_dns(document, &mut with_exit_node);
-    let override_local_dns = document.flag_if_set("dns.override_local_dns");
-    if override_local_dns == Some(true) && nameservers.is_empty() {
-        document.wrong(
-            "dns.override_local_dns",
-            "clients would have no resolver at all; list some in dns.nameservers.global or set false",
-        );
-    }
+    let override_local_dns = override_local_dns(document, !nameservers.is_empty());
+    let ExtraRecords { records: extra_records, aliases: dns_aliases } = extra_records(document, files, &base_domain);
     let node_certificates = super::cert_dns::mode(document, &base_domain);
     let (v4, v6) = (prefix(document, "prefixes.v4"), prefix(document, "prefixes.v6"));
     Settings {
@@ -42,13 +45,15 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         server_url,
         base_domain,
         magic_dns: document.flag("dns.magic_dns"),
-        override_local_dns: override_local_dns.unwrap_or(!nameservers.is_empty()),
+        override_local_dns,
         nameservers,
         split_dns,
-        search_domains: document.list("dns.search_domains").into_iter().map(|name| undotted(&name)).collect(),
-        extra_records: extra_records(document, files),
-        dns_aliases: BTreeMap::new(),
-        node_expiry_secs: document.duration("node.expiry").as_secs(),
+        search_domains: document.usable_items("dns.search_domains", |text| {
+            names::domain(text).ok_or_else(|| "is not a name in DNS".to_owned())
+        }),
+        extra_records,
+        dns_aliases,
+        node_expiry_secs: document.duration_or_default("node.expiry").as_secs(),
         ephemeral_inactivity_secs: ephemeral(document).as_secs(),
         presence_grace_secs: document.duration("presence.grace").as_secs(),
         member_loss_grace_secs: document.duration("presence.member_loss_grace").as_secs(),
@@ -79,23 +84,48 @@ fn client_version(document: &mut Document, key: &str) -> String {
 }
 
 fn server_url(document: &mut Document) -> String {
-    let Some(text) = document.text("server_url") else {
-        document.wrong("server_url", "missing: clients need a URL to log in at, for example https://hs.example.com");
+    const KEY: &str = "server_url";
+    let Some(text) = document.text(KEY) else {
+        document.wrong(KEY, "missing: clients need a URL to log in at, for example https://hs.example.com");
         return String::new();
     };
-    match Url::parse(&text) {
-        Ok(url) if matches!(url.scheme(), "http" | "https") && url.host_str().is_some() => {
-            text.trim_end_matches('/').to_owned()
-        }
-        _ => {
-            document.wrong("server_url", &format!("{text:?} must start with https:// or http:// and name a host"));
-            String::new()
-        }
+    // Headscale starts with a host that is no name, and so did earlier versions.
+    let odd_host = || Url::parse(&text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let Some(url) = names::web_url(&text).or_else(odd_host) else {
+        document
+            .wrong(KEY, &format!("{} must start with https:// or http:// and name a host", names::shown_url(&text)));
+        return String::new();
+    };
+    let is_dialable = match url.host() {
+        Some(Host::Domain(name)) => names::domain(name).is_some(),
+        _ => url.host_str().and_then(names::ip).is_some_and(|ip| !ip.is_unspecified()),
+    };
+    if !is_dialable {
+        document.odd(KEY, "clients cannot dial this host; write the name or address at which they reach the server");
+    }
+    if !url.path().trim_matches('/').is_empty() {
+        document
+            .odd(KEY, "has a path, but clients ask for /ts2021 and /derp at the root; a proxy must forward these too");
+    }
+    let has_more = !url.username().is_empty() || url.password().is_some() || text.contains(['?', '#']);
+    if has_more {
+        document.odd(KEY, "credentials, query and fragment are left out: clients append paths to this URL");
+    }
+    // A login provider compares the callback URL letter by letter with the one that is registered there.
+    match text.split_once("://").filter(|_| !has_more && !document.is_empty("oidc.issuer")) {
+        Some((_, rest)) => format!("{}://{}", url.scheme(), rest.trim_end_matches('/')),
+        None => names::base_url(&url),
     }
 }
 
 fn base_domain(document: &mut Document, server_url: &str) -> String {
-    let domain = undotted(&document.text("dns.base_domain").unwrap_or_default()).to_lowercase();
+    let text = document.text("dns.base_domain").unwrap_or_default();
+    if !text.is_empty() && names::domain(&text).is_none() && !document.flag("dns.magic_dns") {
+        document.odd("dns.base_domain", &format!("{text:?} is not a name in DNS; left out"));
+        return String::new();
+    }
+    // What is no name is refused by the state machine, which says why.
+    let domain = names::domain(&text).unwrap_or_else(|| text.trim_matches('.').to_lowercase());
     if domain.is_empty() {
         if document.flag("dns.magic_dns") {
             document.wrong(
@@ -105,7 +135,7 @@ fn base_domain(document: &mut Document, server_url: &str) -> String {
         }
         return domain;
     }
-    let host = Url::parse(server_url).ok().and_then(|url| url.host_str().map(str::to_lowercase)).unwrap_or_default();
+    let host = Url::parse(server_url).ok().and_then(|url| url.host_str().map(str::to_owned)).unwrap_or_default();
     if host == domain {
         document
             .wrong("dns.base_domain", "is the host of server_url; choose another, or clients cannot find the server");
@@ -122,44 +152,56 @@ fn prefix(document: &mut Document, key: &str) -> Option<IpNet> {
         return None;
     }
     let range: IpNet = keys::key(key).default.parse().expect("a prefix");
-    let net = document.parsed::<IpNet>(key)?.trunc();
-    if !range.contains(&net) {
-        document.wrong(key, &format!("{net} is outside {range}, the only range clients use; choose a part of it"));
+    let written = document.parsed::<IpNet>(key)?;
+    let net = written.trunc();
+    if net.addr().is_ipv4() != range.addr().is_ipv4() {
+        document.wrong(key, &format!("{net} is of the other address family; write for example {range}"));
         return None;
+    }
+    if !range.contains(&net) {
+        document
+            .odd(key, &format!("{net} {OUTSIDE} {range}, the only range clients use, so that range is used instead"));
+        return Some(range);
+    }
+    if net != written {
+        document.odd(key, &format!("{written} does not begin its network; {net} is used"));
     }
     Some(net)
 }
 
-/// Resolvers clients understand: addresses, with a port or not, and `https://`. `suffix` is what they are for, empty for
-/// all; those that are asked also beside an exit node are noted under it.
-fn resolvers(
-    document: &mut Document,
-    key: &str,
-    suffix: &str,
-    value: &serde_yaml_ng::Value,
-    with_exit_node: &mut BTreeMap<String, BTreeSet<String>>,
-) -> Vec<String> {
-    let Some(listed) = values::resolvers(value) else {
-        document.wrong(key, "must be a list of addresses, or of {address: 10.0.0.53, use_with_exit_node: true}");
-        return Vec::new();
-    };
-    let (good, bad): (Vec<_>, Vec<_>) = listed.into_iter().partition(|one| is_resolver(&one.address));
-    for Resolver { address, .. } in bad {
-        let of = if suffix.is_empty() { String::new() } else { format!("{suffix}: ") };
-        document.odd(key, &format!("{of}{address:?} is neither an address nor an https:// URL, left out"));
+fn override_local_dns(document: &mut Document, has_resolvers: bool) -> bool {
+    const KEY: &str = "dns.override_local_dns";
+    let wanted = document.flag_if_set(KEY);
+    if wanted == Some(true) && !has_resolvers {
+        match document.node(GLOBAL) {
+            Some(_) => document.odd(KEY, &format!("has no effect: clients can use none of {GLOBAL}")),
+            None => document
+                .wrong(KEY, &format!("clients would have no resolver at all; list some in {GLOBAL} or set false")),
+        }
     }
-    let beside: BTreeSet<String> =
-        good.iter().filter(|one| one.use_with_exit_node).map(|one| one.address.clone()).collect();
-    if !beside.is_empty() {
-        with_exit_node.insert(suffix.to_owned(), beside);
-    }
-    good.into_iter().map(|one| one.address).collect()
+    has_resolvers && wanted != Some(false)
 }
 
-fn is_resolver(text: &str) -> bool {
-    text.parse::<std::net::IpAddr>().is_ok()
-        || text.parse::<std::net::SocketAddr>().is_ok()
-        || Url::parse(text).is_ok_and(|url| url.scheme() == "https")
+fn global_resolvers(document: &mut Document) -> Vec<Resolver> {
+    let mut warnings = Vec::new();
+    let list = document.node(GLOBAL).unwrap_or_default();
+    let read = resolvers::read(&list, &mut warnings).inspect_err(|error| document.wrong_within(GLOBAL, error));
+    document.odd_within(GLOBAL, warnings);
+    read.unwrap_or_default()
+}
+
+/// `suffix` is what the resolvers are for, empty for all; those that are asked also beside an exit node are noted
+/// under it.
+fn addresses(
+    suffix: &str,
+    resolvers: &[Resolver],
+    with_exit_node: &mut BTreeMap<String, BTreeSet<String>>,
+) -> Vec<String> {
+    for resolver in resolvers.iter().filter(|resolver| resolver.use_with_exit_node) {
+        with_exit_node.entry(suffix.to_owned()).or_default().insert(resolver.address.clone());
+    }
+    let mut seen = BTreeSet::new();
+    resolvers.iter().filter(|one| seen.insert(&one.address)).map(|one| one.address.clone()).collect()
 }
 
 fn split_dns(
@@ -167,62 +209,83 @@ fn split_dns(
     with_exit_node: &mut BTreeMap<String, BTreeSet<String>>,
 ) -> BTreeMap<String, Vec<String>> {
     const KEY: &str = "dns.nameservers.split";
-    let mut split = BTreeMap::new();
-    let Some(value) = document.value(KEY) else { return split };
-    let serde_yaml_ng::Value::Mapping(mapping) = value else {
-        document.wrong(KEY, "must be a section of domains, each with a list of resolvers");
-        return split;
-    };
-    for (suffix, list) in &mapping {
-        match suffix.as_str() {
-            Some(suffix) => {
-                let suffix = undotted(suffix).to_lowercase();
-                let servers = resolvers(document, KEY, &suffix, list, with_exit_node);
-                split.insert(suffix, servers);
-            }
-            None => document.wrong(KEY, "must be a section of domains, each with a list of resolvers"),
-        }
-    }
-    split
+    let mut warnings = Vec::new();
+    let section = document.section(KEY);
+    let routes = routes(&section, &mut warnings).inspect_err(|error| document.wrong_within(KEY, error));
+    document.odd_within(KEY, warnings);
+    let routes = routes.unwrap_or_default();
+    routes.iter().map(|(suffix, resolvers)| (suffix.clone(), addresses(suffix, resolvers, with_exit_node))).collect()
 }
 
-fn extra_records(document: &mut Document, read: ReadFile<'_>) -> Vec<state_machine::DnsRecord> {
-    let (key, value) = match (document.value("dns.extra_records"), document.file("dns.extra_records_path", read)) {
-        (Some(_), Some(_)) => {
-            document.wrong("dns.extra_records", "conflicts with dns.extra_records_path; keep one of them");
-            return Vec::new();
+fn routes(section: &Node, warnings: &mut Vec<Finding>) -> Result<BTreeMap<String, Vec<Resolver>>, Finding> {
+    let why = || Finding::new(section.line, "must be a section of domains, each with a list of resolvers");
+    let mut routes = BTreeMap::<String, Vec<Resolver>>::new();
+    // People also write each domain as an item of a list.
+    let sections = section.items().map(|item| item.entries().ok_or_else(why)).collect::<Result<Vec<_>, _>>()?;
+    for (written, list) in sections.into_iter().flatten() {
+        let mut warn = |why: &str| warnings.push(Finding::new(list.line, format!("{written:?} {why}")));
+        // As other resolvers write "and everything below".
+        let bare = written.trim().trim_start_matches(['*', '~']);
+        let Some(suffix) = names::domain(bare) else {
+            warn(&format!("is not a name in DNS; left out (resolvers for all names are {GLOBAL})"));
+            continue;
+        };
+        if bare != written.trim() {
+            warn(&format!("is read as {suffix}: clients know no wildcards, and a domain includes all names below it"));
         }
-        (Some(value), None) => ("dns.extra_records", value),
-        (None, Some(text)) => match api::yaml::parse(&text) {
-            Ok(value) => ("dns.extra_records_path", value),
-            Err(error) => {
-                document.wrong("dns.extra_records_path", &format!("the file is not JSON: {error}"));
-                return Vec::new();
-            }
-        },
-        (None, None) => return Vec::new(),
-    };
-    match values::records(&value) {
-        Ok((records, left_out)) => {
-            for name in left_out {
-                document.odd(key, &format!("{name}: clients only answer A and AAAA, left out"));
-            }
-            records
-        }
-        Err(text) => {
-            document.wrong(key, &text);
-            Vec::new()
+        let of_domain =
+            |finding: Finding| Finding::new(finding.line.or(list.line), format!("{suffix}: {}", finding.text));
+        let mut of_list = Vec::new();
+        let resolvers = resolvers::read(list, &mut of_list).map_err(of_domain)?;
+        warnings.extend(of_list.into_iter().map(of_domain));
+        // Without resolvers clients answer for the domain themselves, which only an empty list asks for.
+        if !resolvers.is_empty() || list.is_empty() {
+            routes.entry(suffix).or_default().extend(resolvers);
         }
     }
+    Ok(routes)
+}
+
+fn extra_records(document: &mut Document, read: ReadFile<'_>, base_domain: &str) -> ExtraRecords {
+    const KEY: &str = "dns.extra_records";
+    match (document.node(KEY), document.file(records::PATH_KEY, read)) {
+        (Some(_), Some(_)) => document.wrong(KEY, "conflicts with dns.extra_records_path; keep one of them"),
+        (Some(list), None) => {
+            let mut warnings = Vec::new();
+            let read = records::read(&list, base_domain, &mut warnings);
+            document.odd_within(KEY, warnings);
+            return read.inspect_err(|error| document.wrong_within(KEY, error)).unwrap_or_default();
+        }
+        (None, Some(text)) => {
+            let path = document.path(records::PATH_KEY).unwrap_or_default();
+            match records::read_file(&text, &path.display().to_string(), base_domain) {
+                Ok((records, warnings)) => {
+                    document.warnings.extend(warnings);
+                    return records;
+                }
+                Err(error) => document.errors.push(error),
+            }
+        }
+        (None, None) => {}
+    }
+    ExtraRecords::default()
 }
 
 fn ephemeral(document: &mut Document) -> Duration {
     const KEY: &str = "node.ephemeral.inactivity_timeout";
-    let span = document.duration(KEY);
-    if span <= EPHEMERAL_MIN {
-        document.wrong(KEY, "must be longer than 65s: clients need that long to notice a lost connection");
+    const TOO_SHORT: &str = "must be longer than 65s: clients need that long to notice a lost connection";
+    // Headscale does not check the old key.
+    let is_old = document.is_old(KEY);
+    let span = if is_old { document.duration_or_default(KEY) } else { document.duration(KEY) };
+    if span > EPHEMERAL_MIN {
+        return span;
     }
-    span
+    let default = keys::key(KEY).default;
+    match is_old {
+        true => document.odd(KEY, &format!("{TOO_SHORT}; {default} is used")),
+        false => document.wrong(KEY, TOO_SHORT),
+    }
+    super::parse_duration(default).unwrap_or_default()
 }
 
 fn audit_rows(document: &mut Document) -> u64 {
@@ -234,10 +297,6 @@ fn audit_rows(document: &mut Document) -> u64 {
     rows
 }
 
-fn undotted(name: &str) -> String {
-    name.trim_matches('.').to_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -247,7 +306,7 @@ mod tests {
         let text = "server_url: https://hs.example.com\nauto_update: {enabled: false, latest_version: 1.102.1}\ndns:\n  \
                     magic_dns: false\n  nameservers:\n    global: [1.1.1.1, {address: 10.0.0.1, use_with_exit_node: true}]\n    \
                     split: {Corp.example.: [{address: 10.0.0.2, use_with_exit_node: true}, nonsense]}\n";
-        let mut document = Document::read(text, "c.yaml", &BTreeMap::new());
+        let mut document = Document::read(text, "c.yaml", &BTreeMap::new()).unwrap();
         let settings = read(&mut document, &|_| None);
         assert_eq!(document.errors, []);
         assert!(document.warnings[0].text.contains("corp.example: \"nonsense\""), "{:?}", document.warnings);
@@ -261,7 +320,8 @@ mod tests {
             ("dns: {magic_dns: false, nameservers: {global: [{addr: 10.0.0.1}]}}", "use_with_exit_node: true"),
         ] {
             let mut document =
-                Document::read(&format!("server_url: https://hs.example.com\n{line}"), "c.yaml", &BTreeMap::new());
+                Document::read(&format!("server_url: https://hs.example.com\n{line}"), "c.yaml", &BTreeMap::new())
+                    .unwrap();
             read(&mut document, &|_| None);
             let message = document.errors.iter().map(ToString::to_string).collect::<String>();
             assert!(message.contains(why), "{line}: {message}");

@@ -1,19 +1,18 @@
 //! What a joiner takes over of a member's file: everything but what is that machine's own.
 
-use std::net::SocketAddr;
+use std::{collections::BTreeMap, net::SocketAddr};
 
 use serde_yaml_ng::Value;
 
 use super::{
     DATA_DIR,
-    document::key_lines,
     keys::{self, KnownKey, Scope},
     yaml,
 };
 
 /// A file that is the same everywhere goes as it is; in others lines change or go, and comments stay.
 pub fn shared_part(text: &str) -> String {
-    let Ok(mut value) = api::yaml::parse::<Value>(text) else { return text.to_owned() };
+    let Ok(mut value) = api::yaml::parse_file(text) else { return text.to_owned() };
     let mut changes = Vec::new();
     strip("", &mut value, &mut changes);
     match changes.is_empty() {
@@ -24,7 +23,7 @@ pub fn shared_part(text: &str) -> String {
 
 /// Flow style and lists have lines that an edit does not know: then the file is written anew, without its comments.
 fn edited_or_anew(edited: String, value: &Value) -> String {
-    match api::yaml::parse::<Value>(&edited).is_ok_and(|read| read == *value) {
+    match api::yaml::parse_file(&edited).is_ok_and(|read| read == *value) {
         true => edited,
         false => serde_yaml_ng::to_string(value).unwrap_or_default(),
     }
@@ -80,7 +79,7 @@ fn port_at_one_address(text: &str) -> Option<u16> {
 
 /// The same file, with these keys of sections set.
 pub fn with(text: &str, keys: &[(&str, &str)]) -> String {
-    let mut whole = api::yaml::parse::<Value>(text).unwrap_or_default();
+    let mut whole = api::yaml::parse_file(text).unwrap_or_default();
     let mut edited = text.to_owned();
     for (path, configured) in keys {
         let (section, leaf) = path.split_once('.').expect("keys of ours lie in a section");
@@ -106,6 +105,34 @@ pub fn without(text: &str, key: &str) -> String {
     lines.join("\n") + "\n"
 }
 
+/// On which line each key of a block-style file stands, by dotted lower-case path. The first one wins.
+fn key_lines(text: &str) -> BTreeMap<String, usize> {
+    let mut lines = BTreeMap::new();
+    let mut above: Vec<(usize, String)> = Vec::new();
+    for (index, line) in text.lines().enumerate() {
+        let trimmed = line.trim_start();
+        let indent = line.len() - trimmed.len();
+        if trimmed.is_empty() || trimmed.starts_with(['#', '-']) {
+            continue;
+        }
+        let Some((name, rest)) = trimmed.split_once(':') else { continue };
+        if !(rest.is_empty() || rest.starts_with([' ', '\t'])) {
+            continue;
+        }
+        while above.last().is_some_and(|(depth, _)| *depth >= indent) {
+            above.pop();
+        }
+        let name = name.trim().trim_matches(['"', '\'']).to_lowercase();
+        let path = match above.last() {
+            Some((_, parent)) => format!("{parent}.{name}"),
+            None => name,
+        };
+        lines.entry(path.clone()).or_insert(index + 1);
+        above.push((indent, path));
+    }
+    lines
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -126,6 +153,8 @@ mod tests {
         assert_eq!(shared_part(text), expected);
         let section = "# of all\nserver_url: x\n# members\ncluster:\n  name: hs1\n";
         assert_eq!(shared_part(section), "# of all\nserver_url: x\n# members\n");
+        let merged = "server_url: x\ncluster:\n  <<: {name: hs1, timing: wan}\n";
+        assert_eq!(shared_part(merged), "server_url: x\ncluster:\n  timing: wan\n");
         let flow = "server_url: x\ncluster: {name: hs1, timing: wan}\n";
         assert_eq!(shared_part(flow), "server_url: x\ncluster:\n  timing: wan\n");
     }

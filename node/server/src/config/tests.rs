@@ -3,6 +3,9 @@
 use state_machine::{AcmeChallengeKind, CertificateRequest};
 
 use super::*;
+use crate::observe::LogFormat;
+
+mod headscale;
 
 fn read(text: &str) -> Result<Config, ConfigError> {
     from_text(text, "c.yaml", Path::new("/etc/hsraft"), &BTreeMap::new(), &|_| None)
@@ -106,8 +109,8 @@ fn a_good_file_is_read() {
     assert_eq!((relay.host_name.as_str(), relay.port), ("hs.example.com", Some(443)));
     assert_eq!(options.grpc_listen.unwrap().to_string(), "[::]:50443");
     assert!(!options.grpc_insecure);
-    assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
-    assert_eq!(config.warnings[0].line, Some(12));
+    let lines: Vec<_> = config.warnings.iter().map(|warning| warning.line).collect();
+    assert_eq!(lines, [Some(12), Some(7)], "{:?}", config.warnings);
 }
 
 #[test]
@@ -116,7 +119,7 @@ fn contradictions_stop_with_line_and_fix() {
         ("server_url: ftp://x\n", "c.yaml:1: server_url: \"ftp://x\" must start with https://"),
         ("listen_addr: 8080\n", "c.yaml:1: listen_addr: \"8080\" is not an address with a port"),
         ("tls_cert_path: x\n", "c.yaml:1: tls_cert_path: requires tls_key_path"),
-        ("prefixes:\n  v4: 10.0.0.0/8\n", "c.yaml:2: prefixes.v4: 10.0.0.0/8 is outside 100.64.0.0/10"),
+        ("prefixes:\n  v4: fd00::/8\n", "c.yaml:2: prefixes.v4: fd00::/8 is of the other address family"),
         ("dns:\n  override_local_dns: true\n", "c.yaml:2: dns.override_local_dns: clients would have no resolver"),
         ("server_url: http://a.b.c\ndns:\n  base_domain: b.c\n", "c.yaml:3: dns.base_domain: contains the host"),
         ("cluster:\n  timing: fast\n", "c.yaml:2: cluster.timing: \"fast\" is none of"),
@@ -125,7 +128,7 @@ fn contradictions_stop_with_line_and_fix() {
             "node:\n  ephemeral:\n    inactivity_timeout: 60s\n",
             "c.yaml:3: node.ephemeral.inactivity_timeout: must be longer",
         ),
-        ("ip_prefixes: [x]\n", "c.yaml:1: ip_prefixes was removed; write prefixes.v4 and prefixes.v6"),
+        ("ip_prefixes: [x]\n", "c.yaml:1: ip_prefixes: cannot read \"x\""),
         ("policy:\n  path: p.json\n", "c.yaml:2: policy.path: cannot read p.json"),
         ("", "c.yaml: server_url: missing"),
     ];
@@ -345,8 +348,11 @@ fn empty_values_and_unused_keys_mean_what_they_always_did() {
     with("derp: {auto_update_enabled: false, update_frequency: never}\n");
     with("oidc: {issuer: https://idp.example.com, client_id: hs, pkce: {enabled: false, method: none}}\n");
     let odd = with("log: {format: xml}\n");
-    assert!(!odd.log.json && odd.warnings.iter().any(|one| one.text.contains("neither text nor json")));
-    assert!(with("log: {format: JSON}\n").log.json);
+    assert!(
+        odd.log.format == LogFormat::Text && odd.warnings.iter().any(|one| one.text.contains("neither text nor json"))
+    );
+    assert_eq!(with("log: {format: JSON}\n").log.format, LogFormat::Json);
+    assert_eq!(with("log: {format: json}\ndatabase: {type: sqlite}\n").log.format, LogFormat::HeadscaleJson);
     let secret =
         "cluster: {cert_dns: {mode: update, update_server: ns1.example.com, tsig_key_name: k, tsig_secret: ''}}\n";
     assert!(problems(&format!("{base}{secret}")).contains("tsig_secret_path: missing"));
@@ -367,9 +373,9 @@ fn named_files_are_read_as_saved_or_refused_with_cause_and_line() {
     assert_eq!(with(tsig, &wide).unwrap().options.cert_dns.update.unwrap().secret.0, b"ABC".repeat(8));
     for (keys, bytes, message) in [
         (map, &b"regions:\n  1: {regionname: \xb1\xb1}\n"[..], "cannot read named: line 2 is not in UTF-8"),
-        (map, "regions:\n\u{a0} 1: {}\n".as_bytes(), "line 2: this is a no-break space"),
-        (map, b"regions:\n\t1: {}\n", "line 2: is indented with a tab"),
-        (map, b"```yaml\nregions: {}\n```\n", "line 1: ``` is Markdown"),
+        (map, "regions:\n\u{a0} 1: {}\n".as_bytes(), "named:2: this is a no-break space"),
+        (map, b"regions:\n\t1: {}\n", "named:2: is indented with a tab"),
+        (map, b"```yaml\nregions: {}\n```\n", "named:1: ``` is Markdown"),
         (tsig, key.replace("256", "512").as_bytes(), "only hmac-sha256"),
         (tsig, b"```\nQUJD\n```\n", "line 1: ``` is Markdown"),
     ] {
@@ -392,10 +398,11 @@ fn unknown_keys_below_oidc_are_noted_and_do_not_stop_a_start() {
         assert!(text.starts_with(&format!("c.yaml:8: unknown key {name}: ")) && text.ends_with(advice), "{text}");
         assert_eq!(config.options.oidc.unwrap().misspelled, [name]);
     }
-    for more in ["  domain_map: {'.*': a}", "  extra_params: {any: thing}", "unknown: 1"] {
+    for more in
+        ["  domain_map: {'.*': a}", "  enabled: true", "  expiry: 1d", "  extra_params: {any: thing}", "unknown: 1"]
+    {
         assert!(read(&file(more)).unwrap().misspelled.is_empty(), "{more}");
     }
-    assert!(problems(&file("  expiry: 1d")).contains("write node.expiry"));
     assert_eq!(read(&format!("{ACME}oidc: {{isuer: https://idp.example.com}}")).unwrap().misspelled.len(), 1);
 
     let names = ["HEADSCALE_OIDC_ALLOWED_GROUP", "HEADSCALE_OIDC_ALLOWED_USERS", "HEADSCALE_OIDC_PORT"];

@@ -1,19 +1,72 @@
-//! Spans, lists and records as configuration files write them.
+//! Flags, numbers, spans, addresses and lists as configuration files write them.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    time::Duration,
+};
 
-use serde::Deserialize;
-use serde_yaml_ng::Value;
-use state_machine::{DerpNode, DerpRegion, DnsRecord};
+use super::{
+    names,
+    tree::{Node, Value},
+};
 
-use crate::options::DerpRegionMap;
+/// The words of YAML 1.1 and of Go's `strconv.ParseBool`, and numbers.
+pub fn flag(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "t" => Some(true),
+        "false" | "f" | "no" | "n" | "off" => Some(false),
+        _ if is_true_only_here(text) => Some(true),
+        _ => integer(text).map(|number| number != 0),
+    }
+}
+
+/// Headscale's configuration takes these for text, and any text that Go does not know for false.
+pub fn is_true_only_here(text: &str) -> bool {
+    matches!(text.to_ascii_lowercase().as_str(), "yes" | "y" | "on")
+}
+
+/// A whole number, also as `10_000`, `0x1f` or `443.0`.
+pub fn integer(text: &str) -> Option<i64> {
+    let text = text.trim().replace('_', "");
+    match text.strip_prefix("0x") {
+        Some(digits) => i64::from_str_radix(digits, 16).ok(),
+        None => text.strip_suffix(".0").unwrap_or(&text).parse().ok(),
+    }
+}
+
+/// `host:port` as Go's `net.Listen` takes it: without a host it is every address, and both parts may be names.
+pub fn listen_address(text: &str, resolve: fn(&str) -> Vec<IpAddr>) -> Result<SocketAddr, &'static str> {
+    const NO_ADDRESS: &str = "is not an address with a port";
+    if let Ok(address) = text.parse() {
+        return Ok(address);
+    }
+    let (host, port) = text.rsplit_once(':').ok_or(NO_ADDRESS)?;
+    let port = match port.to_ascii_lowercase().as_str() {
+        "http" => 80,
+        "https" => 443,
+        "domain" => 53,
+        digits => digits.parse().map_err(|_| NO_ADDRESS)?,
+    };
+    let ip = match (names::ip(host), names::domain(host)) {
+        _ if host.is_empty() => Ipv6Addr::UNSPECIFIED.into(),
+        // Without brackets the port could be a part of an IPv6 address.
+        (Some(ip), _) if ip.is_ipv4() || host.starts_with('[') => ip,
+        (None, Some(name)) if name == "localhost" => Ipv4Addr::LOCALHOST.into(),
+        (None, Some(name)) if name.contains(|c: char| c.is_ascii_alphabetic()) => {
+            resolve(&name).into_iter().min_by_key(IpAddr::is_ipv6).ok_or("names a host that cannot be resolved")?
+        }
+        _ => return Err(NO_ADDRESS),
+    };
+    Ok(SocketAddr::new(ip, port))
+}
 
 /// Go and Prometheus spans: numbers with units from `ns` to `y`, one after the other; a bare `0` is zero.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     if text == "0" {
         return Some(Duration::ZERO);
     }
-    let mut rest = text;
+    let mut rest = text.strip_prefix('+').filter(|rest| !rest.is_empty()).unwrap_or(text);
     let mut total = 0f64;
     while !rest.is_empty() {
         let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
@@ -24,7 +77,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
             // A month to some, a minute to others.
             "m" if after.starts_with('M') => return None,
             "ns" => 1e-9,
-            "us" | "µs" => 1e-6,
+            "us" | "µs" | "μs" => 1e-6,
             "ms" => 1e-3,
             "s" => 1.0,
             "m" => 60.0,
@@ -60,192 +113,24 @@ pub fn expand_variables(text: &str, env: &BTreeMap<String, String>) -> String {
     out + rest
 }
 
-/// A list of texts, or one text split at blanks and commas.
-pub fn string_list(value: &Value) -> Option<Vec<String>> {
-    match value {
-        Value::Sequence(items) => items
-            .iter()
-            .map(|item| match item {
-                Value::String(text) => Some(text.trim().to_owned()),
-                Value::Number(number) => Some(number.to_string()),
-                _ => None,
-            })
-            .collect(),
-        Value::String(text) => {
-            Some(text.split([' ', ',', '\n', '\t']).filter(|word| !word.is_empty()).map(ToOwned::to_owned).collect())
-        }
-        Value::Null => Some(Vec::new()),
-        _ => None,
-    }
+/// The words of a text that stands for a list: Headscale splits at blanks, people also write commas. Those in the name
+/// of an LDAP group (`cn=dev,ou=groups`) or in a query separate nothing.
+pub fn words(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split_whitespace().flat_map(|word| {
+        let is_whole = word.contains('=');
+        word.trim_end_matches(',').split(move |c| c == ',' && !is_whole)
+    });
+    words.filter(|word| !word.is_empty())
 }
 
-/// A name server, and whether it is asked also while a node uses an exit node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Resolver {
-    pub address: String,
-    pub use_with_exit_node: bool,
-}
-
-/// Name servers: texts as [`texts`] reads them, or `{address: …, use_with_exit_node: true}`.
-pub fn resolvers(value: &Value) -> Option<Vec<Resolver>> {
-    let plain = |address| Resolver { address, use_with_exit_node: false };
-    let Value::Sequence(items) = value else {
-        return Some(string_list(value)?.into_iter().map(plain).collect());
-    };
-    let resolver = |item: &Value| {
-        let Value::Mapping(fields) = item else {
-            return string_list(&Value::Sequence(vec![item.clone()]))?.pop().map(plain);
-        };
-        let known = |key: &Value| matches!(key.as_str(), Some("address" | "use_with_exit_node"));
-        let address = item.get("address")?.as_str()?.trim().to_owned();
-        let use_with_exit_node = item.get("use_with_exit_node").map_or(Some(false), Value::as_bool)?;
-        fields.keys().all(known).then_some(Resolver { address, use_with_exit_node })
-    };
-    items.iter().map(resolver).collect()
-}
-
-/// `dns.extra_records`: `{name, type, value}`. Types clients cannot answer are left out and returned as second.
-pub fn records(value: &Value) -> Result<(Vec<DnsRecord>, Vec<String>), String> {
-    let Value::Sequence(items) = value else { return Err("must be a list of {name, type, value}".to_owned()) };
-    let mut records = Vec::new();
-    let mut left_out = Vec::new();
-    for (nth, item) in items.iter().enumerate() {
-        let field = |name: &str| super::yaml::at(item, name).and_then(Value::as_str).map(|text| text.trim().to_owned());
-        let (Some(name), Some(text)) = (field("name"), field("value")) else {
-            return Err(format!("entry {} needs name and value", nth + 1));
-        };
-        let kind = field("type").filter(|kind| !kind.is_empty()).map(|kind| kind.to_ascii_uppercase());
-        match (kind.as_deref().unwrap_or("A"), text.parse::<std::net::IpAddr>()) {
-            ("A", Ok(value)) if value.is_ipv4() => records.push(DnsRecord { name, kind: "A".to_owned(), value }),
-            ("A", Ok(value)) if kind.is_none() => records.push(DnsRecord { name, kind: "AAAA".to_owned(), value }),
-            ("AAAA", Ok(value)) if value.is_ipv6() => {
-                records.push(DnsRecord { name, kind: "AAAA".to_owned(), value });
-            }
-            ("A" | "AAAA", _) => return Err(format!("entry {}: {text:?} is not an address of its type", nth + 1)),
-            (kind, _) => left_out.push(format!("{name} ({kind})")),
-        }
-    }
-    Ok((records, left_out))
-}
-
-/// A DERP map in Headscale's spelling (`regions: {900: {regionid, regioncode, regionname, nodes: […]}}`) or in
-/// Tailscale's (`{"Regions": {"900": {"RegionID": 900, …}}}`): letters count as small ones, JSON is YAML.
-pub fn derp_map(text: &str) -> Result<DerpRegionMap, String> {
-    super::spelling::check(text)?;
-    let value: Value = api::yaml::parse(text).map_err(|error| error.to_string())?;
-    let map: RawMap = serde_yaml_ng::from_value(lowercase_keys(value)).map_err(|error| error.to_string())?;
-    let scores = map.homeparams.unwrap_or_default().regionscore;
-    if let Some(id) = map.regions.keys().find(|id| !(1..=65_535).contains(*id)) {
-        return Err(format!("region id {id} must lie between 1 and 65535"));
-    }
-    Ok(map.regions.into_iter().map(|(id, region)| (id, region.map(|region| region.read(id, &scores)))).collect())
-}
-
-#[derive(Deserialize)]
-struct RawMap {
-    #[serde(default)]
-    regions: BTreeMap<u32, Option<RawRegion>>,
-    #[serde(default)]
-    homeparams: Option<HomeParams>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct HomeParams {
-    regionscore: BTreeMap<u32, f64>,
-}
-
-#[derive(Deserialize)]
-struct RawRegion {
-    #[serde(default)]
-    regioncode: String,
-    #[serde(default)]
-    regionname: String,
-    #[serde(default)]
-    latitude: f64,
-    #[serde(default)]
-    longitude: f64,
-    #[serde(default)]
-    avoid: bool,
-    #[serde(default)]
-    nomeasurenohome: bool,
-    #[serde(default)]
-    nodes: Vec<RawNode>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct RawNode {
-    name: String,
-    hostname: String,
-    certname: String,
-    ipv4: String,
-    ipv6: String,
-    stunport: i32,
-    stunonly: bool,
-    derpport: u16,
-    canport80: bool,
-    insecurefortests: bool,
-}
-
-impl RawRegion {
-    fn read(self, id: u32, scores: &BTreeMap<u32, f64>) -> DerpRegion {
-        let node = |node: RawNode| DerpNode {
-            name: node.name,
-            host_name: node.hostname,
-            cert_name: node.certname,
-            ipv4: node.ipv4,
-            ipv6: node.ipv6,
-            derp_port: node.derpport,
-            stun_port: node.stunport,
-            stun_only: node.stunonly,
-            can_port_80: node.canport80,
-            insecure_for_tests: node.insecurefortests,
-        };
-        DerpRegion {
-            id,
-            code: self.regioncode,
-            name: self.regionname,
-            latitude: microdegrees(self.latitude, 90.0),
-            longitude: microdegrees(self.longitude, 180.0),
-            avoid: self.avoid,
-            no_measure_no_home: self.nomeasurenohome,
-            // Clients ignore what is not above zero.
-            down: false,
-            home_score: scores
-                .get(&id)
-                .filter(|score| **score > 0.0 && **score <= 1e6)
-                .map(|score| (score * 1000.0).round().max(1.0) as u32),
-            nodes: self.nodes.into_iter().map(node).collect(),
-        }
-    }
-}
-
-/// Millionths of a degree; `None` for no place, and for none on earth.
-fn microdegrees(degrees: f64, most: f64) -> Option<i32> {
-    (degrees != 0.0 && degrees.abs() <= most).then(|| (degrees * 1e6).round() as i32)
-}
-
-/// Keys in small letters; numbers as keys stay numbers, and texts that are numbers become such (JSON has no others).
-fn lowercase_keys(value: Value) -> Value {
-    match value {
-        Value::Mapping(mapping) => Value::Mapping(
-            mapping
-                .into_iter()
-                .map(|(key, value)| {
-                    let key = match key {
-                        Value::String(text) => match text.parse::<u32>() {
-                            Ok(number) => Value::Number(number.into()),
-                            Err(_) => Value::String(text.to_lowercase()),
-                        },
-                        key => key,
-                    };
-                    (key, lowercase_keys(value))
-                })
-                .collect(),
-        ),
-        Value::Sequence(items) => Value::Sequence(items.into_iter().map(lowercase_keys).collect()),
-        value => value,
+/// The items of a list, or the words of a text, each with its line. Empty items stay: without them a list of allowed
+/// groups that a template left blank would allow everybody.
+pub fn texts(list: &Node) -> Option<Vec<(Option<usize>, String)>> {
+    let text = |item: &Node| Some((item.line, item.text().or(item.is_empty().then_some(""))?.to_owned()));
+    match &list.value {
+        Value::Text(text) => Some(words(text).map(|word| (list.line, word.to_owned())).collect()),
+        Value::List(items) => items.iter().map(text).collect(),
+        Value::Null | Value::Map(_) => list.is_empty().then(Vec::new),
     }
 }
 
@@ -262,36 +147,24 @@ mod tests {
     }
 
     #[test]
-    fn maps_are_read_in_both_spellings() {
-        let ours = "homeparams: {regionscore: {7: 0.5}}\nregions:\n  8: null\n  7: {regionid: 7, regioncode: x, \
-                    nomeasurenohome: true, latitude: 47.609722, nodes: [{name: 7a, hostname: h, derpport: 8443}]}\n";
-        let theirs = r#"{"HomeParams": {"RegionScore": {"7": 0.5}}, "Regions": {"7": {"RegionID": 7, "RegionCode": "x",
-            "NoMeasureNoHome": true, "Latitude": 47.609722, "Nodes": [{"Name": "7a", "RegionID": 7, "HostName": "h",
-            "DERPPort": 8443}]}, "8": null}}"#;
-        let map = derp_map(ours).unwrap();
-        assert_eq!(map, derp_map(theirs).unwrap());
-        let region = map[&7].as_ref().unwrap();
-        assert_eq!(region.nodes[0].derp_port, 8443);
-        assert!(region.no_measure_no_home && !region.avoid);
-        assert_eq!((region.latitude, region.longitude, region.home_score), (Some(47_609_722), None, Some(500)));
-        assert_eq!(map[&8], None);
-        for bad in ["[", "regions: {0: {}}", "regions: {70000: {}}", "regions: 7", "<html>"] {
-            assert!(derp_map(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn name_servers_are_texts_or_say_more() {
-        let read = |text: &str| {
-            let list = resolvers(&api::yaml::parse(text).unwrap())?;
-            Some(list.into_iter().map(|one| (one.address, one.use_with_exit_node)).collect::<Vec<_>>())
+    fn listen_addresses_are_read_as_go_reads_them() {
+        let resolve = |host: &str| match host {
+            "hs" => vec!["2001:db8::1".parse().unwrap(), "192.0.2.1".parse().unwrap()],
+            _ => Vec::new(),
         };
-        let one = |address: &str, beside| (address.to_owned(), beside);
-        assert_eq!(read("1.1.1.1, 9.9.9.9"), Some(vec![one("1.1.1.1", false), one("9.9.9.9", false)]));
-        let mixed = "[1.1.1.1, {address: 10.0.0.1, use_with_exit_node: true}, {address: 10.0.0.2}]";
-        assert_eq!(read(mixed), Some(vec![one("1.1.1.1", false), one("10.0.0.1", true), one("10.0.0.2", false)]));
-        for bad in ["[{addr: 10.0.0.1}]", "[{address: 10.0.0.1, use_with_exit: true}]", "{a: b}", "[[x]]"] {
-            assert_eq!(read(bad), None, "{bad}");
+        for (text, address) in [
+            (":http", Some("[::]:80")),
+            ("0.0.0.0:https", Some("0.0.0.0:443")),
+            ("[::1]:https", Some("[::1]:443")),
+            ("LocalHost:1", Some("127.0.0.1:1")),
+            ("hs:1", Some("192.0.2.1:1")),
+            ("other:1", None),
+            ("10.0.1:1", None),
+            ("2001:db8::1:80", None),
+            ("8080", None),
+            (":65536", None),
+        ] {
+            assert_eq!(listen_address(text, resolve).ok(), address.map(|it| it.parse().unwrap()), "{text}");
         }
     }
 
@@ -316,24 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_come_from_files_and_variables() {
-        let list: Value = api::yaml::parse("[1.1.1.1, 'https://dns.example/x']").unwrap();
-        assert_eq!(string_list(&list).unwrap(), ["1.1.1.1", "https://dns.example/x"]);
-        assert_eq!(string_list(&Value::String("a b,c".to_owned())).unwrap(), ["a", "b", "c"]);
-        assert_eq!(string_list(&Value::Bool(true)), None);
-    }
-
-    #[test]
-    fn only_addresses_are_answered() {
-        let value: Value = api::yaml::parse(
-            "[{name: a.x, type: A, value: 100.64.0.3}, {name: b.x, value: 'fd7a::1'}, {name: c.x, type: CNAME, value: d}]",
-        )
-        .unwrap();
-        let (records, left_out) = super::records(&value).unwrap();
-        assert_eq!(records.len(), 2);
-        assert_eq!(records[1].kind, "AAAA");
-        assert_eq!(left_out, ["c.x (CNAME)"]);
-        let bad: Value = api::yaml::parse("[{name: a.x, type: A, value: 'fd7a::1'}]").unwrap();
-        assert!(super::records(&bad).is_err());
+    fn a_text_is_split_into_words() {
+        assert_eq!(words("a b,c,\n cn=dev,ou=x, d").collect::<Vec<_>>(), ["a", "b", "c", "cn=dev,ou=x", "d"]);
     }
 }

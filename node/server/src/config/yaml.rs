@@ -2,6 +2,69 @@
 
 use serde_yaml_ng::{Mapping, Value};
 
+use super::{keys, tree::Node, values};
+
+/// A file with every known key in lower case and in its sections, whatever its spelling.
+pub fn read_nested(text: &str) -> Result<Value, String> {
+    // For its errors, which have lines.
+    super::tree::parse(text, &mut Vec::new()).map_err(|error| match error.line {
+        Some(line) => format!("line {line}: {}", error.text),
+        None => error.text,
+    })?;
+    let mut nested = Value::Mapping(Mapping::new());
+    match api::yaml::parse_file(text).map_err(|error| format!("not valid YAML: {error}"))? {
+        Value::Mapping(mapping) => nest("", mapping, &mut nested),
+        Value::Null => {}
+        _ => return Err("the file must be a YAML mapping of keys and values".to_owned()),
+    }
+    Ok(nested)
+}
+
+fn nest(above: &str, mapping: Mapping, to: &mut Value) {
+    let mut entries: Vec<(String, Value)> = mapping.into_iter().map(|(key, value)| (scalar(&key), value)).collect();
+    // Dotted keys win.
+    entries.sort_by_key(|(name, _)| name.matches('.').count());
+    for (name, value) in entries {
+        let written = if above.is_empty() { name } else { format!("{above}.{name}") };
+        let path = written.to_ascii_lowercase();
+        match (keys::find(&path), value) {
+            (None, Value::Mapping(below)) if keys::is_section(&path) && !below.is_empty() => nest(&path, below, to),
+            (Some(keys::KnownKey::Read(key)), value) if key.path != path => {
+                let mut section = at(to, key.path).and_then(Value::as_mapping).cloned().unwrap_or_default();
+                section.insert(written[key.path.len() + 1..].into(), value);
+                put(to, key.path, Value::Mapping(section));
+            }
+            (_, value) => put(to, &path, value),
+        }
+    }
+}
+
+fn scalar(value: &Value) -> String {
+    value.as_str().map_or_else(|| serde_yaml_ng::to_string(value).unwrap_or_default().trim().to_owned(), str::to_owned)
+}
+
+/// The texts of a list, or the words of a text.
+pub fn texts(value: &Value) -> Vec<String> {
+    match value {
+        Value::Sequence(items) => items.iter().filter(|item| !item.is_null()).map(scalar).collect(),
+        Value::String(text) => {
+            values::texts(&Node::of_text(text).unpacked()).into_iter().flatten().map(|(_, text)| text).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Null, `""`, `[]` or `{}`.
+pub fn is_empty(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::String(text) => text.trim().is_empty(),
+        Value::Sequence(items) => items.is_empty(),
+        Value::Mapping(entries) => entries.is_empty(),
+        _ => false,
+    }
+}
+
 /// The value under a dotted path.
 pub fn at<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
     path.split('.').try_fold(value, |value, part| {

@@ -3,7 +3,10 @@
 //! All members must hand out the same map, so only what went through the log counts. A map that cannot be fetched, or
 //! that is refused, changes nothing: the last good one stays in the state, over restarts and changes of leadership too.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use raft::Cluster;
 use state_machine::{Command, DerpRegion, State};
@@ -69,7 +72,8 @@ pub async fn run(cluster: Cluster, maps: DerpMapOptions, world: World, by: Strin
     }
 }
 
-/// Regions as this cluster can hold them: at its feature level, with ids that no member has or had, ordered by id.
+/// Regions as this cluster can hold them: at its feature level, with ids that no member has or had, ordered by id,
+/// and with a name of its own for each relay.
 pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
     let of_member =
         |id: u32| id == FIRST_MEMBER_REGION || state.members().values().any(|member| member.region_id == id);
@@ -80,8 +84,12 @@ pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
             && regions.iter().all(|region| region.id != id.saturating_add(RENUMBER_BY))
     };
     let mut regions: Vec<_> = regions.iter().map(|region| region.as_of(state.feature_level())).collect();
+    let mut ids: BTreeSet<u32> = regions.iter().map(|region| region.id).collect();
     for region in regions.iter_mut().filter(|region| of_member(region.id) || is_renumbered(region.id)) {
-        let (old, new) = (region.id, region.id + RENUMBER_BY);
+        let (old, mut new) = (region.id, region.id + RENUMBER_BY);
+        while !ids.insert(new) {
+            new += RENUMBER_BY;
+        }
         tracing::info!(old, new, "a DERP region gets another id, since members use its own");
         region.id = new;
         // Names are unique in the whole map, and by custom begin with the id.
@@ -92,7 +100,26 @@ pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
         }
     }
     regions.sort_by_key(|region| region.id);
+    let of_members = state.members().values().map(|member| member.region_id).chain([FIRST_MEMBER_REGION]);
+    name_relays(&mut regions, of_members.flat_map(|id| [format!("{id}a"), format!("{id}b")]).collect());
     regions
+}
+
+/// Clients find a relay by its name in the whole map. Of equal names the first stays.
+fn name_relays(regions: &mut [DerpRegion], mut taken: BTreeSet<String>) {
+    let relays = regions.iter_mut().flat_map(|DerpRegion { id, nodes, .. }| nodes.iter_mut().map(|node| (*id, node)));
+    let unnamed: Vec<_> = relays.filter(|(_, node)| node.name.is_empty() || !taken.insert(node.name.clone())).collect();
+    let mut counts = BTreeMap::<u32, u32>::new();
+    for (id, node) in unnamed {
+        let count = counts.entry(id).or_default();
+        loop {
+            *count += 1;
+            node.name = format!("{id}-{count}");
+            if taken.insert(node.name.clone()) {
+                break;
+            }
+        }
+    }
 }
 
 /// Whether these are the cluster's external regions already.
@@ -105,14 +132,7 @@ async fn take_over(cluster: &Cluster, maps: &DerpMapOptions, world: &World, by: 
     let mut fetched = Vec::new();
     for url in &maps.urls {
         // One map missing would take its regions away; then nothing is changed.
-        match fetch_map(url, maps, world).await {
-            Ok(regions) => fetched.push(regions),
-            Err(MapFailure { why, again }) => {
-                // A password or a query may be a secret.
-                let place = &url[url::Position::BeforeHost..url::Position::AfterPath];
-                return Err(MapFailure { why: format!("{place}: {why}"), again });
-            }
-        }
+        fetched.push(fetch_map(url, maps, world).await?);
     }
     let state = cluster.latest();
     let regions = regions_for(&state, &merged(&fetched, &maps.fixed));
@@ -127,13 +147,16 @@ async fn take_over(cluster: &Cluster, maps: &DerpMapOptions, world: &World, by: 
 }
 
 async fn fetch_map(url: &url::Url, maps: &DerpMapOptions, world: &World) -> Result<DerpRegionMap, MapFailure> {
-    let answer = fetch::get(url, MAP_BYTES_MAX, maps.authorities.as_deref(), world).await;
-    let answer = answer
-        .map_err(|error| MapFailure { why: error.to_string(), again: fetch::requested_wait(&error).max(AGAIN) })?;
-    let text = policy::saved_text::decode(answer.body()).map_err(|error| error.to_string())?;
-    let regions = config::derp_map(&text)?;
+    // A password or a query may be a secret.
+    let place = &url[url::Position::BeforeHost..url::Position::AfterPath];
+    let answer = fetch::download(url, MAP_BYTES_MAX, maps.authorities.as_deref(), world).await.map_err(|error| {
+        MapFailure { why: format!("{place}: {error}"), again: fetch::requested_wait(&error).max(AGAIN) }
+    })?;
+    let text = policy::saved_text::decode(answer.body()).map_err(|error| format!("{place}: {error}"))?;
+    let (regions, warnings) = config::read_derp_map(&text, place).map_err(|error| error.to_string())?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     match regions.is_empty() {
-        true => Err("the file holds no regions; a DERP map is {\"Regions\": {…}}".to_owned().into()),
+        true => Err(format!("{place}: the file holds no regions; a DERP map is {{\"Regions\": {{…}}}}").into()),
         false => Ok(regions),
     }
 }
@@ -196,6 +219,18 @@ mod tests {
         }
         let renumbered = regions_for(&state, &regions(&[900, 901, 902, 903, 904, 905]));
         assert_eq!(renumbered, regions(&[900, 902, 904, 10_901, 10_903, 10_905]));
+        assert_eq!(regions_for(&state, &regions(&[901, 10_901])), regions(&[10_901, 20_901]));
+        let context = ApplyContext { at: Timestamp(1), revision: Revision(5) };
+        state.apply(context, Command::SetDerpRegions { regions: renumbered }).unwrap();
+    }
+
+    #[test]
+    fn missing_and_equal_names_of_relays_are_replaced() {
+        let map =
+            "regions: {1: {nodes: [{name: a}, {hostname: h}, {name: 901a}]}, 2: {nodes: [{name: a}, {name: 1-1}]}}";
+        let regions = regions_for(&State::default(), &merged(&[], &config::derp_map(map).unwrap()));
+        let names: Vec<&str> = regions.iter().flat_map(|region| &region.nodes).map(|node| node.name.as_str()).collect();
+        assert_eq!(names, ["a", "1-2", "1-3", "2-1", "1-1"]);
     }
 
     /// What a server answers with these bytes makes of a fetched map.
@@ -223,13 +258,9 @@ mod tests {
         let ok = |body: &str| format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         let cases = [
             (ok("{\"Regions\": {}}"), "the file holds no regions"),
-            (ok("{\"Regions\": {\"70000\": {}}}"), "region id 70000 must lie between 1 and 65535"),
-            (ok("{\"Regions\": 7}"), "invalid type"),
+            (ok("{\"Regions\": 7}"), "/map:1: regions: must be a section"),
             (ok(&" ".repeat(2 << 20)), "the file is longer than 1048576 bytes"),
-            (
-                "HTTP/1.1 302 Found\r\nLocation: http://b/c\r\n\r\n".to_owned(),
-                "redirects to http://b/c; write that URL",
-            ),
+            ("HTTP/1.1 302 Found\r\nLocation: ftp://b/c\r\n\r\n".to_owned(), "redirects to a URL that is not https"),
             ("HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n".to_owned(), "the server answers 500"),
             ("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nshort".to_owned(), "the response is incomplete"),
             (ok(""), "the response is empty; again in 60s"),

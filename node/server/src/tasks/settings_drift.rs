@@ -2,7 +2,8 @@
 //!
 //! The file founds a cluster; afterwards the state counts. A file that differs changes nothing by itself: three members
 //! with three files would take turns. Only an edit counts, found by comparing the file with what it last said, which the
-//! cluster stores. Edits are taken over on request (SIGHUP), and those of the rules for sign-ins also at a start.
+//! cluster stores. Edits are taken over on request (SIGHUP), those of the rules for sign-ins also at a start, and
+//! those of a file of extra records when they are made.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,14 +14,17 @@ use raft::Cluster;
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use state_machine::{Command, Feature, Settings, State};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::{login::rules, options::Options};
+use crate::{config::records::ExtraRecords, login::rules, options::Options};
 
 /// What stands before the names of the rules for sign-ins.
 const OIDC: &str = "oidc.";
-/// What `/api/v2` changes.
-const SET_BY_API: [&str; 9] = [
+/// What the API changes, or another member's file of extra records.
+const SET_BY_API: [&str; 11] = [
     "auto_update",
+    "dns_aliases",
+    "extra_records",
     "magic_dns",
     "nameservers",
     "node_approval",
@@ -61,12 +65,54 @@ pub struct SettingsFile {
     cluster: Cluster,
     /// As it was last read, and what it last said, for as long as the cluster has not stored that.
     known: Arc<Mutex<(Settings, Hashes)>>,
+    /// Held by whoever changes the settings from this file: a reload, or the watcher of extra records.
+    turn: Arc<Semaphore>,
+}
+
+/// Why an edit is not in force.
+#[derive(Debug)]
+pub enum StoreError {
+    Refused(String),
+    TryAgain,
 }
 
 impl SettingsFile {
     pub fn new(cluster: &Cluster, file: Settings) -> SettingsFile {
         let said = assumed(cluster.latest().settings(), &file);
-        SettingsFile { cluster: cluster.clone(), known: Arc::new(Mutex::new((file, said))) }
+        SettingsFile {
+            cluster: cluster.clone(),
+            known: Arc::new(Mutex::new((file, said))),
+            turn: Arc::new(Semaphore::new(1)),
+        }
+    }
+
+    /// Waits until nobody else changes the settings from this file.
+    pub async fn take_turn(&self) -> SemaphorePermit<'_> {
+        self.turn.acquire().await.expect("it is never closed")
+    }
+
+    /// The file of extra records was read again: stores its edits, and no others.
+    pub async fn store_records(&self, read: ExtraRecords, by: &str) -> Result<(), StoreError> {
+        let _turn = self.take_turn().await;
+        let state = self.cluster.confirm().await.map_err(|_| StoreError::TryAgain)?;
+        self.replace(Settings { extra_records: read.records, dns_aliases: read.aliases, ..self.read(&state).0 });
+        let (seen, merged) = ((**state.settings()).clone(), self.merged(&state));
+        let wanted = Settings { extra_records: merged.extra_records, dns_aliases: merged.dns_aliases, ..seen.clone() };
+        let settings = wanted.as_of(state.feature_level());
+        if settings.dns_aliases != wanted.dns_aliases {
+            tracing::warn!("CNAME entries of extra records wait for: hsraft upgrade finalize, and a reload");
+        }
+        if settings != seen {
+            let records = settings.extra_records.len() + settings.dns_aliases.len();
+            let command = Command::ReplaceSettings { seen: Box::new(seen), settings: Box::new(settings) };
+            match self.cluster.propose(by, command).await.map(|applied| applied.answer) {
+                Ok(Ok(_)) => tracing::info!(records, "extra records updated from dns.extra_records_path"),
+                Err(error @ raft::ProposeError::TooLarge(..)) => return Err(StoreError::Refused(error.to_string())),
+                Err(_) | Ok(Err(state_machine::Refusal::Changed { .. })) => return Err(StoreError::TryAgain),
+                Ok(Err(refusal)) => return Err(StoreError::Refused(refusal.to_string())),
+            }
+        }
+        if self.settle(by).await { Ok(()) } else { Err(StoreError::TryAgain) }
     }
 
     /// The file was read again.
@@ -111,7 +157,12 @@ impl SettingsFile {
         if self.cluster.watch().wait_for(|state| state.has(Feature::FileSettings)).await.is_err() {
             return;
         }
-        while !(self.store_sign_in_rules(&by).await && self.settle(&by).await) {
+        loop {
+            let turn = self.take_turn().await;
+            if self.store_sign_in_rules(&by).await && self.settle(&by).await {
+                return;
+            }
+            drop(turn);
             tokio::time::sleep(super::RETRY).await;
         }
     }

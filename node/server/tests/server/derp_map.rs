@@ -23,10 +23,11 @@ fn ok(body: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leader_fetches_a_map() {
+async fn the_leader_fetches_a_map_through_a_redirect() {
     let map = r#"{"Regions": {"5": {"RegionID": 5, "RegionCode": "far", "RegionName": "Far", "Nodes":
         [{"Name": "5a", "RegionID": 5, "HostName": "derp5.example.com", "CanPort80": true}]}, "6": {"RegionID": 6}}}"#;
     let url = page(ok(map)).await;
+    let url = page(format!("HTTP/1.1 308 Moved\r\nLocation: {url}\r\nContent-Length: 0\r\n\r\n")).await;
     let member = Member::start_with(|options| {
         options.derp.urls = vec![url.parse().unwrap()];
         // A file takes one of them away.
