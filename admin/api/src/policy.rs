@@ -1,6 +1,7 @@
 //! What `/api/v1/cluster/policy` answers.
 
 mod access;
+pub mod convert;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

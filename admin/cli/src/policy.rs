@@ -1,6 +1,5 @@
 //! `policy`: sets, checks and explains the policy, which says who can reach what.
 
-mod convert;
 mod lines;
 mod offline;
 mod preview;
@@ -244,7 +243,7 @@ async fn carry_out(word: PolicyCommand, ctx: &CommandContext) -> Result<(), Prob
 
 /// Works without a member. Warnings about the new text are printed at the end.
 pub fn convert(text: &str, write: Option<&Path>, output: &Output) -> Result<(), Problem> {
-    let converted = convert::convert(text).map_err(|why| Problem::of(&codes::POLICY_CONVERT, why))?;
+    let converted = api::policy::convert::convert(text).map_err(|why| Problem::of(&codes::POLICY_CONVERT, why))?;
     converted.notes.iter().for_each(|note| output.notice(note));
     match write {
         Some(file) => {
