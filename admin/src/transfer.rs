@@ -32,6 +32,8 @@ async fn place(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ImportTar
         users: state.users().len() as u64,
         nodes: state.nodes().len() as u64,
         policy: state.policy().map(|policy| policy.text.to_string()),
+        policy_from_file: api.options.policy_file,
+        feature_level: state.feature_level(),
     }))
 }
 

@@ -19,8 +19,13 @@ use api::{
     files,
     problem::{Problem, exit},
 };
-use cli::{GlobalOptions, context::CommandContext, output::Output, program::FromHeadscaleArgs};
-use headscale::repair::ConvertedDatabase;
+use cli::{
+    GlobalOptions,
+    context::CommandContext,
+    output::Output,
+    program::{AccessArgs, FromHeadscaleArgs},
+};
+use headscale::plan::{AccessReport, HeadscalePolicy, ImportPlan, first_lines};
 use node::config::from_headscale::{DATA, FOLDER, MigrationPlan, PolicySource, SOCKET};
 use raft::World;
 use serde::Serialize;
@@ -47,6 +52,7 @@ struct MigrationPlanOutput<'a> {
     changes: &'a [String],
     left_out: &'a [String],
     repairs: &'a [String],
+    access: &'a AccessReport,
     config: &'a str,
 }
 
@@ -80,19 +86,26 @@ async fn migrate(
     world: &World,
 ) -> Result<(), Problem> {
     let found = ServiceState::look(world).await?;
-    let rows = read_database(plan).await?;
+    let import = read_database(plan, args.access).await?;
+    let rows = &import.converted;
     let summary = MigrationPlanOutput {
         users: rows.rows.users.len(),
         nodes: rows.rows.nodes.len(),
         changes: &plan.changes,
         left_out: &plan.left_out,
         repairs: &rows.repairs,
+        access: &import.access,
         config: &plan.config,
     };
     if args.dry_run {
-        return output.show_native(&summary, || page(plan, &found, &rows) + "\nNothing was changed.\n");
+        output.show_native(&summary, || page(plan, &found, &import) + "\nNothing was changed.\n")?;
+        if check_access(&import, args.access).is_err() {
+            output.notice(import_export::WOULD_STOP);
+        }
+        return Ok(());
     }
-    output.notice(&page(plan, &found, &rows));
+    output.notice(&page(plan, &found, &import));
+    check_access(&import, args.access)?;
     let go_on = match global.force {
         true => Some(true),
         false => output.answer("Continue?"),
@@ -107,7 +120,7 @@ async fn migrate(
     }
     let mut done = Vec::new();
     let migrated = tokio::select! { biased;
-        migrated = carry_out(plan, &found, output, world, &mut done) => migrated,
+        migrated = carry_out(plan, args.access, &found, output, world, &mut done) => migrated,
         () = stop_signal() => Err(failed("interrupted")),
     };
     match migrated {
@@ -142,13 +155,18 @@ fn failed(why: &str) -> Problem {
 }
 
 /// Everything Headscale holds at this moment.
-async fn read_database(plan: &MigrationPlan) -> Result<ConvertedDatabase, Problem> {
-    let mut rows = import_export::database(None, &plan.source, &plan.folder).await?;
-    if let PolicySource::File(text) = &plan.policy {
-        rows.policy.clone_from(text);
-    }
-    import_export::judge_policy(&rows)?;
-    Ok(rows)
+async fn read_database(plan: &MigrationPlan, access: AccessArgs) -> Result<ImportPlan, Problem> {
+    let database = import_export::database(None, &plan.source, &plan.folder).await?;
+    let policy = match &plan.policy {
+        PolicySource::File(text) => HeadscalePolicy::File(text.clone()),
+        PolicySource::Database => HeadscalePolicy::Database,
+    };
+    headscale::plan::plan(database, &import_export::options(policy, &plan.source, access))
+}
+
+/// `--force` is not enough: it answers a question that was written before anybody had seen the report.
+fn check_access(import: &ImportPlan, access: AccessArgs) -> Result<(), Problem> {
+    if access.accept_wider_access { Ok(()) } else { import.access.check_not_wider() }
 }
 
 /// What there is on this machine.
@@ -187,7 +205,8 @@ impl ServiceState {
 }
 
 /// The summary before the confirmation.
-fn page(plan: &MigrationPlan, found: &ServiceState, repaired: &ConvertedDatabase) -> String {
+fn page(plan: &MigrationPlan, found: &ServiceState, import: &ImportPlan) -> String {
+    let repaired = &import.converted;
     let rows = &repaired.rows;
     let mut page = format!(
         "The Headscale of this machine becomes a cluster of one member, with {}, {}, {}, {}{}.\n",
@@ -217,7 +236,8 @@ fn page(plan: &MigrationPlan, found: &ServiceState, repaired: &ConvertedDatabase
     part("Steps:", &steps);
     part("Changed settings:", &plan.changes);
     part("Settings without effect here:", &plan.left_out);
-    part("Corrected in the database:", &repaired.repairs);
+    part("Corrected in the database:", &first_lines("", &repaired.repairs));
+    part("Access:", &import.access.lines());
     page + "\nThe server is down for some seconds. Clients stay connected to each other and reconnect by themselves.\n"
 }
 
@@ -230,10 +250,13 @@ struct MigrationResult {
     /// For how long clients had no server; absent: they had none before.
     away_ms: Option<u64>,
     repairs: Vec<String>,
+    access: AccessReport,
 }
 
 fn next_steps(plan: &MigrationPlan, migrated: &MigrationResult) -> String {
-    let mended: String = migrated.repairs.iter().map(|repair| format!("corrected: {repair}\n")).collect();
+    let mended: String = (first_lines("corrected: ", &migrated.repairs).into_iter().chain(migrated.access.lines()))
+        .map(|line| line + "\n")
+        .collect();
     let copied: String =
         plan.files.iter().map(|file| format!("  copy {} to the other machines\n", file.to.display())).collect();
     let away = migrated
@@ -304,6 +327,7 @@ impl Drop for Scratch {
 
 async fn carry_out(
     plan: &MigrationPlan,
+    access: AccessArgs,
     found: &ServiceState,
     output: &Output,
     world: &World,
@@ -318,7 +342,7 @@ async fn carry_out(
     done.push(UndoStep::Founded);
     crate::setup::check_machine(&node::options::Options::new(SERVICE, Path::new(DATA)), world).await?;
     let config = plan.config.clone();
-    fill(plan, &scratch.0, output).await?;
+    fill(plan, access, &scratch.0, output).await?;
     forget_founding(world).await.map_err(|error| failed(&format!("{DATA}: {error}")))?;
 
     let away = Instant::now();
@@ -328,7 +352,7 @@ async fn carry_out(
         systemctl(&["stop", HEADSCALE_SERVICE]).await.map_err(|why| failed(&why))?;
     }
     output.notice("creating the cluster");
-    let rows = fill(plan, &scratch.0, output).await?;
+    let import = fill(plan, access, &scratch.0, output).await?;
     own(Path::new(DATA), "hsraft:hsraft", "").await.map_err(|why| failed(&why))?;
     put(&Path::new(FOLDER).join("config.yaml"), &config, done).await?;
 
@@ -346,11 +370,16 @@ async fn carry_out(
         systemctl(&["disable", "--quiet", HEADSCALE_SERVICE]).await.map_err(|why| failed(&why))?;
     }
     let ClusterStatus { server_url, users, nodes, .. } = status;
-    Ok(MigrationResult { server_url, users, nodes, away_ms, repairs: rows.repairs })
+    Ok(MigrationResult { server_url, users, nodes, away_ms, repairs: import.converted.repairs, access: import.access })
 }
 
 /// Founds a cluster, and gives it all that Headscale holds at this moment.
-async fn fill(plan: &MigrationPlan, scratch: &Path, output: &Output) -> Result<ConvertedDatabase, Problem> {
+async fn fill(
+    plan: &MigrationPlan,
+    access: AccessArgs,
+    scratch: &Path,
+    output: &Output,
+) -> Result<ImportPlan, Problem> {
     let mut private = TemporaryMember::found(&plan.private_config, scratch).await?;
     if let Some((chain, key)) = &plan.certificate {
         let given = LocalMember::at(&private.socket).give_certificate(chain, key).await;
@@ -358,17 +387,18 @@ async fn fill(plan: &MigrationPlan, scratch: &Path, output: &Output) -> Result<C
             failed(&format!("the certificate of tls_cert_path and tls_key_path cannot be used: {why}"))
         })?;
     }
-    let mut rows = read_database(plan).await?;
+    let mut import = read_database(plan, access).await?;
+    check_access(&import, access)?;
     let ctx =
         CommandContext { client: private.client.clone(), output: output.clone(), force: false, now: files::now() };
-    let (_, repairs) = import_export::import_rows(&ctx, &rows, Some(&plan.noise_key)).await?;
+    import_export::import_rows(&ctx, &mut import, Some(&plan.noise_key)).await?;
     let status: ClusterStatus = ctx.client.get("/api/v1/cluster/status").await?;
-    if status.nodes != rows.rows.nodes.len() as u64 {
-        return Err(failed(&format!("only {} of {} nodes were imported", status.nodes, rows.rows.nodes.len())));
+    let nodes = import.converted.rows.nodes.len();
+    if status.nodes != nodes as u64 {
+        return Err(failed(&format!("only {} of {nodes} nodes were imported", status.nodes)));
     }
-    rows.repairs.extend(repairs);
     private.end().await?;
-    Ok(rows)
+    Ok(import)
 }
 
 /// Writes a file for the member to read, and remembers what was there.

@@ -1,6 +1,9 @@
 //! `import` and `export`: from Headscale's database into the cluster, and back.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use api::{
     files,
@@ -11,15 +14,17 @@ use cli::{
     GlobalOptions,
     context::{self, CommandContext},
     output::Output,
-    program::{ExportArgs, ImportArgs},
+    program::{AccessArgs, ExportArgs, ImportArgs},
 };
 use headscale::{
-    postgres, read,
-    repair::{self, ConvertedDatabase},
+    plan::{self, AccessReport, HeadscalePolicy, ImportOptions, ImportPlan, first_lines},
+    postgres,
+    read::{self, HeadscaleDatabase},
     write,
 };
 use serde::Serialize;
 use serde_json::json;
+use serde_yaml_ng::Value;
 
 use state_machine::{codes, counted};
 
@@ -33,62 +38,106 @@ struct ImportReport<'a> {
     policy: bool,
     changed: Option<u64>,
     repairs: &'a [String],
+    access: &'a AccessReport,
 }
+
+/// A dry run also works without a cluster, and waits no longer than this for one.
+const DRY_RUN_WAIT: Duration = Duration::from_secs(3);
 
 /// Imports a database, or shows what would be imported.
 pub async fn import(args: ImportArgs, global: &GlobalOptions, output: Output) -> Result<(), Problem> {
     let (file, folder) = context::config(global.config.as_deref())?;
-    let named = |path: &[&str]| {
-        let found = path.iter().try_fold(&file, |value, key| value.get(key))?;
-        found.as_str().map(|text| folder.join(text))
+    let named = |path: &[&str]| at(&file, path)?.as_str().map(|text| folder.join(text));
+    let database = database(args.db.as_deref(), &file, &folder).await?;
+    let policy = headscale_policy(&args, &file, &folder)?;
+    let connect = async {
+        let ctx = CommandContext::open(global, output.clone())?;
+        let target: ImportTarget = ctx.client.get("/api/v1/cluster/import").await?;
+        Ok::<_, Problem>((ctx, target))
     };
-    let mut repaired = database(args.db.as_deref(), &file, &folder).await?;
-    judge_policy(&repaired)?;
-    let changed = match args.dry_run {
-        true => None,
-        false => {
-            let ctx = CommandContext::open(global, output.clone())?;
-            let noise_key = args.noise_key.clone().or_else(|| named(&["noise", "private_key_path"]));
-            let (changed, repairs) = import_rows(&ctx, &repaired, noise_key.as_deref()).await?;
-            repaired.repairs.extend(repairs);
-            Some(changed)
-        }
+    let cluster = match args.dry_run {
+        true => tokio::time::timeout(DRY_RUN_WAIT, connect).await.ok().and_then(Result::ok),
+        false => Some(connect.await?),
     };
-    let rows = &repaired.rows;
+    let target = cluster.as_ref().map(|(_, target)| target.clone());
+    let mut plan = plan::plan(database, &ImportOptions { target, ..options(policy, &file, args.access) })?;
+    let verdict = if args.access.accept_wider_access { Ok(()) } else { plan.access.check_not_wider() };
+    let mut changed = None;
+    if let Some((ctx, _)) = cluster.filter(|_| !args.dry_run && verdict.is_ok()) {
+        let noise_key = args.noise_key.clone().or_else(|| named(&["noise", "private_key_path"]));
+        changed = Some(import_rows(&ctx, &mut plan, noise_key.as_deref()).await?);
+    }
+    let rows = &plan.converted.rows;
     let report = ImportReport {
-        version: repaired.version.as_deref(),
+        version: plan.converted.version.as_deref(),
         users: rows.users.len(),
         nodes: rows.nodes.len(),
         pre_auth_keys: rows.pre_auth_keys.len(),
         api_keys: rows.api_keys.len(),
-        policy: repaired.policy.is_some(),
+        policy: plan.converted.policy.is_some(),
         changed,
-        repairs: &repaired.repairs,
+        repairs: &plan.converted.repairs,
+        access: &plan.access,
     };
-    output.show_native(&report, || human(&report))
+    output.show_native(&report, || human(&report))?;
+    if args.dry_run && verdict.is_err() {
+        output.notice(WOULD_STOP);
+        return Ok(());
+    }
+    verdict
 }
 
-/// Everything a Headscale holds, as rows of ours: from the named database, or from where its configuration says.
-pub async fn database(
-    named: Option<&str>,
-    file: &serde_yaml_ng::Value,
-    folder: &Path,
-) -> Result<ConvertedDatabase, Problem> {
+/// The end of a dry run that found wider access.
+pub const WOULD_STOP: &str =
+    "the import would stop, because access widens; correct the cause, or add --accept-wider-access";
+
+/// Everything a Headscale holds: from the named database, or from where its configuration says.
+pub async fn database(named: Option<&str>, file: &Value, folder: &Path) -> Result<HeadscaleDatabase, Problem> {
     let database = match source(named, file, folder)? {
         Source::Sqlite(path) => read::file(&path),
         Source::Postgres(config) => postgres::database(&config).await,
     };
-    database.map(repair::repaired).map_err(|why| Problem::of(&codes::IMPORT_SOURCE, why))
+    database.map_err(|why| Problem::of(&codes::IMPORT_SOURCE, why))
 }
 
-/// Nodes without their policy would all reach each other: a text that would be refused stops the move before it begins.
-pub fn judge_policy(repaired: &ConvertedDatabase) -> Result<(), Problem> {
-    let refused = repaired.policy.as_deref().and_then(|text| policy::Policy::parse(text).err());
-    refused.map_or(Ok(()), |rejection| {
-        let message =
-            format!("nothing was imported, because the policy is invalid: {rejection}; correct it in Headscale first");
-        Err(Problem::of(&codes::POLICY_REJECTED, message))
-    })
+/// What Headscale's configuration file and the flags say about an import.
+pub fn options(policy: HeadscalePolicy, file: &Value, access: AccessArgs) -> ImportOptions {
+    ImportOptions {
+        policy,
+        strips_mail_domain: at(file, &["oidc", "strip_email_domain"]).and_then(Value::as_bool),
+        keeps_user_access: access.keep_user_access,
+        target: None,
+        now: files::now(),
+    }
+}
+
+/// The value of `--policy`, or what the configuration file says if it is Headscale's.
+fn headscale_policy(args: &ImportArgs, file: &Value, folder: &Path) -> Result<HeadscalePolicy, Problem> {
+    let text = |path: &[&str]| at(file, path).and_then(Value::as_str).filter(|text| !text.is_empty());
+    let path = text(&["policy", "path"]).or_else(|| text(&["acl_policy_path"])).map(|path| folder.join(path));
+    let path = match (&args.policy, path) {
+        (Some(path), _) => path.clone(),
+        _ if file.get("database").is_none() => return Ok(HeadscalePolicy::Unknown),
+        _ if text(&["policy", "mode"]) == Some("database") && args.db.is_none() => {
+            return Ok(HeadscalePolicy::Database);
+        }
+        (None, Some(path)) if text(&["policy", "mode"]).is_none_or(|mode| mode == "file") => path,
+        // Variables of Headscale's service may have set what the file does not.
+        (None, _) => return Ok(HeadscalePolicy::Unknown),
+    };
+    let wrong = |code, why: &dyn std::fmt::Display| {
+        let path = path.display();
+        Problem::of(code, format!("cannot read Headscale's policy {path}: {why}; name the file with --policy FILE"))
+    };
+    match files::read(&path) {
+        Ok(Some(text)) => Ok(HeadscalePolicy::File(Some(text))),
+        Ok(None) => Err(wrong(&codes::FILE_MISSING, &"it does not exist")),
+        Err(error) => Err(wrong(&codes::FILE_UNREADABLE, &error)),
+    }
+}
+
+fn at<'a>(file: &'a Value, path: &[&str]) -> Option<&'a Value> {
+    path.iter().try_fold(file, |value, key| value.get(key))
 }
 
 enum Source {
@@ -97,9 +146,9 @@ enum Source {
 }
 
 /// The value of `--db`, or the database of Headscale's configuration file.
-fn source(named: Option<&str>, file: &serde_yaml_ng::Value, folder: &Path) -> Result<Source, Problem> {
+fn source(named: Option<&str>, file: &Value, folder: &Path) -> Result<Source, Problem> {
     let wrong = |why: String| Problem::of(&codes::IMPORT_SOURCE, why);
-    let at = |path: &[&str]| path.iter().try_fold(file, |value, key| value.get(key));
+    let at = |path: &[&str]| at(file, path);
     let text = |path: &[&str]| at(path).and_then(|value| value.as_str()).map(str::to_owned);
     match named {
         Some(url) if url.starts_with("postgres://") || url.starts_with("postgresql://") => {
@@ -137,10 +186,8 @@ fn source(named: Option<&str>, file: &serde_yaml_ng::Value, folder: &Path) -> Re
 }
 
 fn human(report: &ImportReport<'_>) -> String {
-    let mut text = String::new();
-    for repair in report.repairs {
-        text += &format!("corrected: {repair}\n");
-    }
+    let lines = first_lines("corrected: ", report.repairs).into_iter().chain(report.access.lines());
+    let mut text: String = lines.map(|line| line + "\n").collect();
     text += &format!(
         "{}, {}, {}, {}{} ",
         counted(report.users, "user"),
@@ -155,17 +202,21 @@ fn human(report: &ImportReport<'_>) -> String {
     }
 }
 
-/// Imports the rows, unless clients would not know the cluster.
+/// Imports the rows, unless clients would not know the cluster. The result is the number of new rows; what the cluster
+/// corrects or warns about is added to the plan.
 pub async fn import_rows(
     ctx: &CommandContext,
-    repaired: &ConvertedDatabase,
+    plan: &mut ImportPlan,
     noise_key: Option<&Path>,
-) -> Result<(u64, Vec<String>), Problem> {
+) -> Result<u64, Problem> {
     let target: ImportTarget = ctx.client.get("/api/v1/cluster/import").await?;
     if let Some(file) = noise_key {
         check_noise_key(ctx, file, &target)?;
     }
-    headscale::import::import_rows(&ctx.client, &target, repaired).await
+    let outcome = headscale::import::import_rows(&ctx.client, &target, &plan.converted).await?;
+    plan.converted.repairs.extend(outcome.repairs);
+    plan.access.add_warnings(outcome.warnings);
+    Ok(outcome.changed)
 }
 
 /// Clients identify the server by this key: with another one each of them has to log in again.

@@ -220,9 +220,10 @@ table! {
     IMPORT_OTHERS 9206, "the cluster has other rows with the ids of the import", "users, nodes and pre-auth keys keep their ids", "delete what the message names, or import into a new cluster first";
     MOVE_FAILED 9207, "the move from Headscale failed", "a step failed, and all changes were undone", "the message says which step; correct that, then run the same command again";
     MOVE_UNPREPARED 9208, "hsraft is not installed as a service here", "its unit or its user is missing", "install the package of hsraft, then run the same command again";
+    IMPORT_WIDENS 9209, "the import would widen access", "the policy allows something here that it did not allow in that release of Headscale", "--dry-run names the rules and nodes; correct the cause, or go on with --accept-wider-access";
 
     POLICY_NONE 9301, "no policy was ever set", "every node may reach every other", "hsraft policy set --file FILE";
-    POLICY_CONVERT 9302, "the policy cannot be converted automatically", "a part of it has no equivalent", "the message names it; change it by hand";
+    POLICY_CONVERT 9302, "the policy cannot be converted automatically", "a part of it is invalid, or can only be written with another meaning", "the message names it; change it by hand";
     SCENARIO_WRONG 9303, "the scenario is invalid", "the JSON does not have the expected fields", "hsraft policy preview --help";
     POLICY_BYPASS 9304, "the policy cannot be written to the database directly", "all members must apply the same changes", "leave the flag out: any member accepts the policy";
 }

@@ -24,6 +24,9 @@ pub struct ImportTarget {
     pub users: u64,
     pub nodes: u64,
     pub policy: Option<String>,
+    /// Whether the policy comes from a file, so that it cannot be set.
+    pub policy_from_file: bool,
+    pub feature_level: u32,
 }
 
 /// How many rows were new.

@@ -112,9 +112,25 @@ pub struct ImportArgs {
     /// Private Noise key, which must match the cluster's [default: noise.private_key_path of the configuration file]
     #[arg(long, value_name = "FILE")]
     pub noise_key: Option<PathBuf>,
+    /// Policy file that Headscale reads [default: policy.path of its configuration file, or the policy in the database]
+    #[arg(long, value_name = "FILE")]
+    pub policy: Option<PathBuf>,
     /// Show what would be imported and corrected, and change nothing
     #[arg(long)]
     pub dry_run: bool,
+    #[command(flatten)]
+    pub access: AccessArgs,
+}
+
+/// What an import does where access would change.
+#[derive(Args, Clone, Copy, Debug)]
+pub struct AccessArgs {
+    /// Go on although some nodes gain access that Headscale did not give them
+    #[arg(long)]
+    pub accept_wider_access: bool,
+    /// Let nodes with advertised tags keep the access of their users, as in Headscale 0.26 and 0.27
+    #[arg(long)]
+    pub keep_user_access: bool,
 }
 
 /// `export`.
@@ -137,4 +153,6 @@ pub struct FromHeadscaleArgs {
     /// Show what would be done and change nothing
     #[arg(long)]
     pub dry_run: bool,
+    #[command(flatten)]
+    pub access: AccessArgs,
 }

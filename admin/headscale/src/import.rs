@@ -1,25 +1,42 @@
 //! Sends converted rows into a cluster, in batches that a member reads at once.
 
+use std::{collections::BTreeSet, mem::take};
+
 use api::{
     client::Client,
     problem::Problem,
     transfer::{ExportedTailnet, ImportTarget, Imported},
+    types::WithWarnings,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
-use state_machine::{ImportedRows as Rows, codes};
+use state_machine::{FEATURE_LEVEL, Feature, ImportedRows as Rows, codes, counted};
 
 use crate::{merge, repair::ConvertedDatabase};
 
 /// What one request takes with it, well below what a member reads at once.
 const BATCH_BYTES: usize = 512 << 10;
 
-/// Sends everything that is not there yet, owners first. How many rows were new, and what became otherwise than it was.
+/// The policy while nodes are imported whose own policy cannot be set yet.
+const NOTHING_ALLOWED: &str = "// Set by hsraft import until all nodes are imported.\n{\"acls\": []}\n";
+
+/// What an import did.
+#[derive(Debug, Default)]
+pub struct ImportOutcome {
+    /// How many rows were new.
+    pub changed: u64,
+    /// What became otherwise than it was.
+    pub repairs: Vec<String>,
+    /// About the policy, and about what the cluster had before.
+    pub warnings: Vec<String>,
+}
+
+/// Sends everything that is not there yet: owners first, and the policy before the nodes that it restricts.
 pub async fn import_rows(
     client: &Client,
     target: &ImportTarget,
     repaired: &ConvertedDatabase,
-) -> Result<(u64, Vec<String>), Problem> {
+) -> Result<ImportOutcome, Problem> {
     let outside = |node: &&state_machine::Node| {
         let v4 = node.ipv4.is_some_and(|ip| target.prefix_v4.is_none_or(|prefix| !prefix.contains(&ip)));
         v4 || node.ipv6.is_some_and(|ip| target.prefix_v6.is_none_or(|prefix| !prefix.contains(&ip)))
@@ -37,14 +54,79 @@ pub async fn import_rows(
     let here: ExportedTailnet = client.post("/api/v1/cluster/export", json!({})).await?;
     let mut rows = repaired.rows.clone();
     let repairs = merge::merge(&mut rows, &here.rows).map_err(|why| Problem::of(&codes::IMPORT_OTHERS, why))?;
-    let mut changed = 0;
-    for batch in batches(&rows) {
-        changed += client.post::<Imported>("/api/v1/cluster/import", batch).await?.changed;
+    let mut outcome = ImportOutcome { repairs, ..ImportOutcome::default() };
+    let imported: BTreeSet<_> = repaired.rows.nodes.iter().map(|node| node.id).collect();
+    let others = here.rows.nodes.iter().filter(|node| !imported.contains(&node.id)).count();
+    if others > 0 {
+        let others = counted(others, "other node");
+        outcome.warnings.push(format!("the cluster has {others}, whose access was not compared"));
     }
-    if let Some(policy) = repaired.policy.as_ref().filter(|policy| target.policy.as_ref() != Some(policy)) {
-        client.put::<Value>("/api/v1/policy", json!({ "policy": policy })).await?;
+    for node in &mut rows.nodes {
+        if target.feature_level < Feature::TagsFromOneSource.level() {
+            // Raising the level records them.
+            node.claimed_tags.clear();
+        }
+        if target.feature_level < Feature::WithdrawnRoutes.level() && !node.withdrawn_routes.is_empty() {
+            node.withdrawn_routes.clear();
+            outcome.warnings.push(format!(
+                "autoApprovers will approve the waiting routes of {}: the cluster's feature level cannot hold them back",
+                node.given_name
+            ));
+        }
     }
-    Ok((changed, repairs))
+    send(client, target, rows, repaired.policy.as_ref(), &mut outcome).await.map_err(|problem| {
+        if target.feature_level >= FEATURE_LEVEL || !problem.to_string().contains("tag") {
+            return problem;
+        }
+        let hint = "below its newest feature level the cluster takes fewer names of tags than Headscale; run hsraft \
+                    upgrade finalize, then import again";
+        Problem::of(problem.code(), format!("{problem}; {hint}"))
+    })?;
+    Ok(outcome)
+}
+
+async fn send(
+    client: &Client,
+    target: &ImportTarget,
+    mut rows: Rows,
+    policy: Option<&String>,
+    outcome: &mut ImportOutcome,
+) -> Result<(), Problem> {
+    let set_policy =
+        async |text: &str| client.put::<WithWarnings<Value>>("/api/v1/policy", json!({ "policy": text })).await;
+    let send_rows = async |rows: &Rows| {
+        let mut changed = 0;
+        for batch in batches(rows) {
+            changed += client.post::<Imported>("/api/v1/cluster/import", batch).await?.changed;
+        }
+        Ok::<u64, Problem>(changed)
+    };
+    let policy = policy.filter(|policy| target.policy.as_ref() != Some(policy));
+    let nodes = Rows { nodes: take(&mut rows.nodes), last_seen: take(&mut rows.last_seen), ..Rows::default() };
+    outcome.changed += send_rows(&rows).await?;
+    if let Some(policy) = policy
+        && let Err(problem) = set_policy(policy).await
+    {
+        // Its tests can name the addresses of nodes, and pass only once these are there.
+        let needs_nodes = policy::Policy::parse(policy).is_ok_and(|parsed| parsed.policy.checks_need_nodes());
+        if !needs_nodes {
+            return Err(problem);
+        }
+        if target.policy.is_none() && target.nodes == 0 {
+            set_policy(NOTHING_ALLOWED).await?;
+        }
+    }
+    outcome.changed += send_rows(&nodes).await?;
+    if let Some(policy) = policy {
+        // Now the warnings take the nodes into account. The same text makes no new version.
+        outcome.warnings.extend(set_policy(policy).await?.warnings);
+        if target.policy.is_some() {
+            outcome
+                .warnings
+                .push("the policy that the cluster had was replaced; see: hsraft policy history".to_owned());
+        }
+    }
+    Ok(())
 }
 
 /// Splits the rows into batches, each after the rows it refers to.

@@ -36,6 +36,15 @@ pub fn merge(rows: &mut ImportedRows, here: &ImportedRows) -> Result<Vec<String>
             return Err(other("pre-auth key", key.id, &key.prefix, &known.prefix));
         }
     }
+    let mut repairs = Vec::new();
+    for node in rows.nodes.iter().filter(|node| nodes.get(&node.id).is_some_and(|known| known.tags != node.tags)) {
+        let tags = Vec::from_iter(node.tags.iter().map(String::as_str)).join(",");
+        repairs.push(format!(
+            "node {} ({}) is in the cluster already with other tags, and stays so; in Headscale it has [{tags}]; to \
+             change it: hsraft nodes tag",
+            node.id, node.given_name
+        ));
+    }
     rows.users.retain(|user| !users.contains_key(&user.id));
     rows.nodes.retain(|node| !nodes.contains_key(&node.id));
     rows.pre_auth_keys.retain(|key| !keys.contains_key(&key.id));
@@ -44,7 +53,6 @@ pub fn merge(rows: &mut ImportedRows, here: &ImportedRows) -> Result<Vec<String>
     rows.api_keys.retain(|key| !prefixes.contains(key.prefix.as_str()));
     let taken: BTreeSet<_> = here.api_keys.iter().map(|key| key.id).collect();
     let mut last = here.api_keys.iter().chain(&rows.api_keys).map(|key| key.id.0).max().unwrap_or_default();
-    let mut repairs = Vec::new();
     for key in rows.api_keys.iter_mut().filter(|key| taken.contains(&key.id)) {
         last += 1;
         repairs.push(format!(

@@ -8,11 +8,14 @@ use std::{
 
 use rusqlite::{Connection, OpenFlags, types::ValueRef};
 
+use crate::release::Release;
+
 /// The imported tables, with the column names of the file.
 #[derive(Debug, Default, PartialEq)]
 pub struct HeadscaleDatabase {
     /// The last version of Headscale that opened it.
     pub version: Option<String>,
+    pub release: Release,
     pub users: Vec<User>,
     pub pre_auth_keys: Vec<PreAuthKey>,
     pub api_keys: Vec<ApiKey>,
@@ -127,7 +130,8 @@ pub(super) struct Table {
 }
 
 /// What is read of a database, where it is there.
-pub const TABLES: [&str; 9] = [
+pub const TABLES: [&str; 10] = [
+    "migrations",
     "users",
     "pre_auth_keys",
     "pre_auth_key_acl_tags",
@@ -212,6 +216,7 @@ pub(super) fn database(tables: &Tables, names: &[String]) -> HeadscaleDatabase {
         oauth_clients: oauth_clients.into_iter().flatten().collect(),
         unknown: unknown(tables, names),
         version: versions.into_iter().next(),
+        release: release(tables),
         users,
         pre_auth_keys,
         api_keys,
@@ -222,6 +227,23 @@ pub(super) fn database(tables: &Tables, names: &[String]) -> HeadscaleDatabase {
             .filter(|policy| policy.2.is_empty())
             .max_by_key(|policy| policy.0)
             .map(|policy| policy.1),
+    }
+}
+
+/// Only 0.29 and later record their version; the others are known by their columns and migrations.
+fn release(tables: &Tables) -> Release {
+    let has = |table: &str, column: &str| tables.0.get(table).is_some_and(|t| t.columns.iter().any(|c| c == column));
+    let migrations = rows(tables, "migrations", |row| row.text("id"));
+    let has_run = |id: &str| migrations.iter().any(|migration| migration.starts_with(id));
+    // One migration renames `forced_tags`, and a later one copies the advertised tags into that column.
+    let has_stored_tags = has("nodes", "tags") && (has_run("202601121700") || !has_run("202511131445"));
+    match () {
+        () if has_stored_tags && tables.0.contains_key("database_versions") => Release::V29,
+        () if has_stored_tags => Release::V28,
+        () if has_run("202507021200") => Release::V27,
+        () if has("nodes", "approved_routes") => Release::V26,
+        () if has("users", "provider_identifier") => Release::V24,
+        () => Release::V23,
     }
 }
 
@@ -243,9 +265,10 @@ fn pre_auth_keys(tables: &Tables) -> Vec<PreAuthKey> {
     });
     if tables.0.contains_key("pre_auth_key_acl_tags") {
         // A table of their own before 0.24.
+        let positions: BTreeMap<i64, usize> = pre_auth_keys.iter().zip(0..).map(|(key, at)| (key.id, at)).collect();
         for (key, tag) in rows(tables, "pre_auth_key_acl_tags", |row| (row.number("pre_auth_key_id"), row.text("tag")))
         {
-            let Some(key) = pre_auth_keys.iter_mut().find(|known| Some(known.id) == key) else { continue };
+            let Some(key) = key.and_then(|id| pre_auth_keys.get_mut(*positions.get(&id)?)) else { continue };
             // Unreadable values are kept; `repair` reports them.
             let Ok(tags) =
                 serde_json::from_str::<Option<Vec<String>>>(if key.tags.is_empty() { "null" } else { &key.tags })
@@ -289,7 +312,7 @@ fn unknown(tables: &Tables, names: &[String]) -> Vec<String> {
     // Bookkeeping of Headscale, SQLite and Litestream, and tokens that end within an hour.
     let is_known = |name: &str| {
         TABLES.contains(&name)
-            || ["migrations", "kvs", "oauth_access_tokens"].contains(&name)
+            || ["kvs", "oauth_access_tokens"].contains(&name)
             || ["sqlite_", "_litestream"].iter().any(|start| name.starts_with(start))
     };
     let mut found: Vec<String> = names.iter().filter(|name| !is_known(name)).cloned().collect();
@@ -379,6 +402,27 @@ impl Row<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_release_follows_from_the_tables() {
+        let connection = Connection::open_in_memory().unwrap();
+        for (change, expected) in [
+            ("CREATE TABLE users(id); CREATE TABLE nodes(id, forced_tags); CREATE TABLE migrations(id)", Release::V23),
+            ("ALTER TABLE users ADD provider_identifier", Release::V24),
+            ("ALTER TABLE nodes ADD approved_routes", Release::V26),
+            ("INSERT INTO migrations VALUES ('202507021200')", Release::V27),
+            (
+                "ALTER TABLE nodes RENAME forced_tags TO tags; INSERT INTO migrations VALUES ('202511131445')",
+                Release::V27,
+            ),
+            ("INSERT INTO migrations VALUES ('202601121700')", Release::V28),
+            ("CREATE TABLE database_versions(id)", Release::V29),
+        ] {
+            connection.execute_batch(change).unwrap();
+            let read = |name: String| (name.clone(), table(&connection, &name).unwrap());
+            assert_eq!(release(&Tables(tables(&connection).unwrap().into_iter().map(read).collect())), expected);
+        }
+    }
 
     #[test]
     fn what_is_not_read_is_named() {

@@ -28,8 +28,11 @@ pub struct ConvertedDatabase {
     pub repairs: Vec<String>,
 }
 
-/// Makes rows of ours.
-pub fn repaired(database: HeadscaleDatabase) -> ConvertedDatabase {
+/// Makes rows of ours, each for itself; what depends on the policy is left to [`crate::plan`].
+pub fn repaired(mut database: HeadscaleDatabase) -> ConvertedDatabase {
+    // Rows are looked up by bisection, and of two with one name the older keeps it.
+    database.users.sort_by_key(|user| user.id);
+    database.pre_auth_keys.sort_by_key(|key| key.id);
     let policy = database.policy.filter(|text| !text.trim().is_empty());
     let mut made = ConvertedDatabase { version: database.version, policy, ..ConvertedDatabase::default() };
     users(&mut made, database.users);
@@ -68,7 +71,7 @@ impl ConvertedDatabase {
     }
 
     fn has_user(&self, id: UserId) -> bool {
-        self.rows.users.iter().any(|user| user.id == id)
+        self.rows.users.binary_search_by_key(&id, |user| user.id).is_ok()
     }
 }
 
@@ -86,11 +89,12 @@ fn users(made: &mut ConvertedDatabase, users: Vec<read::User>) {
         if user.name != wanted {
             made.record(format!("user {id} has no usable name and is renamed to {wanted:?}"));
         }
-        let name = free(&wanted, |name| !names.contains(name));
+        // A policy compares names without case.
+        let name = free(&wanted, |name| !names.contains(&policy::name_key(name)));
         if name != wanted {
             made.record(format!("user {id} has the name of another user ({wanted:?}) and is renamed to {name:?}"));
         }
-        names.insert(name.clone());
+        names.insert(policy::name_key(&name));
         let is_url = user.profile_pic_url.starts_with("https://") || user.profile_pic_url.starts_with("http://");
         if !user.profile_pic_url.is_empty() && !is_url {
             made.record(format!("the picture of user {id} is not a URL and is skipped"));
@@ -112,6 +116,8 @@ fn users(made: &mut ConvertedDatabase, users: Vec<read::User>) {
 
 fn pre_auth_keys(made: &mut ConvertedDatabase, keys: Vec<read::PreAuthKey>, nodes: &[read::Node]) {
     let mut prefixes = BTreeSet::new();
+    let in_use: BTreeSet<i64> =
+        nodes.iter().filter(|node| node.deleted_at.is_empty()).filter_map(|node| node.auth_key_id).collect();
     for key in keys {
         let id = key.id;
         let Ok(number) = u64::try_from(id) else { continue };
@@ -149,8 +155,9 @@ fn pre_auth_keys(made: &mut ConvertedDatabase, keys: Vec<read::PreAuthKey>, node
             made.record(format!("pre-auth key {id} has the prefix of another one and is skipped"));
             continue;
         }
-        let let_in = nodes.iter().any(|node| node.auth_key_id == Some(id) && node.deleted_at.is_empty());
-        if let_in && !key.used {
+        let let_in = in_use.contains(&id);
+        // Headscale does not mark reusable keys.
+        if let_in && !key.used && !key.reusable {
             made.record(format!("pre-auth key {id} registered a node and is marked used"));
         }
         let mut expiration = moment(&key.expiration);
@@ -236,6 +243,9 @@ fn nodes(made: &mut ConvertedDatabase, nodes: Vec<read::Node>, enabled: &BTreeMa
             made.record(format!("{label} has host information that cannot be read; the node will send it again"));
             tailcfg::Hostinfo::default()
         });
+        for omission in tailcfg::Omission::all_in(hostinfo.raw.as_str()) {
+            made.record(format!("the host information of {label} is too large: {omission}"));
+        }
         let approved_routes = routes_of(made, &label, &node, enabled);
         if let Some(seen) = moment(&node.last_seen) {
             made.rows.last_seen.insert(NodeId(number), seen);
@@ -247,12 +257,14 @@ fn nodes(made: &mut ConvertedDatabase, nodes: Vec<read::Node>, enabled: &BTreeMa
             disco_key: node.disco_key.parse::<DiscoKey>().unwrap_or_default(),
             ipv4,
             ipv6,
-            renamed: dns_label(&node.hostname) != given_name,
+            // Some releases stored a host name of their own making. The client's next report must not change the name.
+            renamed: [&node.hostname, &hostinfo.hostname]
+                .iter()
+                .any(|name| !name.is_empty() && dns_label(name) != given_name),
             hostname: plain(&node.hostname, 255),
             given_name,
             user,
-            // A node that belongs to its tags never expires.
-            expiry: if tags.is_empty() { moment(&node.expiry) } else { None },
+            expiry: moment(&node.expiry),
             tags,
             register_method: match node.register_method.as_str() {
                 "authkey" => RegisterMethod::AuthKey,
@@ -369,7 +381,8 @@ fn key_of(
 ) -> (Option<PreAuthKeyId>, bool) {
     let Some(number) = node.auth_key_id.and_then(|id| u64::try_from(id).ok()) else { return (None, false) };
     let id = PreAuthKeyId(number);
-    let Some(key) = made.rows.pre_auth_keys.iter().find(|key| key.id == id) else {
+    let keys = &made.rows.pre_auth_keys;
+    let Some(key) = keys.binary_search_by_key(&id, |key| key.id).ok().map(|at| &keys[at]) else {
         made.record(format!(
             "{label} was registered with pre-auth key {number}, which no longer exists; the reference is \
                           removed"
@@ -438,14 +451,7 @@ fn shown(text: &str) -> String {
 /// Tags, and what stood among them without being one; `None`: unreadable.
 fn tags(json: &str) -> Option<(BTreeSet<String>, Vec<String>)> {
     let all = list(json)?;
-    let is_tag = |text: &String| {
-        text.strip_prefix("tag:").is_some_and(|name| {
-            name.starts_with(|c: char| c.is_ascii_alphabetic())
-                && name.len() <= 50
-                && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-        })
-    };
-    let (tags, wrong): (Vec<_>, Vec<_>) = all.into_iter().partition(is_tag);
+    let (tags, wrong): (Vec<_>, Vec<_>) = all.into_iter().partition(|tag| policy::check_tag(tag).is_ok());
     Some((tags.into_iter().collect(), wrong))
 }
 

@@ -7,7 +7,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 use api::key_format;
 use axum::{body::Body, http::Request};
-use headscale::{import, read, repair, write};
+use headscale::{import, plan, read, repair, write};
 use http_body_util::BodyExt;
 use rusqlite::Connection;
 use state_machine::{ApiKey, ClientRegistration, Command, NodeId, Outcome, PreAuthKeyId, UserId};
@@ -155,7 +155,7 @@ fn make(path: &Path, age: Age) {
 async fn take_over(cluster: &Arc<FakeCluster>, repaired: &repair::ConvertedDatabase) -> u64 {
     let client = cluster.client();
     let target = client.get("/api/v1/cluster/import").await.unwrap();
-    import::import_rows(&client, &target, repaired).await.unwrap().0
+    import::import_rows(&client, &target, repaired).await.unwrap().changed
 }
 
 async fn status(cluster: &Arc<FakeCluster>, key: &str) -> u16 {
@@ -338,6 +338,30 @@ async fn an_import_meets_what_is_there() {
     let why = headscale::merge::merge(&mut rows, &here).unwrap_err();
     assert!(why.starts_with("user 1 is \"alice\" in the database and \"bob\" in the cluster"), "{why}");
     assert_eq!(rows, taken.rows);
+}
+
+#[tokio::test]
+async fn nodes_arrive_under_their_policy_with_their_advertised_tags() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("db.sqlite");
+    make(&path, Age::ForcedTags);
+    let advertise = r#"UPDATE nodes SET host_info = '{"RequestTags":["tag:db_eu"]}' WHERE id = 3"#;
+    Connection::open(&path).unwrap().execute(advertise, []).unwrap();
+    // The test passes only once node 3 is there.
+    let text = r#"{"tagOwners": {"tag:db_eu": ["alice@example.com"]},
+        "acls": [{"action": "accept", "src": ["alice@example.com", "nobody@"], "dst": ["tag:db_eu:22"]}],
+        "tests": [{"src": "alice@example.com", "accept": ["100.64.0.3:22"]}]}"#;
+    let options = plan::ImportOptions { policy: plan::HeadscalePolicy::File(Some(text.into())), ..Default::default() };
+    let plan = plan::plan(read::file(&path).unwrap(), &options).unwrap();
+    let cluster = FakeCluster::new();
+    take_over(&cluster, &plan.converted).await;
+
+    let state = cluster.latest();
+    let node = state.node(NodeId(3)).unwrap();
+    assert!(node.tags.contains("tag:db_eu") && node.claimed_tags == node.tags);
+    let policy = state.policy().unwrap();
+    assert_eq!((&*policy.text, policy.number), (text, 2), "the first version allowed nothing");
+    assert!(plan.access.warnings.iter().any(|warning| warning.contains("nobody@")), "{:?}", plan.access.warnings);
 }
 
 #[tokio::test]

@@ -1,0 +1,174 @@
+//! Why nodes and users mean something else after an import, and what to do about it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use ipnet::IpNet;
+use serde::Serialize;
+use state_machine::{ImportedRows, Node, RegisterMethod};
+
+use crate::{
+    access::{
+        AccessChange, Direction, some_of,
+        source::{SourceNode, SourceTailnet},
+    },
+    release::Release,
+};
+
+/// One difference between Headscale and hsraft, and whom it concerns.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Cause {
+    pub reason: &'static str,
+    pub remedy: &'static str,
+    pub nodes: Vec<String>,
+    /// The users of these nodes in Headscale.
+    pub users: Vec<String>,
+    pub rules: Vec<String>,
+}
+
+/// A reason and its remedy.
+type Explanation = (&'static str, &'static str);
+
+const ALSO_USERS: Explanation = (
+    "a node with advertised tags also counted as its user's, and now has only its tags",
+    "add the tags to the rules that it needs, or import with --keep-user-access",
+);
+const IN_GROUPS: Explanation =
+    ("a tagged node also counted for the groups of its user", "add its tags to the rules that it needs");
+const UNOWNED_TAG: Explanation = (
+    "a node that advertised a tag which its user does not own was not counted as that user's, and now is",
+    "make the user an owner of the tag, give the node a tag in Headscale, or delete the node",
+);
+const UNCHECKED_TAGS: Explanation = (
+    "advertised tags are not taken over, because there is no policy that names their owners",
+    "if Headscale has a policy file, import with --policy FILE",
+);
+const SKIPPED: Explanation = ("the row of the node could not be converted", "register it again");
+const NO_IDENTIFIER: Explanation = (
+    "the user came from an OIDC login, but Headscale stored no identifier, so the next login creates another user",
+    "add the mail address of each person to the policy beside the old name",
+);
+const SSH_CHECK: Explanation = (
+    "the action check let SSH sessions in without asking, and now asks for a login",
+    "write \"accept\" to keep it as it was",
+);
+const SSH_OTHERS: Explanation =
+    ("SSH reaches only tagged nodes and one's own", "give shared machines a tag, and name it in the rule");
+const SSH_NON_ROOT: Explanation = (
+    "autogroup:nonroot let nobody in, and now means every user but root",
+    "remove it from the rule if that is not intended",
+);
+const HIDDEN_ROUTER: Explanation = (
+    "a rule for a part of a route had no effect unless another rule made the router visible, and now has",
+    "remove the destination from the rule if that is not intended",
+);
+const EXIT_NODES: Explanation = (
+    "exit nodes are offered only for the whole internet",
+    "write autogroup:internet, or advertise the prefix as a subnet route",
+);
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&some_of(if self.nodes.is_empty() { &self.rules } else { &self.nodes }))?;
+        if !self.users.is_empty() {
+            write!(f, " (of {})", some_of(&self.users))?;
+        }
+        write!(f, ": {}; {}", self.reason, self.remedy)
+    }
+}
+
+/// The causes of the changes, and of changes that come later.
+pub(crate) fn find(
+    source: &SourceTailnet,
+    rows: &ImportedRows,
+    changes: &[AccessChange],
+    has_policy: bool,
+) -> Vec<Cause> {
+    let imported: BTreeMap<u64, &Node> = rows.nodes.iter().map(|node| (node.id.0, node)).collect();
+    let [wider, narrower] = [Direction::Wider, Direction::Narrower].map(|direction| {
+        let changes = changes.iter().filter(|change| change.direction == direction);
+        changes.flat_map(|change| change.sources.iter().chain(&change.destinations)).collect::<BTreeSet<&String>>()
+    });
+    let mut found: BTreeMap<Explanation, [Vec<String>; 3]> = BTreeMap::new();
+    for old in &source.nodes {
+        let user = old.user.and_then(|user| source.users.get(&user));
+        let new = imported.get(&old.id);
+        let name = new.map_or(&old.name, |new| &new.given_name);
+        let is_oidc = new.is_some_and(|new| new.register_method == RegisterMethod::Oidc && !new.is_tagged());
+        let is_unchecked = !has_policy && source.release <= Release::V27 && !old.advertised_tags.is_empty();
+        let explanations = [
+            new.is_none().then_some(SKIPPED),
+            (is_oidc && user.is_some_and(|user| user.provider_identifier.is_empty())).then_some(NO_IDENTIFIER),
+            is_unchecked.then_some(UNCHECKED_TAGS),
+            new.and_then(|new| of_tags(source, old, new, wider.contains(name), narrower.contains(name))),
+        ];
+        for explanation in explanations.into_iter().flatten() {
+            let [nodes, users, _] = found.entry(explanation).or_default();
+            nodes.push(name.clone());
+            users.extend(user.map(|user| user.name.clone()));
+        }
+    }
+    for change in changes {
+        if let Some((explanation, rule)) = of_rule(source, change).zip(change.rule.clone()) {
+            found.entry(explanation).or_default()[2].push(rule);
+        }
+    }
+    let cause = |((reason, remedy), [nodes, mut users, mut rules]): (Explanation, [Vec<String>; 3])| {
+        users.sort();
+        users.dedup();
+        rules.dedup();
+        Cause { reason, remedy, nodes, users, rules }
+    };
+    found.into_iter().map(cause).collect()
+}
+
+fn of_tags(source: &SourceTailnet, old: &SourceNode, new: &Node, gains: bool, loses: bool) -> Option<Explanation> {
+    let is_unowned = !new.is_tagged() && source.advertises_defined_tag(old);
+    match source.release {
+        Release::V23 | Release::V24 if is_unowned && gains => Some(UNOWNED_TAG),
+        Release::V23 | Release::V24 if new.is_tagged() && loses => Some(IN_GROUPS),
+        Release::V27 if is_unowned && (gains || loses) => Some(UNOWNED_TAG),
+        Release::V26 | Release::V27 if !old.owned_tags.is_empty() && loses => Some(ALSO_USERS),
+        _ => None,
+    }
+}
+
+fn of_rule(source: &SourceTailnet, change: &AccessChange) -> Option<Explanation> {
+    let ssh = source.policy.ssh.iter().find(|rule| Some(&rule.name) == change.rule.as_ref());
+    let is_routed = change.destinations.iter().any(|name| name.contains(" via "));
+    match (change.direction, ssh) {
+        (Direction::Wider, Some(rule)) => {
+            let has_non_root = rule.users.iter().any(|user| user == "autogroup:nonroot");
+            (has_non_root && source.release < Release::V27).then_some(SSH_NON_ROOT)
+        }
+        (Direction::Narrower, Some(_)) if change.traffic.iter().any(|traffic| traffic.ends_with("check")) => {
+            Some(SSH_CHECK)
+        }
+        (Direction::Narrower, Some(rule)) => {
+            let is_reachable =
+                |alias: &String| alias.starts_with("tag:") || alias.ends_with(":tagged") || alias.ends_with(":self");
+            (!rule.targets.iter().all(is_reachable)).then_some(SSH_OTHERS)
+        }
+        (direction, None) if is_routed => {
+            let rule = source.policy.rules.iter().find(|rule| Some(&rule.name) == change.rule.as_ref())?;
+            let mut nets = rule.targets.iter().filter_map(|(alias, _)| source.policy.net(alias));
+            let mut routes = source.nodes.iter().flat_map(|node| &node.routes);
+            match direction {
+                Direction::Wider if source.release < Release::V26 => {
+                    let is_part = |route: &IpNet| {
+                        nets.clone().any(|net| route.contains(&net) && net.network() != route.network())
+                    };
+                    routes.any(|route| !policy::is_exit_route(route) && is_part(route)).then_some(HIDDEN_ROUTER)
+                }
+                Direction::Wider => None,
+                Direction::Narrower => {
+                    let is_public = nets.any(|net| net.prefix_len() > 0 && policy::internet().contains(net.addr()));
+                    (is_public && routes.any(policy::is_exit_route)).then_some(EXIT_NODES)
+                }
+            }
+        }
+        (_, None) => None,
+    }
+}

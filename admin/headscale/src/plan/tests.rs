@@ -1,0 +1,293 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::{read, release::Release};
+
+const NOW: Timestamp = Timestamp(1_800_000_000_000);
+
+/// A database with these users, numbered from 1.
+fn database(release: Release, users: &[&str], policy: Value) -> HeadscaleDatabase {
+    let user = |(id, name): (i64, &&str)| read::User { id, name: (*name).to_owned(), ..read::User::default() };
+    let users = (1..).zip(users).map(user).collect();
+    HeadscaleDatabase { release, users, policy: Some(policy.to_string()), ..HeadscaleDatabase::default() }
+}
+
+fn add<'a>(
+    to: &'a mut HeadscaleDatabase,
+    name: &str,
+    user: i64,
+    forced: &[&str],
+    asked: &[&str],
+) -> &'a mut read::Node {
+    let id = to.nodes.len() as i64 + 1;
+    to.nodes.push(read::Node {
+        id,
+        machine_key: format!("mkey:{id:064x}"),
+        node_key: format!("nodekey:{id:064x}"),
+        ipv4: format!("100.64.0.{id}"),
+        ipv6: format!("fd7a:115c:a1e0::{id:x}"),
+        hostname: name.to_owned(),
+        given_name: name.to_owned(),
+        user_id: Some(user),
+        tags: json!(forced).to_string(),
+        host_info: json!({ "RequestTags": asked }).to_string(),
+        ..read::Node::default()
+    });
+    to.nodes.last_mut().unwrap()
+}
+
+fn acl(src: &[&str], dst: &[&str]) -> Value {
+    json!({ "action": "accept", "src": src, "dst": dst })
+}
+
+fn planned(database: HeadscaleDatabase) -> ImportPlan {
+    plan(database, &ImportOptions { now: NOW, ..ImportOptions::default() }).unwrap()
+}
+
+fn changes(plan: &ImportPlan) -> Vec<String> {
+    assert!(plan.access.compared);
+    plan.access.changes.iter().map(ToString::to_string).collect()
+}
+
+fn tags(plan: &ImportPlan, node: usize) -> Vec<&str> {
+    plan.converted.rows.nodes[node].tags.iter().map(String::as_str).collect()
+}
+
+fn new_policy(plan: &ImportPlan) -> Value {
+    policy::hujson::parse(plan.converted.policy.as_ref().unwrap()).unwrap()
+}
+
+/// Ann has a PC, and a server that advertises her tag.
+fn advertised(release: Release, ann: &str) -> HeadscaleDatabase {
+    let acls = [acl(&[ann], &[&format!("{ann}:22"), "tag:web:443"])];
+    let mut database = database(release, &["ann", "bob"], json!({"tagOwners": {"tag:web": [ann]}, "acls": acls}));
+    add(&mut database, "pc", 1, &[], &[]);
+    add(&mut database, "web", 1, &[], &["tag:web"]);
+    database
+}
+
+#[test]
+fn an_advertised_tag_is_kept() {
+    let plan = planned(advertised(Release::V23, "ann"));
+    assert_eq!(tags(&plan, 1), ["tag:web"]);
+    assert_eq!(changes(&plan), [""; 0]);
+    assert_eq!(new_policy(&plan)["acls"][0]["dst"], json!(["ann@:22", "tag:web:443"]));
+}
+
+#[test]
+fn access_as_the_users_node_is_named_or_kept_on_request() {
+    let plan = planned(advertised(Release::V26, "ann@"));
+    assert_eq!(tags(&plan, 1), ["tag:web"]);
+    let mut lost = changes(&plan);
+    lost.sort();
+    assert_eq!(
+        lost,
+        [
+            "narrower: acls[0]: pc can no longer reach web (tcp,udp:22)",
+            "narrower: acls[0]: web can no longer reach pc (tcp,udp:22)"
+        ]
+    );
+    assert_eq!(
+        (&*plan.access.causes[0].nodes, &*plan.access.causes[0].users),
+        (&["web".into()][..], &["ann".into()][..])
+    );
+    plan.access.check_not_wider().unwrap();
+
+    let options = ImportOptions { keeps_user_access: true, now: NOW, ..ImportOptions::default() };
+    assert_eq!(changes(&super::plan(advertised(Release::V26, "ann@"), &options).unwrap()), [""; 0]);
+}
+
+#[test]
+fn later_releases_ignore_advertised_tags_and_their_policy_stays() {
+    let database = advertised(Release::V29, "ann@");
+    let text = database.policy.clone();
+    let plan = planned(database);
+    assert!(tags(&plan, 1).is_empty() && changes(&plan).is_empty());
+    assert_eq!(plan.converted.policy, text);
+}
+
+#[test]
+fn wider_access_stops_the_import() {
+    let policy = json!({"tagOwners": {"tag:web": ["ann"]}, "acls": [acl(&["bob"], &["ann:22"])]});
+    let mut database = database(Release::V23, &["ann", "bob"], policy);
+    add(&mut database, "pc", 1, &[], &[]);
+    add(&mut database, "laptop", 2, &[], &[]);
+    add(&mut database, "pretender", 2, &[], &["tag:web"]);
+    let plan = planned(database);
+    assert!(tags(&plan, 2).is_empty());
+    assert_eq!(changes(&plan), ["wider: acls[0]: pretender can now reach pc (tcp,udp:22)"]);
+    assert_eq!(plan.access.check_not_wider().unwrap_err().code().number, 9209);
+}
+
+#[test]
+fn groups_and_hosts_of_the_first_engine_keep_their_nodes() {
+    let policy = json!({
+        "groups": {"group:ops": ["Ann@example.com"]},
+        "hosts": {"nas": "100.64.0.3"},
+        "acls": [acl(&["group:ops"], &["nas:445", "tag:db_eu:5432"])],
+    });
+    let mut database = database(Release::V23, &["ann", "bob"], policy);
+    add(&mut database, "pc", 1, &[], &[]);
+    add(&mut database, "db", 1, &["tag:db_eu"], &[]);
+    add(&mut database, "nas", 2, &[], &[]);
+    let plan = planned(database);
+    assert_eq!(tags(&plan, 1), ["tag:db_eu"]);
+    assert_eq!(changes(&plan), [""; 0]);
+    assert_eq!(new_policy(&plan)["groups"]["group:ops"], json!(["ann@"]));
+    assert_eq!(new_policy(&plan)["acls"][0]["src"], json!(["group:ops", "100.64.0.2", "fd7a:115c:a1e0::2"]));
+}
+
+#[test]
+fn what_an_old_release_did_not_read_allows_nothing() {
+    let mut ssh = json!({"action": "accept", "src": [], "dst": [], "users": ["root"], "acceptEnv": ["*"]});
+    let grants = json!([{"src": ["*"], "dst": ["*"], "ip": ["*"]}]);
+    let mut database = database(Release::V26, &["ann"], json!({"grants": grants, "ssh": [ssh]}));
+    add(&mut database, "a", 1, &[], &[]);
+    add(&mut database, "b", 1, &[], &[]);
+    let plan = planned(database);
+    ssh.as_object_mut().unwrap().remove("acceptEnv");
+    assert_eq!(new_policy(&plan), json!({"acls": [], "ssh": [ssh]}));
+    assert_eq!(changes(&plan), [""; 0]);
+}
+
+#[test]
+fn names_keep_their_users() {
+    let policy = json!({"acls": [acl(&["ann@"], &["bob@:80"]), acl(&["BOB@"], &["Ann@:81"])]});
+    let mut database = database(Release::V29, &["Ann", "ann", "bob"], policy);
+    for (user, name) in (1..).zip(["upper", "lower", "bobs"]) {
+        add(&mut database, name, user, &[], &[]);
+    }
+    let plan = planned(database);
+    assert_eq!(new_policy(&plan)["acls"][0]["src"], json!(["ann-1@"]));
+    assert_eq!(changes(&plan), ["wider: acls[1]: bobs can now reach upper (tcp,udp:81)"]);
+    assert!(plan.access.warnings[0].starts_with("\"BOB@\" in the policy meant nobody"), "{:?}", plan.access.warnings);
+}
+
+#[test]
+fn expired_and_skipped_nodes_and_the_tags_of_keys() {
+    let mut database = advertised(Release::V26, "ann@");
+    database.nodes[1].expiry = "2024-01-01 00:00:00".into();
+    add(&mut database, "broken", 1, &[], &[]).machine_key.clear();
+    add(&mut database, "runner", 2, &[], &[]).auth_key_id = Some(1);
+    database.pre_auth_keys.push(read::PreAuthKey { id: 1, tags: r#"["tag:web"]"#.into(), ..Default::default() });
+    let plan = planned(database);
+    assert!(plan.converted.rows.nodes[1].is_expired(NOW));
+    assert_eq!(tags(&plan, 2), ["tag:web"]);
+    assert_eq!(changes(&plan), ["narrower: broken can no longer connect to the tailnet"]);
+}
+
+#[test]
+fn routes_are_compared_and_stay_unapproved() {
+    let policy = json!({
+        "autoApprovers": {"routes": {"10.0.0.0/8": ["bob"]}},
+        "acls": [acl(&["ann"], &["10.1.0.8/30:80"])],
+    });
+    let mut database = database(Release::V23, &["ann", "bob"], policy);
+    add(&mut database, "pc", 1, &[], &[]);
+    add(&mut database, "router", 2, &[], &[]).host_info = r#"{"RoutableIPs": ["10.1.0.0/24", "10.2.0.0/24"]}"#.into();
+    database.routes.push((2, "10.1.0.0/24".into()));
+    let plan = planned(database);
+    assert_eq!(changes(&plan), ["wider: acls[0]: pc can now reach 10.1.0.8/30 via router (tcp,udp:80)"]);
+    assert_eq!(plan.converted.rows.nodes[1].withdrawn_routes, ["10.2.0.0/24".parse().unwrap()].into());
+}
+
+#[test]
+fn ssh_is_compared_by_login() {
+    let rule = |action, dst, user| json!({"action": action, "src": ["ann@"], "dst": [dst], "users": [user]});
+    let ssh =
+        [rule("accept", "*", "root"), rule("check", "tag:web", "git"), rule("accept", "ann@", "autogroup:nonroot")];
+    let mut database = database(Release::V26, &["ann", "bob"], json!({"tagOwners": {"tag:web": []}, "ssh": ssh}));
+    add(&mut database, "pc", 1, &[], &[]);
+    add(&mut database, "phone", 1, &[], &[]);
+    add(&mut database, "laptop", 2, &[], &[]);
+    add(&mut database, "web", 2, &["tag:web"], &[]);
+    assert_eq!(
+        changes(&planned(database)),
+        [
+            "wider: ssh[2]: pc, phone can now reach pc, phone (ssh as any other user, ssh as git)",
+            "narrower: ssh[0]: pc, phone can no longer reach laptop (ssh as root)",
+            "narrower: ssh[1]: pc, phone can no longer reach web (ssh as git without a check)",
+        ]
+    );
+}
+
+#[test]
+fn the_policy_of_the_cluster_is_compared_where_it_stays() {
+    let everything = json!({"acls": [acl(&["*"], &["*:*"])]}).to_string();
+    let target = ImportTarget { policy: Some(everything), policy_from_file: true, ..ImportTarget::default() };
+    let options = ImportOptions { target: Some(target), now: NOW, ..ImportOptions::default() };
+    let plan = plan(advertised(Release::V29, "ann@"), &options).unwrap();
+    assert_eq!(plan.converted.policy, None);
+    assert_eq!(changes(&plan), ["wider: acls[0]: pc, web can now reach pc, web (tcp,udp:1-21, tcp,udp:23-65535)"]);
+}
+
+#[test]
+fn failing_tests_do_not_stop_the_import() {
+    let tests = json!([{"src": "ann@", "accept": ["bob@:22"]}]);
+    let plan = planned(database(Release::V26, &["ann", "bob"], json!({"acls": [], "tests": tests})));
+    assert_eq!(new_policy(&plan), json!({"acls": []}));
+    assert!(plan.access.policy_changes[0].contains("became a comment"));
+}
+
+/// Asks both sides about every pair of nodes, one at a time.
+#[test]
+fn the_report_has_exactly_the_pairs_that_differ() {
+    const PORTS: [u16; 3] = [22, 80, 443];
+    let releases = [Release::V23, Release::V24, Release::V26, Release::V27, Release::V28, Release::V29];
+    let mut differing = 0;
+    for seed in 0..120_u64 {
+        let mut state = seed;
+        let mut below = |count: usize| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            (state >> 33) as usize % count
+        };
+        let release = releases[seed as usize % releases.len()];
+        let [ann, bob] = if release < Release::V26 { ["ann", "bob"] } else { ["ann@", "bob@"] };
+        let aliases = [ann, bob, "group:g", "tag:a", "tag:b", "*", "100.64.0.2", "100.64.0.4/30"];
+        let mut rule = |_| {
+            let dst = format!("{}:{}", aliases[below(8)], ["22", "80,443", "1-100", "*"][below(4)]);
+            acl(&[aliases[below(8)]], &[&dst])
+        };
+        let acls: Vec<Value> = (0..4).map(&mut rule).collect();
+        let policy =
+            json!({"groups": {"group:g": [bob]}, "tagOwners": {"tag:a": [ann], "tag:b": ["group:g"]}, "acls": acls});
+        let mut database = database(release, &["ann", "bob"], policy.clone());
+        let tags: [&[&str]; 4] = [&[], &[], &["tag:a"], &["tag:b"]];
+        for node in 0..8 {
+            add(&mut database, &format!("n{node}"), 1 + below(2) as i64, tags[below(3)], tags[below(4)]);
+        }
+        let source = SourceTailnet::new(&database, Some(&policy), None, NOW);
+        let plan = planned(database);
+        let new = Policy::parse(plan.converted.policy.as_ref().unwrap()).unwrap().policy;
+        let new = policy::CompiledPolicy::compile(&new, tailnet_of(&plan.converted.rows));
+        let pairs = source.nodes.iter().flat_map(|from| source.nodes.iter().map(move |to| (from, to)));
+        for (from, to) in pairs.filter(|(from, to)| from.id != to.id) {
+            for (family, port) in [0, 1].into_iter().flat_map(|family| PORTS.map(|port| (family, port))) {
+                let (a, b) = (from.addresses[family], to.addresses[family]);
+                let before = source.policy.rules.iter().any(|rule| {
+                    source.source(&rule.sources[0]).contains(a)
+                        && source.destination(&rule.targets[0].0).contains(b)
+                        && rule.targets[0].1.iter().any(|(_, ports)| ports.contains(port))
+                });
+                let after = new.why(a, b, Some(port), Some(6)).allowed;
+                let has_port = |traffic: &String| {
+                    let ports = traffic.strip_prefix("tcp,udp:").unwrap().replace('*', "1-65535");
+                    let (first, last) = ports.split_once('-').unwrap_or((&ports, &ports));
+                    (first.parse().unwrap()..=last.parse().unwrap()).contains(&port)
+                };
+                let named = plan.access.changes.iter().filter(|change| {
+                    change.sources.contains(&from.name)
+                        && change.destinations.contains(&to.name)
+                        && change.only.is_none_or(|only| only == ["IPv4", "IPv6"][family])
+                        && change.traffic.iter().any(has_port)
+                });
+                let named: BTreeSet<Direction> = named.map(|change| change.direction).collect();
+                let expected = (before != after).then_some(if after { Direction::Wider } else { Direction::Narrower });
+                assert_eq!(named, expected.into_iter().collect(), "seed {seed}: {a} to {b}:{port} under {policy}");
+                assert!(release < Release::V28 || expected.is_none(), "seed {seed}: current releases lose nothing");
+                differing += named.len();
+            }
+        }
+    }
+    assert!(differing > 100, "{differing}");
+}
