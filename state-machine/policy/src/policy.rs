@@ -155,10 +155,13 @@ impl Policy {
             served.contains(source) || served.contains(&Alias::Wildcard) || (is_user && served.contains(&Alias::Member))
         };
         let internet = internet();
-        let is_unrouted = |net: &IpNet| {
+        let has_public_part = |net: &IpNet| {
             let alone = Ranges::of(&[*net]);
-            alone.without(&internet) != alone && !subnets.iter().any(|subnet| overlap(subnet, net))
+            alone.without(&internet) != alone
         };
+        // `0.0.0.0/1` overlaps `10.0.0.0/24`, but that route leads to none of its public addresses.
+        let subnets: Vec<IpNet> = subnets.iter().copied().filter(has_public_part).collect();
+        let is_unrouted = |net: &IpNet| has_public_part(net) && !subnets.iter().any(|subnet| overlap(subnet, net));
         let warning = |rule: &Rule| {
             let is_public = |alias: &&Alias| matches!(alias, Alias::Nets(named) if named.nets.iter().any(is_unrouted));
             let alias = rule.targets.iter().map(|target| &target.alias).find(is_public)?;

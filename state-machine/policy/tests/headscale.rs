@@ -160,7 +160,7 @@ fn public_destinations_without_a_route_get_a_warning() {
         let policy = Policy::parse(&format!("{{{}}}", acl(dst))).unwrap().policy;
         policy.rules_without_exit_node(&[subnet.parse().unwrap()]).len()
     };
-    assert_eq!(count("128.0.0.0/1:*", "10.0.0.0/24"), 1);
+    assert_eq!(count("0.0.0.0/1:*", "10.0.0.0/24"), 1);
     assert_eq!(count("8.8.8.8:53", "8.8.8.0/24"), 0);
     assert_eq!(count("192.168.0.0/16:*", "10.0.0.0/24"), 0);
     assert_eq!(count(r#"8.8.8.8:53", "autogroup:internet:443"#, "10.0.0.0/24"), 0);
