@@ -536,6 +536,12 @@ export interface ExtraRecord {
  * Reply around extra records.
  */
 export interface ExtraRecords {
+  /**
+   * The `CNAME` entries of the configuration: each name, and the node or record that it stands for.
+   */
+  aliases?: {
+    [k: string]: string;
+  };
   records: ExtraRecord[];
 }
 
@@ -1781,7 +1787,7 @@ export interface WaitingLogin {
   node: Named | null;
   os: string;
   /**
-   * Where the request came from, as the member saw it: behind a proxy, the proxy. Null before feature level 7.
+   * Where the request came from, or the proxy if that is not in `trusted_proxies`. Null before feature level 7.
    */
   sourceAddress: string | null;
   /**

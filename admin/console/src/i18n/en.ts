@@ -180,7 +180,7 @@ export const en = {
     tagsHint: 'A tagged machine is owned by its tags, no longer by a user.',
     tagsNone: 'No tags yet. A tag looks like tag:web; the policy defines who may use it.',
     tagsDone: (count: string) => `Tags changed: ${count}`,
-    tagsBad: (tag: string) => `${tag} is not a tag: write tag: followed by lowercase letters, digits or hyphens`,
+    tagsBad: (tag: string) => `${tag} is not a tag: write tag: followed by a name without spaces or quotes`,
     owner: 'Owner…',
     ownerTitle: (count: string) => `Owner of ${count}`,
     ownerDone: (count: string, user: string) => `${count}: owner is now ${user}`,

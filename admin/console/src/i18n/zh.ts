@@ -206,7 +206,7 @@ export const zh: Messages = {
     tagsHint: '带标签的设备归属于标签，不再归属于用户。',
     tagsNone: '还没有标签。标签形如 tag:web，由策略规定谁可以使用。',
     tagsDone: (count) => `已更改标签：${count}`,
-    tagsBad: (tag) => `${tag} 不是有效标签：请写 tag: 加小写字母、数字或连字符`,
+    tagsBad: (tag) => `${tag} 不是有效标签：请写 tag: 加不含空格和引号的名称`,
     owner: '归属…',
     ownerTitle: (count) => `${count}的归属`,
     ownerDone: (count, user) => `${count}已归属 ${user}`,

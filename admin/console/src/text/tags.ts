@@ -1,8 +1,8 @@
 import type { Messages } from '../i18n/en';
 
-/** As the server reads them. */
+/** As the server reads them (`policy::check_tag`). */
 export function isTag(word: string): boolean {
-  return /^tag:[a-z][a-z0-9-]{0,62}$/.test(word);
+  return /^tag:[^\s\p{Cc}"\\]+$/u.test(word) && new TextEncoder().encode(word).length <= 255;
 }
 
 export function wrongTag(t: Messages, word: string): string {

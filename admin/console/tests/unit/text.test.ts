@@ -66,8 +66,8 @@ test('the line for a machine is whole', () => {
 test('networks and tags are told from other words', () => {
   expect(['10.0.0.0/24', 'fd00::/64', '0.0.0.0/0'].every(isNetwork)).toBe(true);
   expect(['10.0.0.0', '10.0.0.0/33', '300.0.0.0/8', 'x/8', '/'].some(isNetwork)).toBe(false);
-  expect(isTag('tag:web-1')).toBe(true);
-  expect(['web', 'tag:', 'tag:Web', 'tag:a b'].some(isTag)).toBe(false);
+  expect(['tag:web-1', 'tag:Web', 'tag:db_eu', 'tag:2fa', 'tag:北京'].every(isTag)).toBe(true);
+  expect(['web', 'tag:', 'Tag:web', 'tag:a b', `tag:${'x'.repeat(252)}`].some(isTag)).toBe(false);
 });
 
 test('where a policy is wrong', () => {
