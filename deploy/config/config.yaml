@@ -82,8 +82,8 @@ log:
 policy:
   # database: policy.path is not read.
   mode: file
-  # The first policy of a cluster; an empty file is no policy. Afterwards: hsraft policy set, or SIGHUP to apply
-  # the file.
+  # The first policy of a cluster. An empty file is refused, or is no policy beside Headscale's database section.
+  # Afterwards: hsraft policy set, or SIGHUP to apply the file.
   path: ""
 
 dns:

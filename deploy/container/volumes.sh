@@ -205,7 +205,7 @@ mount -o remount,rw hs1
 # fallocate leaves a few blocks.
 fallocate -l 400M hs1/filler 2>/dev/null || true
 cat /dev/zero >hs1/rest 2>/dev/null || true
-refuses 16 "No space left on device" hs1
+refuses 16 "0 MiB are free" hs1
 passed "foreign, read-only and full volumes are named and left alone"
 
 new_volume hs1

@@ -98,10 +98,10 @@ pub async fn check_machine(options: &Options, world: &World) -> Result<(), Probl
 }
 
 /// Whether the service could use its configuration, asked as its user; the exit code. None: there is no such user to ask as.
-pub async fn configtest_as_service(global: &GlobalOptions) -> Option<i32> {
+pub async fn configtest_as_service(global: &GlobalOptions, is_joining: bool) -> Option<i32> {
     let is_usual = global.config.as_deref().is_none_or(|file| file == Path::new(service::CONFIG));
     match is_usual && Path::new(service::CONFIG).is_file() {
-        true => SystemdService::find().await?.test_configuration().await,
+        true => SystemdService::find().await?.test_configuration(is_joining).await,
         false => None,
     }
 }

@@ -303,7 +303,11 @@ pub enum ConfigCommand {
 
 /// `configtest`.
 #[derive(Args, Clone, Debug, Default)]
-pub struct ConfigtestArgs {}
+pub struct ConfigtestArgs {
+    /// The member will join a cluster: only warn about what the creation of a cluster needs
+    #[arg(long)]
+    pub joining: bool,
+}
 
 /// The whole grammar, also for completion and manual pages.
 pub fn command() -> clap::Command {

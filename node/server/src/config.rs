@@ -457,7 +457,8 @@ fn policy(d: &mut Document, read: ReadFile<'_>) -> Option<String> {
         return None;
     }
     let text = d.file(KEY, read)?;
-    if text.trim().is_empty() {
+    // Headscale starts with it. Elsewhere it is refused like any invalid policy: a template may have failed.
+    if text.trim().is_empty() && d.names_database {
         d.odd(KEY, "the file is empty and sets no policy; in a cluster without one, every node may reach all others");
         return None;
     }

@@ -65,6 +65,13 @@ impl Server {
         let mut file = tasks::shared_settings(new);
         self.settings_file.replace(file.clone());
         let mut merged = self.settings_file.merged(&state);
+        if new.extra_records_path.is_some() && file.extra_records.is_empty() && file.dns_aliases.is_empty() {
+            // The file may be half written. Its watcher tells that from an empty list.
+            for settings in [&mut merged, &mut file] {
+                settings.extra_records.clone_from(&state.settings().extra_records);
+                settings.dns_aliases.clone_from(&state.settings().dns_aliases);
+            }
+        }
         if !state.has(Feature::SharedSignInRules) && file.oidc == tasks::shared_settings(&self.options).oidc {
             // This member follows the rules that it was started with.
             (merged.oidc, file.oidc) = (None, None);

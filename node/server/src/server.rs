@@ -122,7 +122,7 @@ impl Server {
         let addresses = parts.open_ports(&control, services, certificate.as_ref()).await?;
 
         let ServerParts { options, world, cluster, registry, tasks, closing, .. } = parts;
-        let settings_file = tasks::SettingsFile::new(&cluster, tasks::shared_settings(&options));
+        let settings_file = tasks::SettingsFile::new(&cluster, &options);
         let stored = settings_file.clone().store_at_start(options.name.clone());
         let stored = tasks.spawn(closing.stop.clone().run_until_cancelled_owned(stored));
         if settings_file.is_new() {

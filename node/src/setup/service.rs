@@ -71,13 +71,14 @@ impl SystemdService {
     }
 
     /// `configtest` as the service's user; its exit code.
-    pub async fn test_configuration(&self) -> Option<i32> {
+    pub async fn test_configuration(&self, is_joining: bool) -> Option<i32> {
         if self.user == "root" {
             return None;
         }
         let program = std::env::current_exe().ok()?;
         let mut command = Command::new("runuser");
         command.args(["-u", &self.user, "--"]).arg(program).args(["configtest", "--config", CONFIG]);
+        command.args(is_joining.then_some("--joining"));
         let ended = command.stdin(Stdio::null()).status().await.ok()?;
         // 126 and 127: the user may not run it, or there is none.
         ended.code().filter(|code| !matches!(code, 126 | 127))

@@ -106,7 +106,9 @@ async fn headers_of_an_untrusted_peer_are_ignored() {
 async fn the_error_that_ends_a_start_is_json_in_the_style_of_the_file() {
     let taken = world::real::world().net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
     let base = BASE.replacen("127.0.0.1:0", &taken.local_addr().unwrap().to_string(), 1);
-    for (more, level) in [("", "ERROR"), ("database: {type: sqlite, sqlite: {path: db.sqlite}}\n", "error")] {
+    for (more, level) in
+        [("database: {type: sqlite}\n", "ERROR"), ("ephemeral_node_inactivity_timeout: 30m\n", "error")]
+    {
         let config = format!("{base}{DNS}log: {{format: json}}\n{more}");
         let mut process = Process::start(tempfile::tempdir().unwrap(), &config, serve).await;
         let mut events = Vec::new();

@@ -39,14 +39,14 @@ pub fn derp_map(text: &str) -> Result<DerpRegionMap, String> {
     read_derp_map(text, "DERP map").map(|(regions, _)| regions).map_err(|error| error.to_string())
 }
 
-/// The address of one family of a relay: empty (ask DNS), a literal, or `none`. Clients take any other text for `none`.
+/// The address of one family of a relay: empty (ask DNS), a literal, or `none`. Clients would take any other text for `none`.
 pub fn relay_address(text: &str, is_family: fn(&IpAddr) -> bool) -> Result<String, String> {
     match names::ip(text).filter(|ip| is_family(ip) && !ip.is_unspecified()) {
         Some(ip) => Ok(ip.to_string()),
         None if text.is_empty() || text.eq_ignore_ascii_case("none") => Ok(text.to_ascii_lowercase()),
         None => Err(format!(
-            "{text:?} is no usable address of this family, so clients do not use the family; correct it, remove it to \
-             use DNS, or write none"
+            "{text:?} is no usable address of this family, so it is left out and clients ask DNS; correct it, or \
+             write none"
         )),
     }
 }
@@ -262,7 +262,7 @@ impl<'a, 'w> Section<'a, 'w> {
     fn address(&mut self, key: &str, is_family: fn(&IpAddr) -> bool) -> Result<String, Finding> {
         Ok(relay_address(self.text(key)?, is_family).unwrap_or_else(|why| {
             self.warn(key, &why);
-            "none".to_owned()
+            String::new()
         }))
     }
 

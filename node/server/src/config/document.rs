@@ -33,10 +33,11 @@ pub struct Document {
     pub warnings: Vec<ConfigProblem>,
     /// Errors, which prevent the start.
     pub errors: Vec<ConfigProblem>,
-    /// See [`Sources`] for these three.
+    /// See [`Sources`] for these four.
     pub misspelled: Vec<(String, ConfigProblem)>,
     pub has_old_keys: bool,
     pub names_database: bool,
+    pub has_old_timeout: bool,
 }
 
 /// Where each key is set, and under which name.
@@ -90,13 +91,22 @@ impl ReadValues {
 impl Document {
     /// Reads `text`; `file` is how problems name it.
     pub fn read(text: &str, file: &str, env: &BTreeMap<String, String>) -> Result<Document, ConfigProblem> {
-        let Sources { entries, warnings, misspelled, has_old_keys, names_database, .. } =
+        let Sources { entries, warnings, misspelled, has_old_keys, names_database, has_old_timeout, .. } =
             Sources::read(text, file, env)?;
         let place = |(key, entry): (&&'static str, &Entry)| {
             (*key, (entry.place.clone(), entry.node.line, entry.old_key.unwrap_or(*key)))
         };
         let places = Places { file: file.to_owned(), of_keys: entries.iter().map(place).collect() };
-        Ok(Document { entries, places, warnings, misspelled, has_old_keys, names_database, ..Document::default() })
+        Ok(Document {
+            entries,
+            places,
+            warnings,
+            misspelled,
+            has_old_keys,
+            names_database,
+            has_old_timeout,
+            ..Document::default()
+        })
     }
 
     /// Whether the key is set at all.

@@ -149,7 +149,7 @@ fn translated(
     if let Some(socket) = text_at(&config, "unix_socket") {
         plan.changes.push(format!("the command line's socket is {SOCKET}, no longer {socket}"));
     }
-    // The file loses its section `database`, by which the style is chosen otherwise.
+    // What reads the log was written for Headscale.
     if text_at(&config, "log.format").is_some_and(|format| format.eq_ignore_ascii_case("json")) {
         put(&mut config, "log.json_style", "headscale".into());
     }

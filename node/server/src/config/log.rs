@@ -78,8 +78,16 @@ fn format(d: &mut Document) -> LogFormat {
         d.odd(KEY, &format!("{format:?} is neither text nor json; the log is written as text"));
     }
     let json = match d.is_empty(STYLE) {
-        true if d.names_database => d.noted(STYLE, LogFormat::HeadscaleJson),
-        true => d.noted(STYLE, LogFormat::Json),
+        // No earlier version has logged with such a file, so what reads the log was written for Headscale.
+        true if d.has_old_timeout => d.noted(STYLE, LogFormat::HeadscaleJson),
+        true => {
+            if d.names_database && format == "json" {
+                let why = "levels are written in upper case; for Headscale's lower case set log.json_style: headscale, \
+                           or else log.json_style: hsraft";
+                d.odd(KEY, why);
+            }
+            d.noted(STYLE, LogFormat::Json)
+        }
         false => {
             let style = d.choice(STYLE, [LogFormat::Json, LogFormat::HeadscaleJson]);
             d.noted(STYLE, style)

@@ -7,6 +7,7 @@ use serde_yaml_ng::Value;
 
 use super::{
     keys::{self, RETIRED, Retired},
+    sources::OLD_TIMEOUT,
     yaml::{self, at},
 };
 
@@ -87,6 +88,13 @@ pub(super) fn migrate_value(value: &mut Value, changes: &mut Vec<String>) -> Vec
                 _ => format!("{old} was renamed to {new}"),
             });
         }
+    }
+    const STYLE: &str = "log.json_style";
+    let is_json = yaml::text_at(value, "log.format").is_some_and(|format| format.eq_ignore_ascii_case("json"));
+    if is_json && at(&before, OLD_TIMEOUT).is_some() && at(value, STYLE).is_none() {
+        yaml::put(value, STYLE, "headscale".into());
+        edits.push((STYLE, Some("headscale".into())));
+        changes.push(format!("{STYLE} was set to headscale, which keeps the levels in lower case"));
     }
     edits
 }

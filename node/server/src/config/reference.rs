@@ -76,6 +76,7 @@ with values to copy.
 `hsraft configtest` makes the checks of `hsraft serve` and exits with the same code. It opens no configured port, writes nothing
 and contacts nobody, so it does not notice a port in use, a missing permission to write, or a login provider that is down. What a
 running cluster would refuse at a reload, such as a broken policy file, is an error for a new cluster and a warning otherwise.
+An empty data folder counts as a new cluster, unless you pass `--joining`.
 
 An unknown key is a warning. Below `oidc` it may be a misspelled restriction, so it is an error for `hsraft configtest`. A member
 still starts with it, refuses sign-in with the login provider, and names the key in `hsraft status` until it is restarted without it.

@@ -114,7 +114,7 @@ const SAMPLE_ADDRESSES: [&str; 3] = ["1.2.3.4", "198.51.100.1", "2001:db8::1"];
 fn address(d: &mut Document, key: &str, is_family: fn(&IpAddr) -> bool) -> Option<String> {
     let address = relay_address(&d.text(key)?, is_family).unwrap_or_else(|why| {
         d.odd(key, &why);
-        "none".to_owned()
+        String::new()
     });
     if SAMPLE_ADDRESSES.contains(&address.as_str()) {
         d.odd(key, &format!("{address} is an example, and clients dial it; write this member's address, or remove it"));

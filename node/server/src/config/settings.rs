@@ -53,7 +53,7 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         }),
         extra_records,
         dns_aliases,
-        node_expiry_secs: document.duration_or_default("node.expiry").as_secs(),
+        node_expiry_secs: node_expiry(document).as_secs(),
         ephemeral_inactivity_secs: ephemeral(document).as_secs(),
         presence_grace_secs: document.duration("presence.grace").as_secs(),
         member_loss_grace_secs: document.duration("presence.member_loss_grace").as_secs(),
@@ -286,6 +286,12 @@ fn ephemeral(document: &mut Document) -> Duration {
         false => document.wrong(KEY, TOO_SHORT),
     }
     super::parse_duration(default).unwrap_or_default()
+}
+
+/// Headscale starts with a value that it cannot read. In other files a typo must not switch expiry off.
+fn node_expiry(document: &mut Document) -> Duration {
+    const KEY: &str = "node.expiry";
+    if document.names_database { document.duration_or_default(KEY) } else { document.duration(KEY) }
 }
 
 fn audit_rows(document: &mut Document) -> u64 {

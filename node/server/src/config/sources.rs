@@ -9,6 +9,9 @@ use super::{
     variables::{self, Variable},
 };
 
+/// The sample files of Headscale up to 0.28 have this key, and released versions of hsraft refuse it.
+pub const OLD_TIMEOUT: &str = "ephemeral_node_inactivity_timeout";
+
 /// A key that is set.
 #[derive(Clone, Debug)]
 pub struct Entry {
@@ -32,6 +35,8 @@ pub struct Sources {
     pub has_old_keys: bool,
     /// Whether Headscale's database is configured: the file was written for Headscale.
     pub names_database: bool,
+    /// Whether the file has [`OLD_TIMEOUT`].
+    pub has_old_timeout: bool,
     file: String,
 }
 
@@ -62,6 +67,7 @@ impl Sources {
         let path = written.to_ascii_lowercase();
         let entry = |node: Node| Entry { node, place: place.to_owned(), old_key: None, depth };
         self.names_database |= path == "db_type" || path.split('.').next() == Some("database");
+        self.has_old_timeout |= path == OLD_TIMEOUT && place == self.file;
         match keys::find(&path) {
             Some(KnownKey::Read(_)) if matches!(node.value, Value::Null) => {}
             Some(KnownKey::Read(key)) if key.path == path => self.set(key.path, entry(node.clone())),

@@ -352,7 +352,13 @@ fn empty_values_and_unused_keys_mean_what_they_always_did() {
         odd.log.format == LogFormat::Text && odd.warnings.iter().any(|one| one.text.contains("neither text nor json"))
     );
     assert_eq!(with("log: {format: JSON}\n").log.format, LogFormat::Json);
-    assert_eq!(with("log: {format: json}\ndatabase: {type: sqlite}\n").log.format, LogFormat::HeadscaleJson);
+    let as_released = with("log: {format: json}\ndatabase: {type: sqlite}\n");
+    assert_eq!(as_released.log.format, LogFormat::Json);
+    assert!(as_released.warnings.iter().any(|one| one.text.contains("log.json_style: headscale")));
+    let old = "log: {format: json}\nephemeral_node_inactivity_timeout: 30m\n";
+    for text in [old, &migrate::migrate(old).unwrap().text] {
+        assert_eq!(with(text).log.format, LogFormat::HeadscaleJson, "{text}");
+    }
     let secret =
         "cluster: {cert_dns: {mode: update, update_server: ns1.example.com, tsig_key_name: k, tsig_secret: ''}}\n";
     assert!(problems(&format!("{base}{secret}")).contains("tsig_secret_path: missing"));

@@ -116,6 +116,10 @@ fn check_folders(options: &Options, disk: &dyn Disk) -> Result<(), Refusal> {
     if is_folder || options.data_dir.starts_with(socket) {
         return refuse("is a folder; name a file in it, such as hsraft.sock");
     }
+    // A start replaces what it finds at this path.
+    if matches!(disk.size(socket), Ok(Some(1..))) {
+        return refuse("is a file with data, not a socket; choose another path");
+    }
     check_folder("unix_socket", &parent(socket), disk)
 }
 

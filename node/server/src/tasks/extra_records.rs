@@ -97,16 +97,16 @@ impl RecordsWatcher {
         let bytes = content.as_ref().map_err(|why| format!("{place}: {why}"))?;
         let text = policy::saved_text::decode(bytes).map_err(|error| format!("{place}: {error}"))?;
         let settings = state.settings();
-        // `program > file` empties it for as long as the program runs.
-        if text.trim().is_empty() {
+        let (records, warnings) =
+            records::read_file(&text, &place, &settings.base_domain).map_err(|error| error.to_string())?;
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        // `program > file` empties it for as long as the program runs, and one that fails may print `null`.
+        if records == ExtraRecords::default() && warnings.is_empty() && !text.contains('[') {
             return match settings.extra_records.is_empty() && settings.dns_aliases.is_empty() {
                 true => Ok(None),
                 false => Err(format!("{place} is empty, and only [] removes all records")),
             };
         }
-        let (records, warnings) =
-            records::read_file(&text, &place, &settings.base_domain).map_err(|error| error.to_string())?;
-        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         Ok(Some(records))
     }
 }

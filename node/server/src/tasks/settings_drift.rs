@@ -77,8 +77,10 @@ pub enum StoreError {
 }
 
 impl SettingsFile {
-    pub fn new(cluster: &Cluster, file: Settings) -> SettingsFile {
-        let said = assumed(cluster.latest().settings(), &file);
+    pub fn new(cluster: &Cluster, options: &Options) -> SettingsFile {
+        let (state, file) = (cluster.latest(), shared_settings(options));
+        let mut said = assumed(state.settings(), &file);
+        assume_edited_records(state.settings(), options.extra_records_path.is_some(), &mut said);
         SettingsFile {
             cluster: cluster.clone(),
             known: Arc::new(Mutex::new((file, said))),
@@ -198,6 +200,17 @@ fn assumed(cluster: &Settings, file: &Settings) -> Hashes {
     // A restriction that only this file has is not lost, whichever member stores its rules first.
     said.retain(|key, _| !key.starts_with("oidc.allowed_") && !RESTRICTING_FLAGS.contains(&key.as_str()));
     said
+}
+
+/// Records that differ count as an edit, unless they are in a watched file: that of a new member may be out of date.
+/// Aliases that the cluster lacks always do, since it could not store them below their feature level.
+fn assume_edited_records(cluster: &Settings, is_watched: bool, said: &mut Hashes) {
+    let in_cluster = hashes(&fields(cluster));
+    for key in ["extra_records", "dns_aliases"] {
+        if !is_watched || key == "dns_aliases" && cluster.dns_aliases.is_empty() {
+            set(said, key.to_owned(), in_cluster.get(key).copied());
+        }
+    }
 }
 
 fn merge(cluster: &Settings, file: &Settings, said: &Hashes) -> Settings {
@@ -323,6 +336,19 @@ mod tests {
         let nameservers = vec!["192.0.2.53".to_owned()];
         let cluster = Settings { node_approval: true, node_expiry_secs: 86_400, nameservers, ..file.clone() };
         assert_eq!(merge(&cluster, &file, &assumed(&cluster, &file)), cluster);
+    }
+
+    #[test]
+    fn records_that_were_in_the_file_before_an_upgrade_are_taken_over() {
+        let record = state_machine::DnsRecord { name: "a".into(), kind: "A".into(), value: [100, 64, 0, 1].into() };
+        let (cluster, dns_aliases) = (Settings::default(), [("git".to_owned(), "prod".to_owned())].into());
+        let file = Settings { extra_records: vec![record], dns_aliases, ..cluster.clone() };
+        for is_watched in [false, true] {
+            let mut said = assumed(&cluster, &file);
+            assume_edited_records(&cluster, is_watched, &mut said);
+            let merged = merge(&cluster, &file, &said);
+            assert_eq!((merged.dns_aliases.len(), merged.extra_records.is_empty()), (1, is_watched));
+        }
     }
 
     #[test]

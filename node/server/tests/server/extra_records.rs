@@ -13,12 +13,15 @@ fn records(name: &str) -> String {
 }
 
 async fn start(folder: &Path) -> Server {
+    Server::start(options(folder), world::real::world()).await.unwrap()
+}
+
+fn options(folder: &Path) -> Options {
     let (world, text) =
         (world::real::world(), "server_url: http://127.0.0.1\ndns: {magic_dns: false, extra_records_path: now/r.json}");
     let read = node::config::parse(text, &folder.join("c.yaml"), &Default::default(), &*world.disk).unwrap().options;
     let Options { settings, extra_records_path, .. } = read;
-    let options = Options { settings, extra_records_path, ..Options::new("hs1", folder.join("data")) };
-    Server::start(options, world).await.unwrap()
+    Options { settings, extra_records_path, ..Options::new("hs1", folder.join("data")) }
 }
 
 async fn serves(server: &Server, name: &str) {
@@ -62,11 +65,13 @@ async fn edits_apply_without_a_signal_and_a_broken_file_keeps_the_records() {
     // What somebody else has stored since is not undone by a file that says what it said before.
     let mut settings = (**server.cluster().latest().settings()).clone();
     settings.extra_records[0].name = "elsewhere".to_owned();
-    for (text, why) in [("[{\n\"name\": ", "not valid YAML"), ("", "is empty")] {
+    for (text, why) in [("null", "is empty"), ("[{\n\"name\": ", "not valid YAML"), ("", "is empty")] {
         fs::write(at("now/r.json"), text).unwrap();
         reports(&server, Some(why)).await;
         serves(&server, "swapped").await;
     }
+    assert_eq!(server.reload(&options(folder.path())).await.taken, Vec::<String>::new());
+    reports(&server, Some("is empty")).await;
     server
         .cluster()
         .propose("api", Command::ApplySettings { settings: settings.clone() })

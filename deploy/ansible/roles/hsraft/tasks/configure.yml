@@ -21,6 +21,6 @@
     owner: root
     group: hsraft
     mode: "0640"
-    validate: hsraft configtest --config %s
+    validate: hsraft configtest --joining --config %s
   # It may hold secrets of a login provider or a bucket.
   diff: false

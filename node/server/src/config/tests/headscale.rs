@@ -107,9 +107,7 @@ fn what_is_not_used_as_written_is_named_with_its_place() {
         ("prefixes.v4: 10.0.0.0/8", "3: prefixes.v4: 10.0.0.0/8 is not within 100.64.0.0/10"),
         ("logtail.enabled: yes", "3: logtail.enabled: \"yes\" is read as true, where Headscale reads false"),
         ("dns.nameservers.split: a=10.0.0.1", "3: dns.nameservers.split: is ignored"),
-        ("node.expiry: 180", "3: node.expiry: invalid duration"),
         ("log.level: verbose", "3: log.level: \"verbose\" is none of"),
-        ("policy.path: empty", "3: policy.path: the file is empty"),
         ("policy: {mode: database, path: p}", "3: policy.path: is not read"),
         ("trusted_proxies: [0.0.0.0/0]", "3: trusted_proxies: \"0.0.0.0/0\" would let every client"),
         ("http.cors.allowed_origins: [example.com]", "3: http.cors.allowed_origins: \"example.com\" is not an origin"),
@@ -161,4 +159,17 @@ fn what_apply_refuses_stops_a_new_cluster_and_only_warns_a_member() {
     assert!(refused.starts_with("c.yaml:4: prefixes.v4: ") && refused.contains("at most 30 bits"), "{refused}");
     let member = read(false);
     assert!(member.not_for_founding.is_none() && warnings(&member).starts_with(&refused));
+}
+
+#[test]
+fn mistakes_that_remove_a_restriction_are_tolerated_only_in_files_of_headscale() {
+    let of_headscale = with("dns.magic_dns: false\nnode.expiry: 180\npolicy.path: empty\ndatabase.type: sqlite\n", &[]);
+    let said = warnings(&of_headscale);
+    assert!(said.contains("3: node.expiry: invalid duration") && said.contains("4: policy.path: the file is empty"));
+    assert!(of_headscale.not_for_founding.is_none());
+
+    assert!(with("dns.magic_dns: false\npolicy.path: empty\n", &[]).not_for_founding.is_some());
+    let text = format!("{BASE}dns.magic_dns: false\nnode.expiry: 30 days\n");
+    let error = from_text(&text, "c.yaml", Path::new(""), &Default::default(), &|_| None).unwrap_err();
+    assert!(error.to_string().contains("3: node.expiry"), "{error}");
 }
