@@ -20,6 +20,9 @@ pub fn check(input: &[u8]) -> bool {
         assert!(error.to_string().starts_with("number out of range"), "accepted, but not JSON: {error}");
         return false;
     }
+    if let Some(formatted) = hujson::format(&text).filter(|formatted| formatted.len() <= hujson::BYTES_MAX) {
+        assert_eq!(hujson::parse(&formatted), hujson::parse(&text), "formatting changes the value");
+    }
     true
 }
 

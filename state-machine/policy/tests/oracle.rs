@@ -131,7 +131,13 @@ fn agree(seed: u64, compiled: &CompiledPolicy, text: Option<&Value>, tailnet: &T
     let naive = Naive { policy: text, tailnet };
     let context = || format!("seed {seed}\npolicy {}\ntailnet {:#?}", text.unwrap_or(&Value::Null), tailnet.nodes);
     for (id, node) in &tailnet.nodes {
-        assert_eq!(filter(compiled, *id), naive.filter(node), "filter of {id}, {}", context());
+        let (mut got, mut expected) = (filter(compiled, *id), naive.filter(node));
+        // `*` lists the subnet routes. The reference merges a rule that repeats one of them with a rule that does not;
+        // the compiler keeps both, which allows the same.
+        if text.is_some_and(has_subnet_beside_wildcard) {
+            (got, expected) = (merged(&got), merged(&expected));
+        }
+        assert_eq!(got, expected, "filter of {id}, {}", context());
         assert_eq!(shells(compiled, *id), naive.ssh(node), "shells of {id}, {}", context());
         let attributes: BTreeSet<String> = compiled.attributes(*id).keys().cloned().collect();
         assert_eq!(attributes, naive.attributes(node), "attributes of {id}, {}", context());
@@ -164,6 +170,33 @@ fn filter(compiled: &CompiledPolicy, node: u64) -> Vec<Value> {
         }
     });
     rules.collect()
+}
+
+fn has_subnet_beside_wildcard(policy: &Value) -> bool {
+    let rules = ["acls", "grants"].into_iter().filter_map(|section| policy[section].as_array()).flatten();
+    rules.filter_map(|rule| rule["src"].as_array()).any(|sources| {
+        let mut words = sources.iter().filter_map(Value::as_str);
+        words.clone().any(|word| word == "*") && words.any(|word| word == "office" || word.contains('/'))
+    })
+}
+
+/// The rules in a fixed order, with one network rule for each list of sources and protocol.
+fn merged(rules: &[Value]) -> Vec<Value> {
+    let mut merged: Vec<Value> = Vec::new();
+    for rule in rules {
+        let is_alike = |known: &&mut Value| {
+            ["src", "proto", "caps"].iter().all(|field| known[field] == rule[field]) && rule["dst"].is_array()
+        };
+        match merged.iter_mut().find(is_alike).and_then(|known| known["dst"].as_array_mut()) {
+            Some(known) => {
+                known.extend(rule["dst"].as_array().unwrap().iter().cloned());
+                known.sort_by(|a, b| a.as_str().cmp(&b.as_str()));
+            }
+            None => merged.push(rule.clone()),
+        }
+    }
+    merged.sort_by_key(Value::to_string);
+    merged
 }
 
 fn shells(compiled: &CompiledPolicy, node: u64) -> Vec<Value> {

@@ -122,13 +122,7 @@ impl TestRng {
         if own {
             return self.people();
         }
-        let mut sources: Vec<String> = (0..=self.roll(3)).map(|_| self.source()).collect();
-        // `*` lists the subnet routes. The reference would merge a rule that repeats one of them with a rule that does
-        // not; the compiler keeps both, which allows the same.
-        if sources.iter().any(|word| word == "*") {
-            sources.retain(|word| word != "office" && !ROUTES.contains(&word.as_str()));
-        }
-        sources
+        (0..=self.roll(3)).map(|_| self.source()).collect()
     }
 
     fn acl(&mut self) -> Value {
