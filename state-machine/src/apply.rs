@@ -30,6 +30,7 @@ pub(crate) mod text_records;
 mod users;
 mod webhooks;
 
+pub use self::policy::policy_edition_at;
 pub use feature_levels::{BASE_LEVEL, FEATURE_LEVEL, Feature};
 
 use crate::{

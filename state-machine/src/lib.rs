@@ -46,7 +46,7 @@ mod tables;
 mod text;
 mod upgrade_losses;
 
-pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature};
+pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature, policy_edition_at};
 pub use codec::DecodeError;
 pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange};
 pub use dns_names::DnsNames;

@@ -3,10 +3,11 @@
 //! Tests are about users, tags and addresses. Users and tags need no nodes: a policy may be written before the first
 //! machine joins.
 
-use std::{collections::BTreeSet, net::IpAddr};
+use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use crate::{
     Policy, PolicyEdition,
+    checks_by_class::{ClassEvaluator, Reach, TooMuchWork},
     compile::ssh::{allows_login_as, local_part, shared_users},
     error::{PolicyError, ReadError, or_convert},
     language::{
@@ -18,6 +19,12 @@ use crate::{
     subjects::{Connection, PolicySubject, ViaRequirement, match_rule},
     tailnet::{Tailnet, is_tailnet},
 };
+
+/// How the message begins if a policy is refused for nothing but its tests.
+pub const TESTS_FAILED: &str = "test(s) failed";
+
+const TOO_MUCH_WORK: &str = "the tests up to this one take too long in a tailnet of this size; remove tests, or name \
+                             single users and tags in them instead of *, prefixes and large groups";
 
 /// Further failures are not listed.
 const SHOWN_MAX: usize = 20;
@@ -92,7 +99,7 @@ pub(crate) fn run(policy: &Policy, tailnet: &Tailnet) -> Result<(), PolicyError>
 
 /// Runs the tests without a tailnet, and returns the names of those whose result depends on one.
 pub(crate) fn run_alone(policy: &Policy) -> Result<Vec<String>, PolicyError> {
-    let document = &*policy.document;
+    let document = &policy.document;
     let is_plain = is_plain(document);
     let is_sure = |failure: &TestFailure| match failure.scope {
         FailureScope::Every => true,
@@ -130,13 +137,22 @@ fn is_plain(document: &Document) -> bool {
 /// Is in every prefix that contains all tailnet addresses.
 const TAILNET_FIRST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(100, 64, 0, 0));
 
-fn failures_in(document: &Document, tailnet: &Tailnet) -> Vec<TestFailure> {
+fn failures_in(document: &Arc<Document>, tailnet: &Tailnet) -> Vec<TestFailure> {
     let mut failed = Vec::new();
+    let has_tests = !document.tests.is_empty() || !document.ssh_tests.is_empty();
+    let mut classes =
+        (has_tests && document.edition >= PolicyEdition::Third).then(|| ClassEvaluator::new(document, tailnet));
+    // It is the only failure that is shown, so that others cannot hide it.
+    let too_much = |at, test| vec![TestFailure { at, test, what: TOO_MUCH_WORK.into(), scope: FailureScope::Every }];
     for test in &document.tests {
-        failures(document, tailnet, test, &mut failed);
+        if failures(document, tailnet, &mut classes, test, &mut failed).is_err() {
+            return too_much(test.at, format!("tests[{}]", test.index));
+        }
     }
     for test in &document.ssh_tests {
-        ssh_failures(document, tailnet, test, &mut failed);
+        if ssh_failures(document, tailnet, &mut classes, test, &mut failed).is_err() {
+            return too_much(test.at, format!("sshTests[{}]", test.index));
+        }
     }
     failed
 }
@@ -149,31 +165,48 @@ fn complain(policy: &Policy, failed: Vec<TestFailure>) -> Result<(), PolicyError
     if count > SHOWN_MAX {
         shown.push(format!("and {} more", count - SHOWN_MAX));
     }
-    Err(ReadError::new(at, format!("test(s) failed: {}", shown.join("; "))).in_text(&policy.text))
+    Err(ReadError::new(at, format!("{TESTS_FAILED}: {}", shown.join("; "))).in_text(&policy.text))
 }
 
-fn failures(document: &Document, tailnet: &Tailnet, test: &Test, failed: &mut Vec<TestFailure>) {
+fn failures(
+    document: &Document,
+    tailnet: &Tailnet,
+    classes: &mut Option<ClassEvaluator>,
+    test: &Test,
+    failed: &mut Vec<TestFailure>,
+) -> Result<(), TooMuchWork> {
     let mut fail = |scope: FailureScope, what: String| {
         failed.push(TestFailure { at: test.at, test: format!("tests[{}]", test.index), what, scope });
     };
     if test.accept.is_empty() && test.deny.is_empty() {
-        return fail(FailureScope::Every, "has neither accept nor deny".into());
+        fail(FailureScope::Every, "has neither accept nor deny".into());
+        return Ok(());
     }
     let range = samples_of_range(document, tailnet, &test.source);
     let is_source_range = range.is_some();
     let sources = match range.map_or_else(|| source(document, tailnet, &test.source), Ok) {
         Ok(sources) => sources,
-        Err(what) => return fail(FailureScope::Every, what),
+        Err(what) => {
+            fail(FailureScope::Every, what);
+            return Ok(());
+        }
     };
     if sources.is_empty() {
-        return fail(FailureScope::This, format!("src={:?} is nobody", test.source));
+        fail(FailureScope::This, format!("src={:?} is nobody", test.source));
+        return Ok(());
     }
     let protocols = match ports::parse_protocol(document.edition, &test.protocol) {
         // One of them is enough.
         Ok(None) => vec![6, 17],
         Ok(Some(protocol)) if has_ports(protocol) || document.edition >= PolicyEdition::Second => vec![protocol],
-        Ok(Some(_)) => return fail(FailureScope::Every, format!("proto {:?} has no ports to test", test.protocol)),
-        Err(what) => return fail(FailureScope::Every, what),
+        Ok(Some(_)) => {
+            fail(FailureScope::Every, format!("proto {:?} has no ports to test", test.protocol));
+            return Ok(());
+        }
+        Err(what) => {
+            fail(FailureScope::Every, what);
+            return Ok(());
+        }
     };
     let has_ports = protocols.iter().copied().all(has_ports);
     let routers = if document.edition < PolicyEdition::Second { ViaRequirement::Any } else { ViaRequirement::Expected };
@@ -190,19 +223,23 @@ fn failures(document: &Document, tailnet: &Tailnet, test: &Test, failed: &mut Ve
                 fail(FailureScope::This, format!("dst={word:?} is nobody"));
                 continue;
             }
-            let is_target_range = word.starts_with("*:");
-            let is_wrong_for = |source: &PolicySubject| {
-                let targets = parties.as_deref().unwrap_or(std::slice::from_ref(source));
-                let is_wrong = |target: &PolicySubject| {
-                    let connection = Connection { source, target, port, protocols: &protocols, routers };
-                    allows(document, tailnet, &connection) != expected
-                };
-                // A range is accepted if a part of it is, as in Headscale.
-                if expected && is_target_range { targets.iter().all(is_wrong) } else { targets.iter().any(is_wrong) }
-            };
-            let wrong = match expected && is_source_range {
-                true => sources.iter().all(is_wrong_for),
-                false => sources.iter().any(is_wrong_for),
+            let wrong = match classes {
+                Some(classes) => {
+                    let reach = classes.reach(&sources, parties.as_deref(), port, &protocols)?;
+                    // A range is accepted if a part of it is, as in Headscale.
+                    let is_accepted = |reach: &Reach| if word.starts_with("*:") { reach.some } else { reach.all };
+                    match (expected, is_source_range) {
+                        (true, true) => !reach.iter().any(is_accepted),
+                        (true, false) => !reach.iter().all(is_accepted),
+                        (false, _) => reach.iter().any(|reach| reach.some),
+                    }
+                }
+                None => sources.iter().any(|source| {
+                    parties.as_deref().unwrap_or(std::slice::from_ref(source)).iter().any(|target| {
+                        let connection = Connection { source, target, port, protocols: &protocols, routers };
+                        allows(document, tailnet, &connection) != expected
+                    })
+                }),
             };
             if wrong {
                 // The address may belong to a node that rules match by another name.
@@ -217,6 +254,7 @@ fn failures(document: &Document, tailnet: &Tailnet, test: &Test, failed: &mut Ve
             }
         }
     }
+    Ok(())
 }
 
 fn has_ports(protocol: u8) -> bool {
@@ -327,22 +365,34 @@ enum SshDecision {
     Accepted,
 }
 
-fn ssh_failures(document: &Document, tailnet: &Tailnet, test: &SshTest, failed: &mut Vec<TestFailure>) {
+fn ssh_failures(
+    document: &Document,
+    tailnet: &Tailnet,
+    classes: &mut Option<ClassEvaluator>,
+    test: &SshTest,
+    failed: &mut Vec<TestFailure>,
+) -> Result<(), TooMuchWork> {
     let mut fail = |scope: FailureScope, what: String| {
         failed.push(TestFailure { at: test.at, test: format!("sshTests[{}]", test.index), what, scope });
     };
     if test.accept.is_empty() && test.deny.is_empty() && test.check.is_empty() {
-        return fail(FailureScope::Every, "has neither accept, deny nor check".into());
+        fail(FailureScope::Every, "has neither accept, deny nor check".into());
+        return Ok(());
     }
     if test.targets.is_empty() {
-        return fail(FailureScope::Every, "dst must be specified".into());
+        fail(FailureScope::Every, "dst must be specified".into());
+        return Ok(());
     }
     let sources = match source(document, tailnet, &test.source) {
         Ok(sources) => sources,
-        Err(what) => return fail(FailureScope::Every, what),
+        Err(what) => {
+            fail(FailureScope::Every, what);
+            return Ok(());
+        }
     };
     if sources.is_empty() {
-        return fail(FailureScope::This, format!("src={:?} is nobody", test.source));
+        fail(FailureScope::This, format!("src={:?} is nobody", test.source));
+        return Ok(());
     }
     for target in &test.targets {
         let parties = match target {
@@ -353,6 +403,8 @@ fn ssh_failures(document: &Document, tailnet: &Tailnet, test: &SshTest, failed: 
             fail(FailureScope::This, format!("dst={:?} is nobody", target.to_string()));
             continue;
         }
+        let logins: Vec<&str> = test.accept.iter().chain(&test.check).chain(&test.deny).map(String::as_str).collect();
+        let samples = classes.as_mut().map(|classes| classes.ssh_pairs(&sources, &parties, &logins)).transpose()?;
         let expectations = [
             (&test.accept, SshDecision::Accepted),
             (&test.check, SshDecision::Checked),
@@ -360,7 +412,12 @@ fn ssh_failures(document: &Document, tailnet: &Tailnet, test: &SshTest, failed: 
         ];
         for (users, expected) in expectations {
             for user in users {
-                let pairs = sources.iter().flat_map(|source| parties.iter().map(move |target| (source, target)));
+                let pairs: Box<dyn Iterator<Item = (&PolicySubject, &PolicySubject)>> = match &samples {
+                    Some(samples) => Box::new(samples.iter().copied()),
+                    None => {
+                        Box::new(sources.iter().flat_map(|source| parties.iter().map(move |target| (source, target))))
+                    }
+                };
                 let pairs = pairs.filter(|(source, own)| *target != Alias::SelfNodes || source.shares_user(own));
                 // Headscale counts a login after a check as accepted.
                 let is_enough = |entry: SshDecision| {
@@ -386,6 +443,7 @@ fn ssh_failures(document: &Document, tailnet: &Tailnet, test: &SshTest, failed: 
             }
         }
     }
+    Ok(())
 }
 
 fn entry(document: &Document, source: &PolicySubject, target: &PolicySubject, user: &str) -> SshDecision {

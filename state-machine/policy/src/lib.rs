@@ -13,7 +13,7 @@
 //! | `tailnet.rs` | [`Tailnet`]: users and nodes |
 //! | `compile/` | document and tailnet → relations between classes of nodes |
 //! | `compiled_policy.rs` | [`CompiledPolicy`]: packet filters, SSH rules, attributes, routes, who sees whom |
-//! | `checks.rs` `subjects.rs` | the policy's own tests |
+//! | `checks.rs` `checks_by_class.rs` `subjects.rs` | the policy's own tests |
 //! | `ranges.rs` | sets of addresses |
 //! | `tag.rs` | [`check_tag`]: what a tag is |
 
@@ -22,6 +22,7 @@ pub mod saved_text;
 
 mod attribute_effects;
 mod checks;
+mod checks_by_class;
 mod compile;
 mod compiled_policy;
 mod edition;
@@ -37,6 +38,7 @@ pub use attribute_effects::{
     DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FLOW_LOGS, FUNNEL, NextDns, SUGGEST_EXIT_NODE, TailnetSettings,
     WARN_FUNNEL_NO_HTTPS,
 };
+pub use checks::TESTS_FAILED;
 pub use compile::{
     explain::{AccessVerdict, RuleExplanation},
     filter::{Capabilities, FilterRule, FilterTemplate},

@@ -1,17 +1,21 @@
 //! What an alias can match: a node, or a user or tag without nodes.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+};
 
 use ipnet::IpNet;
 
 use crate::{
     language::{
         alias::{Alias, DefinedNames},
-        document::{Document, Rule},
+        document::{Document, Rule, Target, Traffic},
         ports::{DEFAULT_PROTOCOLS, PolicyPorts},
     },
     ranges::{Ranges, covers_route, internet},
-    tailnet::{PolicyNode, PolicyUser, Tailnet, is_exit_route, is_tailnet},
+    tailnet::{PolicyNode, PolicyUser, Tailnet, is_exit_route, is_tailnet, name_key},
 };
 
 /// One end of a connection.
@@ -42,13 +46,21 @@ impl PolicySubject {
         self.user.is_none() && self.tags.is_empty()
     }
 
-    fn of_user(tailnet: &Tailnet, user: &Arc<PolicyUser>) -> Vec<PolicySubject> {
-        let own = tailnet.nodes.values().filter(|node| node.user == Some(user.id) && !node.is_tagged());
-        let nodes: Vec<PolicySubject> = own.map(|node| PolicySubject::of_node(tailnet, node)).collect();
-        match nodes.is_empty() {
+    /// The nodes of the users that are meant, user by user. A user without nodes stands for itself.
+    fn of_users(tailnet: &Tailnet, is_meant: impl Fn(&PolicyUser) -> bool) -> Vec<PolicySubject> {
+        let users = tailnet.users.values().filter(|user| is_meant(user));
+        let mut own: BTreeMap<u64, (&Arc<PolicyUser>, Vec<PolicySubject>)> =
+            users.map(|user| (user.id, (user, Vec::new()))).collect();
+        for node in tailnet.nodes.values().filter(|node| !node.is_tagged()) {
+            if let Some((_, nodes)) = node.user.and_then(|user| own.get_mut(&user)) {
+                nodes.push(PolicySubject::of_node(tailnet, node));
+            }
+        }
+        let subjects = own.into_values().flat_map(|(user, nodes)| match nodes.is_empty() {
             true => vec![PolicySubject { user: Some(user.clone()), ..PolicySubject::default() }],
             false => nodes,
-        }
+        });
+        subjects.collect()
     }
 
     /// Everything that an alias matches. Users and tags without nodes count as well; an unknown user counts only if no
@@ -78,10 +90,20 @@ impl PolicySubject {
                 let members = names.groups.get(group).into_iter().flatten();
                 members.flat_map(|member| PolicySubject::meant(names, tailnet, member)).collect()
             }
-            alias => {
-                let users = tailnet.users.values().filter(|user| means_user(names, alias, user));
-                users.flat_map(|user| PolicySubject::of_user(tailnet, user)).collect()
+            Alias::Group(group) => {
+                let (mut called, mut others) = (BTreeSet::new(), Vec::new());
+                for member in names.groups.get(group).into_iter().flatten() {
+                    match member {
+                        Alias::User(name) => _ = called.insert(name_key(name)),
+                        other => others.push(other),
+                    }
+                }
+                PolicySubject::of_users(tailnet, |user| {
+                    user.called().any(|name| called.contains(&name))
+                        || others.iter().any(|member| means_user(names, member, user))
+                })
             }
+            alias => PolicySubject::of_users(tailnet, |user| means_user(names, alias, user)),
         }
     }
 
@@ -107,7 +129,7 @@ impl PolicySubject {
     }
 
     /// Whether an alias matches this subject as a source: `*` is the tailnet and its routes, not the internet.
-    fn is_source(&self, names: &DefinedNames, tailnet: &Tailnet, alias: &Alias) -> bool {
+    pub fn is_source(&self, names: &DefinedNames, tailnet: &Tailnet, alias: &Alias) -> bool {
         let inside = || {
             let subnets =
                 || tailnet.nodes.values().flat_map(|node| &node.routes).filter(|route| route.prefix_len() > 0);
@@ -192,14 +214,12 @@ pub(crate) fn match_rule(document: &Document, tailnet: &Tailnet, rule: &Rule, co
         ..RuleMatch::default()
     };
     for traffic in &rule.traffic {
-        let protocols = traffic.protocol.map_or(DEFAULT_PROTOCOLS.to_vec(), |protocol| vec![protocol]);
-        let protocol = connection.protocols.iter().any(|protocol| protocols.contains(protocol));
+        let protocol = fits_protocol(traffic, connection.protocols);
         for target in &rule.targets {
             let own = || connection.source.shares_user(connection.target);
             let meant =
                 if target.alias == Alias::SelfNodes { own() } else { connection.target.is(names, &target.alias) };
-            let ports: &[PolicyPorts] = if target.ports.is_empty() { &traffic.ports } else { &target.ports };
-            let port = meant && ports.iter().any(|ports| connection.port.is_none_or(|port| ports.contains(port)));
+            let port = meant && fits_port(traffic, target, connection.port);
             let via = is_routed_via(tailnet, &rule.via, &target.alias, connection);
             let this = RuleMatch { source: fit.source, target: meant, port, protocol, via };
             if this.count() > fit.count() {
@@ -210,9 +230,23 @@ pub(crate) fn match_rule(document: &Document, tailnet: &Tailnet, rule: &Rule, co
     fit
 }
 
+/// Whether the traffic includes one of the protocols.
+pub(crate) fn fits_protocol(traffic: &Traffic, protocols: &[u8]) -> bool {
+    match traffic.protocol {
+        Some(protocol) => protocols.contains(&protocol),
+        None => protocols.iter().any(|protocol| DEFAULT_PROTOCOLS.contains(protocol)),
+    }
+}
+
+/// Whether the traffic to the target includes the port; `None`: any port.
+pub(crate) fn fits_port(traffic: &Traffic, target: &Target, port: Option<u16>) -> bool {
+    let ports: &[PolicyPorts] = if target.ports.is_empty() { &traffic.ports } else { &target.ports };
+    ports.iter().any(|ports| port.is_none_or(|port| ports.contains(port)))
+}
+
 /// Whether a router with one of the tags serves the target. A rule with `via` allows no connections to nodes of users
 /// and tags, only to addresses behind its routers.
-fn is_routed_via(tailnet: &Tailnet, via: &[String], alias: &Alias, connection: &Connection) -> bool {
+pub(crate) fn is_routed_via(tailnet: &Tailnet, via: &[String], alias: &Alias, connection: &Connection) -> bool {
     if via.is_empty() || connection.routers == ViaRequirement::Any {
         return true;
     }

@@ -13,6 +13,10 @@ pub fn check_tag(tag: &str) -> Result<(), &'static str> {
     if name.contains(|c: char| c.is_whitespace() || c.is_control()) {
         return Err("tag names must not contain spaces or control characters");
     }
+    // They are removed from what clients get (`tailcfg::strip_escaped`), so peers would see another tag.
+    if name.contains(['"', '\\']) {
+        return Err("tag names must not contain double quotes or backslashes");
+    }
     if tag.len() > TAG_BYTES_MAX {
         return Err("tags have at most 255 bytes");
     }
@@ -28,7 +32,16 @@ mod tests {
         for tag in ["tag:web", "tag:Web-1", "tag:db_eu", "tag:2fa", "tag:k8s/prod", "tag:a:b", "tag:北京"] {
             assert_eq!(check_tag(tag), Ok(()), "{tag}");
         }
-        for tag in ["web", "Tag:web", "tag:", "tag:a b", "tag:a\n", &format!("tag:{}", "x".repeat(252))] {
+        for tag in [
+            "web",
+            "Tag:web",
+            "tag:",
+            "tag:a b",
+            "tag:a\n",
+            "tag:ad\"min",
+            "tag:a\\b",
+            &format!("tag:{}", "x".repeat(252)),
+        ] {
             assert!(check_tag(tag).is_err(), "{tag}");
         }
     }

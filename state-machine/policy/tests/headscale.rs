@@ -165,3 +165,97 @@ fn public_destinations_without_a_route_get_a_warning() {
     assert_eq!(count("192.168.0.0/16:*", "10.0.0.0/24"), 0);
     assert_eq!(count(r#"8.8.8.8:53", "autogroup:internet:443"#, "10.0.0.0/24"), 0);
 }
+
+/// Users `u0@` … with a mail address each, who own the nodes in turn; every fifth node has `tag:a`.
+fn crowd(users: u64, nodes: u64) -> Tailnet {
+    let mut tailnet = Tailnet::default();
+    for id in 0..users {
+        let (name, email) = (format!("u{id}"), format!("u{id}@example.com"));
+        tailnet.users.insert(id + 1, PolicyUser { id: id + 1, name, email, ..PolicyUser::default() }.into());
+    }
+    for id in 1..=nodes {
+        let ipv4 = Some([100, 64, (id >> 8) as u8, id as u8].into());
+        let (user, tags) = if id % 5 == 0 { (None, vec!["tag:a".into()]) } else { (Some(1 + id % users), vec![]) };
+        let routes = if id == 5 { vec!["10.0.0.0/24".parse().unwrap()] } else { vec![] };
+        tailnet.nodes.insert(id, PolicyNode { id, user, tags, ipv4, routes, ..PolicyNode::default() }.into());
+    }
+    tailnet
+}
+
+/// Pair by pair these tests would exceed the limit, or not end.
+#[test]
+fn tests_about_everybody_run_in_a_large_tailnet() {
+    let tailnet = crowd(3_000, 10_000);
+    let run = |tests: &str| {
+        let rules = r#""acls": [{"src": ["autogroup:member"], "dst": ["autogroup:self:80", "*:443"]}],
+            "ssh": [{"action": "accept", "src": ["autogroup:member"], "dst": ["autogroup:self"], "users": ["git"]}]"#;
+        Policy::parse(&format!("{{{rules}, {tests}}}")).unwrap().policy.check(&tailnet).map_err(|error| error.message)
+    };
+    run(r#""tests": [{"src": "*", "accept": ["*:80", "u7@:80"], "deny": ["*:22", "autogroup:tagged:80"]}],
+        "sshTests": [{"src": "autogroup:member", "dst": ["autogroup:member"], "deny": ["root"]}]"#)
+    .unwrap();
+    for failing in [
+        r#""tests": [{"src": "*", "deny": ["*:80"]}]"#,
+        r#""tests": [{"src": "*", "accept": ["autogroup:member:80"]}]"#,
+        r#""sshTests": [{"src": "autogroup:member", "dst": ["u2999@"], "deny": ["git"]}]"#,
+        r#""sshTests": [{"src": "u1@", "dst": ["autogroup:member"], "accept": ["git"]}]"#,
+    ] {
+        assert!(!run(failing).unwrap_err().contains("too long"), "{failing}");
+    }
+}
+
+#[test]
+fn tests_that_take_too_long_are_refused() {
+    let rule = |user: u64| format!(r#"{{"src": ["u{user}@"], "dst": ["u{user}@:80"]}},"#);
+    let acls: String = (0..6_000).map(rule).collect();
+    let text = format!(r#"{{"acls": [{acls}], "tests": [{{"src": "*", "deny": ["*:22"]}}]}}"#);
+    let refused = Policy::parse(&text).unwrap().policy.check(&crowd(6_000, 6_000)).unwrap_err();
+    assert!(refused.message.contains("tests[0]: the tests up to this one take too long"), "{refused}");
+}
+
+/// The second edition tries every pair of nodes.
+#[test]
+fn classes_and_pairs_give_the_same_results() {
+    let mut state = 1_u64;
+    let mut one = |of: &[&'static str]| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        of[(state >> 33) as usize % of.len()]
+    };
+    let people = ["u0@", "U1@", "u3@", "group:g", "autogroup:member", "user:*@example.com"];
+    let single = [&people[..], &["tag:a", "tag:none", "100.64.0.1", "100.64.0.5", "10.0.0.1", "8.8.8.8"]].concat();
+    let sources = [&single[..], &["*", "100.64.0.0/30", "autogroup:tagged"]].concat();
+    let targets = [&sources[..], &["autogroup:internet"]].concat();
+    let tested = [&single[..], &["autogroup:self"]].concat();
+    let mut passed = 0;
+    for round in 0..2_000 {
+        let (verdict, logins) =
+            (one(&["accept", "deny"]), ["u0", "root", "autogroup:nonroot", "localpart:*@example.com"]);
+        let mut rule = |src, dst: &[&'static str]| serde_json::json!({"src": [one(src)], "dst": [one(dst)], "ip": [one(&["80", "udp:80", "81"])]});
+        let mut grants = [
+            rule(&sources, &targets),
+            rule(&sources, &targets),
+            rule(&people[..5], &["autogroup:self"]),
+            rule(&sources, &["10.0.0.0/24"]),
+        ];
+        grants[3]["via"] = serde_json::json!(["tag:a"]);
+        let mut ssh = |dst| serde_json::json!({"action": "accept", "src": [one(&people[..5])], "dst": [dst], "users": [one(&logins)]});
+        let mut policy = serde_json::json!({
+            "groups": {"group:g": ["u0@", "u2@example.com"]},
+            "tagOwners": {"tag:a": [], "tag:none": []},
+            "grants": grants,
+            "ssh": [ssh("tag:a"), ssh("autogroup:self")],
+        });
+        if round % 2 == 0 {
+            policy["tests"] = serde_json::json!([{"src": one(&single), verdict: [format!("{}:80", one(&tested))]}]);
+        } else {
+            let dst = one(&["tag:a", "u0@", "u3@"]);
+            policy["sshTests"] = serde_json::json!([{"src": one(&people), "dst": [dst], verdict: [one(&logins[..2])]}]);
+        }
+        let [second, third] = [PolicyEdition::Second, PolicyEdition::Third].map(|edition| {
+            Policy::parse_as(edition, &policy.to_string()).unwrap().policy.check(&crowd(4, 3 + round % 9))
+        });
+        assert_eq!(second, third, "{policy}");
+        passed += usize::from(third.is_ok());
+    }
+    assert!((400..1_600).contains(&passed), "{passed}");
+}

@@ -20,6 +20,17 @@ const POLICY_BYTES_MAX: usize = 1024 * 1024;
 /// How many versions are kept.
 const POLICY_VERSIONS_MAX: usize = 100;
 
+/// The edition of the policy language at a feature level.
+pub fn policy_edition_at(level: u32) -> PolicyEdition {
+    if level >= Feature::ThirdPolicyEdition.level() {
+        PolicyEdition::Third
+    } else if level >= Feature::SecondPolicyEdition.level() {
+        PolicyEdition::Second
+    } else {
+        PolicyEdition::First
+    }
+}
+
 impl State {
     /// Sets a policy if the current version is still the one that its author has read.
     pub(super) fn replace_policy(&mut self, over: u64, text: Arc<str>, author: String) -> CommandResult {
@@ -71,13 +82,7 @@ impl State {
 
     /// The edition of the policy language at this feature level.
     pub fn policy_edition(&self) -> PolicyEdition {
-        if self.has(Feature::ThirdPolicyEdition) {
-            PolicyEdition::Third
-        } else if self.has(Feature::SecondPolicyEdition) {
-            PolicyEdition::Second
-        } else {
-            PolicyEdition::First
-        }
+        policy_edition_at(self.feature_level())
     }
 
     /// Adds the routes that the policy approves automatically. Routes stay approved, or withdrawn.
