@@ -49,7 +49,7 @@ pub async fn import(args: ImportArgs, global: &GlobalOptions, output: Output) ->
     let (file, folder) = context::config(global.config.as_deref())?;
     let named = |path: &[&str]| at(&file, path)?.as_str().map(|text| folder.join(text));
     let database = database(args.db.as_deref(), &file, &folder).await?;
-    let policy = headscale_policy(&args, &file, &folder)?;
+    let policy = headscale_policy(args.policy.as_ref(), args.db.is_some(), &file, &folder)?;
     let connect = async {
         let ctx = CommandContext::open(global, output.clone())?;
         let target: ImportTarget = ctx.client.get("/api/v1/cluster/import").await?;
@@ -87,9 +87,9 @@ pub async fn import(args: ImportArgs, global: &GlobalOptions, output: Output) ->
     verdict
 }
 
-/// The end of a dry run that found wider access.
+/// The end of a dry run that found wider access, or could not compare it.
 pub const WOULD_STOP: &str =
-    "the import would stop, because access widens; correct the cause, or add --accept-wider-access";
+    "the import would stop, because access widens or was not compared; correct the cause, or add --accept-wider-access";
 
 /// Everything a Headscale holds: from the named database, or from where its configuration says.
 pub async fn database(named: Option<&str>, file: &Value, folder: &Path) -> Result<HeadscaleDatabase, Problem> {
@@ -112,16 +112,25 @@ pub fn options(policy: HeadscalePolicy, file: &Value, access: AccessArgs) -> Imp
 }
 
 /// The value of `--policy`, or what the configuration file says if it is Headscale's.
-fn headscale_policy(args: &ImportArgs, file: &Value, folder: &Path) -> Result<HeadscalePolicy, Problem> {
+fn headscale_policy(
+    named: Option<&PathBuf>,
+    names_database: bool,
+    file: &Value,
+    folder: &Path,
+) -> Result<HeadscalePolicy, Problem> {
     let text = |path: &[&str]| at(file, path).and_then(Value::as_str).filter(|text| !text.is_empty());
     let path = text(&["policy", "path"]).or_else(|| text(&["acl_policy_path"])).map(|path| folder.join(path));
-    let path = match (&args.policy, path) {
+    let path = match (named, path) {
         (Some(path), _) => path.clone(),
         _ if file.get("database").is_none() => return Ok(HeadscalePolicy::Unknown),
-        _ if text(&["policy", "mode"]) == Some("database") && args.db.is_none() => {
+        _ if text(&["policy", "mode"]) == Some("database") && !names_database => {
             return Ok(HeadscalePolicy::Database);
         }
         (None, Some(path)) if text(&["policy", "mode"]).is_none_or(|mode| mode == "file") => path,
+        // Headscale does not read the table of policies in this mode.
+        (None, None) if text(&["policy", "mode"]) == Some("file") && !names_database => {
+            return Ok(HeadscalePolicy::File(None));
+        }
         // Variables of Headscale's service may have set what the file does not.
         (None, _) => return Ok(HeadscalePolicy::Unknown),
     };
@@ -270,4 +279,21 @@ pub async fn export(args: ExportArgs, ctx: &CommandContext) -> Result<(), Proble
         );
         text + "the Noise key is not exported: use the key file this cluster was created with\n"
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_mode_without_a_path_is_no_policy() {
+        let source = |policy: &str, names_database| {
+            let file = api::yaml::parse(&format!("{{database: {{type: sqlite}}, policy: {policy}}}")).unwrap();
+            headscale_policy(None, names_database, &file, Path::new("")).unwrap()
+        };
+        assert!(matches!(source("{mode: file, path: ''}", false), HeadscalePolicy::File(None)));
+        assert!(matches!(source("{mode: file, path: ''}", true), HeadscalePolicy::Unknown));
+        assert!(matches!(source("{mode: database}", false), HeadscalePolicy::Database));
+        assert!(matches!(source("{}", false), HeadscalePolicy::Unknown));
+    }
 }

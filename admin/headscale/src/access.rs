@@ -7,10 +7,12 @@
 //! | `source_policy.rs` `source.rs` `before.rs` | what Headscale allowed, by its own rules |
 //! | `after.rs` | what the cluster will allow, by the compiler that members use |
 //! | `sets.rs` `permit.rs` | sets of addresses and ports, and their differences |
+//! | `names.rs` | names that give users new rights other than ports and logins |
 //! | `report.rs` | the differences with names |
 
 mod after;
 mod before;
+pub(crate) mod names;
 mod permit;
 mod report;
 mod sets;
@@ -30,7 +32,7 @@ pub use self::report::{AccessChange, Direction, some_of};
 use self::{
     after::After,
     before::Before,
-    permit::{OTHER_LOGIN, Permit},
+    permit::{OTHER_LOGIN, OWN_LOGIN, Permit},
     report::Differences,
     sets::{AddressSets, SetId},
     source::{SourceNode, SourceTailnet},
@@ -120,8 +122,10 @@ impl<'a> Comparison<'a> {
             let family = sets.of_ranges(&Ranges::of_words(&["*".to_owned()]).of_families(ipv4, !ipv4));
             [addresses, subnets].map(|kind| sets.intersection(kind, family))
         });
-        let logins = source.policy.ssh.iter().flat_map(|rule| &rule.users).filter(|user| !user.contains(':'));
-        let logins: BTreeSet<&str> = logins.map(String::as_str).chain(["root", OTHER_LOGIN]).collect();
+        let logins = source.policy.ssh.iter().flat_map(|rule| &rule.users).chain(&after.ssh_users);
+        let logins = logins.filter(|user| !user.starts_with("autogroup:"));
+        let logins = logins.map(|user| if user.starts_with(OWN_LOGIN) { OWN_LOGIN } else { user.as_str() });
+        let logins: BTreeSet<&str> = logins.chain(["root", OTHER_LOGIN]).collect();
         let logins: Vec<Rc<str>> = logins.into_iter().map(Rc::from).collect();
         let before = Before::new(source, &mut sets, compared, &logins);
         Comparison { sets, before, after, compared, subnets, kinds, logins }

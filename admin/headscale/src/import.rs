@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, mem::take};
 
 use api::{
     client::Client,
+    policy::convert::Converted,
     problem::Problem,
     transfer::{ExportedTailnet, ImportTarget, Imported},
     types::WithWarnings,
@@ -12,13 +13,10 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use state_machine::{FEATURE_LEVEL, Feature, ImportedRows as Rows, codes, counted};
 
-use crate::{merge, repair::ConvertedDatabase};
+use crate::{merge, plan, repair::ConvertedDatabase};
 
 /// What one request takes with it, well below what a member reads at once.
 const BATCH_BYTES: usize = 512 << 10;
-
-/// The policy while nodes are imported whose own policy cannot be set yet.
-const NOTHING_ALLOWED: &str = "// Set by hsraft import until all nodes are imported.\n{\"acls\": []}\n";
 
 /// What an import did.
 #[derive(Debug, Default)]
@@ -107,14 +105,13 @@ async fn send(
     if let Some(policy) = policy
         && let Err(problem) = set_policy(policy).await
     {
-        // Its tests can name the addresses of nodes, and pass only once these are there.
-        let needs_nodes = policy::Policy::parse(policy).is_ok_and(|parsed| parsed.policy.checks_need_nodes());
-        if !needs_nodes {
+        // Its tests can name the addresses of nodes, and pass only once these are there. Its rules must not wait.
+        if !problem.to_string().contains(policy::TESTS_FAILED) {
             return Err(problem);
         }
-        if target.policy.is_none() && target.nodes == 0 {
-            set_policy(NOTHING_ALLOWED).await?;
-        }
+        let mut rules = Converted::read(policy).map_err(plan::invalid)?;
+        plan::comment_out_tests(&mut rules, "the nodes are not imported yet")?;
+        set_policy(&rules.text).await?;
     }
     outcome.changed += send_rows(&nodes).await?;
     if let Some(policy) = policy {

@@ -2,16 +2,21 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use api::{policy::convert::Converted, problem::Problem, transfer::ImportTarget};
-use policy::{Policy, PolicyUser, Tailnet, UnmatchedKind};
+use api::{
+    policy::convert::{Converted, is_key},
+    problem::Problem,
+    transfer::ImportTarget,
+};
+use policy::{Policy, PolicyEdition, PolicyUser, Tailnet, UnmatchedKind};
 use serde::Serialize;
-use state_machine::{ImportedRows, Timestamp, codes, counted, policy_input};
+use state_machine::{Feature, ImportedRows, Timestamp, codes, counted, policy_edition_at, policy_input};
 
 use crate::{
     access::{self, AccessChange, Direction, source::SourceTailnet},
     causes::{self, Cause},
     keep::{self, PolicyRewriter},
     read::HeadscaleDatabase,
+    release::Release,
     repair::{self, ConvertedDatabase},
 };
 
@@ -59,6 +64,11 @@ pub struct AccessReport {
     /// Whether anything is allowed that Headscale did not allow.
     pub wider: bool,
     pub changes: Vec<AccessChange>,
+    /// Users who become owners of tags or approvers of routes, or get capabilities or attributes. That is wider too.
+    pub new_rights: Vec<String>,
+    /// Why access may be wider although nothing was found.
+    #[serde(skip)]
+    doubt: Option<String>,
     pub causes: Vec<Cause>,
     /// What was rewritten in the policy.
     pub policy_changes: Vec<String>,
@@ -76,6 +86,7 @@ pub fn plan(database: HeadscaleDatabase, options: &ImportOptions) -> Result<Impo
     let assumed = in_force.filter(|_| matches!(options.policy, HeadscalePolicy::Unknown));
     let mut text = own.as_ref().or(assumed).map(|text| Converted::read(text)).transpose().map_err(invalid)?;
     let document = text.as_ref().map(|text| policy::hujson::parse(&text.text)).transpose().map_err(invalid)?;
+    let is_stored = own.is_some() && own == database.policy;
     let source = SourceTailnet::new(&database, document.as_ref(), options.strips_mail_domain, options.now);
 
     let mut converted = repair::repaired(database);
@@ -95,6 +106,9 @@ pub fn plan(database: HeadscaleDatabase, options: &ImportOptions) -> Result<Impo
             rewriter.rewrite(text).map_err(invalid)?;
             report.warnings.extend(rewriter.warnings);
             let policy = accepted(text, &tailnet, &mut report.warnings)?;
+            if let Some(target) = &options.target {
+                check_edition(&text.text, &tailnet, target.feature_level)?;
+            }
             report.policy_changes = std::mem::take(&mut text.notes);
             converted.policy = Some(text.text.clone());
             Some(policy)
@@ -109,17 +123,27 @@ pub fn plan(database: HeadscaleDatabase, options: &ImportOptions) -> Result<Impo
     converted.repairs.sort_by_key(|repair| !repair.contains("is skipped"));
 
     report.release = source.release.to_string();
+    if in_force.is_none() || in_force == own.as_ref().or(assumed) {
+        report.new_rights = access::names::new_rights(&source, &tailnet);
+    }
     match source.unknown_alias() {
-        Some(alias) => report.warnings.push(format!(
-            "access was not compared: Headscale {} does not start with a policy that has {alias:?}",
-            source.release
-        )),
+        Some(alias) => {
+            let why = format!(
+                "access was not compared: Headscale {} does not start with a policy that has {alias:?}",
+                source.release
+            );
+            // Headscale stores no such policy, so hsraft has exported it. Unchanged, it allows what it allowed there.
+            let is_unchanged = converted.policy.as_ref().or(in_force) == own.as_ref();
+            let is_exported = is_stored && is_unchanged && source.release == Release::V29;
+            report.doubt = (!is_exported).then(|| why.clone());
+            report.warnings.push(why);
+        }
         None => {
             report.changes = access::compare(&source, &converted.rows.nodes, tailnet, policy.as_ref(), options.now);
             report.compared = true;
         }
     }
-    report.wider = report.changes.iter().any(|change| change.direction == Direction::Wider);
+    report.wider = report.first_gain().is_some();
     report.causes = causes::find(&source, &converted.rows, &report.changes, document.is_some());
     Ok(ImportPlan { converted, access: report })
 }
@@ -136,7 +160,13 @@ fn headscale_policy(
         HeadscalePolicy::File(text) => {
             let text = text.clone().filter(has_text);
             if stored.is_some() && stored != text {
-                warnings.push("the policy in the database is not imported: policy.mode is file".to_owned());
+                warnings.push(match text {
+                    Some(_) => "the policy in the database is not imported: policy.mode is file".to_owned(),
+                    None => "the policy in the database is not imported: Headscale does not read it with policy.mode \
+                             file, and there is no policy in a file, so every node reached every other; if it had a \
+                             policy, name it: hsraft import --policy FILE"
+                        .to_owned(),
+                });
             }
             text
         }
@@ -147,6 +177,14 @@ fn headscale_policy(
                     .to_owned(),
             );
             None
+        }
+        HeadscalePolicy::Unknown if stored.is_some() => {
+            warnings.push(
+                "the policy in the database is used, which is right only if Headscale has policy.mode database; if it \
+                 reads a file, name it: --policy FILE"
+                    .to_owned(),
+            );
+            stored
         }
         HeadscalePolicy::Unknown | HeadscalePolicy::Database => stored,
     }
@@ -159,9 +197,7 @@ fn accepted(text: &mut Converted, tailnet: &Tailnet, warnings: &mut Vec<String>)
         Ok(parsed) => parsed,
         // Headscale starts with tests that fail, and before 0.29 it did not run them.
         Err(rejection) => {
-            let is_test = |section: &str| ["tests", "sshTests"].iter().any(|name| name.eq_ignore_ascii_case(section));
-            let reason = format!("the cluster would refuse the policy for its tests ({rejection})");
-            text.comment_out(|section, _| is_test(section).then(|| reason.clone())).map_err(invalid)?;
+            comment_out_tests(text, &format!("the cluster would refuse the policy for its tests ({rejection})"))?;
             checked(&text.text).map_err(invalid)?
         }
     };
@@ -170,7 +206,30 @@ fn accepted(text: &mut Converted, tailnet: &Tailnet, warnings: &mut Vec<String>)
     Ok(parsed.policy)
 }
 
-fn invalid(why: impl std::fmt::Display) -> Problem {
+/// Turns `tests` and `sshTests` into comments.
+pub(crate) fn comment_out_tests(text: &mut Converted, reason: &str) -> Result<(), Problem> {
+    let is_test = |section: &str| ["tests", "sshTests"].iter().any(|name| is_key(section, name));
+    text.comment_out(|section, _| is_test(section).then(|| reason.to_owned())).map_err(invalid)
+}
+
+/// Below its newest feature level a cluster accepts only what an older edition accepts too.
+fn check_edition(text: &str, tailnet: &Tailnet, feature_level: u32) -> Result<(), Problem> {
+    // Members of older releases do not report their level, and have the second edition at most.
+    let level = if feature_level == 0 { Feature::SecondPolicyEdition.level() } else { feature_level };
+    let edition = policy_edition_at(level);
+    if edition == PolicyEdition::default() {
+        return Ok(());
+    }
+    Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(tailnet)).map_err(|why| {
+        let message = format!(
+            "nothing was imported, because the cluster refuses the policy at its feature level: {why}; run hsraft \
+             upgrade finalize, then import again"
+        );
+        Problem::of(&codes::POLICY_REJECTED, message)
+    })
+}
+
+pub(crate) fn invalid(why: impl std::fmt::Display) -> Problem {
     let message = format!(
         "nothing was imported, because the policy is invalid: {why}; correct it in Headscale first, or import with a \
          corrected copy: hsraft import --policy FILE"
@@ -191,16 +250,21 @@ pub(crate) fn tailnet_of(rows: &ImportedRows) -> Tailnet {
 }
 
 impl AccessReport {
-    /// Refuses an import that widens access.
+    /// Refuses an import that widens access, or may do so.
     pub fn check_not_wider(&self) -> Result<(), Problem> {
-        let Some(first) = self.changes.iter().find(|change| change.direction == Direction::Wider) else {
-            return Ok(());
+        let why = match (self.first_gain(), &self.doubt) {
+            (Some(first), _) => format!("nodes would gain access that Headscale did not give them ({first})"),
+            (None, Some(doubt)) => format!("nodes may gain access ({doubt})"),
+            (None, None) => return Ok(()),
         };
-        let message = format!(
-            "nothing was imported, because nodes would gain access that Headscale did not give them ({first}); correct \
-             the cause, or go on with --accept-wider-access"
-        );
+        let message =
+            format!("nothing was imported, because {why}; correct the cause, or go on with --accept-wider-access");
         Err(Problem::of(&codes::IMPORT_WIDENS, message))
+    }
+
+    fn first_gain(&self) -> Option<String> {
+        let change = self.changes.iter().find(|change| change.direction == Direction::Wider);
+        change.map(ToString::to_string).or_else(|| self.new_rights.first().cloned())
     }
 
     /// Adds warnings that it does not have yet.
@@ -216,16 +280,17 @@ impl AccessReport {
         let [wider, narrower] = [Direction::Wider, Direction::Narrower]
             .map(|direction| self.changes.iter().filter(|change| change.direction == direction).collect::<Vec<_>>());
         lines.extend(first_lines("", &wider));
+        lines.extend(first_lines("wider: ", &self.new_rights));
         lines.extend(first_lines("", &narrower));
         lines.extend(first_lines("note: ", &self.causes));
         let release = &self.release;
-        match self.changes.len() {
+        match self.changes.len() + self.new_rights.len() {
             _ if !self.compared => {}
             0 => lines.push(format!("access is the same as in Headscale {release}")),
             count => lines.push(format!(
                 "access differs from Headscale {release}: {}, {} wider and {} narrower",
                 counted(count, "change"),
-                wider.len(),
+                wider.len() + self.new_rights.len(),
                 narrower.len()
             )),
         }

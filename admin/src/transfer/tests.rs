@@ -360,8 +360,29 @@ async fn nodes_arrive_under_their_policy_with_their_advertised_tags() {
     let node = state.node(NodeId(3)).unwrap();
     assert!(node.tags.contains("tag:db_eu") && node.claimed_tags == node.tags);
     let policy = state.policy().unwrap();
-    assert_eq!((&*policy.text, policy.number), (text, 2), "the first version allowed nothing");
+    assert_eq!((&*policy.text, policy.number), (text, 2), "the first version had no tests");
     assert!(plan.access.warnings.iter().any(|warning| warning.contains("nobody@")), "{:?}", plan.access.warnings);
+}
+
+#[tokio::test]
+async fn nodes_never_arrive_without_the_rules() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("db.sqlite");
+    make(&path, Age::Today);
+    for (src, imports_nodes) in [("user:*@elsewhere.example", false), ("alice@", true)] {
+        let rules = format!(r#""acls": [{{"action": "accept", "src": ["{src}"], "dst": ["100.64.0.3:22"]}}]"#);
+        let text = format!(r#"{{{rules}, "tests": [{{"src": "alice@", "accept": ["100.64.0.3:23"]}}]}}"#);
+        let mut converted = repair::repaired(read::file(&path).unwrap());
+        converted.policy = Some(text);
+        let cluster = FakeCluster::new();
+        let client = cluster.client();
+        let mut target: api::transfer::ImportTarget = client.get("/api/v1/cluster/import").await.unwrap();
+        target.nodes = 1;
+        import::import_rows(&client, &target, &converted).await.unwrap_err();
+        let state = cluster.latest();
+        assert_eq!(!state.nodes().is_empty(), imports_nodes, "{src}");
+        assert_eq!(state.policy().is_some_and(|policy| policy.text.contains(&rules)), imports_nodes, "{src}");
+    }
 }
 
 #[tokio::test]

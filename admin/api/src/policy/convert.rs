@@ -10,8 +10,8 @@ use ipnet::IpNet;
 use policy::FLOW_LOGS;
 use serde_json::Value;
 
-pub use self::ssh::InexpressibleSsh;
-use self::text::{LocatedText, Span, Step, is_key, place, quoted};
+use self::text::{LocatedText, Span, Step, place, quoted};
+pub use self::{ssh::InexpressibleSsh, text::is_key};
 
 /// The converted policy.
 #[derive(Debug, PartialEq)]

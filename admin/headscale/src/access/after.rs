@@ -7,14 +7,18 @@ use policy::{CompiledPolicy, FilterRule, Policy, Ranges, SourceList, Tailnet};
 
 use super::{
     NO_RULES,
-    permit::{Permit, Service},
+    permit::{OWN_LOGIN, Permit, Service},
     sets::{AddressSets, SetId},
+    source_policy::SourcePolicy,
 };
+use crate::release::Release;
 
 pub(super) struct After {
     pub compiled: CompiledPolicy,
     /// The policy once for each SSH rule, without the others: compiled rules do not say where they come from.
     ssh: Vec<(Rc<str>, CompiledPolicy)>,
+    /// The `users` of all SSH rules, as written.
+    pub ssh_users: Vec<String>,
     /// By the address of the list, which `compiled` keeps.
     sources: BTreeMap<*const SourceList, SetId>,
     destinations: BTreeMap<String, Ranges>,
@@ -30,7 +34,10 @@ impl After {
             Some(policy) => CompiledPolicy::compile(policy, tailnet),
             None => CompiledPolicy::unset(tailnet),
         };
-        After { compiled, ssh, sources: BTreeMap::new(), destinations: BTreeMap::new() }
+        let document = policy.and_then(|policy| policy::hujson::parse(policy.text()).ok()).unwrap_or_default();
+        let ssh_users =
+            SourcePolicy::read(&document, Release::V29).ssh.into_iter().flat_map(|rule| rule.users).collect();
+        After { compiled, ssh, ssh_users, sources: BTreeMap::new(), destinations: BTreeMap::new() }
     }
 
     /// `compared` are the sources that matter, `logins` the SSH users.
@@ -56,13 +63,21 @@ impl After {
         let own = self.compiled.tailnet().nodes.get(&node).into_iter().flat_map(|node| node.addresses());
         let own = Ranges::of(&own.map(Into::into).collect::<Vec<_>>());
         for (name, compiled) in &self.ssh {
+            // With `localpart:` there is a rule for each user; they are joined.
+            let mut principals: BTreeMap<Service, Vec<SetId>> = BTreeMap::new();
             for rule in compiled.ssh(node).iter() {
                 let all = sets.of_addresses(&rule.principals);
-                let sources = sets.intersection(all, compared);
-                for login in logins.iter().filter(|login| rule.allows_login_as(login)) {
-                    let service = Service::Login { user: login.clone(), check: rule.check };
-                    filter.push((own.clone(), Permit { sources, service, rule: name.clone() }));
+                let has_local_part = rule.users.keys().any(|user| !logins.iter().any(|login| **login == **user));
+                let allows =
+                    |login: &&Rc<str>| rule.allows_login_as(login) || (&***login == OWN_LOGIN && has_local_part);
+                for login in logins.iter().filter(allows) {
+                    principals.entry(Service::Login { user: login.clone(), check: rule.check }).or_default().push(all);
                 }
+            }
+            for (service, each) in principals {
+                let all = sets.union(each);
+                let sources = sets.intersection(all, compared);
+                filter.push((own.clone(), Permit { sources, service, rule: name.clone() }));
             }
         }
         filter

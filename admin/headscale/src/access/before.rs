@@ -6,7 +6,7 @@ use policy::{PolicyPorts, Ranges};
 
 use super::{
     NO_RULES,
-    permit::{OTHER_LOGIN, Permit, Service},
+    permit::{OTHER_LOGIN, OWN_LOGIN, Permit, Service},
     sets::{AddressSets, EMPTY, SetId},
     source::{SourceNode, SourceTailnet},
     source_policy::{SourceSshRule, Traffic},
@@ -184,12 +184,16 @@ fn ssh_permits(
         let sources = if is_for_all {
             sources
         } else {
+            let is_login = |local: &str| match &**login {
+                OWN_LOGIN => !logins.iter().any(|named| &**named == local),
+                login => local == login,
+            };
             let domains = rule.users.iter().filter_map(|user| user.strip_prefix("localpart:*@"));
             let mut nodes = Vec::new();
             for domain in domains.filter(|_| source.release >= Release::V29) {
                 let is_meant = |mail: &str| {
                     mail.rsplit_once('@')
-                        .is_some_and(|(local, rest)| local == &**login && rest.eq_ignore_ascii_case(domain))
+                        .is_some_and(|(local, rest)| is_login(local) && rest.eq_ignore_ascii_case(domain))
                 };
                 let users = source.users.iter().filter(|(_, user)| is_meant(&user.email));
                 nodes.extend(users.flat_map(|(id, _)| source.nodes_of_user(*id)));

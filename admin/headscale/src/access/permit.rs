@@ -13,6 +13,10 @@ const ICMP: [u8; 2] = [1, 58];
 /// Stands for the SSH users whom no rule names.
 pub(super) const OTHER_LOGIN: &str = "*";
 
+/// Stands for the local part of the source's mail address, if no rule names it. One login for each user would make the
+/// comparison quadratic.
+pub(super) const OWN_LOGIN: &str = "localpart:";
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Permit {
     pub sources: SetId,
@@ -111,7 +115,11 @@ fn port_ranges(protocol: u8, ports: PolicyPorts, permits: &[Permit]) -> Vec<(Pol
 pub(super) fn describe(services: &BTreeSet<Service>) -> Vec<String> {
     let mut joined: Vec<(u8, PolicyPorts)> = Vec::new();
     let mut others = Vec::new();
-    let login = |user: &str| if user == OTHER_LOGIN { "any other user".to_owned() } else { user.to_owned() };
+    let login = |user: &str| match user {
+        OTHER_LOGIN => "any other user".to_owned(),
+        OWN_LOGIN => "the local part of the mail address".to_owned(),
+        user => user.to_owned(),
+    };
     for service in services {
         match (service, joined.last_mut()) {
             (Service::Ports(protocol, ports), Some((p, last))) if p == protocol && ports.first - 1 <= last.last => {

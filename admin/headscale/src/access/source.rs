@@ -227,7 +227,9 @@ impl SourceTailnet {
             Some((kind, _)) => ["ipset", "host", "user", "oidc"].contains(&kind),
             None => false,
         };
-        self.policy.aliases().find(is_unknown).filter(|_| self.release > Release::V24 || self.is_converted)
+        // Headscale takes every word with an `@` for a user.
+        let mut aliases = self.policy.aliases().filter(|alias| !alias.contains('@'));
+        aliases.find(is_unknown).filter(|_| self.release > Release::V24 || self.is_converted)
     }
 
     fn indexed<'a>(&'a self, indexes: Option<&'a Vec<usize>>) -> impl Iterator<Item = &'a SourceNode> {

@@ -19,6 +19,8 @@ pub(crate) struct SourcePolicy {
     pub has_rules: bool,
     pub rules: Vec<SourceRule>,
     pub ssh: Vec<SourceSshRule>,
+    /// The aliases that get something else than ports and logins, each after its place, such as `tagOwners`.
+    pub rights: Vec<(String, String)>,
 }
 
 /// An ACL or a grant.
@@ -63,7 +65,21 @@ impl SourcePolicy {
             users: words(field(&rule, "users")),
             check: field(&rule, "action").as_str().map(str::trim) == Some("check"),
         });
+        let mut rights = Vec::new();
+        let mut add =
+            |place: &str, list: &Value| rights.extend(words(list).into_iter().map(|alias| (place.to_owned(), alias)));
+        entries("tagOwners").for_each(|(tag, owners)| add(&format!("tagOwners[{tag:?}]"), owners));
+        let approvers = field(document, "autoApprovers");
+        let routes = field(approvers, "routes").as_object().into_iter().flatten().map(|(_, owners)| owners);
+        routes.chain([field(approvers, "exitNode")]).for_each(|owners| add("autoApprovers", owners));
+        for (name, rule) in numbered(grants, "grants").iter().filter(|(_, rule)| !field(rule, "app").is_null()) {
+            add(name, field(rule, "src"));
+            add(name, field(rule, "dst"));
+        }
+        let attributes = if release >= Release::V29 { field(document, "nodeAttrs") } else { &Value::Null };
+        numbered(attributes, "nodeAttrs").iter().for_each(|(name, entry)| add(name, field(entry, "target")));
         SourcePolicy {
+            rights,
             groups: lists("groups"),
             tag_owners: lists("tagOwners"),
             hosts: entries("hosts").filter_map(|(name, net)| Some((name.clone(), parse_net(net.as_str()?)?))).collect(),

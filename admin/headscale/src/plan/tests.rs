@@ -41,7 +41,7 @@ fn acl(src: &[&str], dst: &[&str]) -> Value {
 }
 
 fn planned(database: HeadscaleDatabase) -> ImportPlan {
-    plan(database, &ImportOptions { now: NOW, ..ImportOptions::default() }).unwrap()
+    plan(database, &ImportOptions { policy: HeadscalePolicy::Database, now: NOW, ..ImportOptions::default() }).unwrap()
 }
 
 fn changes(plan: &ImportPlan) -> Vec<String> {
@@ -227,6 +227,96 @@ fn failing_tests_do_not_stop_the_import() {
     let plan = planned(database(Release::V26, &["ann", "bob"], json!({"acls": [], "tests": tests})));
     assert_eq!(new_policy(&plan), json!({"acls": []}));
     assert!(plan.access.policy_changes[0].contains("became a comment"));
+}
+
+/// Ann and Bob have mail addresses and a node each; the third node has `tag:s`.
+fn three_nodes(release: Release, policy: Value) -> HeadscaleDatabase {
+    let mut database = database(release, &["ann", "bob"], policy);
+    database.users.iter_mut().for_each(|user| user.email = format!("{}@example.com", user.name));
+    add(&mut database, "pc", 1, &[], &[]);
+    add(&mut database, "laptop", 2, &[], &[]);
+    add(&mut database, "server", 2, &["tag:s"], &[]);
+    database
+}
+
+#[test]
+fn a_policy_that_needs_a_higher_feature_level_is_refused() {
+    let planned_at = |feature_level| {
+        let target = Some(ImportTarget { feature_level, ..ImportTarget::default() });
+        let database = three_nodes(Release::V29, json!({"acls": [acl(&["ann@"], &["bob@:0-65535"])]}));
+        plan(database, &ImportOptions { target, now: NOW, ..ImportOptions::default() })
+    };
+    for level in [0, Feature::ThirdPolicyEdition.level() - 1] {
+        assert!(planned_at(level).unwrap_err().to_string().contains("hsraft upgrade finalize"));
+    }
+    planned_at(Feature::ThirdPolicyEdition.level()).unwrap();
+}
+
+#[test]
+fn access_that_was_not_compared_stops_all_but_an_export() {
+    let policy = json!({"acls": [acl(&["autogroup:admin"], &["bob@:22"])]});
+    let refused = planned(three_nodes(Release::V26, policy.clone())).access.check_not_wider().unwrap_err();
+    assert!(refused.code().number == 9209 && refused.to_string().contains("was not compared"), "{refused}");
+    let from_file = ImportOptions { policy: HeadscalePolicy::File(Some(policy.to_string())), ..Default::default() };
+    plan(three_nodes(Release::V29, json!({})), &from_file).unwrap().access.check_not_wider().unwrap_err();
+    planned(three_nodes(Release::V29, policy)).access.check_not_wider().unwrap();
+
+    let policy = json!({"groups": {"group:x": ["oidc:abc@"]}, "acls": [acl(&["Ann@"], &["bob@:22"])]});
+    assert_eq!(
+        changes(&planned(three_nodes(Release::V26, policy))),
+        ["wider: acls[0]: pc can now reach laptop (tcp,udp:22)"]
+    );
+}
+
+#[test]
+fn local_parts_and_the_logins_of_the_cluster_are_compared() {
+    let policy = |users: &[&str]| {
+        let ssh = json!({"action": "accept", "src": ["autogroup:member"], "dst": ["tag:s"], "users": users});
+        json!({"tagOwners": {"tag:s": []}, "acls": [], "ssh": [ssh]})
+    };
+    let local = "localpart:*@example.com";
+    let gained = changes(&planned(three_nodes(Release::V28, policy(&[local]))));
+    let expected = "wider: ssh[0]: pc, laptop can now reach server (ssh as the local part of the mail address)";
+    assert!(gained.iter().any(|change| change == expected), "{gained:?}");
+    for users in [&[local][..], &[local, "ann"], &[local, "autogroup:nonroot"]] {
+        assert_eq!(changes(&planned(three_nodes(Release::V29, policy(users)))), [""; 0], "{users:?}");
+    }
+
+    let in_force = Some(policy(&["git", "deploy"]).to_string());
+    let target = Some(ImportTarget { policy: in_force, policy_from_file: true, ..ImportTarget::default() });
+    let plan = plan(three_nodes(Release::V29, policy(&["git"])), &ImportOptions { target, ..Default::default() });
+    assert_eq!(changes(&plan.unwrap()), ["wider: ssh[0]: pc, laptop can now reach server (ssh as deploy)"]);
+}
+
+#[test]
+fn a_stored_policy_is_used_with_a_warning_or_not_at_all() {
+    let planned_with = |policy| {
+        plan(three_nodes(Release::V29, json!({"acls": []})), &ImportOptions { policy, ..Default::default() }).unwrap()
+    };
+    let unknown = planned_with(HeadscalePolicy::Unknown);
+    assert!(unknown.converted.policy.is_some() && unknown.access.warnings[0].contains("policy.mode database"));
+    let no_file = planned_with(HeadscalePolicy::File(None));
+    assert!(
+        no_file.converted.policy.is_none() && no_file.access.warnings[0].contains("every node reached every other")
+    );
+}
+
+#[test]
+fn a_name_that_gets_a_user_widens_rights_other_than_ports() {
+    for (name, is_wider) in [("Ann@", true), ("user:ann@", true), ("ann@", false), ("nobody@", false)] {
+        for mut policy in [
+            json!({"grants": [{"src": [name], "dst": ["bob@"], "app": {"example.com/cap/admin": [{}]}}]}),
+            json!({"groups": {"group:g": [name]}, "tagOwners": {"tag:s": ["group:g"]}}),
+            json!({"autoApprovers": {"routes": {"10.0.0.0/8": [name]}}}),
+            json!({"autoApprovers": {"exitNode": [name]}}),
+            json!({"nodeAttrs": [{"target": [name], "attr": ["drive:share"]}]}),
+        ] {
+            policy["acls"] = json!([]);
+            let access = planned(three_nodes(Release::V29, policy.clone())).access;
+            let differs = access.lines().last().unwrap().contains("1 wider");
+            assert_eq!([access.wider, access.check_not_wider().is_err(), differs], [is_wider; 3], "{policy}");
+        }
+    }
 }
 
 /// Asks both sides about every pair of nodes, one at a time.

@@ -37,7 +37,7 @@ impl Step {
 }
 
 /// Keys of a policy are compared without case, dashes and underscores.
-pub(super) fn is_key(key: &str, name: &str) -> bool {
+pub fn is_key(key: &str, name: &str) -> bool {
     key.bytes()
         .filter(|c| !b"-_".contains(c))
         .map(|c| c.to_ascii_lowercase())
