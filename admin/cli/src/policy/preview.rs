@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn refusals_fail() {
-        let (code, answer) = previewed(r#"{"acls": [{"action": "deny"}]}"#);
+        let (code, answer) = previewed("{\"acls\": [{}]}");
         assert_eq!((code, &answer["accepted"]), (exit::FAILED, &json!(false)));
         assert!(answer["message"].as_str().unwrap().contains("is not supported"));
         assert!(preview("{", &Output::captured(Format::Json).0).is_err());

@@ -33,7 +33,7 @@ pub(crate) fn acl(
             return Err(ReadError::new(at, format!("action={action:?} is not supported"))
                 .hint("write \"accept\": what no rule accepts is denied"));
         }
-        None if reader.edition >= PolicyEdition::Third => {
+        None if reader.edition >= PolicyEdition::Third && !entries(value, "an ACL")?.is_empty() => {
             reader.warn(
                 value.at,
                 "an ACL without an action accepts, as in Headscale: write \"action\": \"accept\"".into(),
