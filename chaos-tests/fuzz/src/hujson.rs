@@ -1,6 +1,12 @@
 //! HuJSON, and the encodings in which files are saved.
 
-use ::policy::{hujson, saved_text};
+use ::policy::{
+    hujson::{
+        self,
+        SyntaxProblem::{NameTwice, TooDeep, TooLong},
+    },
+    saved_text,
+};
 use serde_json::Value;
 
 pub fn check(input: &[u8]) -> bool {
@@ -9,8 +15,8 @@ pub fn check(input: &[u8]) -> bool {
         Ok(plain) => plain,
         Err(error) => {
             assert!((1..=text.split('\n').count()).contains(&(error.line as usize)), "{error}");
-            let is_limited = text.len() > hujson::BYTES_MAX || text.matches(['[', '{']).count() > hujson::DEPTH_MAX;
-            assert!(is_limited || serde_json::from_str::<Value>(&text).is_err(), "valid JSON is refused: {error}");
+            let is_stricter = matches!(error.what, TooLong(_) | TooDeep | NameTwice(_));
+            assert!(is_stricter || serde_json::from_str::<Value>(&text).is_err(), "valid JSON is refused: {error}");
             return false;
         }
     };
