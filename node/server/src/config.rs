@@ -1,7 +1,7 @@
 //! The configuration file: Headscale's keys where they mean something here, and a `cluster:` section.
 //!
 //! A text becomes a tree with lines (`tree.rs`), then keys with the environment laid over them (`sources.rs`), which the
-//! other files read through a `Document`. What Headscale starts with causes at most warnings, with file, line and key.
+//! other files read through a `Document`. Errors and warnings name the file, the line and the key.
 //! `trial.rs` and `verdict.rs` then make the checks of a start.
 
 mod cert_dns;
