@@ -1,4 +1,4 @@
-# hsraft without Helm. Written by render.sh from chart e0faf25f1536125f; change the chart, or a copy of this.
+# hsraft without Helm. Written by render.sh from chart 5c44cdbd5d0a02d9; change the chart, or a copy of this.
 # README.md says what to put in place of hs.example.com, and which two Secrets come first.
 ---
 # The members' own ports are for members.
@@ -323,7 +323,7 @@ spec:
               app.kubernetes.io/instance: hsraft
       containers:
         - name: hsraft
-          image: "hsraft:0.1.0"
+          image: "hsraft:0.2.0"
           imagePullPolicy: IfNotPresent
           env:
             - name: HSRAFT_CLUSTER_NAME

@@ -9,7 +9,7 @@ const COMPATIBLE_WITH: &str = "v0.29.2";
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Version {
-    /// `v0.29.2+hsraft.0.1.0`: consoles read the part before the plus.
+    /// `v0.29.2+hsraft.VERSION`: consoles read the part before the plus.
     pub version: String,
     pub commit: String,
     pub build_time: String,

@@ -3,5 +3,5 @@ name: hsraft
 description: Control server for Tailscale clients that does not go down
 type: application
 version: 0.2.0
-appVersion: "0.1.0"
+appVersion: "0.2.0"
 kubeVersion: ">=1.26.0-0"
