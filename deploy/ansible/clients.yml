@@ -1,4 +1,4 @@
-# Lets the machines of the group tailscale_clients into the tailnet.
+# Installs Tailscale on the hosts of the group tailscale_clients and adds them to the tailnet.
 #   ansible-playbook -i inventory.yml clients.yml
 - name: Nodes of the tailnet
   hosts: tailscale_clients

@@ -1,4 +1,4 @@
-# Brings the machines of the group hsraft to one serving cluster, and keeps them there. Change the inventory, run it again.
+# Creates and maintains a cluster on the hosts of the group hsraft. Run it again after every change to the inventory.
 #   ansible-playbook -i inventory.yml hsraft.yml
 - name: Members of the cluster
   hosts: hsraft

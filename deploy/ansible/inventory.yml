@@ -1,4 +1,4 @@
-# An example; the names of the machines are the names of the members. Every variable: README.md
+# An example inventory. Host names become member names. docs/get-started/ansible.md lists all variables.
 hsraft:
   hosts:
     hs1: { ansible_host: 10.0.0.1 }
@@ -6,10 +6,10 @@ hsraft:
     hs3: { ansible_host: 10.0.0.3 }
   vars:
     hsraft_url: https://hs.example.com
-    # From `make package`; or the name of a package that a repository of yours has.
+    # The output of `make package`. Replace it with the path of a downloaded package, or a package name in your repository.
     hsraft_package: "{{ query('fileglob', playbook_dir ~ '/../../dist/hsraft_*_amd64.deb') | sort | last }}"
     hsraft_config:
-      # Where Prometheus finds the members' metrics; open it to that machine only.
+      # Metrics need no authentication, so open this port to Prometheus only.
       metrics_listen_addr: 0.0.0.0:9090
 
 tailscale_clients:
@@ -17,5 +17,5 @@ tailscale_clients:
     web1: { ansible_host: 10.0.1.1 }
   vars:
     tailscale_client_login_server: https://hs.example.com
-    # hsraft preauthkeys create --user prod --reusable --expiration 24h; keep it in a vault.
+    # Create the key with: hsraft preauthkeys create --user prod --reusable --expiration 24h
     tailscale_client_auth_key: "{{ lookup('env', 'TAILSCALE_AUTH_KEY') }}"

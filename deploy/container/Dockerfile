@@ -1,7 +1,7 @@
-# The image, for those who have Docker:
+# Builds the image with Docker:
 #   docker build -t hsraft -f deploy/container/Dockerfile .
-# It takes the package of `make package` in dist/, and builds one where there is none (as long as that takes, with Rust).
-# Without Docker: deploy/container/build.sh, which reads what stands below "FROM scratch".
+# It uses the newest .deb in dist/. If there is none, it runs `make package`, which compiles hsraft from source.
+# To build without Docker, run deploy/container/build.sh, which uses the part below "FROM scratch".
 ARG BUILDER=docker.io/library/rust:1-bookworm
 FROM ${BUILDER} AS build
 WORKDIR /src
@@ -19,10 +19,10 @@ LABEL org.opencontainers.image.title="hsraft" \
     org.opencontainers.image.description="Control server for Tailscale clients that does not go down" \
     org.opencontainers.image.licenses="MIT OR Apache-2.0"
 USER 10001:10001
-# Clients, metrics, other members (7444: who comes in), STUN.
+# Clients, metrics, Raft, coordination between start scripts, STUN.
 EXPOSE 8080 9090 7443 7444 3478/udp
 VOLUME /var/lib/hsraft
-# Whether clients are served; a member without a majority is healthy.
+# Checks that the member serves clients. A member without a quorum still counts as healthy.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s \
     CMD ["wget", "-q", "-O", "/dev/null", "http://127.0.0.1:9090/readyz?mode=client"]
 ENTRYPOINT ["/usr/bin/tini", "--", "/usr/bin/member"]

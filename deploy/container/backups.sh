@@ -75,5 +75,5 @@ restore_cluster() {
     say "restoring the cluster from ${HSRAFT_RESTORE_FROM:-the backup location}"
     hsraft --config "$config" snapshot restore ${HSRAFT_RESTORE_FROM:+"$HSRAFT_RESTORE_FROM"} ${HSRAFT_RESTORE_AT:+--at "$HSRAFT_RESTORE_AT"} \
         --data-dir "$data" --name "$me" --recovery-key-file "$recovery_key" >&2 ||
-        die $? "the restore failed, and no cluster was created; the lines above say why"
+        die $? "the restore failed, and no cluster was created; see the errors above"
 }

@@ -12,7 +12,7 @@ if [ ${#missing[@]} -gt 0 ]; then
 fi
 package=${1:-$(find dist -name "hsraft_*_$(dpkg --print-architecture).deb" -printf '%T@ %p\n' 2>/dev/null | sort -rn | head -n 1 | cut -d ' ' -f 2)}
 if [ ! -e "$package" ]; then
-    echo "hsraft: there is no package ${package:-in dist/}; make one: make package" >&2
+    echo "hsraft: there is no package ${package:-in dist/}; build one with: make package" >&2
     exit 1
 fi
 # Files of the image belong to other users than whoever builds it.

@@ -44,7 +44,7 @@ prepare_stop() { # SPAN
             *) say "${line#hsraft: }" ;;
             esac
         done
-        die 1 "$me is not ready to be stopped: hsraft restart ended without a result"
+        die 1 "$me is not ready to be stopped: hsraft restart exited without a result"
     }
 }
 

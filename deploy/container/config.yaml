@@ -1,6 +1,6 @@
-# What an image of hsraft says when nobody says otherwise. Variables win over it: every key with one value is one, such as
-# HSRAFT_SERVER_URL, HSRAFT_DNS_BASE_DOMAIN or HSRAFT_LOG_LEVEL. Or mount a file of yours here: /etc/hsraft/config.yaml.
-# Every key: /usr/share/doc/hsraft/config.yaml.
+# The default configuration of the image. Override single-valued settings with environment variables, such as
+# HSRAFT_SERVER_URL or HSRAFT_LOG_LEVEL, or mount your own file at /etc/hsraft/config.yaml.
+# All settings are listed in /usr/share/doc/hsraft/config.yaml.
 listen_addr: ":8080"
 metrics_listen_addr: ":9090"
 dns:

@@ -1,13 +1,13 @@
-# Three members on this machine, to try things out. Needs the image (build.sh or the Dockerfile) and nothing else:
+# Runs a test cluster of three members on one host. Build the image first (build.sh or the Dockerfile), then run:
 #   docker compose -f try.yaml up -d
 #   docker compose -f try.yaml exec hs1 hsraft members
-# Clients on this machine log in at http://127.0.0.1:8081. Gone with all it knows: docker compose -f try.yaml down -v
+# Clients on this host log in at http://127.0.0.1:8081. To delete the cluster and its data: docker compose -f try.yaml down -v
 name: hsraft-try
 
 x-environment: &environment
   HSRAFT_SERVER_URL: http://127.0.0.1:8081
   HSRAFT_MEMBERS: hs1 hs2 hs3
-  # A laptop need not hold the timing of a server, and clients need not verify relays that are their own machine.
+  # For tests only: accept a slow disk, and let clients skip the verification of the relays' certificates.
   HSRAFT_CLUSTER_TIMING_CHECK: warn
   HSRAFT_CLUSTER_DERP_LISTEN_ADDR: ":8443"
   HSRAFT_CLUSTER_DERP_HOST_NAME: 127.0.0.1

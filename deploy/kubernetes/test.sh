@@ -66,7 +66,7 @@ refuses 'inside a volume of the chart' --set "$url,extraVolumeMounts[0].name=ca,
 refuses 'needs an Ingress' --set "$url,clients.preferQuorum=true"
 refuses 'serverUrl is missing' --set replicas=3
 refuses "replicas" --set "$url,replicas=2"
-refuses 'relays speak TLS' --set "$url,tls.enabled=false"
+refuses 'relays need TLS' --set "$url,tls.enabled=false"
 [ "$(grep -c 'alert: ' "$work/five.yaml")" = "$(cat ../prometheus/{backup-and-integrity,clients,cluster,nodes}.yml | grep -c 'alert: ')" ] || fail "rules are missing"
 
 command -v kubernetes-validate >/dev/null || { echo "skipped: kubernetes-validate is not installed; rendered and not validated"; exit 0; }

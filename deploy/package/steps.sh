@@ -1,4 +1,4 @@
-# What the packages do beside copying files. Each package has its own words for the moments; the steps are the same.
+# What the packages do besides copying files. The .deb, the .rpm and the archive's install.sh share these steps.
 # POSIX sh: these lines become part of the maintainer scripts.
 
 # $1: first or upgrade.
@@ -11,17 +11,17 @@ after_install() {
         install -d -m 0750 -o root -g hsraft /etc/hsraft /etc/hsraft/tls
     fi
     if [ -d /run/systemd/system ]; then systemctl daemon-reload || true; fi
-    # The service starts only where a cluster was founded or joined, so this starts nothing, now or after a reboot.
+    # The service starts only on a host that has created or joined a cluster, so enabling it starts nothing.
     if [ "$1" = first ] && command -v systemctl >/dev/null; then systemctl --quiet enable hsraft.service || true; fi
 
     if [ -d /run/systemd/system ] && systemctl --quiet is-active hsraft.service; then
-        # Three machines may upgrade in the same minute: restarting here could take the majority.
-        echo "hsraft: the member still runs the program of before. Restart it in its turn: hsraft restart"
+        # Several hosts may be upgraded at the same time, so a restart here could cost the quorum.
+        echo "hsraft: the member is still running the previous version. To restart it safely, run: hsraft restart"
     elif [ -e /var/lib/hsraft/identity ]; then
-        echo "hsraft: this machine holds a member's data. To continue: systemctl enable --now hsraft"
+        echo "hsraft: this host has a member's data. To start the member, run: systemctl enable --now hsraft"
     else
-        echo "hsraft: nothing runs yet. On the first machine: hsraft init https://hs.example.com"
-        echo "hsraft: on the others, the line that it prints: hsraft join ..."
+        echo "hsraft: nothing is running yet. To create a cluster, run on the first host: hsraft init https://hs.example.com"
+        echo "hsraft: on the other hosts, run the command that it prints: hsraft join ..."
     fi
 }
 
@@ -36,8 +36,8 @@ before_remove() {
 after_remove() {
     if [ -d /run/systemd/system ]; then systemctl daemon-reload || true; fi
     if [ -e /var/lib/hsraft/identity ]; then
-        echo "hsraft: the member's data stays in /var/lib/hsraft. If it shall not come back, tell the cluster on another"
-        echo "hsraft: machine: hsraft member remove NAME"
+        echo "hsraft: the member's data remains in /var/lib/hsraft. To remove the member permanently, run on another"
+        echo "hsraft: member: hsraft member remove NAME"
     fi
 }
 

@@ -116,7 +116,7 @@ write_inventory hs1 hs2 hs3
 machines sh hs1 'install -d -m 777 /backup/hsraft'
 
 play "$here/hsraft.yml" && fail "a cluster was founded though hs2 is missing"
-grep -q 'not reached: hs2; whether a cluster exists there is not known' "$work/play.log" || fail "nobody says why nothing was founded"
+grep -q 'not reached: hs2; a cluster may exist there' "$work/play.log" || fail "nobody says why nothing was founded"
 for name in hs1 hs3; do machines sh $name 'test ! -e /var/lib/hsraft/identity' || fail "$name has a member"; done
 say "nothing is founded while hs2 is missing"
 
@@ -147,7 +147,7 @@ say "a fourth came in while hs2 was lost"
 machines destroy hs3
 machines up hs3
 play "$here/hsraft.yml" && fail "hs3 was replaced though nobody said so"
-grep -q 'let this one take its place: -e hsraft_replace=hs3' "$work/play.log" || fail "nobody says how hs3 is replaced"
+grep -q 'replace it with this one: -e hsraft_replace=hs3' "$work/play.log" || fail "nobody says how hs3 is replaced"
 play "$here/hsraft.yml" -e hsraft_replace=hs3 || fail "hs3 is not replaced"
 [ "$(answering hs1) $(voters hs1)" = "4 3" ] || fail "there are not three voters and a learner again"
 say "a dead machine was replaced"

@@ -56,7 +56,7 @@ class Plan(unittest.TestCase):
         lost = status("hs1", "hs2-", "hs3-", verdict="no_quorum")
         told = plan(member("hs1", lost), bare("hs2"))
         self.assertEqual((told["found"], told["join"], told["replace"]), ("", [], []))
-        self.assertIn("no majority", told["stop"])
+        self.assertIn("no quorum", told["stop"])
         self.assertIn("not reached: hs3", told["stop"])
         self.assertIn("HSR-3040", plan(stopped("hs1"), bare("hs2"), bare("hs3"))["stop"])
 
@@ -80,7 +80,7 @@ class Plan(unittest.TestCase):
     def test_a_living_member_is_never_replaced(self):
         told = plan(member("hs1", status("hs1", "hs2", "hs3")), bare("hs3"), replace="hs3")
         self.assertEqual(told["replace"], [])
-        self.assertIn("answers at 10.0.0.3:7443", told["problems"]["hs3"])
+        self.assertIn("responds at 10.0.0.3:7443", told["problems"]["hs3"])
         told = plan(member("hs1", status("hs1", "hs2", "hs3")), stopped("hs3"), replace="hs3")
         self.assertEqual((told["replace"], told["anew"]), ([], []))
         # It runs: the same command again changes nothing.

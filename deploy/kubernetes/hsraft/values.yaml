@@ -1,23 +1,24 @@
-# Where clients log in. Required.
+# The URL that clients connect to. Required.
 serverUrl: ""        # https://hs.example.com
-# Nodes are called <node>.<baseDomain>. Empty: tailnet. and the domain of serverUrl.
+# Nodes are named <node>.<baseDomain>. The default for hs.example.com is tailnet.example.com.
 baseDomain: ""
 
-# 1, 3, 5 or 7 members. Three can lose one, five can lose two. Before you lower it, members must leave: runbook kubernetes.
+# 1, 3, 5 or 7 members. Three tolerate one failure, and five tolerate two.
+# Before you lower this number, remove the members from the cluster: see docs/cluster/kubernetes.md.
 replicas: 3
 image:
   repository: hsraft
-  # Empty: the appVersion of the chart. With a tag that moves, such as latest, members can run different programs.
+  # The default is the chart's appVersion. With a moving tag such as latest, members can run different versions.
   tag: ""
   digest: ""         # sha256:…
   pullPolicy: IfNotPresent
   pullSecrets: []    # [{name: registry}]
 
-# The certificate for clients; it must be good for the host of serverUrl, and for the relays' names (relays.expose: LoadBalancer).
+# The server certificate. It must cover the host of serverUrl and, with relays.expose=LoadBalancer, the relays' names.
 tls:
-  # false: members speak plain HTTP, and something of yours in front of them speaks TLS.
+  # If false, members serve plain HTTP, and a proxy in front of them must terminate TLS.
   enabled: true
-  # A Secret of type kubernetes.io/tls. With an issuer it is made by cert-manager.
+  # A Secret of type kubernetes.io/tls. If issuer is set, cert-manager creates it.
   secretName: hsraft-tls
   issuer: ""         # letsencrypt
   issuerKind: ClusterIssuer
@@ -26,44 +27,45 @@ tls:
 clients:
   type: LoadBalancer
   annotations: {}
-  # A fixed port on the nodes, for NodePort and LoadBalancer. 0: Kubernetes picks one.
+  # A fixed node port, for NodePort and LoadBalancer. If 0, Kubernetes picks one.
   nodePort: 0
-  # true: a pod without a quorum is not ready, and the Service <name>-any has all pods. Only with an Ingress that falls back to
-  # that Service. false: such a pod stays ready unless the other pods have a quorum.
+  # If false, a pod without a quorum stays ready unless the other pods have a quorum.
+  # If true, a pod without a quorum is never ready, and the Service <name>-any selects all pods. This requires an
+  # Ingress that falls back to that Service.
   preferQuorum: false
 
-# Clients reach the relay of each member by itself (TCP for DERP, UDP 3478 for STUN).
+# Clients connect to each member's relay directly (TCP for DERP, UDP 3478 for STUN).
 relays:
-  # LoadBalancer: a Service for each member, called <pod>.<host of serverUrl>; give these names to the addresses, or let
-  #   external-dns do it.
-  # HostPort: at the address of the node that a pod runs on, TCP 8443; for nodes that clients can reach.
-  # None: no relays; name others in config.derp.urls.
+  # LoadBalancer: one Service per member, reached as <pod>.<host of serverUrl>. Create these DNS records, or let
+  #   external-dns create them.
+  # HostPort: TCP 8443 on the Kubernetes node that runs the pod. Clients must be able to reach that node.
+  # None: members run no relays. List external relays in config.derp.urls.
   expose: LoadBalancer
   annotations: {}
-  # Each relay's Service has a TCP and a UDP port, which some load balancer controllers refuse. Either name a controller that
-  # accepts it, or set separateStun: UDP then gets a second Service at the same address, which needs addresses.
+  # Each relay's Service has a TCP and a UDP port, which some load balancer controllers reject. Either select a
+  # controller that accepts both, or set separateStun and addresses to give UDP a second Service at the same address.
   loadBalancerClass: ""
   separateStun: false
   addresses: []      # reserved addresses, one for each member: [203.0.113.1, 203.0.113.2, 203.0.113.3]
 
 storage:
   size: 10Gi
-  className: ""      # empty: the default of the cluster
-# Two members on one node would be lost together. Required, or Preferred where there are fewer nodes than members.
+  className: ""      # if empty, the default storage class
+# Required keeps members on different Kubernetes nodes. Use Preferred if there are fewer nodes than members.
 spread: Required
 resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 2Gi }
 nodeSelector: {}
 tolerations: []
-# A deleted pod waits while the quorum needs it, for at most this long less 30 s. Then Kubernetes stops it anyway.
+# A deleted pod waits while the quorum needs it, for at most this time minus 30 s. Then it stops anyway.
 terminationGracePeriodSeconds: 1800
 
 serviceAccount:
   create: false
-  name: ""           # empty: the release's name if it is created, otherwise the namespace's default
+  name: ""           # if empty, the release's name with create=true, and otherwise the namespace's default
   annotations: {}
-# As in a pod's specification: for cluster.backup_dir, derp.paths or a CA bundle. Mount them outside /etc/hsraft.
+# As in a pod specification. Use these for cluster.backup_dir, derp.paths or a CA bundle, mounted outside /etc/hsraft.
 extraVolumes: []     # [{name: backup, persistentVolumeClaim: {claimName: backup}}]
 extraVolumeMounts: []  # [{name: backup, mountPath: /backup}]
 extraEnv: []
@@ -73,21 +75,22 @@ restore:
   enabled: false
   # A Secret with the key recovery-key. Delete it after the restore.
   secretName: hsraft-recovery-key
-  # Another source than the configured backup location, or one cluster in it; and an earlier time.
+  # Optional: a source other than the configured backup location (or one cluster in it), and an earlier time.
   from: ""           # s3://backups/hsraft/eevrtmpj
   at: ""             # "2026-09-01T10:00:00Z"
-  # With from or at: the id of the newest cluster in the backup location, whose later changes are discarded. The log names it.
+  # Required with from or at: the ID of the newest cluster in the backup location, whose later changes are discarded.
+  # The first pod logs this ID.
   replaces: ""
 
-# Any key of /usr/share/doc/hsraft/config.yaml, such as
+# Any setting from /usr/share/doc/hsraft/config.yaml, for example
 #   config: {dns: {nameservers: {global: [1.1.1.1]}}, cluster: {backup_url: "s3://backups/hsraft"}}
 config: {}
-# A Secret whose keys are variables: HSRAFT_OIDC_CLIENT_SECRET, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, …
+# A Secret whose keys become environment variables: HSRAFT_OIDC_CLIENT_SECRET, AWS_ACCESS_KEY_ID, …
 secretEnv: ""
-# A Secret with the key join.pem, that all members share. Empty: created at the first install, and kept.
+# A Secret with the key join.pem, which all members share. If empty, the first installation creates one.
 joinSecret: ""
 
-# For the operator of Prometheus: which members there are, and what wakes somebody.
+# Creates a ServiceMonitor and alert rules for the Prometheus Operator.
 monitoring:
   enabled: false
-  labels: {}         # what your Prometheus looks for, such as {release: prometheus}
+  labels: {}         # the labels that your Prometheus selects, such as {release: prometheus}

@@ -32,5 +32,5 @@ member stop "$1" >>"$log" 2>&1 &
 wait $!
 status=$?
 kill "$watcher"
-[ $status = 0 ] || echo "hsraft: member stop failed (exit $status); the pod stops anyway, and may take the quorum with it" | tee -a "$log" >&2
+[ $status = 0 ] || echo "hsraft: member stop failed (exit $status); the pod stops anyway, which may cost the quorum" | tee -a "$log" >&2
 exit $status

@@ -15,7 +15,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
 {{- define "host" -}}
-{{ (urlParse (required "serverUrl is missing: say where clients log in, such as --set serverUrl=https://hs.example.com" .Values.serverUrl)).hostname }}
+{{ (urlParse (required "serverUrl is missing: set the URL that clients connect to, for example --set serverUrl=https://hs.example.com" .Values.serverUrl)).hostname }}
 {{- end }}
 
 {{- define "image" -}}

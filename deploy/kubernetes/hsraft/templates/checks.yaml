@@ -3,7 +3,7 @@
 {{- $expose := .Values.relays.expose }}
 {{- $replicas := int .Values.replicas }}
 {{- if and (not .Values.tls.enabled) (ne $expose "None") }}
-{{- fail "relays speak TLS themselves: with tls.enabled=false say relays.expose=None, and name other relays in config.derp.urls" }}
+{{- fail "relays need TLS: with tls.enabled=false, set relays.expose=None and list external relays in config.derp.urls" }}
 {{- end }}
 {{- if and .Values.clients.preferQuorum (ne .Values.clients.type "ClusterIP") }}
 {{- fail "clients.preferQuorum needs an Ingress that falls back when no pod has a quorum: set clients.type=ClusterIP" }}
@@ -39,5 +39,5 @@ in the last lines of its container's log, which are part of the pod's status. */
 {{- end }}
 {{- end }}
 {{- if $voting }}
-{{- fail (printf "replicas=%d would switch off members that still vote, and can end the quorum. First run `hsraft leave --force` in each of: %s" $replicas (join ", " $voting)) }}
+{{- fail (printf "replicas=%d would stop members that still vote, which can cost the quorum. First run `hsraft leave --force` in each of: %s" $replicas (join ", " $voting)) }}
 {{- end }}

@@ -7,7 +7,7 @@ metadata:
 data:
   config.yaml: |
     {{- include "config" . | nindent 4 }}
-  # The first creates the cluster, once the volumes of all are empty. Running members read a changed list by themselves.
+  # The first member creates the cluster if all volumes are empty. Running members pick up changes to this list.
   members: |
     {{- range until (int .Values.replicas) }}
     {{ $name }}-{{ . }}.{{ $name }}-members:7443

@@ -11,7 +11,7 @@ metadata:
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-members
-  # All start at once: the cluster is created only when all have confirmed that their volumes are empty. Updates still go one by one.
+  # All pods start at once, because each must confirm that its volume is empty. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "selector" . | nindent 6 }}
@@ -30,9 +30,9 @@ spec:
       serviceAccountName: {{ . }}
       {{- end }}
       automountServiceAccountToken: false
-      # Variables of the Services would look like hsraft's own.
+      # The variables for Services (HSRAFT_PORT, …) would be mistaken for settings.
       enableServiceLinks: false
-      # The longest wait for this member's turn, and 30 s to send clients elsewhere.
+      # The longest wait for this member's turn, plus 30 s to move its clients to other members.
       terminationGracePeriodSeconds: {{ $grace }}
       securityContext:
         runAsNonRoot: true
@@ -111,19 +111,19 @@ spec:
             {{- if ne $expose "None" }}
             - { name: stun, containerPort: 3478, protocol: UDP{{ if eq $expose "HostPort" }}, hostPort: 3478{{ end }} }
             {{- end }}
-          # A member may wait for the others as long as it takes; restarting it would not help.
+          # A new member can wait a long time for the others, and a restart would not help.
           startupProbe:
             httpGet: { path: /livez, port: metrics }
             periodSeconds: 2
             failureThreshold: 43200
-          # Fails when the engine is dead; without a majority or with a full disk a member lives.
+          # Fails if the Raft engine has stopped, but not on a lost quorum or a full disk.
           livenessProbe:
             httpGet: { path: /livez, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
-            # A dead engine does not wait for its turn.
+            # A member that fails this probe does not wait for its turn to stop.
             terminationGracePeriodSeconds: 30
-          # Not while the member is drained, far behind or cut off.
+          # Fails while the member is drained, far behind or cut off.
           readinessProbe:
             {{- if .Values.clients.preferQuorum }}
             httpGet: { path: "/readyz?mode=quorum", port: metrics }
@@ -188,7 +188,7 @@ spec:
         {{- end }}
         resources: { requests: { storage: {{ .Values.storage.size }} } }
 ---
-# Whoever empties nodes takes one member at a time, so the others keep their majority.
+# Draining Kubernetes nodes evicts one member at a time, so the others keep their quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -199,7 +199,7 @@ spec:
   selector:
     matchLabels: {{- include "selector" . | nindent 6 }}
 ---
-# The members' own ports are for members.
+# Only members can connect to the peer ports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

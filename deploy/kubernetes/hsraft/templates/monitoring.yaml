@@ -19,10 +19,10 @@ spec:
       interval: 10s
       scrapeTimeout: 5s
       relabelings:
-        # The rules and boards know members by these.
+        # The alert rules and dashboards depend on these labels.
         - { targetLabel: job, replacement: hsraft }
         - { sourceLabels: [__meta_kubernetes_pod_name], targetLabel: member }
-    # A few series for each node of the tailnet. All members are asked, and only a leader with a quorum sends them.
+    # A few series for each node of the tailnet. All members are scraped, and only a leader with a quorum sends them.
     - port: metrics
       path: /metrics/nodes
       params: { only: [leader] }

@@ -1,6 +1,6 @@
 {{- $name := include "name" . }}
 {{- $port := (.Values.tls.enabled | ternary 443 80) }}
-# Members among themselves, also while they start; and Prometheus.
+# For traffic between members, including those that are still starting, and for Prometheus.
 apiVersion: v1
 kind: Service
 metadata:
@@ -17,7 +17,7 @@ spec:
     - { name: joining, port: 7444, targetPort: joining }
     - { name: metrics, port: 9090, targetPort: metrics }
 ---
-# Tells the readiness probe and the preStop hook, through DNS, which pods are ready.
+# The readiness probe and the preStop hook resolve this name to find the pods that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -29,7 +29,7 @@ spec:
   ports:
     - { name: metrics, port: 9090, targetPort: metrics }
 ---
-# Clients log in here, at any member that serves them.
+# Clients connect to this Service, which forwards to any ready member.
 apiVersion: v1
 kind: Service
 metadata:
@@ -41,7 +41,7 @@ metadata:
 spec:
   type: {{ .Values.clients.type }}
   {{- if ne .Values.clients.type "ClusterIP" }}
-  # Members see clients' own addresses, and limit each by itself.
+  # Preserves the addresses of clients, so that rate limits apply to each client separately.
   externalTrafficPolicy: Local
   {{- end }}
   selector: {{- include "selector" . | nindent 4 }}
@@ -49,7 +49,7 @@ spec:
     - { name: clients, port: {{ $port }}, targetPort: clients{{ with .Values.clients.nodePort }}, nodePort: {{ int . }}{{ end }} }
 {{- if .Values.clients.preferQuorum }}
 ---
-# What an Ingress falls back to when no member has a quorum.
+# The fallback for an Ingress when no member has a quorum.
 apiVersion: v1
 kind: Service
 metadata:
@@ -66,7 +66,7 @@ spec:
 {{- range $member := until (int .Values.replicas) }}
 {{- range $kind := empty $relays.separateStun | ternary (list "relay") (list "relay" "stun") }}
 ---
-# The relay of one member. STUN tells clients their own address, so nothing on the way may change it.
+# The relay of one member. STUN reports each client's own address, so the source address must be preserved.
 apiVersion: v1
 kind: Service
 metadata:
@@ -88,7 +88,7 @@ spec:
   loadBalancerIP: {{ index $relays.addresses $member | quote }}
   {{- end }}
   externalTrafficPolicy: Local
-  # A relay needs no quorum, and goes on while its pod waits for its turn to stop.
+  # A relay needs no quorum, and keeps running while its pod waits for its turn to stop.
   publishNotReadyAddresses: true
   selector:
     {{- include "selector" $ | nindent 4 }}

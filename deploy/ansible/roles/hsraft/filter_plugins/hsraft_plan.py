@@ -27,8 +27,8 @@ def plan(hosts, seen, replace=""):
     if len(clusters) > 1:
         told = "; ".join(f"{', '.join(names)}: cluster {cluster}" for cluster, names in clusters.items())
         answer["stop"] = (
-            f"these machines belong to different clusters ({told}); nothing was changed; take those that are strangers out of the "
-            "inventory, or end their membership there: hsraft leave --wipe"
+            f"these hosts belong to different clusters ({told}); nothing was changed; remove the hosts of the other cluster "
+            "from the inventory, or run on each of them: hsraft leave --wipe"
         )
         return answer
 
@@ -38,15 +38,15 @@ def plan(hosts, seen, replace=""):
         if with_data:
             reasons = [f"{host}: {seen[host]['why']}" for host in with_data if seen[host]["why"]]
             answer["stop"] = (
-                f"a cluster exists ({', '.join(with_data)}) and has no majority, so nobody can be let in or restarted; "
+                f"a cluster exists ({', '.join(with_data)}) and has no quorum, so no member can be added or restarted; "
                 + (f"not reached: {', '.join(silent)}; " if silent else "")
                 + ("; ".join(reasons) + "; " if reasons else "")
-                + "see the runbook bad-days, No majority"
+                + "see incidents/troubleshooting.md in the manual"
             )
         elif silent:
             answer["stop"] = (
-                f"not reached: {', '.join(silent)}; whether a cluster exists there is not known, so none was founded; run this again "
-                "when all machines of the group answer, without --limit and without serial"
+                f"not reached: {', '.join(silent)}; a cluster may exist there, so none was created; run the playbook again "
+                "when all hosts of the group are reachable, without --limit and without serial"
             )
         else:
             answer["found"] = hosts[0]
@@ -63,19 +63,19 @@ def plan(hosts, seen, replace=""):
         member = members.get(name)
         if member in alive:
             answer["problems"][host] = (
-                f"{name} is a member that answers at {member['peer_address']}, "
-                + ("but not to commands on this machine" if data else "and this machine has none of its data")
-                + "; does the inventory name the right machine? If the member stopped a moment ago: the same again"
+                f"{name} is a member that responds at {member['peer_address']}, "
+                + ("but not to commands on this host" if data else "and this host has none of its data")
+                + "; check the host's address in the inventory; if the member has just stopped, run the playbook again"
             )
         elif data and name != replace:
             answer["problems"][host] = (
-                f"the member of this machine does not run: {why or 'it said nothing'}; journalctl -u hsraft shows all; if its data are "
-                f"lost, let it begin anew: -e hsraft_replace={name}"
+                f"the member on this host is not running: {why or 'it logged no error'}; see journalctl -u hsraft; if its data is "
+                f"lost, replace it: -e hsraft_replace={name}"
             )
         elif member and name != replace:
             answer["problems"][host] = (
-                f"{name} is a member that does not answer, and this machine has none of its data; if the machine it was on is gone for "
-                f"good, let this one take its place: -e hsraft_replace={name}"
+                f"{name} is an unreachable member, and this host has none of its data; if its previous host is permanently "
+                f"lost, replace it with this one: -e hsraft_replace={name}"
             )
         else:
             answer["replace" if member else "join"].append(host)
@@ -97,7 +97,7 @@ def restore_problem(restore, recovery_key_file, restore_from, restore_at):
     if given and not restore:
         return (
             f"{', '.join(given)}: no effect without hsraft_restore; nothing was changed; to restore, add -e hsraft_restore=true, "
-            "otherwise leave out what belongs to a restore"
+            "otherwise remove these variables"
         )
     return ""
 

@@ -1,4 +1,4 @@
-- name: Give the machine the certificate for clients
+- name: Copy the server certificate
   ansible.builtin.copy:
     src: "{{ item.from }}"
     dest: "{{ hsraft_tls_dir }}/{{ item.to }}"
@@ -10,7 +10,7 @@
     - { from: "{{ hsraft_certificate_key }}", to: privkey.pem }
   loop_control:
     label: "{{ item.to }}"
-  # Keys are nothing for a terminal. A running member reads renewed files by itself within a minute.
+  # A diff would print the private key. A running member reloads renewed files within a minute.
   diff: false
   when: hsraft_tls_way == 'given'
 
@@ -22,5 +22,5 @@
     group: hsraft
     mode: "0640"
     validate: hsraft configtest --joining --config %s
-  # It may hold secrets of a login provider or a bucket.
+  # It may hold secrets of an identity provider or a bucket.
   diff: false

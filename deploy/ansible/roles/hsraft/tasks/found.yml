@@ -8,10 +8,10 @@
     - hsraft_file.cluster.backup_dir | default('') or hsraft_file.cluster.backup_url | default('')
     - not hsraft_new_cluster | bool
 
-- name: Refuse to create an empty cluster beside them
+- name: Refuse to create an empty cluster where backups exist
   ansible.builtin.fail:
     msg: >-
-      no machine has a member's data, and
+      no host has a member's data, and
       {{ 'there are backups in ' ~ hsraft_backups.stdout | from_json | map(attribute='repository') | unique | join(', ')
          if hsraft_backups.rc == 0 else 'the backup location cannot be read: ' ~ hsraft_backups.stderr }};
       no cluster was created; to restore: -e hsraft_restore=true -e hsraft_recovery_key_file=FILE; to create an empty cluster:
@@ -22,15 +22,15 @@
     - "'<TARGET>' not in hsraft_backups.stderr"
     - hsraft_backups.rc != 0 or hsraft_backups.stdout | from_json | length > 0
 
-- name: Begin the cluster on this machine
-  # Its output has a join token; what goes wrong stands in the other one.
+- name: Create the cluster on this host
+  # Standard output contains a join token, so only standard error is shown, by the next task.
   ansible.builtin.command: hsraft init
   register: hsraft_begun
   no_log: true
   changed_when: true
   failed_when: false
 
-- name: Say why it could not begin
+- name: Report why the cluster was not created
   ansible.builtin.fail:
     msg: "{{ hsraft_begun.stderr | default(hsraft_begun.msg, true) }}"
   when: hsraft_begun.rc != 0

@@ -1,5 +1,5 @@
-# None of it restarts a member: that is restart.yml's, in turn.
-- name: Make a place for the package
+# No task here restarts a member. restart.yml does that, one member at a time.
+- name: Create the directory for the package
   ansible.builtin.file:
     path: /var/cache/hsraft
     state: directory
@@ -8,7 +8,7 @@
     mode: "0755"
   when: hsraft_package is search('\.(deb|rpm)$')
 
-- name: Take the package there
+- name: Copy the package
   ansible.builtin.copy:
     src: "{{ hsraft_package }}"
     dest: /var/cache/hsraft/hsraft.{{ hsraft_package.split('.')[-1] }}
@@ -21,7 +21,7 @@
   ansible.builtin.apt:
     deb: /var/cache/hsraft/hsraft.deb
     install_recommends: false
-    # Going back to an older program is possible until an upgrade was finished.
+    # A rollback is possible until the upgrade is finalized.
     allow_downgrade: true
   when: hsraft_package is search('\.deb$')
 
@@ -32,7 +32,7 @@
     allow_downgrade: true
   when: hsraft_package is search('\.rpm$')
 
-- name: Install from the machine's repositories
+- name: Install from the host's repositories
   ansible.builtin.package:
     name: "{{ hsraft_package }}"
     state: present

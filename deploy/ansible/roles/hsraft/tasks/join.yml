@@ -6,7 +6,7 @@
   changed_when: true
   when: inventory_hostname in hsraft_plan.anew
 
-- name: Ask a member for a join token
+- name: Create a join token
   ansible.builtin.command: hsraft token create --name {{ hsraft_name }} --ttl 1h --output json
   register: hsraft_token
   delegate_to: "{{ hsraft_plan.door }}"
@@ -30,7 +30,7 @@
   changed_when: true
   failed_when: false
 
-- name: Say why it could not join
+- name: Report why the host did not join
   ansible.builtin.fail:
     msg: "{{ hsraft_joined.stderr | default(hsraft_joined.msg, true) }}"
   when: hsraft_joined.rc != 0

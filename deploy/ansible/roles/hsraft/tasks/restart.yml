@@ -1,20 +1,20 @@
-# What runs is compared with what lies there, so that a run that was interrupted is made up for by the next one.
-- name: See whether the member runs the installed program and the written configuration
+# The running process is compared with the files on disk, so that the next run completes an interrupted one.
+- name: Check whether the member runs the installed version and configuration
   ansible.builtin.shell: |
     show() { TZ=UTC systemctl show --property "$1" --value hsraft; }
-    case $(readlink "/proc/$(show MainPID)/exe") in *'(deleted)') echo 'another program' ;; esac
-    [ "$(stat --format %Y /etc/hsraft/config.yaml)" -le "$(date --date "$(show ExecMainStartTimestamp)" +%s)" ] || echo 'another configuration'
+    case $(readlink "/proc/$(show MainPID)/exe") in *'(deleted)') echo 'new binary' ;; esac
+    [ "$(stat --format %Y /etc/hsraft/config.yaml)" -le "$(date --date "$(show ExecMainStartTimestamp)" +%s)" ] || echo 'new configuration'
   register: hsraft_outdated
   changed_when: false
   failed_when: false
   check_mode: false
 
-- name: Let the installed program look at configuration and cluster
+- name: Check the configuration and the cluster with the installed version
   ansible.builtin.shell: hsraft configtest && hsraft upgrade check
   changed_when: false
   when: hsraft_outdated.stdout != ''
 
-- name: Keep the state as it is before another program runs
+- name: Save a backup before the upgrade
   ansible.builtin.shell: |
     set -e
     umask 077
@@ -23,7 +23,7 @@
   changed_when: true
   when:
     - inventory_hostname == hsraft_plan.door
-    - "'another program' in hsraft_outdated.stdout"
+    - "'new binary' in hsraft_outdated.stdout"
 
 # Members agree among themselves whose turn it is, the leader last, and each waits until the one before has caught up.
 - name: Restart the member in its turn
@@ -31,8 +31,8 @@
   changed_when: true
   when: hsraft_outdated.stdout != ''
 
-- name: Let it take over the settings that all members share
+- name: Reload the member to apply cluster-wide settings
   ansible.builtin.service:
     name: hsraft
     state: reloaded
-  when: "'another configuration' in hsraft_outdated.stdout"
+  when: "'new configuration' in hsraft_outdated.stdout"

@@ -18,7 +18,7 @@
         mode: "0600"
       no_log: true
 
-    - name: Restore into the data folder
+    - name: Restore into the data directory
       ansible.builtin.shell: >-
         {{ hsraft_with_environment }} snapshot restore
         {{ hsraft_restore_from | quote if hsraft_restore_from else '' }}
@@ -33,7 +33,7 @@
         state: absent
       changed_when: false
 
-- name: What was restored
+- name: Report what was restored
   ansible.builtin.debug:
     msg: "{{ hsraft_restored.stderr_lines + hsraft_restored.stdout_lines[:2] }}"
   when: not ansible_check_mode

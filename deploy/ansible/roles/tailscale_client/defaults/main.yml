@@ -1,4 +1,4 @@
-# Inventories with the variables of older roles go on working.
+# The fallbacks keep inventories working that use the variables of older roles.
 tailscale_client_login_server: "{{ headscale_url | default('') }}"
 tailscale_client_auth_key: "{{ headscale_authkey | default('') }}"
 tailscale_client_tags: "{{ tailscale_tags | default([]) }}"

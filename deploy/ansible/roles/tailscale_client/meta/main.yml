@@ -1,7 +1,7 @@
 galaxy_info:
   role_name: tailscale_client
   author: hsraft
-  description: Installs Tailscale and lets the machine into a tailnet
+  description: Installs Tailscale and adds the host to a tailnet
   license: MIT OR Apache-2.0
   min_ansible_version: "2.14"
   platforms:

@@ -1,7 +1,7 @@
-- name: Install a package that was brought
+- name: Install from a package file
   when: tailscale_client_package is search('\.(deb|rpm)$')
   block:
-    - name: Take the package there
+    - name: Copy the package
       ansible.builtin.copy:
         src: "{{ tailscale_client_package }}"
         dest: /var/cache/tailscale.{{ tailscale_client_package.split('.')[-1] }}
@@ -24,7 +24,7 @@
 - name: Install from a repository
   when: tailscale_client_package is not search('\.(deb|rpm)$')
   block:
-    - name: Know the key of Tailscale's packages
+    - name: Add the signing key of the repository
       ansible.builtin.get_url:
         url: "{{ source }}.noarmor.gpg"
         dest: /usr/share/keyrings/tailscale-archive-keyring.gpg
@@ -35,7 +35,7 @@
         source: "{{ tailscale_client_repository }}/{{ ansible_facts.distribution | lower }}/{{ ansible_facts.distribution_release }}"
       when: ansible_facts.os_family == 'Debian' and tailscale_client_repository
 
-    - name: Know where Tailscale's packages are
+    - name: Add the apt repository
       ansible.builtin.copy:
         content: >
           deb [signed-by=/usr/share/keyrings/tailscale-archive-keyring.gpg]
@@ -53,7 +53,7 @@
         update_cache: "{{ tailscale_client_source is changed }}"
       when: ansible_facts.os_family == 'Debian'
 
-    - name: Know where Tailscale's packages are, for dnf
+    - name: Add the dnf repository
       ansible.builtin.get_url:
         url: "{{ tailscale_client_repository }}/rhel/{{ ansible_facts.distribution_major_version }}/tailscale.repo"
         dest: /etc/yum.repos.d/tailscale.repo

@@ -1,14 +1,14 @@
-- name: Ask for a key
+- name: Require a pre-auth key
   ansible.builtin.assert:
     that: tailscale_client_auth_key | length > 0
     quiet: true
     fail_msg: >-
-      the machine is in no tailnet yet; tailscale_client_auth_key must be a key that lets it in: hsraft preauthkeys create --user prod
+      this host is not logged in; set tailscale_client_auth_key to a key from: hsraft preauthkeys create --user prod
 
 # Only the name of a file is on the command line, which others on the machine can read.
 - name: Log in with the key
   block:
-    - name: Lay the key down
+    - name: Write the key to a file
       ansible.builtin.copy:
         content: "{{ tailscale_client_auth_key }}"
         dest: /run/tailscale-auth-key
@@ -26,7 +26,7 @@
              + tailscale_client_settings }}
       changed_when: true
   always:
-    - name: Take the key away
+    - name: Delete the key file
       ansible.builtin.file:
         path: /run/tailscale-auth-key
         state: absent

@@ -1,19 +1,19 @@
-- name: Check what the inventory says
+- name: Validate the inventory
   ansible.builtin.assert:
     that: tailscale_client_login_server is match('https?://')
     quiet: true
-    fail_msg: tailscale_client_login_server is a URL, such as https://hs.example.com
+    fail_msg: tailscale_client_login_server must be a URL, such as https://hs.example.com
 
 - name: Install Tailscale
   ansible.builtin.import_tasks: install.yml
 
-- name: Let tailscaled run
+- name: Start tailscaled
   ansible.builtin.service:
     name: tailscaled
     state: started
     enabled: true
 
-- name: Ask whether the machine is in a tailnet
+- name: Check whether the host is logged in
   ansible.builtin.command: tailscale status --json
   register: tailscale_client_status
   until: tailscale_client_status.rc == 0 and (tailscale_client_status.stdout | from_json).BackendState not in ['NoState', 'Starting']
@@ -22,7 +22,7 @@
   changed_when: false
   check_mode: false
 
-- name: Read its settings
+- name: Read the client's settings
   ansible.builtin.command: tailscale debug prefs
   register: tailscale_client_before
   changed_when: false
@@ -32,11 +32,11 @@
   ansible.builtin.include_tasks: login.yml
   when: (tailscale_client_status.stdout | from_json).BackendState != 'Running'
 
-- name: Leave machines alone that are in another tailnet
+- name: Stop if the host is in another tailnet
   ansible.builtin.fail:
     msg: >-
-      this machine is logged in at {{ server }}; to move it to {{ tailscale_client_login_server }}, run there: tailscale logout;
-      then this again, with a key
+      this host is logged in at {{ server }}; to move it to {{ tailscale_client_login_server }}, run tailscale logout on it,
+      then run this playbook again with a pre-auth key
   vars:
     server: "{{ (tailscale_client_before.stdout | from_json).ControlURL }}"
   when:
@@ -47,7 +47,7 @@
 - name: Report tags that were not applied
   ansible.builtin.fail:
     msg: >-
-      tailscale_client_tags was not applied: this machine is logged in with {{ current | join(', ') or 'no tags' }}; set them on
+      tailscale_client_tags was not applied: this host is logged in with {{ current | join(', ') or 'no tags' }}; set them on
       a member with hsraft nodes tag, or run tailscale logout here and this playbook again, with a key
   vars:
     current: "{{ (tailscale_client_status.stdout | from_json).Self.Tags | default([], true) }}"
@@ -65,13 +65,13 @@
          + ['--webclient=' ~ (tailscale_client_metrics | bool | string | lower)] }}
   changed_when: false
 
-- name: See whether that changed any
+- name: Check whether the settings changed
   ansible.builtin.command: tailscale debug prefs
   register: tailscale_client_after
   changed_when: tailscale_client_after.stdout != tailscale_client_before.stdout
   check_mode: false
 
-- name: Wait until the machine is online
+- name: Wait until the node is online
   ansible.builtin.command: tailscale status --json
   register: tailscale_client_status
   until: (tailscale_client_status.stdout | from_json).Self.Online
@@ -80,7 +80,7 @@
   changed_when: false
   when: not ansible_check_mode
 
-- name: The machine's address in the tailnet
+- name: Show the node's addresses
   ansible.builtin.debug:
     msg: "{{ (tailscale_client_status.stdout | from_json).TailscaleIPs | join(', ') }}"
   when: not ansible_check_mode
