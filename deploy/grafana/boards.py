@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""The boards for Grafana, from one description in two languages.
+"""Generates the Grafana dashboards in English and Chinese.
 
 boards.py                writes dashboards/en and dashboards/zh
-boards.py --check        fails when a file is behind the description, a query names what no member tells, or a panel
-                         shows the wrong thing during a recorded outage
-boards.py --ask URL      asks a Prometheus all queries and lists those without an answer
+boards.py --check        fails if a file is out of date, a query uses an unknown metric, a runbook link is broken, or a
+                         panel shows a wrong value during a recorded outage
+boards.py --ask URL      runs all queries against a Prometheus server and lists those that return no data
 """
 
 import json
@@ -21,8 +21,11 @@ HERE = Path(__file__).resolve().parent
 SOURCES = HERE.parent.parent
 RECORDED = HERE.parent / "prometheus/recorded"
 LANGUAGES = ("en", "zh")
+DOCS = SOURCES / "docs"
+# The parts of the manual that exist in Chinese.
+TRANSLATED = ("get-started/", "cluster/", "incidents/")
 
-# What others than hsraft tell: Prometheus itself, and tailscaled on the nodes (README.md says how to collect it).
+# Metrics from other sources: Prometheus itself, and tailscaled on the nodes (see docs/cluster/monitoring.md).
 OTHERS = {"up", "ALERTS", "hsraft:rules_loaded"} | {
     "tailscaled_" + name
     for name in (
@@ -41,7 +44,7 @@ NODES_ANSWER = "tailscaled_outbound_bytes_total"
 OR_ZERO = " or on () 0 * count("
 
 GREEN, YELLOW, ORANGE, RED, BLUE, GREY = "green", "yellow", "orange", "red", "blue", "text"
-NO_DATA = ("no data", "无数据")
+NO_DATA = ("No data", "无数据")
 
 
 def rate(metric, labels=""):
@@ -60,6 +63,11 @@ def or_zero(query, source=MEMBERS_ANSWER):
 def current(metric):
     """The highest value among the members with a quorum. What the others say of the cluster is old."""
     return f"max({metric} and on (instance) hsraft_raft_leader > 0)"
+
+
+def alert(name):
+    """The runbook of an alert, relative to docs/. Its anchor is the same in both languages."""
+    return f"incidents/alerts.md#{name.lower()}"
 
 
 def by_member(metric):
@@ -100,7 +108,7 @@ def text(content, **more):
     return dict(kind="text", title=("", ""), queries=[], content=content, **more)
 
 
-YES_NO = {1: (GREEN, ("yes", "是")), 0: (RED, ("no", "否"))}
+YES_NO = {1: (GREEN, ("Yes", "是")), 0: (RED, ("No", "否"))}
 
 OVERVIEW = dict(
     name="overview",
@@ -108,66 +116,66 @@ OVERVIEW = dict(
     panels=[
         number(("Nodes online", "在线节点"), current("headscale_connected_nodes")),
         number(("Nodes offline", "离线节点"), current("(hsraft_nodes - headscale_connected_nodes)")),
-        number(("Expired keys", "密钥已过期的节点"), current("hsraft_nodes_expired"), from_here={1: YELLOW}),
+        number(("Nodes with expired keys", "密钥已过期的节点"), current("hsraft_nodes_expired"), from_here={1: YELLOW}),
         number(
-            ("Members that answer", "有响应的成员"),
+            ("Members up", "在线成员"),
             'sum(up{job="hsraft"})',
             from_here={0: RED, 1: GREY},
-            runbook="bad-days.md#a-member-is-gone",
+            runbook=alert("HsraftMemberDown"),
         ),
         number(
-            ("Changes are taken", "可写入"),
+            ("Accepting writes", "可写入"),
             or_zero("max(hsraft_cluster_can_commit) * (1 - max(hsraft_changes_halted))", 'up{job="hsraft"}'),
             words=YES_NO,
-            runbook="bad-days.md#no-majority",
+            runbook=alert("HsraftNoQuorum"),
         ),
         number(
-            ("Alerts", "告警"),
+            ("Firing alerts", "触发中的告警"),
             or_zero('count(ALERTS{alertname=~"Hsraft.+", alertstate="firing"})', "hsraft:rules_loaded"),
             from_here={0: GREEN, 1: RED},
-            runbook="monitoring.md#rules-that-wake-somebody",
+            runbook="incidents/alerts.md",
         ),
         lines(
             ("Nodes", "节点数"),
             [(current("headscale_connected_nodes"), ("online", "在线")), (current("hsraft_nodes"), ("all", "全部"))],
         ),
-        lines(("Clients by member", "各成员的客户端"), [(by_member("hsraft_map_sessions_open"), "{{member}}")], stacked=True),
+        lines(("Clients by member", "各成员的客户端数"), [(by_member("hsraft_map_sessions_open"), "{{member}}")], stacked=True),
         lines(
-            ("Requests to the API", "API 请求"),
+            ("API requests", "API 请求"),
             [(f"sum by (status) ({rate('headscale_api_requests_total')})", "{{status}}")],
             unit="reqps",
             stacked=True,
         ),
         lines(
-            ("Time until the API answers", "API 响应时间"),
+            ("API latency", "API 延迟"),
             [
-                (quantile(0.5, "headscale_api_request_duration_seconds"), ("half of them", "50%")),
-                (quantile(0.99, "headscale_api_request_duration_seconds"), ("99 of 100", "99%")),
+                (quantile(0.5, "headscale_api_request_duration_seconds"), ("median", "中位数")),
+                (quantile(0.99, "headscale_api_request_duration_seconds"), ("p99", "p99")),
             ],
             unit="s",
         ),
         lines(
-            ("Busiest paths of the API", "最繁忙的 API 路径"),
+            ("Top API paths", "请求最多的 API 路径"),
             [(f"topk(10, sum by (method, path) ({rate('headscale_api_requests_total')}))", "{{method}} {{path}}")],
             unit="reqps",
         ),
         lines(
-            ("Changes", "写入"),
+            ("Writes", "写入"),
             [
                 (f"max({rate('hsraft_raft_applied_entries_total')})", ("log entries", "日志条目")),
-                (f"sum({rate('headscale_db_errors_total')})", ("not answered in time", "未及时应答")),
+                (f"sum({rate('headscale_db_errors_total')})", ("timed out", "超时")),
             ],
             unit="ops",
-            runbook="monitoring.md#changes-fail",
+            runbook=alert("HsraftWritesFail"),
         ),
         lines(
-            ("Sync of the log, 99 of 100: what a database query is elsewhere", "日志落盘时间 99%（相当于数据库查询）"),
+            ("Log sync latency (p99)", "日志落盘延迟（p99）"),
             [(quantile(0.99, "headscale_db_query_duration_seconds", "member, "), "{{member}}")],
             unit="s",
-            runbook="clients-and-proxies.md#when-the-leaders-disk-is-slow",
+            runbook=alert("HsraftSyncSlow"),
         ),
         lines(
-            ("What clients are told", "下发给客户端的网络映射"),
+            ("Map responses by type", "网络映射下发量（按类型）"),
             [(f"sum by (type) ({rate('headscale_mapresponse_sent_total')})", "{{type}}")],
             unit="ops",
         ),
@@ -179,8 +187,8 @@ RELAYS = dict(
     title=("Relay network", "中继网络"),
     panels=[
         number(("Connections", "连接数"), "sum(derp_connections)"),
-        number(("Clients at home here", "以此为主中继的客户端"), "sum(derp_home_connections)"),
-        number(("Relayed", "中继流量"), f"sum({rate('derp_bytes_sent_total')})", unit="Bps"),
+        number(("Home connections", "主中继连接数"), "sum(derp_home_connections)"),
+        number(("Relayed traffic", "中继流量"), f"sum({rate('derp_bytes_sent_total')})", unit="Bps"),
         number(
             ("Packets dropped", "丢弃的数据包"),
             or_zero(f"sum({rate('derp_packets_dropped')})"),
@@ -190,38 +198,39 @@ RELAYS = dict(
             ("Connections refused", "拒绝的连接"),
             or_zero(f"sum({rate('derp_refused')})"),
             unit="ops",
-            runbook="monitoring.md#a-relay-is-left-out",
+            runbook=alert("HsraftRelayRefuses"),
         ),
         number(
-            ("Relays left out", "已摘除的中继"),
+            ("Withdrawn relays", "已摘除的中继"),
             current("hsraft_members_silent"),
             from_here={0: GREEN, 1: RED},
-            runbook="monitoring.md#a-relay-is-left-out",
+            runbook=alert("HsraftRelayWithdrawn"),
         ),
         lines(("Connections by relay", "各中继的连接数"), [(by_member("derp_connections"), "{{member}}")], stacked=True),
-        bars(("Where clients are at home", "客户端的主中继分布"), by_member("derp_home_connections"), "{{member}}"),
-        lines(("Sent by relay", "各中继发送"), [(by_member(rate("derp_bytes_sent_total")), "{{member}}")], unit="Bps"),
+        bars(("Clients by home relay", "客户端的主中继分布"), by_member("derp_home_connections"), "{{member}}"),
+        lines(("Traffic sent by relay", "各中继的发送流量"), [(by_member(rate("derp_bytes_sent_total")), "{{member}}")], unit="Bps"),
         lines(
-            ("Received by relay", "各中继接收"),
+            ("Traffic received by relay", "各中继的接收流量"),
             [(by_member(rate("derp_bytes_received_total")), "{{member}}")],
             unit="Bps",
         ),
         lines(
-            ("Packets received, by kind", "收到的数据包（按类型）"),
+            ("Packets received by kind", "收到的数据包（按类型）"),
             [(or_zero(f"sum by (kind) ({rate('derp_packets_received_kind')})"), "{{kind}}")],
             unit="pps",
             about=(
-                "disco: how nodes look for a direct path. Much of the other kind means that nodes do not find one.",
-                "disco：节点寻找直连路径的报文。其他类型多，说明节点没有直连。",
+                "Nodes use disco packets to discover direct paths. A high rate of other packets means that nodes"
+                " cannot connect directly.",
+                "节点通过 disco 报文探测直连路径。其他类型的报文较多时，说明节点之间无法直连。",
             ),
         ),
         lines(
-            ("Packets dropped, by reason", "丢弃的数据包（按原因）"),
+            ("Packets dropped by reason", "丢弃的数据包（按原因）"),
             [(or_zero(f"sum by (reason) ({rate('derp_packets_dropped')})"), "{{reason}}")],
             unit="pps",
         ),
         lines(
-            ("Connections that ended, by reason", "结束的连接（按原因）"),
+            ("Closed connections by reason", "关闭的连接（按原因）"),
             [(or_zero(f"sum by (reason) ({rate('derp_ended')})"), "{{reason}}")],
             unit="ops",
         ),
@@ -232,12 +241,12 @@ RELAYS = dict(
         ),
         panel(
             "heatmap",
-            ("Latency to the home relay, as clients report it", "客户端上报的归属中继延迟"),
+            ("Home relay latency reported by clients", "客户端上报的主中继延迟"),
             [(f"sum by (le) ({rate('hsraft_derp_latency_seconds_bucket')})", "{{le}}")],
             unit="s",
         ),
         lines(
-            ("Share of the nodes' traffic that is relayed", "节点流量中经中继的比例"),
+            ("Relayed share of node traffic", "节点流量中经中继的比例"),
             "sum("
             + rate("tailscaled_outbound_bytes_total", 'path="derp"')
             + f") / sum({rate('tailscaled_outbound_bytes_total')})",
@@ -269,7 +278,7 @@ NODES = dict(
     ],
     panels=[
         states(
-            ("Who is online", "节点在线状态"),
+            ("Node status", "节点在线状态"),
             by_node("headscale_nodes_online"),
             "{{name}}",
             {1: (GREEN, ("online", "在线")), 0: (RED, ("offline", "离线"))},
@@ -277,74 +286,74 @@ NODES = dict(
             height=12,
         ),
         bars(
-            ("Offline nodes, last seen ago", "离线节点：距上次在线"),
+            ("Offline nodes: time since last seen", "离线节点的离线时长"),
             f"sort_desc(time() - {by_node('headscale_nodes_last_seen_timestamp')}"
             " and on (name) headscale_nodes_online == 0)",
             "{{name}}",
             unit="dtdurations",
             from_here={0: RED},
-            none=("all are online", "全部在线"),
+            none=("All online", "全部在线"),
             found=by_node("headscale_nodes_online") + " == 0",
         ),
         bars(
-            ("Keys end in", "密钥剩余有效期"),
+            ("Time until key expiry", "密钥剩余有效期"),
             f"bottomk(20, {by_node('headscale_nodes_expiry_timestamp')} - time())",
             "{{name}}",
             unit="dtdurations",
             from_here={0: RED, 7 * 86400: YELLOW, 30 * 86400: GREEN},
-            none=("none ends", "均不过期"),
+            none=("No expiring keys", "均不过期"),
         ),
         bars(
-            ("Versions of the clients", "客户端版本"),
+            ("Client versions", "客户端版本"),
             f"sort_desc(count by (version) (max by (id, version) ({CHOSEN})))",
             "{{version}}",
             width=8,
         ),
         bars(
-            ("Systems", "操作系统"),
+            ("Operating systems", "操作系统"),
             f"sort_desc(count by (os) (max by (id, os) ({CHOSEN})))",
             "{{os}}",
             width=8,
         ),
         bars(
-            ("Routes that wait for approval", "待批准的路由"),
+            ("Routes awaiting approval", "待批准的路由"),
             f"{by_node('headscale_nodes_available_routes')}"
             f" - {by_node('headscale_nodes_approved_routes')} > 0",
             "{{name}}",
             width=8,
             from_here={1: YELLOW},
-            none=("none", "无"),
-            runbook="nodes.md#routers-that-are-away",
+            none=("None", "无"),
+            runbook="tailnet/routes.md",
         ),
         bars(
-            ("What machines find wrong with themselves", "节点自报的问题"),
+            ("Health warnings reported by nodes", "节点上报的健康警告"),
             f"topk(20, {by_node('hsraft_node_warnings')})",
             "{{name}}",
             width=24,
             from_here={1: YELLOW},
-            runbook="nodes.md#what-a-machine-finds-wrong-with-itself",
+            runbook="tailnet/nodes.md",
         ),
         lines(
-            ("Received by nodes", "节点接收流量"),
+            ("Traffic received by node", "节点接收流量"),
             [(f"topk(10, sum by (hostname) ({of_chosen_hosts(rate('tailscaled_inbound_bytes_total'))}))", "{{hostname}}")],
             unit="Bps",
             of_nodes=True,
         ),
         lines(
-            ("Sent by nodes", "节点发送流量"),
+            ("Traffic sent by node", "节点发送流量"),
             [(f"topk(10, sum by (hostname) ({of_chosen_hosts(rate('tailscaled_outbound_bytes_total'))}))", "{{hostname}}")],
             unit="Bps",
             of_nodes=True,
         ),
         lines(
-            ("Ways that packets take", "数据路径（直连或中继）"),
+            ("Traffic by path (direct or relayed)", "数据路径（直连或中继）"),
             [(f"sum by (path) ({of_chosen_hosts(rate('tailscaled_outbound_bytes_total'))})", "{{path}}")],
             unit="Bps",
             stacked=True,
             of_nodes=True,
         ),
         lines(
-            ("Warnings of the clients", "客户端健康告警"),
+            ("Client health messages", "客户端健康消息"),
             [(f"sum by (hostname) ({of_chosen_hosts('tailscaled_health_messages')})", "{{hostname}}")],
             of_nodes=True,
         ),
@@ -353,28 +362,27 @@ NODES = dict(
 
 ACCESS = dict(
     name="access",
-    title=("Who reached whom, who was refused", "访问审计"),
+    title=("Access audit", "访问审计"),
     panels=[
         text(
             (
-                "**What can be known.** Nodes speak to each other directly, and no server sees that. The cluster knows whom it"
-                " refused itself: logins, keys, connections to relays. Each node counts what it sent, what it received and what"
-                " the policy made it refuse, but not from whom. So these boards say *where* somebody was refused; *why* says"
-                " `hsraft policy why laptop web1:443`, *who changed the policy* `hsraft audit tail`.",
-                "**能看到什么。** 节点之间直接通信，服务器看不到。集群知道自己拒绝了谁：登录、密钥、中继连接。每个节点统计自己收发的流量"
-                "和被策略拒绝的数据包，但不记录对方是谁。因此本页回答“在哪里被拒绝”；“为什么”请用"
-                " `hsraft policy why laptop web1:443`，“谁改了策略”请用 `hsraft audit tail`。",
+                "This dashboard shows where access was denied. Members count rejected logins, API keys and relay"
+                " connections. Nodes count the packets that the policy denies, but do not record their source."
+                " To find out why a connection is denied, run `hsraft policy why laptop web1:443`."
+                " To find out who changed the policy, run `hsraft audit tail`.",
+                "本仪表盘显示访问在何处被拒绝。成员统计被拒绝的登录、API 密钥和中继连接；节点统计被策略拒绝的数据包，但不记录其来源。"
+                "要查明连接被拒绝的原因，请运行 `hsraft policy why laptop web1:443`；要查看谁修改了策略，请运行 `hsraft audit tail`。",
             ),
             width=24,
             height=4,
         ),
         lines(
-            ("Registrations of nodes", "节点注册"),
+            ("Node registrations", "节点注册"),
             [(f"sum by (result) ({rate('hsraft_registrations_total')})", "{{result}}")],
             unit="ops",
         ),
         lines(
-            ("Requests to the API that were refused", "被拒绝的 API 请求"),
+            ("Rejected API requests", "被拒绝的 API 请求"),
             [
                 (
                     or_zero(
@@ -384,10 +392,10 @@ ACCESS = dict(
                 )
             ],
             unit="reqps",
-            runbook="monitoring.md#keys-are-guessed",
+            runbook=alert("HsraftKeysGuessed"),
         ),
         lines(
-            ("Clients that proved nothing", "未通过握手的客户端"),
+            ("Failed client handshakes", "失败的客户端握手"),
             [
                 (
                     or_zero("sum by (result) (" + rate("hsraft_noise_handshakes_total", 'result!="ok"') + ")"),
@@ -395,28 +403,28 @@ ACCESS = dict(
                 )
             ],
             unit="ops",
-            runbook="monitoring.md#clients-are-turned-away",
+            runbook=alert("HsraftHandshakesFail"),
         ),
         lines(
-            ("Connections closed by a limit", "因超限被关闭的连接"),
+            ("Connections rejected by a limit", "因超限被拒绝的连接"),
             [(or_zero(f"sum by (reason) ({rate('hsraft_client_connections_refused_total')})"), "{{reason}}")],
             unit="ops",
-            runbook="monitoring.md#clients-are-turned-away",
+            runbook=alert("HsraftClientsTurnedAway"),
         ),
         lines(
             ("Connections refused by relays", "中继拒绝的连接"),
             [(or_zero(f"sum by (reason) ({rate('derp_refused')})"), "{{reason}}")],
             unit="ops",
-            runbook="monitoring.md#a-relay-is-left-out",
+            runbook=alert("HsraftRelayRefuses"),
         ),
         lines(
-            ("SSH connections that had to be checked", "需要确认的 SSH 连接"),
+            ("SSH check requests", "SSH 确认请求"),
             [(or_zero("sum by (status) (" + rate("hsraft_machine_requests_total", 'path="ssh"') + ")"), "{{status}}")],
             unit="ops",
-            about=("Who waits: hsraft ssh list", "等待确认的连接：hsraft ssh list"),
+            about=("To list the connections that await approval, run `hsraft ssh list`.", "运行 `hsraft ssh list` 可查看等待确认的连接。"),
         ),
         lines(
-            ("Refused by the policy, at the node that was called", "被策略拒绝（在被访问的节点上）"),
+            ("Packets denied by the policy, by destination node", "被策略拒绝的数据包（按目标节点）"),
             [
                 (
                     or_zero(
@@ -430,38 +438,38 @@ ACCESS = dict(
             ],
             unit="pps",
             of_nodes=True,
-            runbook="policy.md#changing-the-policy",
+            runbook="tailnet/policy.md",
         ),
         lines(
             # Never because of the policy: only the receiver applies it.
-            ("Dropped at the node that called, by reason", "发起访问的节点丢弃的数据包（按原因）"),
+            ("Outbound packets dropped by reason", "丢弃的出站数据包（按原因）"),
             [(or_zero(f"sum by (reason) ({rate('tailscaled_outbound_dropped_packets_total')})", NODES_ANSWER), "{{reason}}")],
             unit="pps",
             of_nodes=True,
         ),
         lines(
-            ("Unusual? The last hour against the last day", "异常？最近一小时与最近一天之比"),
+            ("Request rate: last hour relative to last day", "请求速率：最近一小时与最近一天之比"),
             [
                 (
                     "sum(rate(headscale_api_requests_total[1h])) / sum(rate(headscale_api_requests_total[1d]))",
-                    ("requests to the API", "API 请求"),
+                    ("API requests", "API 请求"),
                 ),
                 (
                     "sum(rate(hsraft_noise_handshakes_total[1h])) / sum(rate(hsraft_noise_handshakes_total[1d]))",
-                    ("handshakes of clients", "客户端握手"),
+                    ("client handshakes", "客户端握手"),
                 ),
             ],
-            about=("1: as always.", "1 表示与平时相同。"),
+            about=("A value of 1 means that the rate equals the daily average.", "1 表示与全天平均速率相同。"),
         ),
         bars(
-            ("Nodes that sent most", "发送最多的节点"),
+            ("Top nodes by traffic sent", "发送流量最多的节点"),
             "topk(10, sum by (hostname) (increase(tailscaled_outbound_bytes_total[$__range])))",
             "{{hostname}}",
             unit="bytes",
             of_nodes=True,
         ),
         bars(
-            ("How many others a node may see", "节点可见的其他节点数"),
+            ("Visible peers by node", "各节点可见的对端数"),
             "topk(20, max by (hostname) (tailscale_peer_count))",
             "{{hostname}}",
             width=24,
@@ -474,45 +482,45 @@ CLUSTER = dict(
     title=("Cluster", "集群"),
     panels=[
         number(
-            ("Leader", "领导者"),
+            ("Leader", "Leader"),
             [("max by (member) (hsraft_raft_is_leader) == 1", "{{member}}")],
             by_name=True,
-            nothing=("none known", "未知"),
-            runbook="bad-days.md#no-majority",
+            nothing=("No leader", "无 Leader"),
+            runbook=alert("HsraftNoLeader"),
         ),
         number(
-            ("Members that may still fail", "还可失去的成员"),
+            ("Failures tolerated", "可容忍的故障数"),
             "max(hsraft_cluster_failures_tolerated)",
-            words={-1: (RED, ("no majority", "失去多数"))},
+            words={-1: (RED, ("No quorum", "失去多数派"))},
             from_here={-1: RED, 0: YELLOW, 1: GREEN},
-            runbook="bad-days.md#a-member-is-gone",
+            runbook=alert("HsraftOneMoreLossStopsWrites"),
         ),
         number(
-            ("Slowest member behind", "最慢成员落后条目"),
+            ("Maximum replication lag", "最大复制延迟（条目）"),
             current("hsraft_raft_lag_max"),
             from_here={0: GREEN, 1000: RED},
-            runbook="monitoring.md#a-member-lags",
+            runbook=alert("HsraftMemberLags"),
         ),
         number(
-            ("In no backup yet", "尚未备份的时长"),
+            ("Backup lag", "备份延迟"),
             current("hsraft_backup_rpo_seconds"),
             unit="s",
-            words={-1: (RED, ("no backup", "没有备份"))},
+            words={-1: (RED, ("No backup", "没有备份"))},
             from_here={-1: RED, 0: GREEN, 60: RED},
-            runbook="backup-and-disaster.md#now-and-then",
+            runbook=alert("HsraftBackupBehind"),
         ),
         number(
-            ("Least free disk", "最小剩余磁盘"),
+            ("Lowest free disk space", "最小磁盘剩余空间"),
             "min(hsraft_disk_free_bytes)",
             unit="bytes",
             from_here={0: RED, 1 << 30: YELLOW, 10 << 30: GREEN},
-            runbook="backup-and-disaster.md#a-disk-is-full",
+            runbook=alert("HsraftDiskShort"),
         ),
         number(
             ("Elections", "选举次数"),
             "max(changes(hsraft_raft_term[$__range]))",
             now=True,
-            runbook="monitoring.md#leaders-change-often",
+            runbook=alert("HsraftLeaderFlaps"),
         ),
         states(
             ("Members", "成员"),
@@ -520,114 +528,114 @@ CLUSTER = dict(
             ' or max by (member) (up{job="hsraft"})',
             "{{member}}",
             {
-                3: (BLUE, ("leads", "领导者")),
-                2: (GREEN, ("follows", "跟随者")),
-                1: (ORANGE, ("has no quorum", "失去多数")),
-                0: (RED, ("does not answer", "无响应")),
+                3: (BLUE, ("leader", "Leader")),
+                2: (GREEN, ("follower", "Follower")),
+                1: (ORANGE, ("no quorum", "失去多数派")),
+                0: (RED, ("down", "不可达")),
             },
             width=24,
             height=5,
         ),
         lines(
-            ("Changes proposed", "提交的写入"),
+            ("Write proposals", "写入提案"),
             [
                 (by_member(rate("hsraft_raft_proposals_total")), "{{member}}"),
-                (f"sum({rate('hsraft_raft_proposal_failures_total')})", ("not answered in time", "未及时应答")),
+                (f"sum({rate('hsraft_raft_proposal_failures_total')})", ("timed out", "超时")),
             ],
             unit="ops",
-            runbook="monitoring.md#changes-fail",
+            runbook=alert("HsraftWritesFail"),
         ),
         lines(
-            ("Sync of the log, 99 of 100", "日志落盘时间 99%"),
+            ("Log sync latency (p99)", "日志落盘延迟（p99）"),
             [(quantile(0.99, "hsraft_raft_sync_seconds", "member, "), "{{member}}")],
             unit="s",
-            runbook="clients-and-proxies.md#when-the-leaders-disk-is-slow",
+            runbook=alert("HsraftSyncSlow"),
         ),
         lines(
-            ("Entries the slowest member is behind", "最慢成员落后条目"),
+            ("Replication lag (entries)", "复制延迟（条目）"),
             current("hsraft_raft_lag_max"),
-            runbook="monitoring.md#a-member-lags",
+            runbook=alert("HsraftMemberLags"),
         ),
         lines(
-            ("Elections, and leads given away because of a slow disk", "任期，以及因磁盘慢而让出的领导权"),
+            ("Raft term and slow-disk leadership transfers", "Raft 任期与慢盘引起的 Leader 转移"),
             [
                 ("max(hsraft_raft_term)", ("term", "任期")),
-                ("sum(hsraft_raft_stepped_aside_total)", ("given away", "让出")),
+                ("sum(hsraft_raft_stepped_aside_total)", ("transfers", "转移次数")),
             ],
-            runbook="monitoring.md#leaders-change-often",
+            runbook=alert("HsraftLeaderFlaps"),
         ),
         lines(
-            ("Age of the backups", "备份时效"),
+            ("Backup age", "备份时效"),
             [
-                (current("hsraft_backup_rpo_seconds"), ("oldest write in none", "最早的未备份写入")),
-                (current("hsraft_backup_full_age_seconds"), ("newest full", "最新完整备份")),
-                (current("hsraft_backup_verified_age_seconds"), ("last restored on trial", "最近一次试恢复")),
+                (current("hsraft_backup_rpo_seconds"), ("oldest write not backed up", "最早的未备份写入")),
+                (current("hsraft_backup_full_age_seconds"), ("newest full backup", "最新完整备份")),
+                (current("hsraft_backup_verified_age_seconds"), ("last test restore", "最近一次恢复测试")),
             ],
             unit="s",
-            about=("-1: never.", "-1 表示从未。"),
-            runbook="backup-and-disaster.md#now-and-then",
+            about=("A value of -1 means that there has been no such backup or test.", "-1 表示尚无对应的备份或测试。"),
+            runbook=alert("HsraftBackupBehind"),
         ),
         lines(
-            ("Free disk", "剩余磁盘"),
+            ("Free disk space", "磁盘剩余空间"),
             [(by_member("hsraft_disk_free_bytes"), "{{member}}")],
             unit="bytes",
-            runbook="backup-and-disaster.md#a-disk-is-full",
+            runbook=alert("HsraftDiskShort"),
         ),
         lines(
-            ("Clocks behind most others'", "时钟偏差（落后于多数成员）"),
+            ("Clock offset (positive: behind)", "时钟偏差（正值表示落后）"),
             [(by_member("hsraft_clock_behind_milliseconds"), "{{member}}")],
             unit="ms",
-            runbook="monitoring.md#a-clock-is-off",
+            runbook=alert("HsraftClockOff"),
         ),
         number(
-            ("Certificates end in", "证书剩余有效期"),
+            ("Time until certificate expiry", "证书剩余有效期"),
             [
-                ("min(hsraft_member_certificate_seconds_left)", ("members'", "成员")),
-                ("min(hsraft_authority_seconds_left)", ("their authority", "成员的 CA")),
-                ("min(hsraft_client_certificate_seconds_left)", ("for clients", "面向客户端")),
+                ("min(hsraft_member_certificate_seconds_left)", ("member certificates", "成员证书")),
+                ("min(hsraft_authority_seconds_left)", ("cluster CA", "集群 CA")),
+                ("min(hsraft_client_certificate_seconds_left)", ("server certificate", "服务器证书")),
             ],
             unit="dtdurations",
             words={-1: (GREY, ("plain HTTP", "明文 HTTP"))},
             from_here={-1: GREY, 0: RED, 7 * 86400: GREEN},
             width=12,
             height=8,
-            runbook="monitoring.md#the-certificate-for-clients-ends",
+            runbook=alert("HsraftClientCertificateEnds"),
         ),
         number(
-            ("Must be zero", "必须为零"),
+            ("Faults", "故障指标"),
             [
-                ("max(hsraft_state_hash_mismatches)", ("states that differ", "状态不一致")),
+                ("max(hsraft_state_hash_mismatches)", ("state hash mismatches", "状态哈希不一致")),
                 (
                     or_zero('sum(last_over_time(hsraft_quarantined[1d]) and on (instance) up{job="hsraft"}) > 0'),
-                    ("members quarantined", "已隔离的成员"),
+                    ("quarantined members", "已隔离的成员"),
                 ),
                 ("max(hsraft_disk_short)", ("disks almost full", "磁盘将满")),
-                ("max(hsraft_backup_failing)", ("backup fails", "备份失败")),
-                (or_zero("sum(hsraft_task_panics_total)"), ("faults of the program", "程序故障")),
+                ("max(hsraft_backup_failing)", ("backup failing", "备份失败")),
+                (or_zero("sum(hsraft_task_panics_total)"), ("task panics", "任务 panic")),
             ],
             from_here={0: GREEN, 1: RED},
             width=12,
             height=8,
-            runbook="bad-days.md#a-member-does-not-start",
+            runbook="incidents/troubleshooting.md",
         ),
         number(
-            ("Feature level, and what all programs can do", "功能级别，及所有程序可达级别"),
+            ("Feature level", "功能级别"),
             [
-                (current("hsraft_feature_level"), ("now", "当前")),
-                (current("hsraft_feature_level_possible"), ("possible", "可达")),
+                (current("hsraft_feature_level"), ("active", "当前")),
+                (current("hsraft_feature_level_possible"), ("supported by all members", "所有成员均支持")),
             ],
             width=12,
-            runbook="upgrade.md#the-end-of-it",
+            runbook=alert("HsraftUpgradeUnfinished"),
         ),
         bars(
-            ("Disk read through and whole, ago", "距上次完整校验磁盘"),
+            ("Time since last disk integrity check", "距上次磁盘完整性检查"),
             'time() - max by (member) (hsraft_scrub_timestamp_seconds > 0)',
             "{{member}}",
             unit="dtdurations",
             height=4,
-            none=("not since they were made", "尚未校验"),
+            none=("Not checked yet", "尚未检查"),
             source=MEMBERS_ANSWER,
-            runbook="backup-and-disaster.md#a-member-is-quarantined",
+            runbook=alert("HsraftNotScrubbed"),
         ),
     ],
 )
@@ -714,20 +722,26 @@ def target(one, index, language):
     }
 
 
+def runbook(one, language):
+    """The panel's page in the manual: the translation where there is one."""
+    is_translated = language == "zh" and one["runbook"].startswith(TRANSLATED)
+    return f"zh-CN/{one['runbook']}" if is_translated else one["runbook"]
+
+
 def described(one, language):
     notes = [said(one["about"], language)] if "about" in one else []
     if one.get("of_nodes"):
         notes.append(
             said(
                 (
-                    "From the nodes' own metrics: README.md beside these boards says how Prometheus gets them.",
-                    "数据来自节点自身的指标，采集方法见本目录的 README.md。",
+                    "Requires metrics from the clients; see cluster/monitoring.md in the manual.",
+                    "需要采集客户端指标，方法见手册中的 zh-CN/cluster/monitoring.md。",
                 ),
                 language,
             )
         )
     if "runbook" in one:
-        notes.append(said(("Runbook: ", "运维手册："), language) + one["runbook"])
+        notes.append(said(("Runbook: ", "处理方法："), language) + runbook(one, language))
     return "\n\n".join(notes)
 
 
@@ -822,7 +836,7 @@ def dashboard(board, language):
         "enable": True,
         "expr": "max(changes(hsraft_raft_term[$__interval])) > 0",
         "iconColor": BLUE,
-        "titleFormat": said(("another term", "新任期"), language),
+        "titleFormat": said(("New term", "新任期"), language),
     }
     return {
         "uid": f"hsraft-{board['name']}",
@@ -886,14 +900,16 @@ def wrong(metrics):
                     yield f"{where}: measures nothing: {query}"
                 for metric in sorted(measured - OTHERS):
                     if re.sub(r"_bucket$", "", metric) not in metrics:
-                        yield f"{where}: asks for {metric}, which no member tells"
-            if "runbook" in one:
-                page, section = one["runbook"].split("#")
-                if section not in anchors((HERE.parent / "runbooks" / page).read_text(encoding="utf-8")):
-                    yield f"{where}: {page} has no section {section}"
+                        yield f"{where}: uses {metric}, which no member exports"
+            for link in sorted({runbook(one, language) for language in LANGUAGES if "runbook" in one}):
+                page, _, section = link.partition("#")
+                if not (DOCS / page).exists():
+                    yield f"{where}: docs/{page} does not exist"
+                elif section and section not in anchors((DOCS / page).read_text(encoding="utf-8")):
+                    yield f"{where}: docs/{page} has no section {section}"
     for path, text_ in files():
         if not path.exists() or path.read_text(encoding="utf-8") != text_:
-            yield f"{path.relative_to(SOURCES)} is behind its description: run {Path(__file__).relative_to(SOURCES)}"
+            yield f"{path.relative_to(SOURCES)} is out of date: run {Path(__file__).relative_to(SOURCES)}"
 
 
 def as_asked(query, user=".*"):
@@ -950,20 +966,20 @@ def replays():
         ("partition", "full partition", 0, -1, by("member", hs1=1, hs2=1, hs3=1)),
     ):
         panels = [
-            shown("Changes are taken", {"{}": can_commit}),
-            shown("Members that may still fail", {"{}": may_fail}),
+            shown("Accepting writes", {"{}": can_commit}),
+            shown("Failures tolerated", {"{}": may_fail}),
             shown("Members", members),
             shown("Leader", by("member", hs1=1) if can_commit else {}),
         ]
         if not can_commit:
-            panels += [shown("Offline nodes, last seen ago", {}, index=1)]
+            panels += [shown("Offline nodes: time since last seen", {}, index=1)]
         yield f"{recording}, {moment}", replay(recording, moment, panels)
-    panels = [shown("Offline nodes, last seen ago", {"{}": 0}, index=1), shown("Members that may still fail", {"{}": 0})]
+    panels = [shown("Offline nodes: time since last seen", {"{}": 0}, index=1), shown("Failures tolerated", {"{}": 0})]
     yield "one-down, one member down", replay("one-down", "one member down", panels)
     panels = [
-        shown("Who is online", by("name", c1=0, c2=0, c3=1)),
-        shown("Who is online", by("name", c2=0, c3=1), user="alice"),
-        shown("Offline nodes, last seen ago", {}, index=1),
+        shown("Node status", by("name", c1=0, c2=0, c3=1)),
+        shown("Node status", by("name", c2=0, c3=1), user="alice"),
+        shown("Offline nodes: time since last seen", {}, index=1),
     ]
     yield "one-down, nodes offline", replay("one-down", "two nodes offline, a key expires in six days", panels)
 
@@ -1000,11 +1016,11 @@ def ask(url):
                 asked += 1
                 if not answer(url, query):
                     silent += 1
-                    print(f"{board['name']}: {one['title'][0]}: nothing for {query}")
+                    print(f"{board['name']}: {one['title'][0]}: no data for {query}")
                 elif OR_ZERO in query and not answer(url, query.partition(OR_ZERO)[0]):
                     zero += 1
                     print(f"{board['name']}: {one['title'][0]}: shows 0, because nothing was counted yet")
-    print(f"{asked} queries: {asked - silent - zero} answered with data, {zero} with 0, {silent} not at all")
+    print(f"{asked} queries: {asked - silent - zero} returned data, {zero} returned 0, {silent} returned nothing")
     return silent == 0
 
 
@@ -1017,7 +1033,7 @@ def main(words):
             return True
         case ["--check"]:
             found = [*wrong(names_in_sources()), *misspelt(), *misleading()]
-            print("\n".join(found) or f"{len(BOARDS)} boards in {len(LANGUAGES)} languages are as described")
+            print("\n".join(found) or f"{len(BOARDS)} dashboards in {len(LANGUAGES)} languages are up to date")
             return not found
         case ["--ask", url]:
             try:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws the English boards without Grafana, from their JSON and a Prometheus. Needs matplotlib.
+"""Draws the English dashboards without Grafana, from their JSON and a Prometheus server. Needs matplotlib.
 
 pictures.py URL MINUTES FOLDER
 """

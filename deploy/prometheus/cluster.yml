@@ -1,104 +1,140 @@
-# Rules for Prometheus about the members among themselves. Runbooks: deploy/runbooks/bad-days.md, deploy/runbooks/monitoring.md
-# hsraft_raft_leader is 0 at a member without a quorum. What such a member says of the cluster is old, so rules leave it out.
+# Prometheus rules for the quorum, replication and member certificates. Runbook links are relative to docs/.
+# hsraft_raft_leader is 0 on a member without a quorum. Its view of the cluster is stale, so the rules exclude it.
 groups:
   - name: hsraft-quorum
     # With scrapes every 10 s that time out after 5 s, an alert is pending within 20 s.
     interval: 5s
     rules:
-      # A restarted Prometheus would go on using its last samples for five minutes. 75 s allow for scrapes once a minute.
+      # A restarted Prometheus would keep using its last samples for five minutes. 75 s allow for one scrape a minute.
       - alert: HsraftNoQuorum
         expr: absent(hsraft_raft_leader > 0 and time() - timestamp(hsraft_raft_leader) < 75)
         for: 30s
         labels: { severity: page }
-        annotations: { summary: "no member that Prometheus reaches has a quorum: no changes are taken", runbook: "bad-days.md#no-majority" }
+        annotations:
+          summary: "No member that Prometheus can reach has a quorum, so writes fail"
+          runbook: "incidents/alerts.md#hsraftnoquorum"
       - alert: HsraftNoLeader
         expr: max(hsraft_raft_leader) == 0
         for: 30s
         labels: { severity: page }
-        annotations: { summary: "no member knows a leader: no changes are taken", runbook: "bad-days.md#no-majority" }
+        annotations:
+          summary: "No member has a leader, so writes fail"
+          runbook: "incidents/alerts.md#hsraftnoleader"
       - alert: HsraftTargetsMissing
         expr: absent(time() - timestamp(up{job="hsraft"}) < 75)
         for: 1m
         labels: { severity: page }
-        annotations: { summary: "Prometheus knows of no member: the cluster is down, or discovery fails", runbook: "monitoring.md#targets-are-missing" }
+        annotations:
+          summary: "Prometheus has no hsraft targets: the cluster is down or service discovery fails"
+          runbook: "incidents/alerts.md#hsrafttargetsmissing"
   - name: hsraft-cluster
     rules:
-      # The boards show "no alerts" only where this exists.
+      # The dashboards show 0 alerts only if this series exists.
       - record: hsraft:rules_loaded
         expr: vector(1)
       - alert: HsraftMemberDown
         expr: up{job="hsraft"} == 0
         for: 2m
         labels: { severity: warning }
-        annotations: { summary: "a member does not answer Prometheus", runbook: "bad-days.md#a-member-is-gone" }
+        annotations:
+          summary: "Prometheus cannot scrape a member"
+          runbook: "incidents/alerts.md#hsraftmemberdown"
       - alert: HsraftMemberNotScraped
         expr: count(up{job="hsraft"}) < max(hsraft_raft_voters + hsraft_raft_learners unless on (instance) hsraft_raft_leader == 0)
         for: 2m
         labels: { severity: warning }
-        annotations: { summary: "the cluster has more members than Prometheus has targets", runbook: "monitoring.md#targets-are-missing" }
+        annotations:
+          summary: "The cluster has more members than Prometheus has targets"
+          runbook: "incidents/alerts.md#hsraftmembernotscraped"
       - alert: HsraftMemberCutOff
         expr: hsraft_raft_leader == 0 and on () max(hsraft_raft_leader) > 0
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "a member runs without a quorum while the others have one", runbook: "monitoring.md#a-member-is-cut-off" }
+        annotations:
+          summary: "A member has no quorum while the other members have one"
+          runbook: "incidents/alerts.md#hsraftmembercutoff"
       - alert: HsraftVoterSilent
         expr: max(hsraft_raft_voters_silent unless on (instance) hsraft_raft_leader == 0) > 0
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "the leader does not hear a voter", runbook: "bad-days.md#a-member-is-gone" }
+        annotations:
+          summary: "A voter does not respond to the leader"
+          runbook: "incidents/alerts.md#hsraftvotersilent"
       # One or two voters never tolerate a failure.
       - alert: HsraftOneMoreLossStopsWrites
         expr: max(hsraft_cluster_failures_tolerated and on (instance) hsraft_raft_voters > 2) == 0
         for: 5m
         labels: { severity: page }
-        annotations: { summary: "one more member lost, and no changes are taken", runbook: "bad-days.md#a-member-is-gone" }
+        annotations:
+          summary: "The cluster loses its quorum if one more voter fails"
+          runbook: "incidents/alerts.md#hsraftonemorelossstopswrites"
       - alert: HsraftLeaderFlaps
         expr: max(changes(hsraft_raft_term[15m])) > 3
         labels: { severity: warning }
-        annotations: { summary: "the lead changed more than three times in a quarter of an hour", runbook: "monitoring.md#leaders-change-often" }
+        annotations:
+          summary: "There were more than three leader elections in 15 minutes"
+          runbook: "incidents/alerts.md#hsraftleaderflaps"
       - alert: HsraftMemberLags
         expr: max(hsraft_raft_lag_max unless on (instance) hsraft_raft_leader == 0) > 1000
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "a member is more than a thousand entries behind", runbook: "monitoring.md#a-member-lags" }
-      # Failures for lack of a quorum have their own alerts. This one would repeat them, and outlast the repair by minutes.
+        annotations:
+          summary: "A member is more than 1,000 log entries behind the leader"
+          runbook: "incidents/alerts.md#hsraftmemberlags"
+      # Failures for lack of a quorum have their own alerts. This one would duplicate them and fire for minutes after recovery.
       - alert: HsraftWritesFail
         expr: sum(rate(hsraft_raft_proposal_failures_total[5m]) unless on (instance) count_over_time(ALERTS{alertname="HsraftMemberCutOff", alertstate="firing"}[5m])) > 0.1 unless on () count_over_time(ALERTS{alertname="HsraftNoLeader", alertstate="firing"}[5m])
         for: 2m
         labels: { severity: page }
-        annotations: { summary: "changes are not answered in time, here or at the leader they were forwarded to", runbook: "monitoring.md#changes-fail" }
+        annotations:
+          summary: "Writes are timing out"
+          runbook: "incidents/alerts.md#hsraftwritesfail"
       - alert: HsraftReadOnly
         expr: max(hsraft_changes_halted) > 0
         labels: { severity: page }
-        annotations: { summary: "no changes are taken: members came to different states and no majority agrees", runbook: "backup-and-disaster.md#states-differ" }
+        annotations:
+          summary: "The cluster rejects writes because no majority of the voters has the same state hash"
+          runbook: "incidents/alerts.md#hsraftreadonly"
       - alert: HsraftSyncSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(hsraft_raft_sync_seconds_bucket[5m]))) > 0.05
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "one sync of a hundred takes longer than 50 ms", runbook: "clients-and-proxies.md#when-the-leaders-disk-is-slow" }
+        annotations:
+          summary: "The p99 disk sync latency of a member is above 50 ms"
+          runbook: "incidents/alerts.md#hsraftsyncslow"
       - alert: HsraftSteppedAside
         expr: sum(increase(hsraft_raft_stepped_aside_total[1h])) > 0
         labels: { severity: warning }
-        annotations: { summary: "a member gave its lead away because its disk was slow", runbook: "clients-and-proxies.md#when-the-leaders-disk-is-slow" }
+        annotations:
+          summary: "A leader transferred leadership because its disk was slow"
+          runbook: "incidents/alerts.md#hsraftsteppedaside"
       - alert: HsraftClockOff
         expr: max(abs(hsraft_clock_behind_milliseconds)) > 250
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "a member's clock is more than 250 ms from the others'", runbook: "monitoring.md#a-clock-is-off" }
+        annotations:
+          summary: "The clock of a member differs from the others by more than 250 ms"
+          runbook: "incidents/alerts.md#hsraftclockoff"
       - alert: HsraftUpgradeUnfinished
         expr: max(hsraft_feature_level_possible) > max(hsraft_feature_level)
         for: 3d
         labels: { severity: warning }
-        annotations: { summary: "all programs are new, and the upgrade was not finished", runbook: "upgrade.md#the-end-of-it" }
+        annotations:
+          summary: "All members run the new version, but the upgrade has not been finalized"
+          runbook: "incidents/alerts.md#hsraftupgradeunfinished"
   - name: hsraft-certificates
     rules:
       - alert: HsraftMemberCertificateEnds
         expr: min(hsraft_member_certificate_seconds_left) < 7 * 86400
         for: 1h
         labels: { severity: warning }
-        annotations: { summary: "a member has not renewed its certificate and will be cut off", runbook: "certificates.md#a-new-certificate-for-a-member-now" }
+        annotations:
+          summary: "A member certificate was not renewed and expires within 7 days"
+          runbook: "incidents/alerts.md#hsraftmembercertificateends"
       - alert: HsraftAuthorityEnds
         expr: min(hsraft_authority_seconds_left) < 90 * 86400
         for: 1h
         labels: { severity: warning }
-        annotations: { summary: "the members' authority ends within ninety days", runbook: "certificates.md#replace-the-authority" }
+        annotations:
+          summary: "The cluster CA expires within 90 days"
+          runbook: "incidents/alerts.md#hsraftauthorityends"

@@ -1,6 +1,6 @@
-# A Prometheus that finds members and nodes by itself. Runbook: deploy/runbooks/monitoring.md
-# The key: hsraft apikeys create --read-only, into /etc/prometheus/hsraft.key
-# On every member, metrics_listen_addr must be an address that Prometheus reaches; hsraft init writes 127.0.0.1:9090.
+# Prometheus configuration that discovers members and nodes. See docs/cluster/monitoring.md.
+# Create the API key with "hsraft apikeys create --read-only" and save it as /etc/prometheus/hsraft.key.
+# On every member, metrics_listen_addr must be an address that Prometheus can reach; hsraft init writes 127.0.0.1:9090.
 global:
   evaluation_interval: 15s
 rule_files:
@@ -18,16 +18,16 @@ scrape_configs:
         refresh_interval: 15s
     relabel_configs:
       - { source_labels: [__meta_hsraft_member_name], target_label: member }
-  # A few series for each node. All members are asked, and only a leader with a quorum sends them.
+  # Per-node series. All members are scraped, but only a leader with a quorum returns them.
   - job_name: hsraft-nodes
     metrics_path: /metrics/nodes
     params: { only: [leader] }
     scrape_interval: 30s
     http_sd_configs: *members
     metric_relabel_configs:
-      # The series stay the same when another member leads.
+      # Keeps the series unchanged across leader changes.
       - { regex: instance, action: labeldrop }
-  # node_exporter on the machines of the tailnet; Prometheus must be one of them.
+  # Optional: node_exporter on nodes with tag:server. The Prometheus host must be a node of the tailnet.
   - job_name: tailnet
     http_sd_configs:
       - url: https://hs.example.com/api/v1/cluster/prometheus/nodes?port=9100

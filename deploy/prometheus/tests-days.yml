@@ -13,7 +13,9 @@ tests:
         alertname: HsraftUpgradeUnfinished
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "all programs are new, and the upgrade was not finished", runbook: "upgrade.md#the-end-of-it" }
+            exp_annotations:
+              summary: "All members run the new version, but the upgrade has not been finalized"
+              runbook: "incidents/alerts.md#hsraftupgradeunfinished"
   # Papers that end: of a member, of the authority, of clients. Plain HTTP (-1) has none.
   - interval: 5m
     input_series:
@@ -28,26 +30,34 @@ tests:
         alertname: HsraftMemberCertificateEnds
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "a member has not renewed its certificate and will be cut off", runbook: "certificates.md#a-new-certificate-for-a-member-now" }
+            exp_annotations:
+              summary: "A member certificate was not renewed and expires within 7 days"
+              runbook: "incidents/alerts.md#hsraftmembercertificateends"
       - { eval_time: 24h, alertname: HsraftAuthorityEnds }
       - eval_time: 27h
         alertname: HsraftAuthorityEnds
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "the members' authority ends within ninety days", runbook: "certificates.md#replace-the-authority" }
+            exp_annotations:
+              summary: "The cluster CA expires within 90 days"
+              runbook: "incidents/alerts.md#hsraftauthorityends"
       - { eval_time: 24h, alertname: HsraftClientCertificateEnds }
       - eval_time: 27h
         alertname: HsraftClientCertificateEnds
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "the certificate for clients ends within two weeks", runbook: "monitoring.md#the-certificate-for-clients-ends" }
+            exp_annotations:
+              summary: "The server certificate expires within 14 days"
+              runbook: "incidents/alerts.md#hsraftclientcertificateends"
       - { eval_time: 60h, alertname: HsraftClientCertificateEndsNow }
       - { eval_time: 9h, alertname: HsraftCertificateOrderFails }
       - eval_time: 12h
         alertname: HsraftCertificateOrderFails
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "an authority gives no certificate", runbook: "certificates.md#a-certificate-from-an-authority-acme" }
+            exp_annotations:
+              summary: "ACME orders for the server certificate are failing"
+              runbook: "incidents/alerts.md#hsraftcertificateorderfails"
   # Nobody restored on trial, nobody read the disk through, and it fills by 1 GiB an hour.
   - interval: 5m
     input_series:
@@ -60,16 +70,22 @@ tests:
         alertname: HsraftBackupUntried
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "no backup was restored on trial for a week", runbook: "backup-and-disaster.md#now-and-then" }
+            exp_annotations:
+              summary: "No test restore of a backup has succeeded for 8 days"
+              runbook: "incidents/alerts.md#hsraftbackupuntried"
       - { eval_time: 214h, alertname: HsraftNotScrubbed }
       - eval_time: 219h
         alertname: HsraftNotScrubbed
         exp_alerts:
           - exp_labels: { instance: hs1, severity: warning }
-            exp_annotations: { summary: "a disk was not read through for nine days", runbook: "backup-and-disaster.md#a-member-is-quarantined" }
+            exp_annotations:
+              summary: "A member has not completed a disk integrity check for 9 days"
+              runbook: "incidents/alerts.md#hsraftnotscrubbed"
       - { eval_time: 200h, alertname: HsraftDiskFilling }
       - eval_time: 280h
         alertname: HsraftDiskFilling
         exp_alerts:
           - exp_labels: { instance: hs2, severity: warning }
-            exp_annotations: { summary: "a disk will be full within a day", runbook: "backup-and-disaster.md#a-disk-is-full" }
+            exp_annotations:
+              summary: "The disk of a member is predicted to be full within a day"
+              runbook: "incidents/alerts.md#hsraftdiskfilling"

@@ -13,7 +13,9 @@ tests:
         alertname: HsraftNoBackup
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "no member has archived anything", runbook: "backup-and-disaster.md#once" }
+            exp_annotations:
+              summary: "The cluster has no backup"
+              runbook: "incidents/alerts.md#hsraftnobackup"
       - { eval_time: 31m, alertname: HsraftBackupBehind }
   # Archived until minute 5, then the place is gone.
   - interval: 1m
@@ -27,13 +29,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              { summary: "more than a minute of writes is in no backup", runbook: "backup-and-disaster.md#now-and-then" }
+              summary: "Writes older than one minute are missing from the backup"
+              runbook: "incidents/alerts.md#hsraftbackupbehind"
       - eval_time: 9m
         alertname: HsraftBackupFailing
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              { summary: "the last attempt to archive failed", runbook: "backup-and-disaster.md#now-and-then" }
+              summary: "The last backup attempt failed"
+              runbook: "incidents/alerts.md#hsraftbackupfailing"
       - { eval_time: 9m, alertname: HsraftNoBackup }
   # One member of three is wrong, and one has no room: both page at once.
   - interval: 1m
@@ -49,16 +53,15 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              { summary: "members came to different states", runbook: "backup-and-disaster.md#states-differ" }
+              summary: "The state hashes of the members differ"
+              runbook: "incidents/alerts.md#hsraftstatesdiffer"
       - eval_time: 6m
         alertname: HsraftDiskShort
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              {
-                summary: "a disk is almost full; that member takes no changes",
-                runbook: "backup-and-disaster.md#a-disk-is-full",
-              }
+              summary: "The disk of a member is almost full"
+              runbook: "incidents/alerts.md#hsraftdiskshort"
   # One of three is gone, then two.
   - interval: 1m
     input_series:
@@ -72,19 +75,25 @@ tests:
         alertname: HsraftMemberDown
         exp_alerts:
           - exp_labels: { instance: hs2, job: hsraft, severity: warning }
-            exp_annotations: { summary: "a member does not answer Prometheus", runbook: "bad-days.md#a-member-is-gone" }
+            exp_annotations:
+              summary: "Prometheus cannot scrape a member"
+              runbook: "incidents/alerts.md#hsraftmemberdown"
       - { eval_time: 19m, alertname: HsraftNoQuorum }
       - eval_time: 22m
         alertname: HsraftNoQuorum
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "no member that Prometheus reaches has a quorum: no changes are taken", runbook: "bad-days.md#no-majority" }
+            exp_annotations:
+              summary: "No member that Prometheus can reach has a quorum, so writes fail"
+              runbook: "incidents/alerts.md#hsraftnoquorum"
       - { eval_time: 19m, alertname: HsraftNoLeader }
       - eval_time: 22m
         alertname: HsraftNoLeader
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "no member knows a leader: no changes are taken", runbook: "bad-days.md#no-majority" }
+            exp_annotations:
+              summary: "No member has a leader, so writes fail"
+              runbook: "incidents/alerts.md#hsraftnoleader"
   # The leader hears two of three; nobody can be lost any more.
   - interval: 1m
     input_series:
@@ -98,13 +107,17 @@ tests:
         alertname: HsraftVoterSilent
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "the leader does not hear a voter", runbook: "bad-days.md#a-member-is-gone" }
+            exp_annotations:
+              summary: "A voter does not respond to the leader"
+              runbook: "incidents/alerts.md#hsraftvotersilent"
       - { eval_time: 12m, alertname: HsraftOneMoreLossStopsWrites }
       - eval_time: 16m
         alertname: HsraftOneMoreLossStopsWrites
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "one more member lost, and no changes are taken", runbook: "bad-days.md#a-member-is-gone" }
+            exp_annotations:
+              summary: "The cluster loses its quorum if one more voter fails"
+              runbook: "incidents/alerts.md#hsraftonemorelossstopswrites"
   # A cluster of five that lost one can lose another.
   - interval: 1m
     input_series:
@@ -123,7 +136,9 @@ tests:
         alertname: HsraftLeaderFlaps
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "the lead changed more than three times in a quarter of an hour", runbook: "monitoring.md#leaders-change-often" }
+            exp_annotations:
+              summary: "There were more than three leader elections in 15 minutes"
+              runbook: "incidents/alerts.md#hsraftleaderflaps"
   # A slow member: behind, its disk takes 100 ms, its clock goes wrong, and it leads no more.
   - interval: 1m
     input_series:
@@ -139,25 +154,33 @@ tests:
         alertname: HsraftMemberLags
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "a member is more than a thousand entries behind", runbook: "monitoring.md#a-member-lags" }
+            exp_annotations:
+              summary: "A member is more than 1,000 log entries behind the leader"
+              runbook: "incidents/alerts.md#hsraftmemberlags"
       - { eval_time: 10m, alertname: HsraftClockOff }
       - eval_time: 12m
         alertname: HsraftClockOff
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "a member's clock is more than 250 ms from the others'", runbook: "monitoring.md#a-clock-is-off" }
+            exp_annotations:
+              summary: "The clock of a member differs from the others by more than 250 ms"
+              runbook: "incidents/alerts.md#hsraftclockoff"
       - { eval_time: 19m, alertname: HsraftSteppedAside }
       - eval_time: 21m
         alertname: HsraftSteppedAside
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "a member gave its lead away because its disk was slow", runbook: "clients-and-proxies.md#when-the-leaders-disk-is-slow" }
+            exp_annotations:
+              summary: "A leader transferred leadership because its disk was slow"
+              runbook: "incidents/alerts.md#hsraftsteppedaside"
       - { eval_time: 9m, alertname: HsraftSyncSlow }
       - eval_time: 28m
         alertname: HsraftSyncSlow
         exp_alerts:
           - exp_labels: { instance: hs2, severity: warning }
-            exp_annotations: { summary: "one sync of a hundred takes longer than 50 ms", runbook: "clients-and-proxies.md#when-the-leaders-disk-is-slow" }
+            exp_annotations:
+              summary: "The p99 disk sync latency of a member is above 50 ms"
+              runbook: "incidents/alerts.md#hsraftsyncslow"
   # Changes go unanswered, and no majority agrees on a state.
   - interval: 1m
     input_series:
@@ -169,13 +192,17 @@ tests:
         alertname: HsraftWritesFail
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "changes are not answered in time, here or at the leader they were forwarded to", runbook: "monitoring.md#changes-fail" }
+            exp_annotations:
+              summary: "Writes are timing out"
+              runbook: "incidents/alerts.md#hsraftwritesfail"
       - { eval_time: 9m, alertname: HsraftReadOnly }
       - eval_time: 11m
         alertname: HsraftReadOnly
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "no changes are taken: members came to different states and no majority agrees", runbook: "backup-and-disaster.md#states-differ" }
+            exp_annotations:
+              summary: "The cluster rejects writes because no majority of the voters has the same state hash"
+              runbook: "incidents/alerts.md#hsraftreadonly"
   # It has ended.
   - interval: 1m
     input_series:
@@ -186,7 +213,9 @@ tests:
         alertname: HsraftClientCertificateEndsNow
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "the certificate for clients ends within two days, or has ended", runbook: "monitoring.md#the-certificate-for-clients-ends" }
+            exp_annotations:
+              summary: "The server certificate expires within 2 days or has expired"
+              runbook: "incidents/alerts.md#hsraftclientcertificateendsnow"
   # Plain HTTP only.
   - interval: 1m
     input_series:
@@ -210,37 +239,49 @@ tests:
         alertname: HsraftClientPortClosed
         exp_alerts:
           - exp_labels: { instance: hs2, severity: warning }
-            exp_annotations: { summary: "a member takes no clients", runbook: "clients-and-proxies.md#when-a-client-does-not-come-back" }
+            exp_annotations:
+              summary: "The client port of a member is closed"
+              runbook: "incidents/alerts.md#hsraftclientportclosed"
       - { eval_time: 14m, alertname: HsraftClientsTurnedAway }
       - eval_time: 20m
         alertname: HsraftClientsTurnedAway
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "connections are closed at once because of a limit", runbook: "monitoring.md#clients-are-turned-away" }
+            exp_annotations:
+              summary: "Client connections are rejected because a connection limit is reached"
+              runbook: "incidents/alerts.md#hsraftclientsturnedaway"
       - { eval_time: 19m, alertname: HsraftHandshakesFail }
       - eval_time: 25m
         alertname: HsraftHandshakesFail
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "clients fail to prove which cluster they mean, or are no clients", runbook: "monitoring.md#clients-are-turned-away" }
+            exp_annotations:
+              summary: "Noise handshakes of clients are failing"
+              runbook: "incidents/alerts.md#hsrafthandshakesfail"
       - { eval_time: 14m, alertname: HsraftKeysGuessed }
       - eval_time: 22m
         alertname: HsraftKeysGuessed
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "API keys are refused again and again", runbook: "monitoring.md#keys-are-guessed" }
+            exp_annotations:
+              summary: "API requests are repeatedly rejected as unauthorized or rate limited"
+              runbook: "incidents/alerts.md#hsraftkeysguessed"
       - { eval_time: 14m, alertname: HsraftApiFails }
       - eval_time: 22m
         alertname: HsraftApiFails
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "the API answers with errors of the server", runbook: "monitoring.md#changes-fail" }
+            exp_annotations:
+              summary: "The API returns server errors"
+              runbook: "incidents/alerts.md#hsraftapifails"
       - { eval_time: 19m, alertname: HsraftRelayRefuses }
       - eval_time: 25m
         alertname: HsraftRelayRefuses
         exp_alerts:
           - exp_labels: { instance: hs3, severity: warning }
-            exp_annotations: { summary: "a relay turns connections away", runbook: "monitoring.md#a-relay-is-left-out" }
+            exp_annotations:
+              summary: "A DERP relay is refusing connections"
+              runbook: "incidents/alerts.md#hsraftrelayrefuses"
   # A receiver is away, a file was edited on one member, a relay was left out.
   - interval: 1m
     input_series:
@@ -255,31 +296,41 @@ tests:
         alertname: HsraftWebhookFails
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "a receiver of webhooks does not take what it is told", runbook: "nodes.md#webhooks" }
+            exp_annotations:
+              summary: "Webhook deliveries are failing"
+              runbook: "incidents/alerts.md#hsraftwebhookfails"
       - { eval_time: 14m, alertname: HsraftCertDnsFails }
       - eval_time: 20m
         alertname: HsraftCertDnsFails
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "the DNS server does not take what nodes need for their certificates", runbook: "cert-dns.md#it-does-not-work" }
+            exp_annotations:
+              summary: "DNS updates for the HTTPS certificates of nodes are failing"
+              runbook: "incidents/alerts.md#hsraftcertdnsfails"
       - { eval_time: 9m, alertname: HsraftTaskPanicked }
       - eval_time: 12m
         alertname: HsraftTaskPanicked
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "a task stopped by a fault of the program; maps may stand still", runbook: "monitoring.md#a-task-panicked" }
+            exp_annotations:
+              summary: "A background task panicked; network maps may no longer be updated"
+              runbook: "incidents/alerts.md#hsrafttaskpanicked"
       - { eval_time: 24m, alertname: HsraftPolicyFileDiffers }
       - eval_time: 26m
         alertname: HsraftPolicyFileDiffers
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "a member's policy file is not the policy in force", runbook: "policy.md#changing-the-policy" }
+            exp_annotations:
+              summary: "The policy file of a member differs from the active policy"
+              runbook: "incidents/alerts.md#hsraftpolicyfilediffers"
       - { eval_time: 11m, alertname: HsraftRelayWithdrawn }
       - eval_time: 13m
         alertname: HsraftRelayWithdrawn
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "a silent member's relay was left out of the DERP map", runbook: "monitoring.md#a-relay-is-left-out" }
+            exp_annotations:
+              summary: "The relay of an unreachable member was removed from the DERP map"
+              runbook: "incidents/alerts.md#hsraftrelaywithdrawn"
   # Backups that get old, and one that cannot be restored.
   - interval: 1m
     input_series:
@@ -291,13 +342,17 @@ tests:
         alertname: HsraftBackupFullOld
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "the newest full backup is older than two hours", runbook: "backup-and-disaster.md#now-and-then" }
+            exp_annotations:
+              summary: "The newest full backup is older than two hours"
+              runbook: "incidents/alerts.md#hsraftbackupfullold"
       - { eval_time: 9m, alertname: HsraftBackupTrialFailed }
       - eval_time: 11m
         alertname: HsraftBackupTrialFailed
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "a backup could not be restored on trial", runbook: "backup-and-disaster.md#now-and-then" }
+            exp_annotations:
+              summary: "The last test restore of a backup failed"
+              runbook: "incidents/alerts.md#hsraftbackuptrialfailed"
   # Both say so in one last scrape. hs2 is removed, hs3 is replaced at its address.
   - interval: 1m
     input_series:
@@ -311,7 +366,9 @@ tests:
         alertname: HsraftQuarantined
         exp_alerts:
           - exp_labels: { instance: hs3, severity: page }
-            exp_annotations: { summary: "a member stopped because its disk or state is wrong", runbook: "backup-and-disaster.md#a-member-is-quarantined" }
+            exp_annotations:
+              summary: "A member is quarantined because its data is damaged or inconsistent"
+              runbook: "incidents/alerts.md#hsraftquarantined"
       - { eval_time: 61m, alertname: HsraftQuarantined }
   # A cluster of one never tolerates a failure.
   - interval: 1m
@@ -335,19 +392,25 @@ tests:
         alertname: HsraftMemberNotScraped
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "the cluster has more members than Prometheus has targets", runbook: "monitoring.md#targets-are-missing" }
+            exp_annotations:
+              summary: "The cluster has more members than Prometheus has targets"
+              runbook: "incidents/alerts.md#hsraftmembernotscraped"
       - { eval_time: 19m, alertname: HsraftNoQuorum }
       - { eval_time: 19m, alertname: HsraftTargetsMissing }
       - eval_time: 21m
         alertname: HsraftNoQuorum
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "no member that Prometheus reaches has a quorum: no changes are taken", runbook: "bad-days.md#no-majority" }
+            exp_annotations:
+              summary: "No member that Prometheus can reach has a quorum, so writes fail"
+              runbook: "incidents/alerts.md#hsraftnoquorum"
       - eval_time: 21m
         alertname: HsraftTargetsMissing
         exp_alerts:
           - exp_labels: { severity: page }
-            exp_annotations: { summary: "Prometheus knows of no member: the cluster is down, or discovery fails", runbook: "monitoring.md#targets-are-missing" }
+            exp_annotations:
+              summary: "Prometheus has no hsraft targets: the cluster is down or service discovery fails"
+              runbook: "incidents/alerts.md#hsrafttargetsmissing"
   # hs1 is cut off for half an hour. Its view of the backups gets old, and it keeps closing its client port.
   - interval: 1m
     input_series:
@@ -363,7 +426,9 @@ tests:
         alertname: HsraftMemberCutOff
         exp_alerts:
           - exp_labels: { instance: hs1, severity: warning }
-            exp_annotations: { summary: "a member runs without a quorum while the others have one", runbook: "monitoring.md#a-member-is-cut-off" }
+            exp_annotations:
+              summary: "A member has no quorum while the other members have one"
+              runbook: "incidents/alerts.md#hsraftmembercutoff"
       - { eval_time: 34m, alertname: HsraftNoQuorum }
       - { eval_time: 34m, alertname: HsraftBackupBehind }
       - { eval_time: 34m, alertname: HsraftClientPortClosed }
@@ -381,7 +446,9 @@ tests:
         alertname: HsraftClientsSentAway
         exp_alerts:
           - exp_labels: { instance: hs1, severity: warning }
-            exp_annotations: { summary: "a member loses its quorum again and again, and sends its clients away", runbook: "monitoring.md#a-member-is-cut-off" }
+            exp_annotations:
+              summary: "A member repeatedly loses its quorum and disconnects its clients"
+              runbook: "incidents/alerts.md#hsraftclientssentaway"
   # A machine is cloned, a router fails its probes, and an external relay is down. A former leader says so of another.
   - interval: 1m
     input_series:
@@ -398,20 +465,26 @@ tests:
         alertname: HsraftNodeDuplicated
         exp_alerts:
           - exp_labels: { node_id: "7", node: web, severity: warning }
-            exp_annotations: { summary: "two machines share the state file of node web", runbook: "nodes.md#cloned-machines" }
+            exp_annotations:
+              summary: "Node web runs on more than one machine"
+              runbook: "incidents/alerts.md#hsraftnodeduplicated"
       - { eval_time: 21m, alertname: HsraftNodeDuplicated }
       - { eval_time: 12m, alertname: HsraftRouterProbesFail }
       - eval_time: 17m
         alertname: HsraftRouterProbesFail
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "subnet routers that have a standby fail their probes", runbook: "monitoring.md#router-probes-fail" }
+            exp_annotations:
+              summary: "Health probes of subnet routers are failing"
+              runbook: "incidents/alerts.md#hsraftrouterprobesfail"
       - { eval_time: 11m, alertname: HsraftExternalRelayDown }
       - eval_time: 13m
         alertname: HsraftExternalRelayDown
         exp_alerts:
           - exp_labels: { region: fra, severity: warning }
-            exp_annotations: { summary: "an external relay of region fra was left out of the DERP map", runbook: "monitoring.md#a-relay-is-left-out" }
+            exp_annotations:
+              summary: "External DERP region fra was removed from the DERP map"
+              runbook: "incidents/alerts.md#hsraftexternalrelaydown"
   # Two of four nodes go offline. No member sends node metrics in minute 13, and the alerts do not start over.
   - interval: 1m
     input_series:
@@ -426,19 +499,25 @@ tests:
         alertname: HsraftProductionNodeDown
         exp_alerts:
           - exp_labels: { hostname: db, user: alice, env: prod, severity: page }
-            exp_annotations: { summary: "production node db is offline", runbook: "monitoring.md#nodes-are-offline" }
+            exp_annotations:
+              summary: "Production node db is offline"
+              runbook: "incidents/alerts.md#hsraftproductionnodedown"
       - { eval_time: 14m, alertname: HsraftNodeDown }
       - eval_time: 15m
         alertname: HsraftNodeDown
         exp_alerts:
           - exp_labels: { hostname: laptop, user: alice, severity: warning }
-            exp_annotations: { summary: "node laptop is offline", runbook: "monitoring.md#nodes-are-offline" }
+            exp_annotations:
+              summary: "Node laptop is offline"
+              runbook: "incidents/alerts.md#hsraftnodedown"
       - { eval_time: 14m, alertname: HsraftManyNodesOffline }
       - eval_time: 15m
         alertname: HsraftManyNodesOffline
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "50% of the nodes are offline", runbook: "monitoring.md#nodes-are-offline" }
+            exp_annotations:
+              summary: "50% of the nodes are offline"
+              runbook: "incidents/alerts.md#hsraftmanynodesoffline"
   # An ephemeral node goes offline and is deleted.
   - interval: 1m
     input_series:
@@ -458,7 +537,9 @@ tests:
         alertname: HsraftNodeKeyExpires
         exp_alerts:
           - exp_labels: { id: "2", name: soon, severity: warning }
-            exp_annotations: { summary: "the key of node soon expires within seven days", runbook: "monitoring.md#a-nodes-key-expires" }
+            exp_annotations:
+              summary: "The key of node soon expires within 7 days"
+              runbook: "incidents/alerts.md#hsraftnodekeyexpires"
   # Node metrics come from a member without a quorum, then from nobody, and at last the quorum is lost.
   - interval: 1m
     input_series:
@@ -471,11 +552,15 @@ tests:
         alertname: HsraftNodeMetricsMissing
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "Prometheus gets no current node metrics, so no alert about a node can fire", runbook: "monitoring.md#targets-are-missing" }
+            exp_annotations:
+              summary: "Prometheus has no current node metrics, so node alerts cannot fire"
+              runbook: "incidents/alerts.md#hsraftnodemetricsmissing"
       - { eval_time: 15m, alertname: HsraftProductionNodeDown }
       - eval_time: 29m
         alertname: HsraftNodeMetricsMissing
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "Prometheus gets no current node metrics, so no alert about a node can fire", runbook: "monitoring.md#targets-are-missing" }
+            exp_annotations:
+              summary: "Prometheus has no current node metrics, so node alerts cannot fire"
+              runbook: "incidents/alerts.md#hsraftnodemetricsmissing"
       - { eval_time: 35m, alertname: HsraftNodeMetricsMissing }

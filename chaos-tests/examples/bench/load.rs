@@ -1,6 +1,6 @@
 //! What connected clients cost a control server: storms, changes, rest and memory.
 //!
-//! The server runs on core 0, the clients on core 1. Method and figures: `deploy/runbooks/performance.md`.
+//! The server runs on core 0, the clients on core 1. Method and figures: `docs/reference/performance.md`.
 
 mod clients;
 mod server;

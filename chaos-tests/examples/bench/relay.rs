@@ -1,6 +1,6 @@
 //! What packets and connections cost a DERP relay over TLS: a member's, and derper.
 //!
-//! The relay runs on core 0, the clients on core 1. Method and figures: `deploy/runbooks/performance.md`.
+//! The relay runs on core 0, the clients on core 1. Method and figures: `docs/reference/performance.md`.
 
 use std::{
     path::{Path, PathBuf},

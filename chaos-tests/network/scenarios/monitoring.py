@@ -223,7 +223,7 @@ class Outage:
 
 
 def _set_up(context: Context, size: int) -> tuple[list[Machine], Prometheus]:
-    """As deploy/runbooks/monitoring.md says, and with backups. A fourth member is a learner."""
+    """As described in docs/cluster/monitoring.md, with backups. A fourth member is a learner."""
     members = context.lab.machines(size)
     context.lab.network.publish(member.host for member in members)
     cluster.init(members[0])

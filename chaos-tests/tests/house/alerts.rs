@@ -1,8 +1,8 @@
-//! Every alert rule has a section in a runbook, a test, and metrics that exist.
+//! Every alert rule has a section in the manual, a test, and metrics that exist.
 #![allow(clippy::disallowed_methods, reason = "a test reads the repository's own files")]
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -15,6 +15,8 @@ const SOURCES: [&str; 5] = [
     "node/server/src/node_metrics.rs",
     "derp/src/metrics.rs",
 ];
+/// The page with a section for each alert, relative to docs/.
+const RUNBOOK: &str = "incidents/alerts.md";
 /// Of Prometheus itself.
 const NOT_OURS: [&str; 2] = ["up", "ALERTS"];
 /// In deploy/prometheus/recorded, by chaos-tests/network/scenarios/monitoring.py.
@@ -115,16 +117,15 @@ fn every_alert_has_a_page_a_test_and_something_to_measure() {
     let sources: String = SOURCES.map(text).concat();
     let rule_texts: String = rule_files().iter().map(|file| text(format!("deploy/prometheus/{file}"))).collect();
     let tests = text("deploy/prometheus/tests.yml") + &text("deploy/prometheus/tests-days.yml");
-    let mut pages: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let mut sections = headings(&text(format!("docs/{RUNBOOK}")));
     let mut wrong = Vec::new();
     for Rule { name, expr, runbook } in &rules {
-        let Some((page, section)) = runbook.split_once('#') else {
-            wrong.push(format!("{name} has no runbook"));
-            continue;
-        };
-        let known = pages.entry(page.to_owned()).or_insert_with(|| headings(&text(format!("deploy/runbooks/{page}"))));
-        if !known.contains(section) {
-            wrong.push(format!("{name}: {page} has no section {section}"));
+        let section = anchor(name);
+        if *runbook != format!("{RUNBOOK}#{section}") {
+            wrong.push(format!("{name}: its runbook must be {RUNBOOK}#{section}, not {runbook:?}"));
+        }
+        if !sections.remove(&section) {
+            wrong.push(format!("{name} has no section of its own in {RUNBOOK}"));
         }
         let measured = metrics_of(expr);
         if measured.is_empty() {
@@ -145,6 +146,8 @@ fn every_alert_has_a_page_a_test_and_something_to_measure() {
             wrong.push(format!("{name} never fires in tests.yml"));
         }
     }
+    let stale = sections.iter().filter(|section| section.starts_with("hsraft"));
+    wrong.extend(stale.map(|section| format!("{RUNBOOK} describes {section}, which is not a rule")));
     assert!(wrong.is_empty(), "{wrong:#?}");
     println!("{} alerts", rules.len());
 }

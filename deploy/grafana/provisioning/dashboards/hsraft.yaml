@@ -1,12 +1,12 @@
-# Grafana reads it at its start from /etc/grafana/provisioning/dashboards.
+# Copy to /etc/grafana/provisioning/dashboards.
 apiVersion: 1
 providers:
   - name: hsraft
     folder: hsraft
     type: file
-    # Files that change are taken over; nothing is lost when somebody saves a copy under another name.
+    # Grafana reloads changed files. To customize a dashboard, save a copy under another name.
     updateIntervalSeconds: 30
     allowUiUpdates: false
     options:
-      # The boards in English; in Chinese: zh.
+      # For the Chinese dashboards, change en to zh.
       path: /var/lib/grafana/dashboards/hsraft/en

@@ -1,4 +1,4 @@
-# Grafana reads it at its start from /etc/grafana/provisioning/datasources. Leave it out where Grafana has its Prometheus already.
+# Copy to /etc/grafana/provisioning/datasources, unless Grafana already has a Prometheus data source.
 apiVersion: 1
 datasources:
   - name: Prometheus
@@ -7,5 +7,5 @@ datasources:
     url: http://127.0.0.1:9090
     isDefault: true
     jsonData:
-      # As often as Prometheus scrapes.
+      # At least the scrape interval of Prometheus.
       timeInterval: 15s
