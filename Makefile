@@ -20,20 +20,22 @@ PREPARE_CLIENTS = prepared="$$(deploy/build/prepare.sh go=golang-go update-ca-ce
 	export TAILSCALED="$${TAILSCALED:-$$clients/tailscaled}" TAILSCALE="$${TAILSCALE:-$$clients/tailscale}"
 TARGET = $${CARGO_TARGET_DIR:-target}
 
-.PHONY: help run stop test lint lint-scripts package network bench sim night torture fuzz
+.PHONY: help run stop test lint lint-scripts lint-dependencies audit package release network bench sim night torture fuzz
 
 help:
-	@echo "make run    set up and start a three-member cluster on this machine; a second run continues with its data"
-	@echo "make stop   stop that cluster; its data stays in $(LAB_DIR)/"
-	@echo "make test   set up and run the tests; ends with the list of those that this machine had to skip"
-	@echo "make lint   formatting and lints"
-	@echo "make package  a .deb, an .rpm and a .tar.gz in dist/; ARCH=arm64 or ARCH=amd64 for other machines than this"
-	@echo "make network  the package on machines with delay, NAT and slow links, with real clients (root; long)"
-	@echo "make bench  measure 10,000 clients and the relay on one core (minutes)"
-	@echo "make torture  kill, isolate and corrupt real members; measurements against goals in torture.txt (an hour)"
-	@echo "make fuzz   each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" chooses the time and targets"
-	@echo "make sim    200 seeds of the simulation (minutes)"
-	@echo "make night  $(NIGHT_SEEDS) seeds of the simulation and every mutant; report in night.md (hours)"
+	@echo "make run      build hsraft and start a three-member cluster on this machine; a second run keeps its data"
+	@echo "make stop     stop that cluster; its data stays in $(LAB_DIR)/"
+	@echo "make test     install what the tests need and run them; ends with the list of skipped tests"
+	@echo "make lint     check formatting, lints and the licenses of dependencies"
+	@echo "make audit    check dependencies against the RustSec advisory database (needs the internet)"
+	@echo "make package  build a .deb, an .rpm and a .tar.gz in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles"
+	@echo "make release  build the packages and the container image of the checked-out tag in dist/release/"
+	@echo "make network  test the package with real clients on machines with delay, NAT and slow links (root; hours)"
+	@echo "make bench    measure 10,000 clients and the relay on one core (minutes)"
+	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (about an hour)"
+	@echo "make fuzz     run each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" sets the time and targets"
+	@echo "make sim      run 200 seeds of the simulation (minutes)"
+	@echo "make night    run $(NIGHT_SEEDS) seeds and every mutant; the report is in night.md (hours)"
 
 run:
 	@$(PREPARE); \
@@ -48,7 +50,7 @@ test:
 	cargo test --workspace --no-run; \
 	HSRAFT_BIN="$$(cd "$(TARGET)" && pwd)/debug/hsraft" chaos-tests/list-skips.sh cargo test --workspace --no-fail-fast
 
-lint: lint-scripts
+lint: lint-scripts lint-dependencies
 	@$(PREPARE); \
 	cargo fmt --all --check; \
 	cargo clippy --workspace --all-targets -- --deny warnings
@@ -57,8 +59,20 @@ lint-scripts:
 	@deploy/build/prepare.sh shellcheck=shellcheck pip3=python3-pip >/dev/null; \
 	deploy/build/lint-scripts.sh
 
+# Cargo itself must reach its registry. Only the advisories need another host, so they have their own target.
+lint-dependencies:
+	@deny="$$(deploy/build/tool.sh cargo-deny)"; \
+	"$$deny" --locked check bans licenses sources
+
+audit:
+	@deny="$$(deploy/build/tool.sh cargo-deny)"; \
+	"$$deny" --locked check advisories
+
 package:
 	@deploy/package/build.sh $(ARCH)
+
+release:
+	@deploy/release/build.sh
 
 # The scenarios of chaos-tests/network/README.md: NETWORK="--runs 2 failover relay" chooses some. The scenario `upgrade`
 # begins with the package of OLD_RELEASE, which is built once from the history; OLD_DEB=FILE names another.

@@ -21,7 +21,7 @@ trap 'rm -rf "$work"' EXIT
 # A later commit is a later version, so that package managers take it for one.
 version=$(awk -F '"' '/^version = / { print $2; exit }' Cargo.toml)
 release=$version
-if ! git describe --exact-match --match "v$version" >/dev/null 2>&1; then
+if ! git describe --tags --exact-match --match "v$version" >/dev/null 2>&1; then
     release=$version+$(TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M --format=%cd.%h 2>/dev/null || echo local)
 fi
 # shellcheck source=deploy/package/architecture.sh
@@ -52,11 +52,7 @@ for shell in bash:bash-completion/completions/hsraft zsh:zsh/site-functions/_hsr
     mkdir -p "$(dirname "$file")"
     "${run[@]}" completion "${shell%%:*}" >"$file"
 done
-doc=$tree/usr/share/doc/hsraft
-mkdir -p "$doc"
-cp -r deploy/runbooks deploy/prometheus deploy/proxies deploy/fail2ban deploy/ansible deploy/grafana "$doc/"
-install -m 0644 deploy/config/config.yaml "$doc/config.yaml"
-install -m 0644 README.md CHANGELOG.md LICENSE-MIT LICENSE-APACHE "$doc/"
+"$here/manual.sh" "$tree/usr/share/doc/hsraft"
 chmod -R u=rwX,go=rX "$tree"
 
 # The archive: for machines without a package manager, and for looking.

@@ -1,0 +1,41 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  # release.yml runs these jobs first.
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # The tests need Debian 12 and root, and create network namespaces, loop devices and systemd machines.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --cgroupns=host --volume /dev:/dev
+    env:
+      HSRAFT_CACHE: /var/cache/hsraft
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      # RocksDB, the Tailscale client and the linters; the Rust build is too large for the cache.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /var/cache/hsraft/rocksdb-*
+            /var/cache/hsraft/tailscale-*
+            /var/cache/hsraft/cargo-deny-*
+            /var/cache/hsraft/actionlint-*
+          key: tools-${{ hashFiles('Cargo.lock', 'chaos-tests/tailscale/go.*', 'deploy/build/*.sh') }}
+      - run: rustup component add clippy rustfmt
+      - run: .ci/run
+      - run: make audit
