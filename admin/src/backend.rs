@@ -72,7 +72,7 @@ pub trait Backend: Send + Sync + 'static {
     }
     /// The progress of that verification.
     fn scrubbing(&self) -> Result<raft::ScrubStatus, BackendError> {
-        Err(BackendError::InvalidRequest("there is no disk to read".into()))
+        Err(BackendError::InvalidRequest("there is no disk to verify".into()))
     }
     /// Fault injection of this member.
     fn drills(&self) -> DrillController;

@@ -52,7 +52,7 @@ pub(crate) fn origins(state: &State) -> BTreeSet<String> {
     origins.map(|origin| origin.ascii_serialization()).filter(is_plain).collect()
 }
 
-/// A user or a node by id and name.
+/// The id and name of a user or node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub(crate) struct Named {
     pub id: String,

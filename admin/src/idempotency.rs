@@ -58,7 +58,7 @@ impl IdempotencyKey {
                 && key.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-')
         };
         let Some(key) = Some(key.as_bytes()).filter(is_good) else {
-            let text = format!("Idempotency-Key has 1 to {LENGTH_MAX} letters, digits and hyphens");
+            let text = format!("Idempotency-Key must consist of 1 to {LENGTH_MAX} letters, digits and hyphens");
             return Err(ApiError::invalid(text));
         };
         let body = read(std::mem::take(request.body_mut()), POLICY_BODY_BYTES_MAX).await?;
@@ -76,7 +76,7 @@ impl IdempotencyKey {
         let key = IdempotencyKey(Arc::new(inner));
         let state = api.confirm_soon().await.unwrap_or_else(|| api.backend.latest());
         if key.had_another_body(&state) {
-            let why = "this Idempotency-Key was used with another body, and nothing was changed";
+            let why = "this Idempotency-Key was already used with a different request body, so nothing was changed";
             return Err(ApiError::unprocessable(&codes::REQUEST_KEY_REUSED, why));
         }
         Ok(Some(key))

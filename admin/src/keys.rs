@@ -16,17 +16,17 @@ use crate::{
 };
 
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/api/v1/preauthkey" => pre_auth_keys::list_rest, read(AuthKeys).own(), "ListPreAuthKeys", "List pre-auth keys, masked";
+    GET "/api/v1/preauthkey" => pre_auth_keys::list_rest, read(AuthKeys).own(), "ListPreAuthKeys", "List pre-auth keys, with their secrets masked";
     POST "/api/v1/preauthkey" => pre_auth_keys::create_rest, write(AuthKeys).own(), "CreatePreAuthKey", "Create a pre-auth key; it is shown only once";
     POST "/api/v1/preauthkey/expire" => pre_auth_keys::expire, write(AuthKeys).own(), "ExpirePreAuthKey", "Expire a pre-auth key now";
     DELETE "/api/v1/preauthkey" => pre_auth_keys::delete, write(AuthKeys).own(), "DeletePreAuthKey", "Delete a pre-auth key";
     GET "/api/v1/apikey" => api_keys::list, read(ApiKeys), "ListApiKeys", "List API keys, without their secrets";
     POST "/api/v1/apikey" => api_keys::create, write(ApiKeys), "CreateApiKey", "Create an API key; it is shown only once";
     POST "/api/v1/apikey/expire" => api_keys::expire, write(ApiKeys), "ExpireApiKey", "Expire an API key now, by prefix or id";
-    DELETE "/api/v1/apikey/{prefix}" => api_keys::delete, write(ApiKeys), "DeleteApiKey", "Delete an API key: by prefix, or by id with the prefix -";
-    GET "/api/v2/tailnet/{tailnet}/keys" => v2::list, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2ListKeys", "List auth keys, OAuth clients and API keys, as far as the scopes allow";
-    POST "/api/v2/tailnet/{tailnet}/keys" => v2::create, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2CreateKey", "Create an auth key, or with keyType client an OAuth client";
+    DELETE "/api/v1/apikey/{prefix}" => api_keys::delete, write(ApiKeys), "DeleteApiKey", "Delete an API key by prefix, or by id if the prefix is -";
+    GET "/api/v2/tailnet/{tailnet}/keys" => v2::list, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2ListKeys", "List the auth keys, OAuth clients and API keys that the caller's scopes allow";
+    POST "/api/v2/tailnet/{tailnet}/keys" => v2::create, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2CreateKey", "Create an auth key, or an OAuth client if keyType is client";
     GET "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::one, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2GetKey", "Show a key, without its secret";
-    PUT "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::change, write(AuthKeys).or(OauthClients).or(ApiKeys), "V2ChangeKey", "Change an OAuth client; its secret stays";
+    PUT "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::change, write(AuthKeys).or(OauthClients).or(ApiKeys), "V2ChangeKey", "Update an OAuth client without changing its secret";
     DELETE "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::delete, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2DeleteKey", "Delete a key";
 };

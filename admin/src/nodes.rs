@@ -32,24 +32,24 @@ use crate::{
 };
 
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/api/v1/node" => v1::list, read(Devices).own(), "ListNodes", "List nodes, all at once or in pages";
+    GET "/api/v1/node" => v1::list, read(Devices).own(), "ListNodes", "List nodes, optionally in pages";
     GET "/api/v1/node/{nodeId}" => v1::one, read(Devices).own(), "GetNode", "Show a node, by id or name";
     DELETE "/api/v1/node/{nodeId}" => v1::delete, write(Devices).own(), "DeleteNode", "Delete a node";
-    POST "/api/v1/node/{nodeId}/tags" => v1::set_tags, write(Devices).delegated(), "SetTags", "Replace the tags of a node";
-    POST "/api/v1/node/{nodeId}/approve_routes" => v1::approve_routes, write(Routes), "SetApprovedRoutes", "Replace the approved routes of a node";
+    POST "/api/v1/node/{nodeId}/tags" => v1::set_tags, write(Devices).delegated(), "SetTags", "Set the tags of a node";
+    POST "/api/v1/node/{nodeId}/approve_routes" => v1::approve_routes, write(Routes), "SetApprovedRoutes", "Set the approved routes of a node";
     POST "/api/v1/node/{nodeId}/expire" => v1::expire, write(Devices).own(), "ExpireNode", "Expire the key of a node now or at a given time, or disable its expiry";
     POST "/api/v1/node/{nodeId}/rename/{newName}" => v1::rename, write(Devices).own(), "RenameNode", "Rename a node";
-    POST "/api/v1/node/{nodeId}/note" => v1::set_note, write(Devices).delegated(), "SetNodeNote", "Set the note of a node; an empty one removes it";
+    POST "/api/v1/node/{nodeId}/note" => v1::set_note, write(Devices).delegated(), "SetNodeNote", "Set the note of a node; an empty note removes it";
     POST "/api/v1/node/{nodeId}/user" => v1::move_to_user, write(Devices).delegated(), "MoveNode", "Move a node to another user";
     POST "/api/v1/node/backfillips" => v1::backfill, write(Devices), "BackfillNodeIPs", "Assign addresses to nodes that lack one";
-    GET "/api/v1/cluster/routes" => routes::list, read(Routes), "ListRoutes", "List routes by prefix, with the nodes that offer and serve them";
-    GET "/api/v1/cluster/nodes" => search::list, read(Devices).own(), "FindNodes", "List nodes: filtered, sorted and in pages, with counts";
-    GET "/api/v1/cluster/nodes/{node}" => details::one, read(Devices).own(), "ShowNode", "Show all that is known of a node";
-    POST "/api/v1/cluster/nodes/change" => change::change, write(Devices).or(Routes).own(), "ChangeNodes", "Make one change to many nodes, or restore what an earlier one changed";
-    GET "/api/v1/cluster/nodes/waiting" => addresses::waiting, read(Devices).delegated(), "ListWaitingNodes", "List nodes that wait for approval";
+    GET "/api/v1/cluster/routes" => routes::list, read(Routes), "ListRoutes", "List routes by prefix, with the nodes that advertise and serve them";
+    GET "/api/v1/cluster/nodes" => search::list, read(Devices).own(), "FindNodes", "Search nodes, with filters, sorting, pages and counts";
+    GET "/api/v1/cluster/nodes/{node}" => details::one, read(Devices).own(), "ShowNode", "Show the details of a node";
+    POST "/api/v1/cluster/nodes/change" => change::change, write(Devices).or(Routes).own(), "ChangeNodes", "Apply one change to many nodes, or undo an earlier change";
+    GET "/api/v1/cluster/nodes/waiting" => addresses::waiting, read(Devices).delegated(), "ListWaitingNodes", "List nodes that are awaiting approval";
     POST "/api/v1/cluster/nodes/{node}/addresses" => addresses::set_addresses, write(Devices), "SetNodeAddresses", "Set the addresses of a node";
     POST "/api/v1/cluster/nodes/{node}/approval" => addresses::approve, write(Devices).delegated(), "SetNodeApproval", "Approve a node, or withdraw its approval";
-    GET "/api/v2/tailnet/{tailnet}/devices" => v2::list, read(Devices).delegated(), "V2ListDevices", "List devices; any field can be a filter";
+    GET "/api/v2/tailnet/{tailnet}/devices" => v2::list, read(Devices).delegated(), "V2ListDevices", "List devices, optionally filtered by any field";
     GET "/api/v2/device/{deviceId}" => v2::one, read(Devices).delegated(), "V2GetDevice", "Show a device";
     DELETE "/api/v2/device/{deviceId}" => v2::delete, write(Devices).delegated(), "V2DeleteDevice", "Delete a device";
     POST "/api/v2/device/{deviceId}/authorized" => v2::authorize, write(Devices).delegated(), "V2AuthorizeDevice", "Approve a device";

@@ -19,10 +19,10 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/api/v1/policy/history" => v1::history, read(Policy), "PolicyHistory", "List the versions of the policy, newest first";
     POST "/api/v1/cluster/policy/check" => questions::check, read(Policy), "CheckPolicyHere", "Validate a policy and list its warnings";
     GET "/api/v1/cluster/policy/why" => questions::why, read(Policy), "ExplainAccess", "Explain whether one node can reach another, and by which rule";
-    GET "/api/v1/cluster/policy/reach" => questions::reach, read(Policy), "NodeReach", "Show which nodes reach a node and which it reaches, and with what";
-    POST "/api/v1/cluster/policy/impact" => questions::impact, read(Policy), "PolicyImpact", "Compare the access under another policy with the current one";
+    GET "/api/v1/cluster/policy/reach" => questions::reach, read(Policy), "NodeReach", "Show which nodes can reach a node, which nodes it can reach, and on which ports";
+    POST "/api/v1/cluster/policy/impact" => questions::impact, read(Policy), "PolicyImpact", "Show how access would change under another policy";
     POST "/api/v1/cluster/policy/rollback" => questions::rollback, write(Policy), "RollBackPolicy", "Restore an earlier policy as a new version";
     GET "/api/v2/tailnet/{tailnet}/acl" => v2::show, read(Policy), "V2GetPolicy", "Show the policy, with an ETag; application/hujson returns the original text";
-    POST "/api/v2/tailnet/{tailnet}/acl" => v2::set, write(Policy), "V2SetPolicy", "Set the policy (the body itself); If-Match protects against concurrent changes";
+    POST "/api/v2/tailnet/{tailnet}/acl" => v2::set, write(Policy), "V2SetPolicy", "Set the policy from the request body; If-Match protects against concurrent changes";
     POST "/api/v2/tailnet/{tailnet}/acl/validate" => v2::validate, read(Policy), "V2ValidatePolicy", "Validate a policy, or run a list of tests";
 };

@@ -13,7 +13,7 @@ pub(crate) fn exact(prefix: IpNet) -> Result<IpNet, ApiError> {
         (prefix.prefix_len()..=prefix.max_prefix_len()).filter_map(|bits| IpNet::new(prefix.addr(), bits).ok());
     let from_there = longer.find(|net| *net == net.trunc()).unwrap_or(prefix);
     Err(ApiError::invalid(format!(
-        "{prefix} does not begin at a /{} boundary; write {} for {} to {}, or {from_there} for {} to {}",
+        "{prefix} does not begin at a /{} boundary; use {} for {} to {}, or {from_there} for {} to {}",
         prefix.prefix_len(),
         prefix.trunc(),
         prefix.network(),

@@ -107,7 +107,9 @@ pub fn refuse_query(uri: &Uri) -> Result<(), ApiError> {
 
 pub fn not_understood(kind: &str, name: &str) -> ApiError {
     let name: String = name.chars().take(100).collect();
-    ApiError::invalid(format!("unknown {kind} {name:?}, and nothing was changed; see /api/v1/docs for the request"))
+    ApiError::invalid(format!(
+        "unknown {kind} {name:?}, so nothing was changed; see /api/v1/docs for the request format"
+    ))
 }
 
 /// A [`StrictJson`] that must be there: where it replaces what there is, nothing must not be taken for emptiness.
@@ -120,7 +122,7 @@ impl<T: DeserializeOwned, S: Sync> FromRequest<S> for RequiredJson<T> {
         refuse_query(request.uri())?;
         let bytes = read(request.into_body(), BODY_BYTES_MAX).await?;
         if bytes.trim_ascii().is_empty() {
-            return Err(ApiError::invalid("the body is empty, and nothing was changed: send the new value"));
+            return Err(ApiError::invalid("the request body is empty, so nothing was changed: send the new value"));
         }
         parsed(&bytes, true).map(RequiredJson)
     }
@@ -142,9 +144,9 @@ pub async fn read(body: Body, bytes_max: usize) -> Result<bytes::Bytes, ApiError
     match Limited::new(body, bytes_max).collect().await {
         Ok(body) => Ok(body.to_bytes()),
         Err(error) if error.is::<http_body_util::LengthLimitError>() => {
-            Err(ApiError::too_large(format!("the body is longer than {bytes_max} bytes")))
+            Err(ApiError::too_large(format!("the request body is larger than {bytes_max} bytes")))
         }
-        Err(error) => Err(ApiError::invalid(format!("the body ended early: {error}"))),
+        Err(error) => Err(ApiError::invalid(format!("the request body is incomplete: {error}"))),
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v2/tailnet/{tailnet}/dns/searchpaths" => dns::set_search_paths, write(Dns), "V2SetSearchPaths", "Set the search domains";
     GET "/api/v2/tailnet/{tailnet}/dns/split-dns" => dns::split, read(Dns), "V2GetSplitDns", "List the split DNS domains and their name servers";
     PUT "/api/v2/tailnet/{tailnet}/dns/split-dns" => dns::set_split, write(Dns), "V2SetSplitDns", "Replace all split DNS domains";
-    PATCH "/api/v2/tailnet/{tailnet}/dns/split-dns" => dns::change_split, write(Dns), "V2ChangeSplitDns", "Change some split DNS domains; null removes one";
+    PATCH "/api/v2/tailnet/{tailnet}/dns/split-dns" => dns::change_split, write(Dns), "V2ChangeSplitDns", "Update split DNS domains; null removes a domain";
     GET "/api/v2/tailnet/{tailnet}/dns/preferences" => dns::preferences, read(Dns), "V2GetDnsPreferences", "Show whether MagicDNS is enabled";
     POST "/api/v2/tailnet/{tailnet}/dns/preferences" => dns::set_preferences, write(Dns), "V2SetDnsPreferences", "Enable or disable MagicDNS";
     GET "/api/v2/tailnet/{tailnet}/dns/configuration" => dns::configuration, read(Dns), "V2GetDns", "Show the whole DNS configuration";
@@ -27,5 +27,5 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/api/v1/cluster/dns/records" => records::list, read(Dns), "ListDnsRecords", "List the extra DNS records";
     PATCH "/api/v1/cluster/dns/records" => records::edit, write(Dns), "ChangeDnsRecords", "Add and remove extra DNS records";
     GET "/api/v2/tailnet/{tailnet}/settings" => tailnet::show, read(Settings), "V2GetSettings", "Show the settings of the tailnet";
-    PATCH "/api/v2/tailnet/{tailnet}/settings" => tailnet::change, write(Settings), "V2ChangeSettings", "Change settings, as far as a cluster has them";
+    PATCH "/api/v2/tailnet/{tailnet}/settings" => tailnet::change, write(Settings), "V2ChangeSettings", "Update the tailnet settings that hsraft supports";
 };

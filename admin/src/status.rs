@@ -78,8 +78,8 @@ pub fn of_failure(failure: &BackendError) -> (StatusCode, GrpcCode) {
     }
 }
 
-/// An error of `/api/v1`. It has `code`, `message` and `details` of Headscale up to 0.29, and `title`, `status` and
-/// `detail` of 0.30 (RFC 9457).
+/// An error from `/api/v1`. It has the `code`, `message` and `details` fields of Headscale up to 0.29, and the `title`,
+/// `status` and `detail` fields of Headscale 0.30 (RFC 9457).
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Problem {
     /// The gRPC status code.
@@ -204,8 +204,8 @@ impl ApiError {
     /// No policy is set. Consoles and scripts know that by these words, status 500 and its code.
     pub fn no_policy() -> ApiError {
         const EXPLAINED: codes::ErrorCode = codes::ErrorCode {
-            why: "there is no policy yet, so every node may reach every other",
-            next: "set one: hsraft policy set --file FILE",
+            why: "no policy is set, so every node can reach every other node",
+            next: "set one with: hsraft policy set --file FILE",
             ..codes::INTERNAL
         };
         ApiError { hsr: &EXPLAINED, ..ApiError::internal("acl policy not found") }
@@ -253,14 +253,14 @@ impl From<BackendError> for ApiError {
             }
             BackendError::OutcomeUnknown(why) => {
                 format!(
-                    "no reply in time ({why}); the change may or may not have been made, check before you try \
-                         again"
+                    "no response in time ({why}); the change may or may not have been applied, so check before you try \
+                     again"
                 )
             }
             BackendError::InvalidRequest(why) | BackendError::NotReady(_, why) => why,
             BackendError::WritesHalted(_, why) => format!("no writes are accepted: {why}; reads still work"),
             BackendError::Refused(refusal) => refusal.to_string(),
-            BackendError::Stopped(why) => format!("this member is not serving ({why}); use another one"),
+            BackendError::Stopped(why) => format!("this member is not serving ({why}); use another member"),
         };
         ApiError { status, code, hsr, message }
     }

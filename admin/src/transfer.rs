@@ -17,10 +17,10 @@ use crate::{
 mod tests;
 
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/api/v1/cluster/import" => place, read(Cluster), "ImportStatus", "Show the existing objects that an import would meet";
-    POST "/api/v1/cluster/import" => import, write(Cluster), "Import", "Import a batch of rows of another server's database";
+    GET "/api/v1/cluster/import" => place, read(Cluster), "ImportStatus", "Show the existing objects that an import could conflict with";
+    POST "/api/v1/cluster/import" => import, write(Cluster), "Import", "Import a batch of rows from a Headscale database";
     // Not a GET: hashes are nothing for keys that may only read.
-    POST "/api/v1/cluster/export" => export, write(Cluster), "Export", "Export the tailnet as rows of another server's database";
+    POST "/api/v1/cluster/export" => export, write(Cluster), "Export", "Export the tailnet as rows of a Headscale database";
 };
 
 async fn place(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ImportTarget>, ApiError> {

@@ -14,16 +14,16 @@ use crate::{
 };
 
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/api/v1/user" => v1::list, read(Users).own(), "ListUsers", "List users, or those with this name, email or id";
+    GET "/api/v1/user" => v1::list, read(Users).own(), "ListUsers", "List users, optionally filtered by name, email or id";
     POST "/api/v1/user" => v1::create, write(Users), "CreateUser", "Create a user";
     POST "/api/v1/user/{oldId}/rename/{newName}" => v1::rename, write(Users), "RenameUser", "Rename a user";
     DELETE "/api/v1/user/{id}" => v1::delete, write(Users), "DeleteUser", "Delete a user that has no nodes";
     GET "/api/v1/user/{id}" => v1::one, read(Users).delegated(), "GetUser", "Show a user, by id or name";
     GET "/api/v1/cluster/users/ranges" => ranges::list, read(Users), "ListUserRanges", "List the address ranges of users";
     POST "/api/v1/cluster/users/{user}/ranges" => ranges::set, write(Users), "SetUserRanges", "Set the address ranges of a user";
-    POST "/api/v1/cluster/users/{user}/role" => roles::set_role, write(Users), "SetUserRole", "Set the role of a user, and what a delegated administrator manages";
-    POST "/api/v1/cluster/users/{user}/suspend" => roles::suspend, write(Users).delegated(), "SuspendUser", "Take all access from a user, and list the keys that the user created for programs";
-    POST "/api/v1/cluster/users/{user}/restore" => roles::restore, write(Users).delegated(), "RestoreUser", "Give a suspended user the access back";
+    POST "/api/v1/cluster/users/{user}/role" => roles::set_role, write(Users), "SetUserRole", "Set the role of a user and, for a delegated administrator, the managed users and tags";
+    POST "/api/v1/cluster/users/{user}/suspend" => roles::suspend, write(Users).delegated(), "SuspendUser", "Suspend a user, and list the keys that the user created for automation";
+    POST "/api/v1/cluster/users/{user}/restore" => roles::restore, write(Users).delegated(), "RestoreUser", "Restore a suspended user's access";
     GET "/api/v2/tailnet/{tailnet}/users" => v2::list, read(Users).delegated(), "V2ListUsers", "List users";
     GET "/api/v2/users/{userId}" => v2::one, read(Users).delegated(), "V2GetUser", "Show a user";
     POST "/api/v2/users/{userId}/role" => v2::set_role, write(Users), "V2SetUserRole", "Set the role of a user";

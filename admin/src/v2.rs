@@ -39,7 +39,7 @@ const UNSUPPORTED: &[&str] = &[
 ];
 
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/api/v2/tailnet/{tailnet}/vip-services" => no_services, read(Services), "V2ListServices", "List services: none, since they are not supported";
+    GET "/api/v2/tailnet/{tailnet}/vip-services" => no_services, read(Services), "V2ListServices", "List services; the list is always empty, because services are not supported";
 };
 
 /// Every path below `/api/v2`.
@@ -77,7 +77,7 @@ async fn unknown_method(method: Method, uri: Uri) -> ApiError {
     ApiError::not_implemented(format!("{method} {}: not supported by this server", uri.path()))
 }
 
-/// An error of `/api/v2`, as programs for Tailscale's API read it.
+/// An error from `/api/v2`, in the format that Tailscale API clients expect.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct TailscaleProblem {
     message: String,

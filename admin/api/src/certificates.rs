@@ -20,7 +20,7 @@ pub fn is_validation_failure(error: &str) -> bool {
     error.starts_with(VALIDATION_FAILED)
 }
 
-/// Everything about certificates.
+/// The status of all certificates in the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CertificateStatus {
@@ -32,23 +32,23 @@ pub struct CertificateStatus {
     pub warnings: Vec<String>,
 }
 
-/// What a member shows to other members.
+/// The certificate that a member presents to other members.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberCertificateInfo {
     pub name: String,
-    /// Hexadecimal; empty if the member had no contact lately.
+    /// The serial number in hexadecimal. Empty if the member has not been in contact recently.
     pub serial: String,
-    /// Fingerprint of the certificate authority that signed it.
+    /// The fingerprint of the CA that signed the certificate.
     pub issuer: String,
     #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
     pub days_left: Option<u64>,
-    /// Fingerprints of the certificate authorities it trusts.
+    /// The fingerprints of the CAs that the member trusts.
     pub trusts: Vec<String>,
 }
 
-/// A certificate authority of the members.
+/// A CA that issues member certificates.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CaStatus {
@@ -57,46 +57,47 @@ pub struct CaStatus {
     #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
     pub days_left: u64,
-    /// It signs new certificates; the other one is on its way out.
+    /// Whether this CA signs new certificates. A CA that does not is being retired.
     pub signs: bool,
 }
 
-/// The replacement of a certificate authority.
+/// The progress of a CA rotation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CaRotation {
     pub generation: u64,
     #[serde(with = "Moment")]
     pub begun_at: Option<Timestamp>,
-    /// Members that have not moved yet.
+    /// The members that have not switched to the new CA yet.
     pub waiting_for: Vec<String>,
 }
 
-/// What a member shows to clients.
+/// The certificate that a member presents to clients.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClientCertificateInfo {
     pub member: String,
-    /// `files`, `acme`, `cluster` (set with `cert set`), `self-signed` (until the first one is obtained), `none` (plain
-    /// HTTP).
+    /// The source of the certificate: `files`, `acme`, `cluster` (set with `cert set`), `self-signed` (until the first
+    /// certificate is obtained) or `none` (plain HTTP).
     pub source: String,
     pub names: Vec<String>,
     pub issuer: String,
     #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
     pub days_left: Option<u64>,
-    /// Why the newest files are not shown.
+    /// The reason why the newest certificate files could not be loaded.
     pub error: String,
 }
 
-/// A certificate the cluster fetches.
+/// A certificate that the cluster manages.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ManagedCertificateInfo {
     pub name: String,
     pub directory: String,
     pub challenge: String,
-    /// `valid`, `ordered`, `waiting` (after a failure), `due`, `missing` (people have to bring it).
+    /// One of `valid`, `ordered`, `waiting` (after a failure), `due` or `missing` (an operator must provide the
+    /// certificate).
     pub state: String,
     #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,
@@ -104,13 +105,13 @@ pub struct ManagedCertificateInfo {
     pub renew_at: Option<Timestamp>,
     pub wanted_by: Vec<String>,
     pub failures: u32,
-    /// Why the last attempt failed.
+    /// The error of the last failed attempt.
     pub error: String,
     #[serde(with = "Moment")]
     pub retry_at: Option<Timestamp>,
 }
 
-/// A certificate that was made.
+/// The newly issued certificate.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RenewReply {
@@ -120,7 +121,7 @@ pub struct RenewReply {
     pub not_after: Option<Timestamp>,
 }
 
-/// Number of secrets that were encrypted again.
+/// The result of a data key rotation, with the number of secrets that were re-encrypted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DataKeyRotationReply {
@@ -128,17 +129,17 @@ pub struct DataKeyRotationReply {
     pub secrets: u64,
 }
 
-/// Secrets under another sealing key.
+/// The result of a sealing key rotation.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SealingKeyRotationReply {
     pub data_key: u32,
     pub secrets: u64,
-    /// Opens backups from now on.
+    /// The new recovery key, which decrypts all backups from now on.
     pub recovery_key: String,
 }
 
-/// The certificate that all members show now.
+/// The certificate that all members now serve to clients.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SetClientCertificateReply {

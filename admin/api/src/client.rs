@@ -101,7 +101,7 @@ impl Client {
             Problem::of(
                 &codes::CALL_TIMEOUT,
                 format!(
-                    "{} did not reply within {} s; see its log, or wait longer with --timeout",
+                    "{} did not respond within {} s; check its log, or increase --timeout",
                     self.place(),
                     timeout.as_secs()
                 ),
@@ -111,7 +111,11 @@ impl Client {
             return serde_json::from_slice(&bytes).map_err(|error| {
                 Problem::of(
                     &codes::ANSWER_UNREADABLE,
-                    format!("{} sent a reply that this program cannot read ({error}); is it hsraft?", self.place()),
+                    format!(
+                        "{} returned a response that this version cannot parse ({error}); check that it is an hsraft \
+                         server",
+                        self.place()
+                    ),
                 )
             });
         }
@@ -174,7 +178,7 @@ impl Client {
             Problem::of(
                 &codes::CALL_UNTRUSTED,
                 format!(
-                    "TLS with {} failed: {error}; give the certificate's issuer with --ca-file, or use http://",
+                    "TLS with {} failed: {error}; pass the CA certificate with --ca-file, or use http://",
                     self.place()
                 ),
             )
@@ -190,7 +194,7 @@ impl Client {
         let broken = |error: &dyn std::fmt::Display| {
             Problem::of(
                 &codes::CALL_UNREACHABLE,
-                format!("{} closed the connection: {error}; see its log", self.place()),
+                format!("{} closed the connection: {error}; check its log", self.place()),
             )
         };
         let (mut sender, connection) =
@@ -220,18 +224,24 @@ impl Client {
         let text = message.unwrap_or_else(|| String::from_utf8_lossy(&bytes[..bytes.len().min(500)]).trim().to_owned());
         let code = body["hsr"].as_str().and_then(ErrorCode::find);
         if let Some(code) = code.filter(|_| status != StatusCode::UNAUTHORIZED) {
-            return Problem::of(code, text);
+            // The member has a better explanation than the table for one internal error: no policy is set.
+            let hints = body["why"].as_str().zip(body["next"].as_str());
+            return match hints.filter(|(why, _)| code.number == codes::INTERNAL.number && *why != code.why) {
+                Some((why, next)) => Problem::of(code, format!("{text}; {why}; {next}")),
+                None => Problem::of(code, text),
+            };
         }
         match status {
             StatusCode::UNAUTHORIZED => Problem::of(
                 &codes::UNAUTHORIZED,
                 format!(
-                    "{} rejects the API key: it is wrong or expired; create one on a member with: hsraft apikeys create",
+                    "{} rejected the API key because it is invalid or expired; create a new key on a member with: \
+                     hsraft apikeys create",
                     self.place()
                 ),
             ),
             StatusCode::SERVICE_UNAVAILABLE => Problem::of(&codes::NO_QUORUM, text),
-            _ if text.is_empty() => Problem::of(&codes::SILENT_REFUSAL, format!("{} replied {status}", self.place())),
+            _ if text.is_empty() => Problem::of(&codes::SILENT_REFUSAL, format!("{} returned {status}", self.place())),
             _ => Problem::of(&codes::SILENT_REFUSAL, text),
         }
     }
@@ -275,7 +285,7 @@ fn no_socket(socket: &Path, error: std::io::Error) -> Problem {
         std::io::ErrorKind::PermissionDenied => permission::explain(error, socket, Access::Call).to_string(),
         _ => format!(
             "cannot reach the local member at {}: {error}; is hsraft running here? start it with: {}; or select \
-             another one with --socket FILE or --address URL",
+             another member with --socket FILE or --address URL",
             socket.display(),
             systemd::start_command()
         ),
@@ -343,7 +353,7 @@ fn roots(trust: &Trust) -> Result<rustls::RootCertStore, Problem> {
     match roots.is_empty() {
         true => Err(Problem::of(
             &codes::TRUST_MISSING,
-            "no trusted certificates were found; install the package ca-certificates or give a file with --ca-file",
+            "no trusted CA certificates were found; install the ca-certificates package, or pass --ca-file",
         )),
         false => Ok(roots),
     }
@@ -420,6 +430,15 @@ mod tests {
     fn path_segments_hold_anything() {
         assert_eq!(escape("laptop-1"), "laptop-1");
         assert_eq!(escape("../a b/ü?"), "..%2Fa%20b%2F%C3%BC%3F");
+    }
+
+    #[test]
+    fn a_missing_policy_is_not_reported_as_a_bug() {
+        let client = Client::new(Target::Socket("hsraft.sock".into()), Duration::from_secs(1));
+        let body =
+            br#"{"message": "acl policy not found", "hsr": "HSR-2104", "why": "none is set", "next": "set one"}"#;
+        let problem = client.refused(StatusCode::INTERNAL_SERVER_ERROR, body);
+        assert_eq!(problem.page(), "acl policy not found; none is set; set one [HSR-2104]");
     }
 
     #[tokio::test]

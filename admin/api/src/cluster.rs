@@ -10,7 +10,7 @@ use state_machine::Timestamp;
 
 use crate::types::{Id, Moment, Time};
 
-/// One member, for people and programs.
+/// The state of a cluster member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberInfo {
@@ -20,59 +20,64 @@ pub struct MemberInfo {
     pub peer_address: String,
     pub client_url: String,
     pub version: String,
-    /// How often it was started; absent from programs that do not say.
+    /// How many times the member has been started. Absent if its version does not report this.
     pub incarnation: u64,
-    /// `none`: not in the membership yet.
+    /// The Raft role. `none` means that the member is not part of the Raft membership yet.
     #[schemars(extend("enum" = ["voter", "learner", "none", "removed"]))]
     pub role: String,
     #[schemars(extend("enum" = ["leader", "follower", "unreachable", "unknown", "removed"]))]
     pub state: String,
-    /// It leads no more, says it is not ready, and sends its clients elsewhere.
+    /// Whether the member is drained: it gives up leadership, reports itself as not ready, and moves its clients to
+    /// other members.
     pub draining: bool,
-    /// Voters that it does not reach or that do not reach it; they keep a learner from voting.
+    /// The voters that this member cannot reach or that cannot reach it. A learner is not promoted while there are any.
     pub cut_off_from: Vec<String>,
-    /// Members that reach it although the leader does not: then it runs, and the network is at fault.
+    /// The members that can reach this member although the leader cannot. If there are any, the member is running and
+    /// the network is at fault.
     pub reached_by: Vec<String>,
-    /// Entries wait for it, and it takes none.
+    /// Whether the member has pending log entries but is not storing them.
     pub stalled: bool,
-    /// From the member that answers to this one.
+    /// The round-trip time from the responding member to this member, in microseconds.
     pub round_trip_us: Option<u64>,
-    /// The same way, in the last large transfer or throughput test.
+    /// The throughput from the responding member to this member in the last large transfer or throughput test.
     pub bits_per_second: Option<u64>,
-    /// Why its port for clients is closed; empty: it is open; absent: it does not say.
+    /// The reason why the client port is closed. Empty if the port is open, and absent if the member does not report
+    /// it.
     pub client_port_closed: Option<String>,
-    /// Its state is the others', as last compared; absent: not compared yet.
+    /// Whether the member's state matched the other members at the last comparison. Absent if it has not been compared
+    /// yet.
     pub same_state: Option<bool>,
-    /// Its disk is almost full: it takes no changes and does not lead.
+    /// Whether the disk is almost full. Such a member accepts no writes and cannot be the leader.
     pub disk_full: bool,
-    /// Free bytes below its data folder; absent when not known.
+    /// The free space for the data directory, in bytes. Absent if unknown.
     pub disk_free_bytes: Option<u64>,
-    /// When its disk was last read through and was whole; absent: not since it was made.
+    /// When the disk was last verified without errors. Absent if it has never been verified.
     #[serde(with = "Moment")]
     pub scrubbed_at: Option<Timestamp>,
-    /// When everything this member had applied was last archived; absent when it keeps no backup.
+    /// When all entries that this member had applied were last backed up. Absent if it writes no backups.
     #[serde(with = "Moment")]
     pub backup_at: Option<Timestamp>,
-    /// The state of its backup; absent if it writes none.
+    /// The member's backup status. Absent if it writes no backups.
     pub backup: Option<BackupStatus>,
-    /// The one that answered.
+    /// Whether this is the responding member.
     pub me: bool,
     pub lag: Option<u64>,
-    /// Entries it took a second, lately.
+    /// The recent replication rate, in log entries per second.
     pub per_second: Option<u64>,
-    /// When it will have caught up at the current rate.
+    /// The estimated number of seconds until the member has caught up.
     pub eta_secs: Option<u64>,
     pub last_contact_ms: Option<u64>,
-    /// How far its clock is ahead of the leader's.
+    /// How far the member's clock is ahead of the leader's, in milliseconds.
     pub clock_ahead_ms: Option<i64>,
     #[serde(with = "Moment")]
     pub certificate_ends: Option<Timestamp>,
-    /// Within this 99 of 100 appends were synced lately; absent: nothing was written, or it says nothing.
+    /// The recent p99 latency of syncing log appends, in microseconds. Absent if nothing was written or the member does
+    /// not report it.
     pub append_p99_us: Option<u64>,
-    /// Where clients reach it besides asking DNS.
+    /// The addresses at which clients can reach the member without DNS.
     pub addresses: Vec<std::net::IpAddr>,
     pub region_id: u32,
-    /// Nodes whose stream is open there.
+    /// The number of nodes that are connected to the member.
     pub nodes: u64,
     #[serde(with = "Moment")]
     pub joined_at: Option<Timestamp>,
@@ -85,7 +90,7 @@ impl MemberInfo {
     }
 }
 
-/// Reply around the members.
+/// A list of members.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberList {
@@ -93,39 +98,40 @@ pub struct MemberList {
     pub summary: ClusterSummary,
 }
 
-/// The last line below the table of members.
+/// A summary of the cluster's health.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterSummary {
-    /// Absent from d730167 and older.
+    /// The overall health. Absent in version 0.1.0.
     pub verdict: Option<ClusterVerdict>,
-    /// The shortest election timeout, which follows network and disks.
+    /// The minimum election timeout, which adapts to network and disk latency.
     pub election_timeout_ms: u64,
     pub voters: u64,
-    /// How many voters it takes to write.
+    /// The number of voters that a write requires.
     pub quorum: u64,
-    /// How many more voters can fail, whichever they are; absent without a quorum.
+    /// How many more voters can fail in the worst case. Absent without a quorum.
     pub can_lose: Option<u64>,
     pub term: u64,
     pub leader: Option<String>,
-    /// For how long it has led.
+    /// How long the current leader has been the leader, in seconds.
     pub leading_secs: u64,
-    /// The leader whose view of the others this is; absent if no leader had contact since this member started.
+    /// The leader that reported the state of the other members. Absent if no leader has been in contact since this
+    /// member started.
     pub seen_by: Option<String>,
-    /// How old that view is.
+    /// The age of that report, in milliseconds.
     pub seen_ms_ago: u64,
-    /// It is how they are now.
+    /// Whether that report is current.
     pub is_fresh: bool,
-    /// When everything was last archived, at the member where that is most recent.
+    /// The time of the most recent complete backup by any member.
     #[serde(with = "Moment")]
     pub backup_at: Option<Timestamp>,
     /// Warnings that do not stop the cluster from working.
     pub warnings: Vec<String>,
-    /// Problems of single members with the next step.
+    /// Problems with individual members, each with the recommended action.
     pub advice: Vec<String>,
 }
 
-/// How the cluster is.
+/// The overall health of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterVerdict {
@@ -135,12 +141,12 @@ pub enum ClusterVerdict {
     NoQuorum,
 }
 
-/// Everything `hsraft status` shows.
+/// The cluster status, as shown by `hsraft status`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterStatus {
     pub verdict: ClusterVerdict,
-    /// Why it is not healthy, and what to do; in whole sentences.
+    /// The reasons why the cluster is not healthy, each with the recommended action.
     pub reasons: Vec<String>,
     pub cluster_id: String,
     pub server_url: String,
@@ -156,22 +162,23 @@ pub struct ClusterStatus {
     pub nodes: u64,
     pub nodes_online: u64,
     pub members: Vec<MemberInfo>,
-    /// One for each pair of members.
+    /// The network link between each pair of members.
     pub links: Vec<MemberLink>,
 }
 
-/// The network between two members.
+/// The network link between two members.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberLink {
-    /// Their names.
+    /// The names of the two members.
     pub members: [String; 2],
     pub state: LinkState,
-    /// The longer of what the two measure; absent unless the link is up.
+    /// The larger of the round-trip times that the two members measure, in microseconds. Absent unless the link is up.
     pub round_trip_us: Option<u64>,
 }
 
-/// `broken`: one has had no answer from the other for five seconds. `unknown`: there is no current measurement.
+/// The state of a link. `broken` means that one member has had no response from the other for five seconds. `unknown`
+/// means that there is no current measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LinkState {
@@ -189,78 +196,79 @@ pub fn bit_rate(bits_per_second: u64) -> String {
     }
 }
 
-/// A relay of the DERP map.
+/// A relay in the DERP map.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RelayNode {
     pub region: u32,
-    /// Absent for an external relay.
+    /// The member that runs the relay. Absent for an external relay.
     pub member: Option<String>,
-    /// It belongs to the member that answered.
+    /// Whether the relay belongs to the responding member.
     pub me: bool,
     pub host_name: String,
-    /// An address, `none`, or empty: clients ask DNS.
+    /// An IPv4 address, `none`, or empty if clients use DNS.
     pub ipv4: String,
     pub ipv6: String,
     pub port: u16,
-    /// The public key that its member reports; empty: not known.
+    /// The relay's public key, as reported by its member. Empty if unknown.
     pub key: String,
 }
 
-/// Reply around relays.
+/// A list of relays.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RelayList {
     pub relays: Vec<RelayNode>,
 }
 
-/// The state of a member's backup.
+/// The backup status of a member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupStatus {
-    /// What people call the place.
+    /// The backup location, in a form for display.
     pub place: String,
-    /// This member writes the backup now; others are on standby.
+    /// Whether this member currently writes the backup. The other members are on standby.
     pub acting: bool,
-    /// When everything it had applied was last archived; zero: never.
+    /// When all entries that the member had applied were last backed up. Zero means never.
     pub archived_at: Timestamp,
-    /// When its newest full was written; zero: never.
+    /// When the member's newest full backup was written. Zero means never.
     pub full_at: Timestamp,
-    /// The log index up to which everything is archived.
+    /// The log index up to which all entries are backed up.
     pub index: u64,
-    /// How old the newest write is that might be missing; absent: nothing was archived yet.
+    /// The age of the newest write that may be missing from the backup, in milliseconds. Absent if nothing has been
+    /// backed up yet.
     pub behind_ms: Option<u64>,
-    /// When a backup was last restored on trial and its states compared; zero: never by this member.
+    /// When this member last verified a backup with a test restore. Zero means never.
     pub verified_at: Timestamp,
-    /// Why the last attempt failed; empty when it did not.
+    /// The error of the last backup attempt. Empty if it succeeded.
     pub error: String,
-    /// What the last trial found; empty when nothing.
+    /// The error of the last test restore. Empty if it succeeded.
     pub trial_error: String,
-    /// Why old backups could not be deleted; empty: they were.
+    /// The error that prevented old backups from being deleted. Empty if there was none.
     pub prune_error: String,
 }
 
 /// A restore would lose more than the promised 60 s.
 pub const BACKUP_OLD: Duration = Duration::from_secs(60);
 
-/// A token without its secret.
+/// A join token without its secret.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct JoinTokenInfo {
     pub id: String,
-    /// Only a member of this name may use it; empty: any.
+    /// The member name that may use the token. Empty means any name.
     pub name: String,
     #[schemars(extend("enum" = ["voter", "learner"]))]
     pub role: String,
     #[schemars(extend("enum" = ["valid", "used", "expired"]))]
     pub state: String,
-    /// The member that came in with it, the last one of several.
+    /// The member that most recently joined with the token.
     pub used_by: Option<String>,
-    /// For how many members it is good in all.
+    /// The total number of members that may join with the token.
     pub uses: u32,
-    /// How many came in with it.
+    /// The number of members that have joined with the token.
     pub used: u32,
-    /// Only for joiners from these networks; empty: from anywhere.
+    /// The networks from which members may join. Empty means any network.
     pub from: Vec<String>,
     #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
@@ -268,76 +276,76 @@ pub struct JoinTokenInfo {
     pub expires_at: Option<Timestamp>,
 }
 
-/// Reply around tokens.
+/// A list of join tokens.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct JoinTokenList {
     pub tokens: Vec<JoinTokenInfo>,
 }
 
-/// A new token, whole; shown once.
+/// A new join token, including its secret. It is shown only once.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NewJoinToken {
     pub token: String,
-    /// Addresses a joiner can call, this member's first.
+    /// The addresses that a joining member can connect to, starting with the responding member's.
     pub addresses: Vec<String>,
     pub ttl_secs: u64,
 }
 
-/// The state of the upgrade.
+/// The status of an upgrade.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UpgradeStatus {
-    /// What the cluster does.
+    /// The feature level that the cluster uses.
     pub feature_level: u32,
-    /// What the program of the member that answers can do.
+    /// The highest feature level that the responding member supports.
     pub answered_by_level: u32,
-    /// What every program can do; absent: some member does not say.
+    /// The highest feature level that all members support. Absent if a member has not reported its level.
     pub common_level: Option<u32>,
-    /// For how long that has been so, as the leader saw it.
+    /// How long all members have supported that level, in seconds, as observed by the leader.
     pub common_for_secs: u64,
-    /// Every program can do more than the cluster does: finalize raises it.
+    /// Whether all members support a higher feature level than the cluster uses, so that the upgrade can be finalized.
     pub can_finalize: bool,
-    /// Who loses which access when it is finalized, a sentence each.
+    /// The access that finalizing would remove, one sentence for each loss.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<String>,
     pub members: Vec<MemberVersion>,
 }
 
-/// What one member runs.
+/// The version that a member runs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberVersion {
     pub name: String,
     pub version: String,
-    /// What its program can do; absent: it does not say.
+    /// The highest feature level that the member supports. Absent if it has not reported its level.
     pub feature_level: Option<u32>,
     pub leads: bool,
 }
 
-/// Reply of `POST /cluster/verify`.
+/// The result of comparing the states of all members.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StateComparisonReply {
-    /// The log index at which everybody looked.
+    /// The log index at which the states were compared.
     #[serde(with = "Id")]
     pub revision: u64,
-    /// All members reported, and their states are equal.
+    /// Whether all members reported and their states are equal.
     pub same: bool,
     pub members: Vec<MemberStateHash>,
 }
 
-/// What one member holds.
+/// The state hash of one member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MemberStateHash {
     #[serde(with = "Id")]
     pub id: u64,
     pub name: String,
-    /// The first digits of its state hash; absent if it did not report in time.
+    /// The first digits of the state hash. Absent if the member did not report in time.
     pub hash: Option<String>,
-    /// `differs`: a majority of the voters holds another state.
+    /// The result for this member. `differs` means that a majority of the voters has a different state.
     #[schemars(extend("enum" = ["same", "differs", "no_majority", "unknown"]))]
     pub verdict: String,
 }
@@ -348,54 +356,54 @@ pub struct MemberStateHash {
 pub struct WebhookInfo {
     pub id: String,
     pub url: String,
-    /// Empty: the default events.
+    /// The subscribed events. Empty means the default events.
     pub events: Vec<String>,
     pub format: state_machine::WebhookFormat,
     #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
-    /// What was not delivered yet: entries of the audit log, including those it does not subscribe to, and its events
-    /// of presence and key expiry.
+    /// The delivery backlog: audit log entries, including those that the webhook does not subscribe to, plus its
+    /// presence and key expiry events.
     pub behind: u64,
 }
 
-/// Reply around webhooks.
+/// A list of webhooks.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct WebhookList {
     pub webhooks: Vec<WebhookInfo>,
 }
 
-/// A new webhook, with what it signs with; shown once.
+/// A new webhook, including its signing secret. The secret is shown only once.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NewWebhook {
     pub id: String,
-    /// Empty for chat services, which have their own.
+    /// The signing secret. Empty for chat services, which issue their own.
     pub secret: String,
 }
 
-/// The receiver's reply to a test event.
+/// The receiver's response to a test event.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Tried {
-    /// Its HTTP status.
+    /// The HTTP status of the response.
     pub status: u16,
 }
 
-/// One question.
+/// An SSH connection that requires approval.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SshCheckInfo {
     pub id: String,
-    /// The node that connects, and whose it is.
+    /// The source node and its owner.
     pub source: String,
     pub source_user: String,
-    /// The node it connects to, and under which name.
+    /// The destination node and the login name.
     pub destination: String,
     pub local_user: String,
     #[schemars(extend("enum" = ["waiting", "approved", "rejected"]))]
     pub state: String,
-    /// Who decided.
+    /// Who approved or rejected the connection.
     pub by: String,
     #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
@@ -403,14 +411,15 @@ pub struct SshCheckInfo {
     pub decided_at: Option<Timestamp>,
 }
 
-/// Reply around checks.
+/// A list of SSH connections that require approval.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SshCheckList {
     pub checks: Vec<SshCheckInfo>,
 }
 
-/// One change in the hash chain: `hash` is the SHA-256 of `before` (64 digits) and the record as printed here.
+/// An entry in the audit log's hash chain. `hash` is the SHA-256 of `before` (64 digits) followed by the record as
+/// returned here.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub struct AuditEntry {
     pub before: String,
@@ -423,19 +432,19 @@ pub struct AuditEntry {
 /// What one command changed, and who sent it.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub struct AuditRecord {
-    /// Its position in the audit log.
+    /// The position in the audit log.
     pub number: u64,
-    /// The index of the Raft log.
+    /// The Raft log index.
     pub index: u64,
     #[schemars(with = "Time")]
     pub at: String,
     pub by: String,
-    /// The caller's address; empty for a caller on the member itself.
+    /// The caller's address. Empty for a caller on the member's own host.
     pub from: String,
     /// The command, such as `rename user`.
     pub what: String,
     pub changes: Vec<AuditChange>,
-    /// The user who created the caller's key, or else the one for whom it acts.
+    /// The user who created the caller's key or, if there is none, the user for whom the key acts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// The number of further changes that are not listed.
@@ -443,15 +452,15 @@ pub struct AuditRecord {
     pub left_out: Option<u64>,
 }
 
-/// The fields of one object that changed.
+/// The changed fields of one object.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 pub struct AuditChange {
     /// The kind of object, such as `node`; the fields depend on it.
     pub object: String,
     pub id: String,
-    /// Null for a new object.
+    /// The previous values. Null for a new object.
     pub before: Option<BTreeMap<String, Value>>,
-    /// Null for a deleted object.
+    /// The new values. Null for a deleted object.
     pub after: Option<BTreeMap<String, Value>>,
 }
 
@@ -463,15 +472,16 @@ impl AuditEntry {
     }
 }
 
-/// Rows in order; `first` and `last` are the numbers the cluster still has.
+/// A page of audit log entries, in order. `first` and `last` are the oldest and newest numbers that the cluster
+/// retains.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 pub struct AuditPage {
     pub first: u64,
     pub last: u64,
     pub rows: Vec<AuditEntry>,
-    /// With `names=true`: by kind and id, the current or last names of the objects that the rows mention. The kind
-    /// `caller` has the descriptions of the callers' keys, by prefix.
+    /// With `names=true`, the current or last known names of the objects in the entries, by kind and id. The kind
+    /// `caller` contains the descriptions of the callers' keys, by prefix.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub names: BTreeMap<String, BTreeMap<String, String>>,
 }
@@ -479,46 +489,46 @@ pub struct AuditPage {
 /// What the first row there ever was follows.
 pub const CHAIN_START: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
-/// The address ranges of a user's new nodes.
+/// The address ranges for a user's new nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct UserRanges {
     pub user: String,
-    /// `100.64.8.0/24`, …; empty: from everywhere.
+    /// Prefixes such as `100.64.8.0/24`. Empty means the whole address space of the tailnet.
     pub ranges: Vec<String>,
 }
 
-/// Reply around users that have ranges.
+/// A list of the users that have address ranges.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct UserRangesList {
     pub users: Vec<UserRanges>,
 }
 
-/// The state of this member during a drill.
+/// The drill status of this member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DrillStatus {
-    /// `cluster.drills` is set here.
+    /// Whether `cluster.drills` is enabled on this member.
     pub allowed: bool,
     pub member: String,
-    /// The leader that this member knows of, if any.
+    /// The leader known to this member, if any.
     pub leader: Option<String>,
     pub term: u64,
     pub applied: u64,
-    /// The drill under way, who runs it, and how long it lasts unless renewed.
+    /// The running drill, who started it, and how long it lasts unless it is renewed.
     pub drill: Option<String>,
     pub by: Option<String>,
     pub lasts_ms: Option<u64>,
     pub faults: Vec<ActiveFault>,
-    /// The end of the freeze window this member is in.
+    /// The end of the current freeze window.
     pub frozen_until: Option<String>,
-    /// `?hash=true`: the state's revision and its hash.
+    /// With `hash=true`, the revision of the state and its hash.
     pub revision: u64,
     pub state_hash: Option<String>,
 }
 
-/// One fault.
+/// An injected fault.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ActiveFault {
@@ -526,22 +536,22 @@ pub struct ActiveFault {
     pub lasts_ms: u64,
 }
 
-/// State of the running or last verification of a disk.
+/// The status of the running or most recent disk verification.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScrubStatus {
     pub running: bool,
-    /// The last one that ended well since this member started.
+    /// The last successful verification since this member started.
     pub last: Option<ScrubReport>,
-    /// Why the last one did not.
+    /// The error of the last verification, if it failed.
     pub error: Option<String>,
 }
 
-/// A verified disk.
+/// The result of a disk verification.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScrubReport {
-    /// When it ended, in milliseconds since 1970.
+    /// When the verification finished, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     pub took_ms: u64,
     pub entries: u64,
@@ -549,9 +559,9 @@ pub struct ScrubReport {
     pub bytes: u64,
     pub revision: u64,
     pub state_hash: String,
-    /// The state in memory was at the same revision, and equal.
+    /// Whether the state in memory was at the same revision and matched the disk.
     pub compared: bool,
-    /// Snapshot files that are damaged; they are built again.
+    /// The damaged snapshot files. They are rebuilt automatically.
     pub bad_snapshots: Vec<String>,
 }
 

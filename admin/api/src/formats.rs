@@ -149,7 +149,8 @@ pub fn parse_moment(text: &str) -> Result<Option<Timestamp>, String> {
     if text.is_empty() {
         return Ok(None);
     }
-    let moment: jiff::Timestamp =
-        text.parse().map_err(|_| format!("{text:?} is not a time; write RFC 3339, such as 2030-01-31T12:00:00Z"))?;
+    let moment: jiff::Timestamp = text
+        .parse()
+        .map_err(|_| format!("{text:?} is not a valid time; use RFC 3339 format, such as 2030-01-31T12:00:00Z"))?;
     Ok(u64::try_from(moment.as_millisecond()).ok().map(Timestamp))
 }

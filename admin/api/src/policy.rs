@@ -12,25 +12,27 @@ pub use self::access::{Access, AccessKind, AddressFamily, Place, PlaceKind};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PolicyCheckReply {
-    /// What is taken, but written in a way that will not last or does nothing.
+    /// Warnings about parts of the policy that are valid but deprecated or have no effect.
     pub warnings: Vec<String>,
 }
 
-/// The answer to "may SRC reach DST?".
+/// An explanation of whether a source can reach a destination.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AccessExplanation {
-    /// Whether the clients' routes and packet filters deliver it, once the nodes are connected.
+    /// Whether the clients' routes and packet filters allow the connection when both nodes are online.
     pub allowed: bool,
     pub source: ConnectionEnd,
     pub destination: ConnectionEnd,
-    /// Absent: any port.
+    /// The destination port. Absent means any port.
     pub port: Option<u16>,
-    /// The rules that let it through; where there are none, the ones that come nearest.
+    /// The rules that allow the connection or, if there are none, the closest rules.
     pub rules: Vec<MatchedRule>,
-    /// The subnet router that delivers it, or the exit nodes that do when the source selects one of them.
+    /// The subnet router that forwards the traffic, or the exit nodes that forward it when the source selects one of
+    /// them.
     pub through: Vec<String>,
-    /// What the policy does not decide: offline nodes, expired keys, routes without a server.
+    /// Conditions outside the policy that affect the connection, such as offline nodes, expired keys and routes that no
+    /// node serves.
     pub notes: Vec<String>,
 }
 
@@ -38,7 +40,7 @@ pub struct AccessExplanation {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConnectionEnd {
-    /// A node's name, or empty for an address outside.
+    /// The node's name. Empty for an address outside the tailnet.
     pub name: String,
     pub address: String,
 }
@@ -47,37 +49,37 @@ pub struct ConnectionEnd {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MatchedRule {
-    /// `acls[3]`.
+    /// The rule's location, such as `acls[3]`.
     pub rule: String,
-    /// Its line in the policy; 0 if unknown.
+    /// The rule's line in the policy, or 0 if unknown.
     pub line: usize,
     pub shown: String,
-    /// The parts that do not match: `source`, `destination`, `port`, `protocol`, `via`; or `route` if all match, but
-    /// the packets do not get to a node that has the rule. Empty if the rule allows the connection.
+    /// The parts that do not match: `source`, `destination`, `port`, `protocol` or `via`. `route` means that all parts
+    /// match, but the packets do not reach a node that has the rule. Empty if the rule allows the connection.
     pub misses: Vec<String>,
 }
 
-/// What a policy would change.
+/// The access changes that a policy would cause.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PolicyImpact {
-    /// Empty: everybody reaches what they reached before, and has the same peers, routes and attributes.
+    /// The changes. Empty if every node keeps the same access, peers, routes and attributes.
     pub changes: Vec<AccessChange>,
-    /// How many kinds of nodes were compared.
+    /// The number of groups of equivalent nodes that were compared.
     pub kinds: usize,
-    /// Nodes that have no access under any policy now: expired, suspended, or waiting for approval.
+    /// The nodes that were not compared because they are expired, suspended or awaiting approval.
     pub omitted: NodeGroup,
 }
 
-/// What each of the sources gains and loses at each of the destinations other than itself.
+/// The access that each source gains and loses at each destination other than itself.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AccessChange {
     pub sources: NodeGroup,
     /// Where the packets come from: the sources themselves, or addresses behind them.
     pub from: Place,
-    /// The nodes that receive the packets: for a subnet its router, for the internet the exit node. No nodes for
-    /// attributes and approvals, which concern the sources alone.
+    /// The nodes that receive the packets: the router for a subnet, or the exit node for the internet. Empty for
+    /// attributes and approvals, which affect only the sources.
     pub destinations: NodeGroup,
     /// `gained` as English text: `443`, `tcp:22`, `10.0.0.0/8 *`, `internet *`, `ssh as root`.
     pub gains: Vec<String>,
@@ -89,11 +91,11 @@ pub struct AccessChange {
     pub lost: Vec<Access>,
 }
 
-/// Nodes that the policies treat alike.
+/// A group of nodes that both policies treat the same way.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct NodeGroup {
     pub count: usize,
-    /// The first twenty.
+    /// The names of the first 20 nodes.
     pub names: Vec<String>,
 }

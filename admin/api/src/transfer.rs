@@ -4,42 +4,42 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use state_machine::ImportedRows;
 
-/// What a cluster holds that Headscale would keep in its database.
+/// The cluster's data that a Headscale database can store.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ExportedTailnet {
     pub rows: ImportedRows,
-    /// The policy in force.
+    /// The current policy.
     pub policy: Option<String>,
 }
 
-/// What an importer should know of a cluster before it begins.
+/// Information about the cluster that an importer needs before it starts.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ImportTarget {
-    /// `mkey:…`, the public Noise key of the server; empty if this member does not know it.
+    /// The server's public Noise key (`mkey:…`). Empty if this member does not know it.
     pub noise_key: String,
     pub prefix_v4: Option<ipnet::Ipv4Net>,
     pub prefix_v6: Option<ipnet::Ipv6Net>,
     pub users: u64,
     pub nodes: u64,
     pub policy: Option<String>,
-    /// Whether the policy comes from a file, so that it cannot be set.
+    /// Whether the policy is read from a file and therefore cannot be set.
     pub policy_from_file: bool,
     pub feature_level: u32,
 }
 
-/// How many rows were new.
+/// The number of rows that were added.
 #[derive(Debug, Default, Deserialize, Serialize, JsonSchema)]
 pub struct Imported {
     pub changed: u64,
 }
 
-/// A whole backup, as the API hands it out.
+/// A full backup.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SavedBackup {
     pub file: String,
-    /// Base64.
+    /// The contents of the backup, encoded in base64.
     pub data: String,
 }

@@ -23,34 +23,34 @@ pub struct User {
     pub provider_id: String,
     pub provider: String,
     pub profile_pic_url: String,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     pub role: Role,
-    /// Not in Headscale: the role follows `oidc.console` at each sign-in.
+    /// Not in Headscale: whether the role is assigned from `oidc.console` at each sign-in.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub role_from_provider: bool,
-    /// Not in Headscale: of a delegated administrator.
+    /// Not in Headscale: the users and tags that a delegated administrator manages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub manages: Option<Managed>,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     pub suspended: bool,
 }
 
-/// What a delegated administrator manages.
+/// The users and tags that a delegated administrator manages.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Managed {
-    /// Ids.
+    /// The ids of the managed users.
     pub users: Vec<String>,
     pub tags: Vec<String>,
 }
 
-/// Who created a key.
+/// The creator of a key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct KeyCreator {
-    /// As in the audit log.
+    /// The caller's name, as it appears in the audit log.
     pub name: String,
-    /// The name of the user behind it.
+    /// The name of the user on whose behalf the key was created.
     pub user: Option<String>,
 }
 
@@ -63,7 +63,7 @@ impl std::fmt::Display for KeyCreator {
     }
 }
 
-/// A pre-auth key; `key` is whole in the answer to its creation and masked ever after.
+/// A pre-auth key. `key` is returned in full only when the key is created, and is masked afterward.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PreAuthKey {
@@ -79,11 +79,11 @@ pub struct PreAuthKey {
     #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
     pub acl_tags: Vec<String>,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     pub description: String,
-    /// Not in Headscale: its nodes need no approval.
+    /// Not in Headscale: whether nodes that register with the key skip approval.
     pub preauthorized: bool,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<KeyCreator>,
 }
@@ -94,7 +94,7 @@ pub struct PreAuthKey {
 pub struct ApiKey {
     #[serde(with = "Id")]
     pub id: u64,
-    /// `hskey-api-<12>`, without asterisks: one widely used console looks for the key that starts with it.
+    /// The key's prefix, `hskey-api-<12>`. It has no asterisks, so that consoles can match it against the full key.
     pub prefix: String,
     #[serde(with = "Moment")]
     pub expiration: Option<Timestamp>,
@@ -102,21 +102,21 @@ pub struct ApiKey {
     pub created_at: Option<Timestamp>,
     #[serde(with = "Moment")]
     pub last_seen: Option<Timestamp>,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     #[schemars(extend("enum" = api_key_roles()))]
     pub role: String,
-    /// Not in Headscale: whose sign-in to the console made it.
+    /// Not in Headscale: the person whose console sign-in created the key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub person: Option<String>,
-    /// Not in Headscale: the name of the user for whom it acts.
+    /// Not in Headscale: the name of the user for whom the key acts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// Not in Headscale: of an OAuth client.
+    /// Not in Headscale: the scopes of an OAuth client.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<String>,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     pub description: String,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<KeyCreator>,
 }
@@ -151,17 +151,17 @@ pub struct Node {
     pub available_routes: Vec<String>,
     pub subnet_routes: Vec<String>,
     pub tags: Vec<String>,
-    /// What consoles written before 0.28 read instead of `tags`.
+    /// The same as `tags`, for consoles written before Headscale 0.28.
     pub forced_tags: Vec<String>,
     pub valid_tags: Vec<String>,
     pub invalid_tags: Vec<String>,
-    /// Not in Headscale: what the client finds wrong with its machine, a sentence each.
+    /// Not in Headscale: health warnings that the client reports about its machine.
     pub warnings: Vec<String>,
-    /// Not in Headscale: free text of an operator. Clients never get it.
+    /// Not in Headscale: an operator's note. It is never sent to clients.
     pub note: String,
 }
 
-/// How a node came in.
+/// How a node was registered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub enum RegisterMethod {
     #[default]
@@ -187,7 +187,7 @@ impl RegisterMethod {
     }
 }
 
-/// The policy text and since when it holds.
+/// The policy text and the time when it was set.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Policy {
@@ -196,7 +196,7 @@ pub struct Policy {
     pub updated_at: Option<Timestamp>,
 }
 
-/// Not in Headscale: one version of the policy that was in force.
+/// Not in Headscale: one version in the policy history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PolicyVersion {
@@ -204,7 +204,7 @@ pub struct PolicyVersion {
     pub author: String,
     #[serde(with = "Moment")]
     pub set_at: Option<Timestamp>,
-    /// Bytes of the text.
+    /// The size of the text in bytes.
     pub size: u64,
     pub policy: String,
 }
@@ -224,21 +224,21 @@ macro_rules! envelope {
 }
 
 envelope! {
-    /// Reply around one user.
+    /// A response with one user.
     OneUser { user: User }
-    /// Reply around users.
+    /// A list of users.
     Users { users: Vec<User> }
-    /// Reply around one node.
+    /// A response with one node.
     OneNode { node: Node }
-    /// Reply around one pre-auth key.
+    /// A response with one pre-auth key.
     OnePreAuthKey { pre_auth_key: PreAuthKey }
-    /// Reply around pre-auth keys.
+    /// A list of pre-auth keys.
     PreAuthKeys { pre_auth_keys: Vec<PreAuthKey> }
-    /// The whole text of a new API key.
+    /// A new API key, including its secret.
     OneApiKey { api_key: String }
-    /// Reply around API keys.
+    /// A list of API keys.
     ApiKeys { api_keys: Vec<ApiKey> }
-    /// What a backfill changed, a line each.
+    /// The changes that a backfill made, one line for each.
     Changes { changes: Vec<String> }
     /// Whether the member can read current state, in Headscale's format.
     Health { database_connectivity: bool }
@@ -246,31 +246,31 @@ envelope! {
     PolicyHistory { history: Vec<PolicyVersion> }
 }
 
-/// A reply, with warnings about what was done.
+/// A response that may include warnings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "{T}WithWarnings")]
 pub struct WithWarnings<T> {
     #[serde(flatten)]
     pub reply: T,
-    /// Absent where there is nothing to say.
+    /// Warnings about the change. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
 
-/// Not in Headscale: a suspended user, and the access that does not end with the suspension.
+/// Not in Headscale: a suspended user, and the access that the suspension does not revoke.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SuspendedUser {
     pub user: User,
-    /// How many nodes have left the maps.
+    /// The number of nodes that lost access.
     pub nodes: u64,
-    /// Valid keys that the user created for programs, also through other keys.
+    /// Valid keys that the user created for automation, directly or through other keys.
     pub program_keys: Vec<ProgramKey>,
-    /// Names of tagged nodes that the user registered, or that came with a key created by the user.
+    /// The names of tagged nodes that the user registered, or that registered with a key that the user created.
     pub tagged_nodes: Vec<String>,
 }
 
-/// A key that does not depend on its creator.
+/// A key that stays valid when its creator is suspended.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProgramKey {
@@ -280,16 +280,16 @@ pub struct ProgramKey {
     pub id: u64,
     pub prefix: String,
     pub description: String,
-    /// This request has expired it.
+    /// Whether this request expired the key.
     pub expired: bool,
 }
 
-/// Reply around nodes.
+/// A list of nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Nodes {
     pub nodes: Vec<Node>,
-    /// Not in Headscale: the node after which the next page starts, if the list continues.
+    /// Not in Headscale: the value to pass as `after` for the next page, if there is one.
     #[serde(with = "OptionalId", skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
 }

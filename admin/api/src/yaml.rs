@@ -44,7 +44,7 @@ impl fmt::Display for YamlError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             YamlError::TooLong => {
-                write!(f, "the text is longer than {} MiB; check that this is the right file", BYTES_MAX >> 20)
+                write!(f, "the text is larger than {} MiB; check that this is the right file", BYTES_MAX >> 20)
             }
             YamlError::TooDeep(line) => {
                 let place = line.map(|line| format!(" at line {line}")).unwrap_or_default();

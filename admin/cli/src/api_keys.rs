@@ -26,16 +26,16 @@ pub enum ApiKeyCommand {
         /// Lifetime of the key
         #[arg(short, long, default_value = "90d", value_parser = duration::parse)]
         expiration: Duration,
-        /// Allow reading only
+        /// Create a read-only key
         #[arg(long)]
         read_only: bool,
         /// Restrict the key to the nodes and pre-auth keys of this user: name or id
         #[arg(long, conflicts_with = "read_only")]
         user: Option<String>,
-        /// Rights of the key; personal: those that the role of --user has at each request
+        /// Role of the key; a personal key always has the current role of --user
         #[arg(long, conflicts_with = "read_only", value_parser = ["admin", "network-admin", "it-admin", "auditor", "personal"])]
         role: Option<String>,
-        /// What the key is for
+        /// Description of the key's purpose
         #[arg(short, long, default_value = "", hide_default_value = true)]
         description: String,
     },
@@ -54,9 +54,10 @@ pub enum ApiKeyCommand {
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 pub struct ApiKeySelector {
-    /// Prefix of the key, as listed
+    /// Prefix of the key, as shown by `apikeys list`
     #[arg(short, long)]
     prefix: Option<String>,
+    /// Id of the key
     #[arg(short, long)]
     id: Option<u64>,
 }

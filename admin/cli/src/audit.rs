@@ -31,17 +31,17 @@ pub enum AuditCommand {
         /// Number of changes to show
         #[arg(short = 'n', long, default_value_t = 20)]
         lines: u64,
-        /// Show only changes made by: cli, api key abc, oidc ann@example.com, or the name of a member
+        /// Show only changes by this caller, such as cli, api key abc, oidc ann@example.com, or a member name
         #[arg(long)]
         by: Option<String>,
-        /// Show only changes of an object: its kind (user, node, policy, …) or its id
+        /// Show only changes to this kind of object (user, node, policy, …) or object id
         #[arg(long)]
         object: Option<String>,
         /// Keep running and print new changes
         #[arg(short, long)]
         follow: bool,
     },
-    /// Write all entries as JSON, one per line; later exports can be appended to earlier ones
+    /// Print all entries as JSON, one per line; later exports can be appended to earlier ones
     #[command(after_help = "Example:\n  hsraft audit export --after 8120 >> audit.jsonl")]
     Export {
         /// Export only entries after this number
@@ -50,7 +50,10 @@ pub enum AuditCommand {
     },
     /// Verify the hash chain of the cluster's audit log, or of an exported file
     #[command(after_help = "Example:\n  hsraft audit verify\n  hsraft audit verify audit.jsonl")]
-    Verify { file: Option<PathBuf> },
+    Verify {
+        /// Exported file to verify [default: the cluster's audit log]
+        file: Option<PathBuf>,
+    },
 }
 
 pub async fn run(word: AuditCommand, ctx: &CommandContext) -> Result<(), Problem> {
@@ -85,7 +88,7 @@ pub async fn run(word: AuditCommand, ctx: &CommandContext) -> Result<(), Problem
 pub fn verify_file(file: &Path, output: &Output) -> Result<(), Problem> {
     let cannot = |why: String| Problem::of(&codes::FILE_UNREADABLE, format!("cannot read {}: {why}", file.display()));
     let all = files::read(file).map_err(|error| cannot(error.to_string()))?;
-    let missing = || Problem::of(&codes::FILE_MISSING, format!("there is no file {}", file.display()));
+    let missing = || Problem::of(&codes::FILE_MISSING, format!("the file {} does not exist", file.display()));
     let all = all.ok_or_else(missing)?;
     let mut chain = HashChainVerifier::default();
     for (nth, text) in all.lines().enumerate().filter(|(_, text)| !text.trim().is_empty()) {
@@ -110,13 +113,13 @@ impl HashChainVerifier {
         let broken = |why: &str| {
             Problem::of(
                 &codes::AUDIT_BROKEN,
-                format!("entry {number} of the audit log {why}: somebody changed the log"),
+                format!("entry {number} of the audit log {why}: the log has been modified"),
             )
         };
         if self.last == 0 {
             self.first = number;
             if number == 1 && line.before != CHAIN_START {
-                return Err(broken("is the first one but refers to an earlier one"));
+                return Err(broken("is the first entry but refers to an earlier one"));
             }
         } else {
             if number != self.last + 1 {
@@ -138,7 +141,7 @@ impl HashChainVerifier {
         let facts = serde_json::json!({ "first": self.first, "last": self.last, "head": self.hash });
         output.show_native(&facts, || match self.last {
             0 => "the audit log is empty\n".to_owned(),
-            last => format!("entries {} to {last} are unchanged; the last hash is {}\n", self.first, self.hash),
+            last => format!("entries {} to {last} are intact; the last hash is {}\n", self.first, self.hash),
         })
     }
 }

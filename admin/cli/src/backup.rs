@@ -23,66 +23,68 @@ pub enum SnapshotCommand {
         after_help = "Examples:\n  hsraft snapshot save before-the-change.hsfull\n  hsraft snapshot save s3://backups/hsraft/by-hand"
     )]
     Save {
-        /// A file, or s3://bucket/prefix (credentials from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_ENDPOINT_URL)
+        /// Destination: a file, or s3://bucket/prefix (credentials from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
+        /// AWS_ENDPOINT_URL)
         file: String,
     },
-    /// List the backups in a folder (cluster.backup_dir) or bucket (cluster.backup_url)
+    /// List the backups in a directory (cluster.backup_dir) or bucket (cluster.backup_url)
     #[command(
         alias = "ls",
         after_help = "Examples:\n  hsraft snapshot list /backup/hsraft\n  hsraft snapshot list s3://backups/hsraft"
     )]
     List {
-        /// A folder, or s3://bucket/prefix [default: the configured one]
+        /// Backup location: a directory, or s3://bucket/prefix [default: the configured location]
         target: Option<String>,
     },
     /// Show what a full backup contains
     #[command(after_help = "Example:\n  hsraft snapshot inspect before-the-change.hsfull")]
     Inspect {
+        /// Full backup file
         file: PathBuf,
-        /// Add the names of all users, for drills
+        /// Also list the names of all users; used by drills
         #[arg(long, hide = true)]
         names: bool,
     },
-    /// Read every file, replay the log and compare the states on the way; exits 41 on damage
+    /// Verify backups by reading every file and replaying the log; exits with code 41 if a backup is damaged
     #[command(after_help = "Example:\n  hsraft snapshot verify /backup/hsraft --restore-dry-run")]
     Verify {
-        /// A file, a folder of backups, or s3://bucket/prefix [default: the configured one]
+        /// Backup file, backup directory, or s3://bucket/prefix [default: the configured location]
         target: Option<String>,
-        /// Also restore a member from it into a temporary folder
+        /// Also run a test restore into a temporary directory
         #[arg(long)]
         restore_dry_run: bool,
         #[command(flatten)]
         key: KeyArgs,
     },
-    /// Delete backups that are older than the retention
+    /// Delete backups that are outside the retention policy
     #[command(after_help = "Example:\n  hsraft snapshot prune /backup/hsraft --keep 24h,7d,4w")]
     Prune {
-        /// A folder, or s3://bucket/prefix
+        /// Backup location: a directory, or s3://bucket/prefix
         target: String,
-        /// Number of full backups to keep for each hour, day and week
+        /// Number of hourly, daily and weekly full backups to keep
         #[arg(long, default_value = "24h,7d,4w", value_parser = parse_kept)]
         keep: Retention,
     },
-    /// Restore a backup as a new cluster of one member, in a data folder without a member; then run: hsraft serve
+    /// Restore a backup into an unused data directory as a new one-member cluster; start it with hsraft serve
     #[command(
         after_help = "Example:\n  hsraft snapshot restore /backup/hsraft --data-dir /var/lib/hsraft --name hs1 \\\n    --recovery-key-file key.txt --at 2026-09-01T10:00:00Z"
     )]
     Restore {
-        /// A file, a folder of backups, or s3://bucket/prefix [default: the configured one]
+        /// Backup file, backup directory, or s3://bucket/prefix [default: the configured location]
         target: Option<String>,
-        /// Restore the state at this time [default: the newest]
+        /// Restore the state at this point in time [default: the latest]
         #[arg(long, value_name = "TIME", value_parser = in_past)]
         at: Option<Timestamp>,
-        /// Data folder of the new member
+        /// Data directory of the new member
         #[arg(long)]
         data_dir: PathBuf,
-        /// cluster.name of the new member
+        /// Name of the new member (cluster.name)
         #[arg(long)]
         name: String,
         #[command(flatten)]
         key: KeyArgs,
     },
-    /// Show the backup agent
+    /// Inspect automatic backups
     #[command(subcommand)]
     Agent(BackupAgentCommand),
 }
@@ -90,8 +92,8 @@ pub enum SnapshotCommand {
 /// Subcommands of the backup agent.
 #[derive(Debug, Subcommand)]
 pub enum BackupAgentCommand {
-    /// Show which member writes backups where, when the last one succeeded and what a restore would lose; exits 1 if
-    /// that is more than a minute
+    /// Show the location and age of automatic backups; exits with code 1 if a restore would lose more than a minute of
+    /// writes
     #[command(after_help = "Example:\n  hsraft snapshot agent status")]
     Status,
 }
@@ -101,13 +103,13 @@ pub enum BackupAgentCommand {
 pub struct RecoverArgs {
     #[command(subcommand)]
     pub word: Option<RecoverCommand>,
-    /// Make this member's data folder a new cluster of one member
+    /// Create a new one-member cluster from this member's data directory
     #[arg(long)]
     pub force_new_cluster: bool,
-    /// Data folder of the member; its old files are kept below set-aside/
+    /// Data directory of the member; its old files are kept in set-aside/
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
-    /// Sealing key of the member, if it is neither in the data folder nor at cluster.sealing_key_path
+    /// File with the member's sealing key, if it is neither in the data directory nor at cluster.sealing_key_path
     #[arg(long, value_name = "FILE")]
     pub sealing_key_file: Option<PathBuf>,
     /// Last log index that `recover plan` printed
@@ -116,7 +118,7 @@ pub struct RecoverArgs {
     /// Accept the loss of writes that this member never received
     #[arg(long)]
     pub acknowledge_data_loss: bool,
-    /// Confirm that all other members are stopped, whatever replies at their addresses
+    /// Confirm that all other members are stopped, even if something responds at their addresses
     #[arg(long)]
     pub offline_peers_confirmed: bool,
 }
@@ -124,15 +126,15 @@ pub struct RecoverArgs {
 /// What can be done before.
 #[derive(Debug, Subcommand)]
 pub enum RecoverCommand {
-    /// Compare the data folders that are left and recommend one to continue with; changes nothing
+    /// Compare the surviving data directories and recommend one to recover from; changes nothing
     #[command(
         after_help = "Example:\n  hsraft recover plan --survivor /var/lib/hsraft --survivor /mnt/hs3/hsraft --backup /backup/hsraft"
     )]
     Plan {
-        /// Data folder of a member; can be repeated
+        /// Data directory of a surviving member; can be repeated
         #[arg(long, required = true, value_name = "FOLDER")]
         survivor: Vec<PathBuf>,
-        /// Backups that may be newer: a folder or s3://bucket/prefix
+        /// Location of backups that may be newer: a directory or s3://bucket/prefix
         #[arg(long, value_name = "TARGET")]
         backup: Option<String>,
     },
@@ -141,12 +143,16 @@ pub enum RecoverCommand {
 /// What can be done with the recovery key.
 #[derive(Debug, Subcommand)]
 pub enum RecoveryKeyCommand {
-    /// Create the key that decrypts backups; it is shown only once and replaces the previous one for new backups
+    /// Create the recovery key, which decrypts backups; it is shown only once and replaces the previous key for new
+    /// backups
     #[command(alias = "rotate", after_help = "Example:\n  hsraft recovery-key create")]
     Create,
-    /// Check whether a key is the current one
+    /// Confirm that you have saved the current recovery key
     #[command(after_help = "Example:\n  hsraft recovery-key confirm hsrk1-…")]
-    Confirm { key: String },
+    Confirm {
+        /// Recovery key (hsrk1-…)
+        key: String,
+    },
 }
 
 /// How many full backups are kept: one an hour, a day, a week.
@@ -161,38 +167,41 @@ fn parse_kept(text: &str) -> Result<Retention, String> {
     let mut kept = Retention { hours: 0, days: 0, weeks: 0 };
     for part in text.split(',') {
         let (number, unit) = part.split_at(part.len().saturating_sub(1));
-        let number = number.parse().map_err(|_| "write for example 24h,7d,4w".to_owned())?;
+        let number = number.parse().map_err(|_| "expected a list such as 24h,7d,4w".to_owned())?;
         match unit {
             "h" => kept.hours = number,
             "d" => kept.days = number,
             "w" => kept.weeks = number,
-            _ => return Err("write for example 24h,7d,4w".into()),
+            _ => return Err("expected a list such as 24h,7d,4w".into()),
         }
     }
     Ok(kept)
 }
 
 fn in_past(text: &str) -> Result<Timestamp, String> {
-    parse_moment(text)?.ok_or_else(|| "write for example 2026-09-01T10:00:00Z".into())
+    parse_moment(text)?.ok_or_else(|| "expected a time such as 2026-09-01T10:00:00Z".into())
 }
 
 /// `recovery-key …`.
 pub async fn recovery_key(word: RecoveryKeyCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
         RecoveryKeyCommand::Create => {
-            let question = "Create a new recovery key? The current one will open earlier backups only.";
+            let question = "Create a new recovery key? The current key will decrypt only existing backups.";
             if !ctx.require_confirmation(question)? {
                 return super::users::declined(ctx, "No key created");
             }
             let reply: Value = ctx.client.post("/api/v1/cluster/recovery-key", json!({})).await?;
             ctx.output.text(reply["key"].as_str().unwrap_or_default())?;
-            ctx.output.notice("Write it down and keep it away from the members: without it no backup can be restored.");
-            ctx.output.notice("Then: hsraft recovery-key confirm hsrk1-…");
+            ctx.output.notice(
+                "Store this key in a safe place, separate from the members. You need it to restore a backup if all \
+                 members are lost.",
+            );
+            ctx.output.notice("Then run: hsraft recovery-key confirm hsrk1-…");
             Ok(())
         }
         RecoveryKeyCommand::Confirm { key } => {
             ctx.client.post::<Value>("/api/v1/cluster/recovery-key/confirm", json!({ "key": key })).await?;
-            ctx.output.done("This key opens the backups made from now on")
+            ctx.output.done("Recovery key confirmed: it decrypts all backups made from now on")
         }
     }
 }
@@ -200,10 +209,10 @@ pub async fn recovery_key(word: RecoveryKeyCommand, ctx: &CommandContext) -> Res
 /// What opens the secrets in a backup.
 #[derive(Args, Debug)]
 pub struct KeyArgs {
-    /// File with the key that `hsraft recovery-key create` printed
+    /// File with the recovery key that `hsraft recovery-key create` printed
     #[arg(long, value_name = "FILE")]
     pub recovery_key_file: Option<PathBuf>,
-    /// Alternatively the file `sealing.key` of a member's data folder
+    /// The `sealing.key` file from a member's data directory, as an alternative to the recovery key
     #[arg(long, value_name = "FILE")]
     pub sealing_key_file: Option<PathBuf>,
 }

@@ -35,7 +35,7 @@ pub async fn write(file: &Path, with: &[PathBuf], ctx: &CommandContext) -> Resul
     let text = collect(with, ctx).await?;
     files::write(file, &text)
         .map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("cannot write {}: {error}", file.display())))?;
-    ctx.output.done(&format!("Wrote {}; check it before you send it", file.display()))
+    ctx.output.done(&format!("Wrote {}; review it before you share it", file.display()))
 }
 
 async fn collect(with: &[PathBuf], ctx: &CommandContext) -> Result<String, Problem> {
@@ -43,7 +43,7 @@ async fn collect(with: &[PathBuf], ctx: &CommandContext) -> Result<String, Probl
     for path in ENDPOINTS {
         let content = match ctx.client.get::<Value>(path).await {
             Ok(value) => serde_json::to_string_pretty(&value).unwrap_or_default(),
-            Err(problem) => format!("no reply: {problem}"),
+            Err(problem) => format!("no response: {problem}"),
         };
         text += &format!("\n=== GET {path}\n{}\n", mask_text(&content));
     }
@@ -52,7 +52,7 @@ async fn collect(with: &[PathBuf], ctx: &CommandContext) -> Result<String, Probl
         let cannot =
             |why: String| Problem::of(&codes::FILE_UNREADABLE, format!("cannot read {}: {why}", file.display()));
         let content = files::read(file).map_err(|error| cannot(error.to_string()))?;
-        let content = content.ok_or_else(|| cannot("there is no such file".into()))?;
+        let content = content.ok_or_else(|| cannot("the file does not exist".into()))?;
         text += &format!("\n=== {}\n{}\n", file.display(), known.mask_file(&content));
     }
     Ok(known.remove_from(text))

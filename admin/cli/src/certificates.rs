@@ -25,26 +25,26 @@ use super::{
 /// What can be done with certificates.
 #[derive(Debug, Subcommand)]
 pub enum CertCommand {
-    /// Show the certificates of members, certificate authorities and client ports, and when they expire
+    /// Show the member, CA and server certificates and when they expire
     #[command(alias = "list", after_help = "Example:\n  hsraft cert status -o json | jq '.members[].daysLeft'")]
     Status,
-    /// Renew the certificate of a member now; members renew by themselves after two thirds of the lifetime
+    /// Renew a member's certificate now; members renew automatically after two-thirds of the lifetime
     #[command(after_help = "Example:\n  hsraft cert renew hs2")]
     Renew {
-        /// Name or id [default: the member that replies]
+        /// Name or id of the member [default: the member that responds]
         member: Option<String>,
     },
-    /// Set the certificate of the client ports for all members
+    /// Set the certificate that all members serve to clients
     #[command(after_help = "Example:\n  hsraft cert set --cert fullchain.pem --key privkey.pem")]
     Set {
-        /// Certificate chain, PEM
+        /// Certificate chain file (PEM)
         #[arg(long, value_name = "FILE")]
         cert: PathBuf,
-        /// Private key, PEM
+        /// Private key file (PEM)
         #[arg(long, value_name = "FILE")]
         key: PathBuf,
     },
-    /// Replace the certificate authority of the members without downtime; repeat the command to keep waiting
+    /// Rotate the cluster CA without downtime; run the command again to keep waiting
     #[command(after_help = "Example:\n  hsraft cert rotate-ca --wait 5m")]
     RotateCa(RotateArgs),
 }
@@ -52,7 +52,7 @@ pub enum CertCommand {
 /// `cert rotate-ca`.
 #[derive(Args, Debug)]
 pub struct RotateArgs {
-    /// How long to wait for the last member; the rotation continues after that
+    /// How long to wait for all members; the rotation continues after the timeout
     #[arg(long, default_value = "1m", value_parser = duration::parse)]
     wait: Duration,
 }
@@ -60,21 +60,21 @@ pub struct RotateArgs {
 /// What can be done with data keys.
 #[derive(Debug, Subcommand)]
 pub enum DataKeyCommand {
-    /// Create a new data key and encrypt all secrets of the cluster with it, without downtime
+    /// Rotate the data key and re-encrypt all cluster secrets without downtime
     #[command(after_help = "Example:\n  hsraft key rotate\n  hsraft key rotate --sealing-key")]
     Rotate {
-        /// Also replace the sealing key of every member and the recovery key, which is shown only once
+        /// Also rotate the sealing key on every member and the recovery key, which is shown only once
         #[arg(long)]
         sealing_key: bool,
     },
-    /// Copy the sealing key to where the configuration expects it, so that the local member can start
+    /// Copy the sealing key to its configured path so that the local member can start
     #[command(
         after_help = "Example:\n  hsraft key unlock /mnt/usb/sealing.key --config /etc/hsraft/config.yaml && systemctl start hsraft"
     )]
     Unlock {
-        /// File `sealing.key` of a member, or a copy of it
+        /// A member's `sealing.key` file, or a copy of it
         file: PathBuf,
-        /// Where to copy it [default: cluster.sealing_key_path of the configuration]
+        /// Destination path [default: cluster.sealing_key_path in the configuration]
         #[arg(long, value_name = "FILE")]
         to: Option<PathBuf>,
     },
@@ -94,13 +94,13 @@ pub async fn cert(word: CertCommand, ctx: &CommandContext) -> Result<(), Problem
             let request = json!({ "member": member.unwrap_or_default() });
             let renewed: RenewReply = ctx.client.post("/api/v1/cluster/certificates/renew", request).await?;
             let until = moment(renewed.not_after).unwrap_or_default();
-            ctx.output.done(&format!("{} uses certificate {} until {until}", renewed.member, renewed.serial))
+            ctx.output.done(&format!("{} now uses certificate {}, valid until {until}", renewed.member, renewed.serial))
         }
         CertCommand::Set { cert, key } => {
             let (chain, key) = (pem(&cert)?, pem(&key)?);
             let taken = give(&chain, &key, ctx).await?;
             let until = moment(taken.not_after).unwrap_or_default();
-            ctx.output.done(&format!("All members serve clients with the certificate for {} until {until}", taken.name))
+            ctx.output.done(&format!("All members now serve the certificate for {}, valid until {until}", taken.name))
         }
         CertCommand::RotateCa(args) => rotate(args, ctx).await,
     }
@@ -111,7 +111,7 @@ pub fn pem(path: &Path) -> Result<String, Problem> {
     let shown = path.display();
     match files::read(path) {
         Ok(Some(text)) => Ok(text),
-        Ok(None) => Err(Problem::of(&codes::FILE_MISSING, format!("there is no file {shown}; check the path"))),
+        Ok(None) => Err(Problem::of(&codes::FILE_MISSING, format!("the file {shown} does not exist; check the path"))),
         Err(error) => Err(Problem::of(&codes::FILE_UNREADABLE, format!("cannot read {shown}: {error}"))),
     }
 }
@@ -125,19 +125,19 @@ pub async fn give(chain: &str, key: &str, ctx: &CommandContext) -> Result<SetCli
 pub async fn key(word: DataKeyCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
         DataKeyCommand::Rotate { sealing_key: true } => {
-            let question = "Replace the sealing key of all members? Copies of the old key will not decrypt new \
-                            backups, and the new recovery key has to be written down.";
+            let question = "Rotate the sealing key on all members? Copies of the old key will not decrypt new backups, \
+                            and you must save the new recovery key.";
             if !ctx.require_confirmation(question)? {
-                return super::users::declined(ctx, "Nothing replaced");
+                return super::users::declined(ctx, "Nothing was changed");
             }
             let done: SealingKeyRotationReply =
                 ctx.client.post("/api/v1/cluster/secrets/sealing-key", json!({})).await?;
             ctx.output.text(&done.recovery_key)?;
             ctx.output.notice(&format!(
-                "That is the new recovery key: write it down, then: hsraft recovery-key confirm hsrk1-…\n{} secrets \
-                 are encrypted with data key {} and a new sealing key, which every member has. Copies of the old \
-                 sealing.key and the old recovery key open earlier backups only: where you keep a copy, keep the new \
-                 key as well.",
+                "This is the new recovery key. Store it in a safe place, then run: hsraft recovery-key confirm \
+                 hsrk1-…\n{} secrets are encrypted with data key {} and a new sealing key, which every member has. \
+                 The old sealing.key and the old recovery key decrypt only earlier backups. Wherever you keep a copy \
+                 of an old key, store the new key as well.",
                 done.secrets, done.data_key
             ));
             Ok(())
@@ -157,9 +157,9 @@ async fn look(ctx: &CommandContext) -> Result<CertificateStatus, Problem> {
 async fn rotate(args: RotateArgs, ctx: &CommandContext) -> Result<(), Problem> {
     let before = look(ctx).await?;
     if before.rotation.is_none() {
-        let question = "Replace the members' certificate authority? Existing join tokens become invalid.";
+        let question = "Rotate the cluster CA? Existing join tokens will become invalid.";
         if !ctx.require_confirmation(question)? {
-            return super::users::declined(ctx, "Nothing replaced");
+            return super::users::declined(ctx, "Nothing was changed");
         }
         ctx.client.post::<CertificateStatus>("/api/v1/cluster/certificates/rotate", json!({})).await?;
     }
@@ -175,15 +175,15 @@ async fn rotate(args: RotateArgs, ctx: &CommandContext) -> Result<(), Problem> {
         if tokio::time::Instant::now() > until {
             let names = rotation.waiting_for.join(", ");
             let text = format!(
-                "the new certificate authority signs certificates, and the old one stays trusted until {names} have a \
-                 new one; start members that are down, or remove them: hsraft member remove; then run again: hsraft \
-                 cert rotate-ca"
+                "the rotation is not finished: the new CA signs certificates, but the old CA stays trusted until these \
+                 members have a new certificate: {names}; start the members that are down or remove them with hsraft \
+                 member remove, then run hsraft cert rotate-ca again"
             );
             return Err(Problem::of(&codes::ROTATION_UNDER_WAY, text));
         }
         tokio::time::sleep(LOOKS).await;
     }
-    ctx.output.done("Every member has a certificate of the new authority; the old authority is not trusted any more")
+    ctx.output.done("Every member has a certificate from the new CA; the old CA is no longer trusted")
 }
 
 fn dash(text: &str) -> String {
@@ -200,7 +200,7 @@ fn left(days: Option<u64>) -> String {
 }
 
 fn page(status: &CertificateStatus) -> String {
-    let mut page = String::from("Between members\n");
+    let mut page = String::from("Member certificates\n");
     let mut table = Table::new(["Member", "Serial", "Issuer", "Ends", "Left", "Believes"]);
     for row in &status.members {
         let trusts: Vec<String> = row.trusts.iter().map(|authority| short(authority)).collect();
@@ -226,7 +226,7 @@ fn page(status: &CertificateStatus) -> String {
         ]);
     }
     page += &table.render();
-    page += "\nFor clients\n";
+    page += "\nServer certificates (for clients)\n";
     let mut table = Table::new(["Member", "From", "Names", "Issuer", "Ends", "Left"]);
     for row in &status.clients {
         table.row([

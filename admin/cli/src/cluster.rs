@@ -39,17 +39,17 @@ pub enum MemberCommand {
     Remove {
         /// Name or id
         member: String,
-        /// Remove it even if the remaining members have no quorum
+        /// Remove the member even if the remaining members would have no quorum
         #[arg(long)]
         risk_quorum: bool,
     },
-    /// Give a member a vote once it has caught up; an even number of voters needs --force
+    /// Promote a learner to voter once it has caught up; an even number of voters requires --force
     #[command(after_help = "Example:\n  hsraft member promote hs4\n  hsraft member promote hs4 --force")]
     Promote {
         /// Name or id
         member: String,
     },
-    /// Take the vote of a member away; it keeps replicating
+    /// Demote a voter to learner; it keeps replicating the log
     #[command(after_help = "Example:\n  hsraft member demote hs4")]
     Demote {
         /// Name or id
@@ -60,7 +60,7 @@ pub enum MemberCommand {
 /// `drain` and `undrain`.
 #[derive(Args, Debug)]
 pub struct DrainArgs {
-    /// Name or id [default: the member that replies]
+    /// Name or id of the member [default: the member that responds]
     member: Option<String>,
 }
 
@@ -73,13 +73,13 @@ pub enum TokenCommand {
         /// Lifetime of the token, at most 24h
         #[arg(long, default_value = "15m", value_parser = duration::parse)]
         ttl: Duration,
-        /// Admit only a member of this name
+        /// Admit only a member with this name
         #[arg(long, default_value = "", hide_default_value = true)]
         name: String,
         /// Role of the new member
         #[arg(long, default_value = "voter")]
         role: Role,
-        /// Number of members it admits
+        /// Number of members that can join with the token
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=7))]
         uses: u32,
         /// Admit only members that connect from this network; can be repeated
@@ -92,7 +92,7 @@ pub enum TokenCommand {
     /// Revoke a join token
     #[command(aliases = ["rm", "delete"], after_help = "Example:\n  hsraft token revoke 3f9a0c1e")]
     Revoke {
-        /// See: hsraft token list
+        /// Id of the token, as shown by `token list`
         id: String,
     },
 }
@@ -102,14 +102,14 @@ pub enum TokenCommand {
 pub enum Role {
     /// Votes in elections.
     Voter,
-    /// Replicates without a vote.
+    /// Replicates the log but does not vote.
     Learner,
 }
 
 /// `transfer-leader`.
 #[derive(Args, Debug)]
 pub struct TransferArgs {
-    /// Name or id [default: the member with the newest log]
+    /// Name or id of the new leader [default: the most up-to-date member]
     #[arg(long)]
     to: Option<String>,
 }
@@ -148,7 +148,8 @@ pub async fn members(args: MembersArgs, ctx: &CommandContext) -> Result<(), Prob
 pub async fn member(word: MemberCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
         MemberCommand::Remove { member, risk_quorum } => {
-            if !ctx.is_confirmed(&format!("Remove member {member} permanently? Its data folder cannot be used again."))
+            if !ctx
+                .is_confirmed(&format!("Remove member {member} permanently? Its data directory cannot be used again."))
             {
                 return super::users::declined(ctx, "Member not removed");
             }
@@ -159,15 +160,21 @@ pub async fn member(word: MemberCommand, ctx: &CommandContext) -> Result<(), Pro
             set_role(&member, "voter", ctx).await?;
             ctx.output.done(match ctx.force {
                 true => {
-                    "It votes once it has caught up, even if the number of voters becomes even; see: hsraft \
-                         members"
+                    "The member becomes a voter once it has caught up, even if the number of voters becomes even; see: \
+                     hsraft members"
                 }
-                false => "It votes once it has caught up and the number of voters stays odd; see: hsraft members",
+                false => {
+                    "The member becomes a voter once it has caught up, provided that the number of voters stays odd; \
+                     see: hsraft members"
+                }
             })
         }
         MemberCommand::Demote { member } => {
             set_role(&member, "learner", ctx).await?;
-            ctx.output.done("It loses its vote as soon as the others have a quorum without it; see: hsraft members")
+            ctx.output.done(
+                "The member becomes a learner as soon as the other voters have a quorum without it; see: \
+                             hsraft members",
+            )
         }
     }
 }
@@ -189,7 +196,9 @@ pub async fn list(ctx: &CommandContext) -> Result<MemberList, Problem> {
 /// The member that answers.
 pub async fn this_member(ctx: &CommandContext) -> Result<MemberInfo, Problem> {
     let mine = list(ctx).await?.members.into_iter().find(|member| member.me);
-    mine.ok_or_else(|| Problem::of(&codes::NO_LONGER_MEMBER, "the member that replies was removed from the cluster"))
+    mine.ok_or_else(|| {
+        Problem::of(&codes::NO_LONGER_MEMBER, "the member that responded has been removed from the cluster")
+    })
 }
 
 /// `drain` and `undrain`.
@@ -201,8 +210,8 @@ pub async fn drain(args: DrainArgs, draining: bool, ctx: &CommandContext) -> Res
     set_draining(&member, draining, ctx).await?;
     ctx.output.done(&match draining {
         true => format!(
-            "{member} gives up leadership and its clients reconnect elsewhere; to undo: hsraft undrain \
-                         {member}"
+            "{member} is draining: it gives up leadership and its clients reconnect to other members; to undo this, \
+             run: hsraft undrain {member}"
         ),
         false => format!("{member} is back in service"),
     })
@@ -234,13 +243,16 @@ pub async fn token(word: TokenCommand, ctx: &CommandContext) -> Result<(), Probl
             ctx.output.show_native(&reply, || format!("{}\n", reply.token))?;
             if ctx.output.format == Format::Human {
                 let address = reply.addresses.first().map_or("HOST:PORT", String::as_str);
-                ctx.output.notice(&format!("On the new machine, as root, within {}:", span(reply.ttl_secs * 1000)));
+                ctx.output.notice(&format!(
+                    "Run this command as root on the new machine within {}:",
+                    span(reply.ttl_secs * 1000)
+                ));
                 ctx.output.notice(&format!("  {}", join::join_command(address, &reply.token)));
                 if join::is_inner(address) {
                     ctx.output.notice(
-                        "hint: that address can be reached from this machine only; to let others join, set \
+                        "hint: this address is reachable only from this machine; to let other members join, set \
                          cluster.peer_listen_addr: 0.0.0.0:7443 and cluster.peer_advertise_addr: ADDRESS:7443 in the \
-                         configuration, and restart",
+                         configuration, and restart the member",
                     );
                 }
             }
@@ -383,7 +395,7 @@ fn lag(member: &MemberInfo) -> String {
 
 fn backup_age(at: Timestamp, now: Timestamp) -> String {
     match at.0 {
-        0 => "not made yet".into(),
+        0 => "none yet".into(),
         at => format!("{} ago", span(now.0.saturating_sub(at))),
     }
 }
@@ -414,6 +426,8 @@ fn whose_view(summary: &ClusterSummary) -> String {
     match &summary.seen_by {
         _ if summary.is_fresh => String::new(),
         Some(leader) => format!("lag and contact as reported by {leader} {} ago\n", span(summary.seen_ms_ago)),
-        None => "no leader was seen since this member started, so the state of the others is unknown\n".into(),
+        None => {
+            "no leader has been seen since this member started, so the state of the other members is unknown\n".into()
+        }
     }
 }

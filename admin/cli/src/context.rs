@@ -76,7 +76,10 @@ impl CommandContext {
             return Ok(true);
         }
         self.output.answer(question).ok_or_else(|| {
-            Problem::of(&codes::FLAG_MISSING, "nothing was changed: the question was not answered; --force answers yes")
+            Problem::of(
+                &codes::FLAG_MISSING,
+                "nothing was changed because the prompt was not answered; pass --force to skip the prompt",
+            )
         })
     }
 }
@@ -113,8 +116,8 @@ fn remote(address: &str, global: &GlobalOptions, file: &Value) -> Result<RemoteM
     let Some(api_key) = setting("API_KEY", file, "api_key") else {
         return Err(Problem::of(
             &codes::API_KEY_MISSING,
-            "HEADSCALE_CLI_API_KEY environment variable needs to be set (or HSRAFT_CLI_API_KEY); \
-             make a key on a member with: hsraft apikeys create",
+            "HEADSCALE_CLI_API_KEY environment variable needs to be set (or HSRAFT_CLI_API_KEY); create a key on a \
+             member with: hsraft apikeys create",
         ));
     };
     let configured = setting("INSECURE", file, "insecure");
@@ -133,7 +136,7 @@ fn parse_address(address: &str) -> Result<Url, Problem> {
     url.ok_or_else(|| {
         Problem::of(
             &codes::ADDRESS_WRONG,
-            format!("{address:?} is not an address; write for example https://hs.example.com"),
+            format!("{address:?} is not a valid address; use a URL such as https://hs.example.com"),
         )
     })
 }
@@ -167,14 +170,14 @@ pub fn config(named: Option<&Path>) -> Result<(Value, PathBuf), Problem> {
         })?;
         if let Some(text) = text {
             let value = api::yaml::parse_file(&text).map_err(|error| {
-                Problem::of(&codes::CONFIG_NOT_YAML, format!("{} is not YAML: {error}", file.display()))
+                Problem::of(&codes::CONFIG_NOT_YAML, format!("{} is not valid YAML: {error}", file.display()))
             })?;
             return Ok((value, file.parent().unwrap_or(Path::new("")).to_path_buf()));
         }
     }
     match named {
         Some(file) => {
-            Err(Problem::of(&codes::FILE_MISSING, format!("there is no configuration file {}", file.display())))
+            Err(Problem::of(&codes::FILE_MISSING, format!("the configuration file {} does not exist", file.display())))
         }
         None => Ok((Value::Null, PathBuf::new())),
     }

@@ -19,19 +19,20 @@ pub enum DebugCommand {
         /// Host name of the node
         #[arg(long)]
         name: String,
-        /// Id or name
+        /// Id or name of the user
         #[arg(short, long)]
         user: String,
-        /// Registration key: hskey-authreq- and 24 letters
+        /// Registration key: hskey-authreq- followed by 24 characters
         #[arg(short, long)]
         key: String,
         /// Routes the node advertises
         #[arg(short, long, value_delimiter = ',')]
         route: Vec<String>,
     },
-    /// Collect status, logs and metrics for a support request into one file, without secrets
+    /// Collect the cluster's status into one file for a support request, without secrets; add logs with --with
     #[command(after_help = "Example:\n  hsraft debug bundle bundle.txt --with /etc/hsraft/config.yaml")]
     Bundle {
+        /// File to write the bundle to
         file: PathBuf,
         /// Files to add, such as the configuration or a log; secrets are removed from them
         #[arg(long)]

@@ -52,13 +52,13 @@ use crate::lab;
 /// What can be done with drills.
 #[derive(Debug, Subcommand)]
 pub enum DrillCommand {
-    /// List the drills
+    /// List the available drills
     #[command(alias = "ls", after_help = "Example:\n  hsraft drill list")]
     List,
     /// Show what a drill would do, to which member, and whether it can start; changes nothing
     #[command(after_help = "Example:\n  hsraft drill plan leader-kill --lab lab")]
     Plan(RunArgs),
-    /// Run a drill and report the result; exits 0 on PASS, 1 on FAIL, 16 if it cannot start, 20 on ABORTED or VOID
+    /// Run a drill and report the result; exit codes: 0 PASS, 1 FAIL, 16 cannot start, 20 ABORTED or VOID
     #[command(
         after_help = "Examples:\n  hsraft drill run leader-kill --lab lab --repeats 20\n  hsraft drill run leader-transfer --yes\n  hsraft drill run full-disaster --yes"
     )]
@@ -66,7 +66,7 @@ pub enum DrillCommand {
     /// Show the report of a run [default: the latest]
     #[command(after_help = "Example:\n  hsraft drill report --lab lab -o html > report.html")]
     Report(ReportArgs),
-    /// Stop the running drill on all members that reply
+    /// Stop the running drill on all reachable members
     #[command(after_help = "Example:\n  hsraft drill stop")]
     Stop(DrillTargetArgs),
 }
@@ -74,10 +74,10 @@ pub enum DrillCommand {
 /// On what, and where records are kept.
 #[derive(Args, Clone, Debug)]
 pub struct DrillTargetArgs {
-    /// Folder of a lab cluster to drill (hsraft lab up) [default: the cluster of the member that replies]
+    /// Directory of the lab cluster to test (see hsraft lab up) [default: the cluster of the member that responds]
     #[arg(long, value_name = "DIR")]
     lab: Option<PathBuf>,
-    /// Folder for reports [default: drills, in the lab folder or here]
+    /// Directory for reports [default: drills, in the lab directory or the current directory]
     #[arg(long, value_name = "DIR")]
     records: Option<PathBuf>,
 }
@@ -85,17 +85,17 @@ pub struct DrillTargetArgs {
 /// `drill plan` and `drill run`.
 #[derive(Args, Clone, Debug)]
 pub struct RunArgs {
-    /// See: hsraft drill list
+    /// Name of the drill, as shown by `drill list`
     name: String,
     #[command(flatten)]
     place: DrillTargetArgs,
-    /// How often to repeat the fault
+    /// Number of times to repeat the fault
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     repeats: u32,
     /// How long each fault lasts [default: depends on the drill]
     #[arg(long, value_parser = duration::parse, value_name = "SPAN")]
     hold: Option<Duration>,
-    /// How long to measure normal operation first
+    /// How long to measure the baseline before the first fault
     #[arg(long, default_value = "10s", value_parser = duration::parse, value_name = "SPAN")]
     steady: Duration,
     /// Pause between repeats
@@ -107,19 +107,19 @@ pub struct RunArgs {
     /// Delay added to each sync; slow-disk only
     #[arg(long, default_value = "200ms", value_parser = duration::parse, value_name = "SPAN")]
     slow_by: Duration,
-    /// Start without a backup younger than 15 minutes; always so in a lab cluster
+    /// Start even without a backup from the last 15 minutes; implied in a lab cluster
     #[arg(long)]
     no_backup_check: bool,
     /// Start even in a freeze window (cluster.drills_freeze)
     #[arg(long)]
     despite_freeze: bool,
-    /// Key that decrypts the backup; backup-restore only
+    /// File with the recovery key; backup-restore only
     #[arg(long, value_name = "FILE")]
     recovery_key_file: Option<PathBuf>,
-    /// Environment named in the report: prod, staging, …
+    /// Environment to record in the report, such as prod or staging
     #[arg(long, default_value = "prod")]
     env: String,
-    /// Approver named in the report
+    /// Approver to record in the report
     #[arg(long, value_name = "NAME")]
     approved_by: Option<String>,
     /// First port of the lab cluster that the drill starts
@@ -130,7 +130,7 @@ pub struct RunArgs {
 /// `drill report`.
 #[derive(Args, Clone, Debug)]
 pub struct ReportArgs {
-    /// Id that `drill run` printed
+    /// Id of the run, as printed by `drill run`
     id: Option<String>,
     #[command(flatten)]
     place: DrillTargetArgs,
@@ -175,14 +175,17 @@ fn list(output: &Output) -> Result<(), Problem> {
             let risk = format!("{:?}", drill.risk).to_lowercase();
             table.row([drill.name.into(), risk, place.into(), drill.cadence.into(), drill.does.into()]);
         }
-        table.render() + "\nDetails, and whether a drill can start: hsraft drill plan NAME\n"
+        table.render() + "\nTo see the details of a drill and whether it can start, run: hsraft drill plan NAME\n"
     })
 }
 
 fn find(name: &str) -> Result<&'static Drill, Problem> {
     catalogue::find(name).ok_or_else(|| {
         let names: Vec<&str> = DRILLS.iter().map(|drill| drill.name).collect();
-        Problem::of(&codes::DRILL_UNKNOWN, format!("there is no drill {name:?}; there are {}", names.join(", ")))
+        Problem::of(
+            &codes::DRILL_UNKNOWN,
+            format!("unknown drill {name:?}; the available drills are {}", names.join(", ")),
+        )
     })
 }
 
@@ -200,7 +203,7 @@ impl DrillTargetArgs {
         let runs = places.into_iter().find(|place| lab::process::running(place).is_some());
         let socket = runs
             .ok_or_else(|| {
-                Problem::of(&codes::LAB_STOPPED, "no member of the lab cluster runs; start it: hsraft lab up")
+                Problem::of(&codes::LAB_STOPPED, "the lab cluster is not running; start it with: hsraft lab up")
             })?
             .socket;
         Ok((Some(LocalLab { layout, memory }), GlobalOptions { socket: Some(socket), address: None, ..global.clone() }))
@@ -245,9 +248,9 @@ fn settings(args: &RunArgs, drill: &Drill, stage: Option<&DrillCluster>) -> Sett
 }
 
 const ABORT_IF: [&str; 3] = [
-    "another member does not reply for 3 s",
-    "more than 5 % of the writes of the last 30 s fail",
-    "writes take more than three times their goal to recover",
+    "another member does not respond for 3 s",
+    "more than 5% of the writes in the last 30 s fail",
+    "write recovery takes more than three times the goal",
 ];
 
 async fn conditions(stage: &DrillCluster, drill: &Drill, args: &RunArgs) -> (Option<ClusterStatus>, Vec<Condition>) {
@@ -273,7 +276,7 @@ fn plan_page(drill: &Drill, settings: &Settings, leader: Option<&str>, condition
         drill.hypothesis,
         drill.does,
         match leader {
-            Some(leader) => format!("{leader}, the current leader; chosen again at each repeat"),
+            Some(leader) => format!("{leader}, the current leader; selected again for each repeat"),
             None => "members of a lab cluster that the drill creates and removes".into(),
         },
         match settings.repeats {
@@ -385,12 +388,18 @@ async fn run_on_cluster(
     if drill.stage == catalogue::DrillScope::Laboratory && stage.lab.is_none() {
         return Err(Problem::of(
             &codes::DRILL_LAB_ONLY,
-            format!("{} changes data folders of members, so it needs a lab cluster: --lab DIR", drill.name),
+            format!(
+                "{} modifies the data directories of members, so it requires a lab cluster: pass --lab DIR",
+                drill.name
+            ),
         ));
     }
     let settings = settings(args, drill, Some(stage));
     if drill.act == FaultAction::RestoreBackup && matches!(settings.key, restore::BackupKey::None) {
-        return Err(Problem::of(&codes::FLAG_MISSING, "which recovery key? --recovery-key-file FILE"));
+        return Err(Problem::of(
+            &codes::FLAG_MISSING,
+            "this drill requires the recovery key: pass --recovery-key-file FILE",
+        ));
     }
     let (status, conditions) = conditions(stage, drill, args).await;
     let leader = status.as_ref().and_then(|status| status.leader.clone());

@@ -8,7 +8,7 @@ const UNITS: [(&str, u64); 6] =
 
 /// Reads a span; each unit at most once, from long to short.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is not a duration; write for example 30m, 24h, 90d or 1y");
+    let wrong = || format!("{text:?} is not a duration; use a value such as 30m, 24h, 90d or 1y");
     let mut rest = text.trim();
     if rest == "0" {
         return Ok(Duration::ZERO);

@@ -10,13 +10,13 @@ use super::duration;
 /// `join`.
 #[derive(Args, Clone)]
 pub struct JoinArgs {
-    /// Members to contact, comma-separated names or addresses; the port is 7443 unless given
+    /// Comma-separated host names or addresses of existing members; the default port is 7443
     #[arg(required = true, value_delimiter = ',', value_name = "ADDRESS", value_parser = address)]
     pub addresses: Vec<String>,
     /// Join token that `hsraft init` or `hsraft token create` printed
     #[arg(long, env = "HSRAFT_JOIN_TOKEN", hide_env_values = true)]
     pub token: String,
-    /// Replace this lost member; the token must be for its name
+    /// Name of the lost member to replace; the token must have been created for that name
     #[arg(long, default_value = "", hide_default_value = true, value_name = "NAME")]
     pub replace: String,
     /// Name of this member [default: the host name]
@@ -25,16 +25,16 @@ pub struct JoinArgs {
     /// Address at which other members reach this one; overrides cluster.peer_advertise_addr
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub advertise: Option<String>,
-    /// Data folder, for a member that does not run as the service of this machine
+    /// Data directory, for a member that does not run as the system service
     #[arg(long, value_name = "FOLDER")]
     pub data_dir: Option<std::path::PathBuf>,
-    /// How long to retry until the cluster admits this member, and then to receive the state
+    /// How long to keep trying to be admitted, and then to receive the cluster state
     #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "SPAN")]
     pub retry_for: Duration,
-    /// Exit once the member has this role, for a service that continues with: hsraft serve
+    /// Exit once the member has this role; use it when your own service then runs hsraft serve
     #[arg(long, value_name = "WHAT")]
     pub wait: Option<WaitFor>,
-    /// Stop waiting for the role after this time (exit 20); repeat the command to continue
+    /// Stop waiting for the role after this time and exit with code 20; run the command again to continue
     #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "SPAN")]
     pub wait_for: Duration,
 }
@@ -42,7 +42,7 @@ pub struct JoinArgs {
 /// What a join waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum WaitFor {
-    /// The member has a vote.
+    /// The member is a voter.
     Voter,
     /// The member has caught up with the others.
     Learner,
@@ -67,7 +67,7 @@ pub fn address(text: &str) -> Result<String, String> {
     let is_host = !host.is_empty() && !host.contains(['/', ' ', '@']) && (!host.contains(':') || host.starts_with('['));
     match port.parse::<u16>() {
         Ok(port) if is_host => Ok(format!("{host}:{port}")),
-        _ => Err("write an address such as 10.0.0.1, or host:port".into()),
+        _ => Err("expected an address such as 10.0.0.1, or host:port".into()),
     }
 }
 

@@ -49,7 +49,7 @@ pub fn place(layout: &layout::Layout, memory: &memory::LabState, name: &str) -> 
             let names: Vec<&str> = memory.members.iter().map(|member| member.name.as_str()).collect();
             Err(Problem::of(
                 &codes::LAB_MEMBER,
-                format!("there is no member {name:?} here; there are {}", names.join(", ")),
+                format!("this lab cluster has no member {name:?}; its members are {}", names.join(", ")),
             ))
         }
     }

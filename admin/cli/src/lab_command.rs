@@ -24,7 +24,7 @@ use crate::lab::{
 /// Subcommands of `lab`.
 #[derive(Debug, Subcommand)]
 pub enum LabCommand {
-    /// Start the lab cluster, or continue with its data
+    /// Start a lab cluster, reusing its data if it exists
     #[command(after_help = "Example:\n  hsraft lab up --members 3 --dir lab --base-port 8080")]
     Up(UpArgs),
     /// Show the processes and the health of the cluster
@@ -39,11 +39,12 @@ pub enum LabCommand {
     /// Stop all members and keep their data
     #[command(after_help = "Example:\n  hsraft lab down --dir lab")]
     Down(LabDirArgs),
-    /// Start a member later unless it runs by then; used by drills
+    /// Start a member after a delay unless it is already running; used by drills
     #[command(hide = true)]
     Revive {
         #[command(flatten)]
         one: LabMemberArgs,
+        /// Delay before the member is started
         #[arg(long, value_parser = duration::parse)]
         after: Duration,
     },
@@ -53,6 +54,7 @@ pub enum LabCommand {
     /// Run a member in a session of its own; used by `up` and `start`
     #[command(hide = true)]
     Detach {
+        /// Arguments for the member's process
         #[arg(last = true)]
         words: Vec<OsString>,
     },
@@ -61,7 +63,7 @@ pub enum LabCommand {
 /// Selects the lab cluster.
 #[derive(Args, Clone, Debug)]
 pub struct LabDirArgs {
-    /// Folder of the lab cluster
+    /// Directory of the lab cluster
     #[arg(long, default_value = "lab")]
     dir: PathBuf,
 }
@@ -69,7 +71,7 @@ pub struct LabDirArgs {
 /// One member of it.
 #[derive(Args, Clone, Debug)]
 pub struct LabMemberArgs {
-    /// Member: hs1, hs2, …
+    /// Name of the member, such as hs1
     member: String,
     #[command(flatten)]
     place: LabDirArgs,
@@ -83,7 +85,7 @@ pub struct UpArgs {
     members: usize,
     #[command(flatten)]
     place: LabDirArgs,
-    /// First port; each member takes ten [default: 8080]
+    /// First port; each member uses ten ports [default: 8080]
     #[arg(long)]
     base_port: Option<u16>,
     /// How long to wait until all members are healthy
@@ -112,7 +114,9 @@ pub async fn run(word: LabCommand, output: &Output) -> Result<i32, Problem> {
                 true => {
                     return Err(Problem::of(
                         &codes::LAB_SIGNAL,
-                        format!("{member} was killed but its process still runs; is its disk blocked?"),
+                        format!(
+                            "{member} was killed but its process is still running; check whether its disk is blocked"
+                        ),
                     ));
                 }
                 false => return Err(not_running(&member)),
@@ -149,7 +153,7 @@ async fn go_up(args: UpArgs, output: &Output) -> Result<i32, Problem> {
     }
     if args.base_port.is_some_and(|port| port != memory.base_port) {
         output.notice(&format!(
-            "this lab cluster uses port {} and following; for other ports choose another --dir",
+            "this lab cluster uses the ports starting at {}; to use other ports, choose another --dir",
             memory.base_port
         ));
     }
@@ -189,7 +193,7 @@ async fn down(place: LabDirArgs, output: &Output) -> Result<i32, Problem> {
     for place in &signalled {
         let left = deadline.saturating_duration_since(tokio::time::Instant::now());
         if !process::ended(place, left).await {
-            output.notice(&format!("{} did not stop within {} s and is killed", place.name, DRAIN.as_secs()));
+            output.notice(&format!("{} did not stop within {} s and is being killed", place.name, DRAIN.as_secs()));
             process::kill(place)?;
             process::ended(place, Duration::from_secs(2)).await;
         }
@@ -204,7 +208,7 @@ async fn down(place: LabDirArgs, output: &Output) -> Result<i32, Problem> {
     }
     let message = match signalled.len() {
         0 => "no member was running".to_owned(),
-        count => format!("{} stopped; all data stays in {}", counted(count, "member"), layout.dir.display()),
+        count => format!("{} stopped; the data is kept in {}", counted(count, "member"), layout.dir.display()),
     };
     output.done(&message)?;
     Ok(exit::OK)
@@ -231,7 +235,7 @@ fn status_page(report: &LabReport) -> String {
     }
     let cluster = match &report.cluster {
         Some(status) => super::cluster::page(status, api::files::now()),
-        None => "no member replies\n".into(),
+        None => "no member responds\n".into(),
     };
     format!("{}\n{cluster}", table.render())
 }

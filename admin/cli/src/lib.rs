@@ -74,13 +74,13 @@ pub struct Cli {
 /// Options of every subcommand.
 #[derive(Args, Clone, Debug)]
 pub struct GlobalOptions {
-    /// Configuration file [default: config.yaml in /etc/hsraft, /etc/headscale, ~/.headscale or here]
+    /// Configuration file [default: config.yaml in /etc/hsraft, /etc/headscale, ~/.headscale or the current directory]
     #[arg(short, long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Output format for programs: json, json-line or yaml
+    /// Machine-readable output format: json, json-line or yaml
     #[arg(short, long, global = true, default_value = "", hide_default_value = true, value_name = "FORMAT")]
     pub output: Format,
-    /// Answer yes to every question
+    /// Answer yes to all confirmation prompts
     #[arg(long, global = true, alias = "yes")]
     pub force: bool,
     /// Unix socket of the local member [env: HSRAFT_SOCKET]
@@ -96,7 +96,7 @@ pub struct GlobalOptions {
     /// Do not verify TLS certificates [env: HSRAFT_CLI_INSECURE, HEADSCALE_CLI_INSECURE]
     #[arg(long, global = true, help_heading = "Connection")]
     pub insecure: bool,
-    /// How long to wait for a reply, such as 30s
+    /// How long to wait for a response, such as 30s
     #[arg(long, global = true, value_parser = duration::parse, value_name = "SPAN", help_heading = "Connection")]
     pub timeout: Option<Duration>,
 }
@@ -104,17 +104,17 @@ pub struct GlobalOptions {
 /// The top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub enum CliCommand {
-    /// Create a new cluster with this machine as its first member, and print the join command for the next one
+    /// Create a cluster with this machine as its first member, and print the join command for the next member
     #[command(
         alias = "found",
         after_help = "Examples:\n  hsraft init https://hs.example.com\n  hsraft init https://hs.example.com --cert fullchain.pem --key privkey.pem\n  hsraft init https://hs.example.com --plain-http   # behind a proxy that terminates TLS"
     )]
     Init(InitArgs),
-    /// Run a member; an empty data folder starts a new cluster
+    /// Run a member; if the data directory is empty, this creates a new cluster
     #[command(after_help = "Example:\n  hsraft serve --config /etc/hsraft/config.yaml")]
     Serve(ServeArgs),
-    /// Join this machine to a cluster: starts the hsraft service, or runs the member in this process where there is no
-    /// service
+    /// Join this machine to a cluster, and start the hsraft service or, if there is none, run the member in this
+    /// process
     #[command(
         after_help = "Examples:\n  hsraft join 10.0.0.1 --token hsr1.…\n  hsraft join 10.0.0.1 --token hsr1.… --config config.yaml   # runs the member in this process"
     )]
@@ -122,7 +122,8 @@ pub enum CliCommand {
     /// Check the configuration file and print its errors
     #[command(after_help = "Example:\n  hsraft configtest --config /etc/hsraft/config.yaml")]
     Configtest(ConfigtestArgs),
-    /// Check whether this machine can run a member: disk, network, DNS, certificates, clocks, backups; exits 16 if not
+    /// Check the disk, network, DNS, certificates, clocks and backups of this machine; exits with code 16 if a check
+    /// fails
     #[command(after_help = "Example:\n  hsraft check\n  hsraft check perf,net --members 10.0.0.1:7443 -o json")]
     Check(program::CheckArgs),
     /// Convert configuration files
@@ -144,19 +145,19 @@ pub enum CliCommand {
     /// Manage pre-auth keys, which register nodes without a login
     #[command(subcommand, name = "preauthkeys", aliases = ["preauthkey", "authkey", "pre"])]
     PreAuthKeys(pre_auth_keys::PreAuthKeyCommand),
-    /// Manage API keys, which authenticate programs
+    /// Manage API keys, which authenticate API clients
     #[command(subcommand, name = "apikeys", aliases = ["apikey", "api"])]
     ApiKeys(api_keys::ApiKeyCommand),
-    /// Manage OAuth clients, which fetch tokens for Tailscale's API
+    /// Manage OAuth clients, which obtain tokens for the Tailscale API
     #[command(subcommand, name = "oauth-clients", aliases = ["oauth-client", "oauthclients", "oauthclient", "oauth"])]
     OauthClients(oauth_clients::OauthClientCommand),
-    /// Manage the policy, which says who can reach what
+    /// Manage the access control policy
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
-    /// Decide pending logins and SSH connections
+    /// Approve or reject pending logins and SSH connections
     #[command(subcommand)]
     Auth(nodes::AuthCommand),
-    /// Decide SSH connections that the policy wants checked
+    /// Approve or reject SSH connections that require a check
     #[command(subcommand)]
     Ssh(ssh::SshCommand),
 
@@ -168,7 +169,7 @@ pub enum CliCommand {
     #[command(subcommand)]
     Audit(audit::AuditCommand),
 
-    /// Manage routes as before 0.26; now: nodes list-routes, nodes approve-routes
+    /// Manage routes with the syntax of Headscale before 0.26; use nodes list-routes and nodes approve-routes instead
     #[command(subcommand, hide = true, alias = "route")]
     Routes(routes::RouteCommand),
     /// Create test nodes and support bundles
@@ -178,25 +179,24 @@ pub enum CliCommand {
     /// List the members of the cluster
     #[command(after_help = "Example:\n  hsraft members --watch")]
     Members(cluster::MembersArgs),
-    /// Change one member of the cluster
+    /// Remove, promote or demote a member
     #[command(subcommand)]
     Member(cluster::MemberCommand),
-    /// Show the health of the cluster; exits 0 healthy, 1 degraded, 3 no quorum, 12 unreachable
+    /// Show cluster health; exit codes: 0 healthy, 1 degraded, 3 no quorum, 12 unreachable
     #[command(after_help = "Example:\n  hsraft status -o json | jq .verdict")]
     Status,
     /// Manage join tokens, which admit new members
     #[command(subcommand)]
     Token(cluster::TokenCommand),
-    /// Drain a member before maintenance: it gives up leadership, its clients reconnect elsewhere, it reports itself
-    /// not ready
+    /// Drain a member before maintenance: it gives up leadership, moves its clients, and reports itself as not ready
     #[command(after_help = "Example:\n  hsraft drain hs2")]
     Drain(cluster::DrainArgs),
     /// Return a drained member to service
     #[command(after_help = "Example:\n  hsraft undrain hs2")]
     Undrain(cluster::DrainArgs),
-    /// Restart the local member once all others are healthy; several machines take turns
+    /// Restart the local member once all other members are healthy; concurrent restarts take turns
     #[command(
-        after_help = "Examples:\n  hsraft restart\n  hsraft restart --command 'docker restart hsraft'\nExits 20 if the other members are not healthy in time; run it again."
+        after_help = "Examples:\n  hsraft restart\n  hsraft restart --command 'docker restart hsraft'\nExits with code 20 if the other members do not become healthy in time; you can then run it again."
     )]
     Restart(program::RestartArgs),
     /// Remove a member from the cluster: drain it, transfer its leadership, delete it from the member list
@@ -220,24 +220,24 @@ pub enum CliCommand {
     /// Export a database that a Headscale server can open
     #[command(after_help = "Example:\n  hsraft export --to headscale --db headscale.sqlite")]
     Export(program::ExportArgs),
-    /// Compare the state of all members, or verify the checksums of a disk; exits 40 on a difference
+    /// Compare the states of all members, or verify the checksums on a disk; exits with code 40 on a mismatch
     #[command(
         after_help = "Examples:\n  hsraft verify --cluster\n  hsraft verify --deep\n  hsraft verify --deep --data-dir /var/lib/hsraft   # of a stopped member"
     )]
     Verify(verify::VerifyArgs),
-    /// Inspect the data folder of this machine, or set its data aside
+    /// Inspect the data directory of this machine, or set its data aside
     #[command(subcommand)]
     Data(program::DataCommand),
     /// Save, list, verify and restore backups
     #[command(subcommand, alias = "snapshots")]
     Snapshot(backup::SnapshotCommand),
-    /// Manage certificates of members and of the client ports
+    /// Manage member and server certificates
     #[command(subcommand, alias = "certs")]
     Cert(certificates::CertCommand),
     /// Manage the keys that encrypt the cluster's secrets
     #[command(subcommand)]
     Key(certificates::DataKeyCommand),
-    /// Manage the key that decrypts backups
+    /// Manage the recovery key, which decrypts backups
     #[command(subcommand)]
     RecoveryKey(backup::RecoveryKeyCommand),
     /// Recover when a majority of the members is permanently lost
@@ -253,10 +253,10 @@ pub enum CliCommand {
     /// Explain an error code such as HSR-2001; lists all codes if none is given
     #[command(after_help = "Example:\n  hsraft explain HSR-2001")]
     Explain(ExplainArgs),
-    /// Check whether the member can serve; exits 1 if not
+    /// Check whether the member can serve requests; exits with code 1 if not
     #[command(after_help = "Example:\n  hsraft health && echo fine")]
     Health,
-    /// Show the version of this program
+    /// Show the version of this binary
     #[command(after_help = "Example:\n  hsraft version -o json")]
     Version,
     /// Generate a key for a configuration file
@@ -265,7 +265,7 @@ pub enum CliCommand {
     /// Generate shell completions
     #[command(after_help = "Example:\n  hsraft completion bash > /etc/bash_completion.d/hsraft")]
     Completion(shell::Completion),
-    /// Write manual pages
+    /// Generate man pages
     #[command(alias = "man", after_help = "Example:\n  hsraft manual /usr/share/man/man1")]
     Manual(shell::Manual),
     /// Run a test cluster on this machine
@@ -276,7 +276,7 @@ pub enum CliCommand {
 /// `serve`.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ServeArgs {
-    /// Check the configuration and exit, as scripts written for other servers do before an upgrade
+    /// Check the configuration and exit; for upgrade scripts written for other servers
     #[arg(long, hide = true)]
     pub migrate_only: bool,
 }
@@ -284,17 +284,21 @@ pub struct ServeArgs {
 /// `explain`.
 #[derive(Args, Clone, Debug)]
 pub struct ExplainArgs {
-    /// HSR-nnnn, or only the number
+    /// Error code: HSR-nnnn, or only the number
     pub code: Option<String>,
 }
 
 /// What can be done with a configuration file.
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Convert a file of Headscale 0.22 to 0.28 to current keys; comments stay, changes are listed
+    /// Convert a configuration file from Headscale 0.22 to 0.28 to the current keys; keeps comments and lists the
+    /// changes
     #[command(after_help = "Example:\n  hsraft config migrate /etc/headscale/config.yaml > /etc/hsraft/config.yaml")]
-    Migrate { file: PathBuf },
-    /// Migrate the Headscale of this machine to a new cluster: keys, files, database and service
+    Migrate {
+        /// Configuration file to convert
+        file: PathBuf,
+    },
+    /// Migrate the Headscale server on this machine to a new cluster: keys, files, database and service
     #[command(
         after_help = "Examples:\n  hsraft config from-headscale --dry-run\n  hsraft config from-headscale /etc/headscale/config.yaml"
     )]
@@ -304,7 +308,7 @@ pub enum ConfigCommand {
 /// `configtest`.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ConfigtestArgs {
-    /// The member will join a cluster: only warn about what the creation of a cluster needs
+    /// Check for a member that will join a cluster; settings needed only to create a cluster cause warnings, not errors
     #[arg(long)]
     pub joining: bool,
 }
@@ -366,7 +370,10 @@ fn exit_as(is_headscale: bool, code: i32) -> i32 {
 pub fn check_format(cli: &Cli) -> Result<(), Problem> {
     let is_report = matches!(cli.word, CliCommand::Drill(drill::DrillCommand::Report(_)));
     match matches!(cli.global.output, Format::Markdown | Format::Html) && !is_report {
-        true => Err(Problem::of(&codes::FORMAT_UNFIT, "md and html are for reports: hsraft drill report -o html")),
+        true => Err(Problem::of(
+            &codes::FORMAT_UNFIT,
+            "the formats md and html are available only for drill reports: hsraft drill report -o html",
+        )),
         false => Ok(()),
     }
 }
@@ -429,7 +436,7 @@ pub async fn call_member(command: CliCommand, ctx: &CommandContext) -> Result<i3
 }
 
 fn is_of_the_program() -> Problem {
-    Problem::of(&codes::SERVER_WORD, "this command is part of the server program: run it as hsraft")
+    Problem::of(&codes::SERVER_WORD, "this command is available only in the server binary: run it as hsraft")
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ pub async fn mention(ctx: &CommandContext) {
         && !logins.is_empty()
     {
         let table = table(&logins).render();
-        ctx.output.notice(&format!("\nLogins that wait (hsraft auth list):\n{table}{}", next_steps(&logins)));
+        ctx.output.notice(&format!("\nPending logins (hsraft auth list):\n{table}{}", next_steps(&logins)));
     }
 }
 
@@ -77,12 +77,12 @@ fn table(logins: &[LoginRow]) -> Table {
 
 fn next_steps(logins: &[LoginRow]) -> String {
     match logins.first() {
-        None => "No login waits. SSH connections that wait: hsraft ssh list".to_owned(),
+        None => "No pending logins. To list pending SSH connections, run: hsraft ssh list".to_owned(),
         Some(login) if login.id.starts_with("hidden-") => {
-            "The ids are hidden: this key cannot register nodes.".to_owned()
+            "The ids are hidden because this key cannot register nodes.".to_owned()
         }
         // No id is filled in: anybody can start a login, under any host name.
-        Some(_) => "Anybody can start a login: check that the machine is yours, then\n  \
+        Some(_) => "Anyone can start a login. Check that you recognize the machine, then run one of:\n  \
                     hsraft auth register --user NAME --auth-id ID\n  hsraft auth reject --auth-id ID"
             .to_owned(),
     }

@@ -48,18 +48,18 @@ pub enum NodeCommand {
         #[arg(short, long)]
         identifier: Option<String>,
     },
-    /// Register a waiting node with the key from its login page
+    /// Register a pending node with the key from its login page
     #[command(after_help = "Example:\n  hsraft nodes register --user alice --key hskey-authreq-…")]
     Register(RegisterArgs),
-    /// Expire a node's key: now, at a time, or never
+    /// Expire a node's key now or at a given time, or disable its expiry
     #[command(aliases = ["logout", "exp", "e"], after_help = "Example:\n  hsraft nodes expire --identifier 4 --expiry 2030-01-01T00:00:00Z")]
     Expire {
         #[command(flatten)]
         node: NodeSelector,
-        /// Time of expiry, RFC 3339 [default: now]
+        /// Expiry time in RFC 3339 format [default: now]
         #[arg(short, long, value_parser = in_future, conflicts_with = "disable")]
         expiry: Option<Timestamp>,
-        /// The key never expires
+        /// Disable key expiry
         #[arg(short, long)]
         disable: bool,
     },
@@ -68,9 +68,10 @@ pub enum NodeCommand {
     Rename {
         #[command(flatten)]
         node: NodeSelector,
+        /// New name of the node
         #[arg(required_unless_present = "name")]
         new_name: Option<String>,
-        /// New name, in the older form of the command
+        /// New name (older syntax)
         #[arg(short, long, hide = true)]
         name: Option<String>,
     },
@@ -79,6 +80,7 @@ pub enum NodeCommand {
     Note {
         #[command(flatten)]
         node: NodeSelector,
+        /// Text of the note
         text: String,
     },
     /// Delete a node
@@ -87,19 +89,21 @@ pub enum NodeCommand {
         #[command(flatten)]
         node: NodeSelector,
     },
-    /// Set the tags of a node; replaces all it has
+    /// Set the tags of a node, replacing its current tags
     #[command(aliases = ["tags", "t"], after_help = "Example:\n  hsraft nodes tag --identifier 4 --tags tag:server,tag:web")]
     Tag {
         #[command(flatten)]
         node: NodeSelector,
+        /// Comma-separated tags, such as tag:server,tag:web
         #[arg(short, long, value_delimiter = ',')]
         tags: Vec<String>,
     },
-    /// Set the approved routes of a node; an empty list approves none
+    /// Set the approved routes of a node; an empty list withdraws all approvals
     #[command(after_help = "Example:\n  hsraft nodes approve-routes --identifier 4 --routes 10.0.0.0/24")]
     ApproveRoutes {
         #[command(flatten)]
         node: NodeSelector,
+        /// Comma-separated routes in CIDR notation, such as 10.0.0.0/24
         #[arg(short, long, value_delimiter = ',')]
         routes: Vec<String>,
     },
@@ -108,11 +112,11 @@ pub enum NodeCommand {
     Move {
         #[command(flatten)]
         node: NodeSelector,
-        /// Id or name
+        /// Id or name of the user
         #[arg(short, long, alias = "namespace", short_alias = 'n')]
         user: String,
     },
-    /// Set an address of a node; its address of the other family stays
+    /// Set the IPv4 or IPv6 address of a node, or both
     #[command(
         name = "set-ip",
         after_help = "Example:\n  hsraft nodes set-ip --identifier 4 100.64.8.7 fd7a:115c:a1e0::807"
@@ -120,19 +124,20 @@ pub enum NodeCommand {
     SetIp {
         #[command(flatten)]
         node: NodeSelector,
+        /// New addresses, at most one IPv4 and one IPv6
         #[arg(required = true, num_args = 1..=2)]
         addresses: Vec<String>,
     },
-    /// List nodes that wait for approval (node.approval), and logins that wait
+    /// List nodes that are awaiting approval (node.approval) and pending logins
     #[command(after_help = "Example:\n  hsraft nodes waiting")]
     Waiting,
-    /// Approve a waiting node
+    /// Approve a node that is awaiting approval
     #[command(after_help = "Example:\n  hsraft nodes approve --identifier 4")]
     Approve {
         #[command(flatten)]
         node: NodeSelector,
     },
-    /// Withdraw the approval of a node; it and all others stop seeing each other
+    /// Withdraw the approval of a node, which disconnects it from all peers
     #[command(after_help = "Example:\n  hsraft nodes hold --identifier 4")]
     Hold {
         #[command(flatten)]
@@ -146,27 +151,30 @@ pub enum NodeCommand {
 /// What can be done with logins that wait.
 #[derive(Debug, Subcommand)]
 pub enum AuthCommand {
-    /// List logins that wait, with their ids
+    /// List pending logins and their ids
     #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft auth list -o json | jq -r '.[] | .id + \" \" + .hostname'")]
     List,
-    /// Register the node
+    /// Register the node of a pending login
     #[command(after_help = "Example:\n  hsraft auth register --user alice --auth-id hskey-authreq-…")]
     Register {
-        /// Id or name
+        /// Id or name of the user
         #[arg(short, long)]
         user: String,
+        /// Id of the pending login, as shown by `auth list`
         #[arg(long)]
         auth_id: String,
     },
-    /// Approve an SSH connection that the policy wants checked
+    /// Approve an SSH connection that requires a check
     #[command(after_help = "Example:\n  hsraft auth approve --auth-id 4vXk2mJr0bQfZp8sYw1nTq7d")]
     Approve {
+        /// Id of the SSH connection, as shown by `ssh list`
         #[arg(long)]
         auth_id: String,
     },
-    /// Reject the node or the SSH connection
+    /// Reject a pending login or SSH connection
     #[command(after_help = "Example:\n  hsraft auth reject --auth-id hskey-authreq-…")]
     Reject {
+        /// Id of the pending login or SSH connection
         #[arg(long)]
         auth_id: String,
     },
@@ -178,6 +186,7 @@ pub struct RegisterArgs {
     /// Owner of the node: id or name
     #[arg(short, long, alias = "namespace", short_alias = 'n')]
     user: String,
+    /// Registration key from the login page (hskey-authreq-…)
     #[arg(short, long)]
     key: String,
 }
@@ -185,13 +194,13 @@ pub struct RegisterArgs {
 /// Which node.
 #[derive(Args, Debug)]
 pub struct NodeSelector {
-    /// Id or name
+    /// Id or name of the user
     #[arg(short, long)]
     identifier: String,
 }
 
 fn in_future(text: &str) -> Result<Timestamp, String> {
-    parse_moment(text)?.ok_or_else(|| "write RFC 3339, such as 2030-01-31T12:00:00Z".to_owned())
+    parse_moment(text)?.ok_or_else(|| "expected a time in RFC 3339 format, such as 2030-01-31T12:00:00Z".to_owned())
 }
 
 /// Nodes per request, so that the first ones are printed while others are read.
@@ -384,7 +393,7 @@ fn table(nodes: &[Node], now: Timestamp) -> Table {
 
 /// Problems that clients report about their machines.
 fn warnings_of(nodes: &[Node]) -> Vec<String> {
-    let line = |node: &Node, warning| format!("Warning of node {} ({}): {warning}", node.id, node.given_name);
+    let line = |node: &Node, warning| format!("Warning for node {} ({}): {warning}", node.id, node.given_name);
     nodes.iter().flat_map(|node| node.warnings.iter().map(move |warning| line(node, warning))).collect()
 }
 

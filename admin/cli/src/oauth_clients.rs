@@ -13,13 +13,14 @@ pub enum OauthClientCommand {
     /// Create an OAuth client; its secret is shown only once
     #[command(aliases = ["c", "new"], after_help = "Example:\n  hsraft oauth-clients create --scope auth_keys --scope devices:core:read --tag tag:k8s")]
     Create {
-        /// Scopes: all, auth_keys, devices:core, devices:routes, dns, feature_settings, oauth_keys, policy_file, services, users;
-        /// append :read for reading only
+        /// Scopes: all, auth_keys, devices:core, devices:routes, dns, feature_settings, oauth_keys, policy_file,
+        /// services, users; append :read for read-only access
         #[arg(short, long = "scope", required = true, value_delimiter = ',')]
         scopes: Vec<String>,
-        /// Tags of the auth keys it creates
+        /// Tags for the auth keys that the client creates
         #[arg(short, long = "tag", value_delimiter = ',')]
         tags: Vec<String>,
+        /// Description of the client's purpose
         #[arg(short, long, default_value = "")]
         description: String,
     },
@@ -29,6 +30,7 @@ pub enum OauthClientCommand {
     /// Delete an OAuth client and its tokens
     #[command(aliases = ["remove", "del"], after_help = "Example:\n  hsraft oauth-clients delete --id abcdefghijkl")]
     Delete {
+        /// Id of the client, as shown by `oauth-clients list`
         #[arg(short, long)]
         id: String,
     },

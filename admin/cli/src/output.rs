@@ -49,7 +49,7 @@ impl std::str::FromStr for Format {
             "yaml" => Ok(Format::Yaml),
             "md" | "markdown" => Ok(Format::Markdown),
             "html" => Ok(Format::Html),
-            _ => Err("write json, json-line, yaml, or leave it out for tables".into()),
+            _ => Err("expected json, json-line or yaml; omit the flag to print tables".into()),
         }
     }
 }

@@ -40,7 +40,7 @@ pub enum PolicyCommand {
     /// Set the policy
     #[command(aliases = ["put", "update"], after_help = "Example:\n  hsraft policy set --file policy.hujson")]
     Set {
-        /// HuJSON; - reads standard input
+        /// Policy file (HuJSON); - reads standard input
         #[arg(short, long)]
         file: PathBuf,
         #[command(flatten)]
@@ -51,12 +51,12 @@ pub enum PolicyCommand {
         after_help = "Examples:\n  hsraft policy check --file policy.hujson\n  hsraft policy check --offline policy.hujson            without a server, for review pipelines\n  hsraft policy check --offline policy.hujson --users users.json --nodes nodes.json"
     )]
     Check(CheckArgs),
-    /// List earlier policies, newest first
+    /// List the versions of the policy, newest first
     #[command(after_help = "Example:\n  hsraft policy history")]
     History,
     /// Compare two versions, or the current policy with a file
     #[command(
-        after_help = "Examples:\n  hsraft policy diff                    what the newest changed\n  hsraft policy diff 3 5\n  hsraft policy diff --file new.hujson   what a file would change"
+        after_help = "Examples:\n  hsraft policy diff                    show the most recent change\n  hsraft policy diff 3 5\n  hsraft policy diff --file new.hujson   show what a file would change"
     )]
     Diff {
         /// Older version [default: the one before the newer one]
@@ -68,35 +68,37 @@ pub enum PolicyCommand {
         file: Option<PathBuf>,
     },
     /// Restore an earlier version as a new one
-    #[command(after_help = "Examples:\n  hsraft policy rollback      the one before\n  hsraft policy rollback 3")]
+    #[command(
+        after_help = "Examples:\n  hsraft policy rollback      restore the previous version\n  hsraft policy rollback 3"
+    )]
     Rollback {
         /// Version to restore [default: the previous one]; see: hsraft policy history
         number: Option<u64>,
     },
-    /// Convert an older policy to current syntax: YAML, user:NAME, users without @, namespaces; works offline
+    /// Convert an older policy (YAML, user:NAME, users without @, namespaces) to the current syntax; works offline
     #[command(
         after_help = "Examples:\n  hsraft policy convert --file acl.yaml > policy.hujson\n  hsraft policy convert --file old.hujson --write new.hujson"
     )]
     Convert {
-        /// HuJSON or YAML; - reads standard input
+        /// Policy file (HuJSON or YAML); - reads standard input
         #[arg(short, long)]
         file: PathBuf,
         /// File to write [default: standard output]
         #[arg(short, long)]
         write: Option<PathBuf>,
     },
-    /// Show which rule allows a connection, or the closest one; exits 1 if none does
+    /// Show which rule allows a connection, or the closest rule; exits with code 1 if the connection is not allowed
     #[command(
         after_help = "Examples:\n  hsraft policy why laptop web1:443\n  hsraft policy why alice@example.com 10.1.2.3:22 --proto tcp"
     )]
     Why {
-        /// Node, address, or a user or tag (its first node)
+        /// Source: a node, an address, or a user or tag (its first node is used)
         #[arg(value_name = "SRC")]
         source: String,
-        /// The same, optionally with a port
+        /// Destination, in the same forms as the source, optionally with :PORT
         #[arg(value_name = "DST[:PORT]")]
         destination: String,
-        /// tcp, udp, icmp or a number [default: tcp or udp]
+        /// Protocol: tcp, udp, icmp or a number [default: tcp or udp]
         #[arg(long)]
         proto: Option<String>,
     },
@@ -112,7 +114,7 @@ pub enum PolicyCommand {
     /// Show who would gain or lose access if a policy were set now
     #[command(after_help = "Example:\n  hsraft policy impact --file new.hujson")]
     Impact {
-        /// HuJSON; - reads standard input
+        /// Policy file (HuJSON); - reads standard input
         #[arg(short, long)]
         file: PathBuf,
     },
@@ -121,19 +123,19 @@ pub enum PolicyCommand {
 /// `policy check`.
 #[derive(Args, Debug)]
 pub struct CheckArgs {
-    /// HuJSON; - reads standard input
+    /// Policy file (HuJSON); - reads standard input
     #[arg(short, long)]
     file: Option<PathBuf>,
-    /// HuJSON; - reads standard input
+    /// Policy file (HuJSON); - reads standard input
     #[arg(value_name = "FILE", conflicts_with = "file", required_unless_present = "file")]
     path: Option<PathBuf>,
-    /// Check without a server; skips what only a server knows
+    /// Check without a server; skips the checks that need the server's data
     #[arg(long)]
     pub offline: bool,
-    /// With --offline: output of hsraft users list -o json
+    /// With --offline: file with the output of hsraft users list -o json
     #[arg(long, value_name = "FILE", requires = "offline", requires = "nodes")]
     users: Option<PathBuf>,
-    /// With --offline: output of hsraft nodes list -o json
+    /// With --offline: file with the output of hsraft nodes list -o json
     #[arg(long, value_name = "FILE", requires = "offline", requires = "users")]
     nodes: Option<PathBuf>,
     #[command(flatten)]
@@ -143,7 +145,7 @@ pub struct CheckArgs {
 impl CheckArgs {
     fn file(&self) -> Result<&Path, Problem> {
         let file = self.file.as_deref().or(self.path.as_deref());
-        file.ok_or_else(|| Problem::of(&codes::WHICH, "which policy? --file FILE"))
+        file.ok_or_else(|| Problem::of(&codes::WHICH, "no policy file was specified: pass --file FILE"))
     }
 }
 
@@ -159,7 +161,8 @@ impl Bypass {
         match self.bypass_grpc_and_access_database_directly {
             true => Err(Problem::of(
                 &codes::POLICY_BYPASS,
-                "a policy cannot be set without the server: any member accepts it, even while others are down; omit the flag",
+                "a policy cannot be set without a running server; omit the flag and send the policy to any member, \
+                 which works while a quorum is up",
             )),
             false => Ok(()),
         }
@@ -261,7 +264,7 @@ pub fn convert(text: &str, write: Option<&Path>, output: &Output) -> Result<(), 
         }
         Err(rejection) => Err(Problem::of(
             &codes::POLICY_CONVERT,
-            format!("it has to be corrected by hand before it can be set: {rejection}"),
+            format!("correct the policy manually before you set it: {rejection}"),
         )),
     }
 }
@@ -278,7 +281,7 @@ async fn diff(ctx: &CommandContext, from: Option<u64>, to: Option<u64>, file: Op
             let history: PolicyHistory = ctx.client.get("/api/v1/policy/history").await?;
             let numbers: Vec<u64> = history.history.iter().map(|version| version.number).collect();
             let newest = numbers.first().copied();
-            let to = to.or(newest).ok_or_else(|| Problem::of(&codes::POLICY_NONE, "no policy was ever set"))?;
+            let to = to.or(newest).ok_or_else(|| Problem::of(&codes::POLICY_NONE, "no policy has been set yet"))?;
             let before = numbers.iter().copied().find(|number| *number < to);
             let old = match from.or(before) {
                 Some(from) => text(Some(from)).await?,
@@ -333,7 +336,7 @@ fn impact_text(impact: &PolicyImpact) -> String {
         table.row([from, names(&change.destinations), change.gains.join(", "), change.loses.join(", ")]);
     }
     let mut text = match impact.changes.is_empty() {
-        true => format!("No change of access ({} of nodes compared).\n", counted(impact.kinds, "group")),
+        true => format!("No access changes ({} of nodes compared).\n", counted(impact.kinds, "group")),
         false => table.render(),
     };
     if impact.omitted.count > 0 {
@@ -350,7 +353,7 @@ pub fn read(file: &Path) -> Result<String, Problem> {
     }
     match files::read(file) {
         Ok(Some(text)) => Ok(text),
-        Ok(None) => Err(Problem::of(&codes::FILE_MISSING, format!("there is no file {}", file.display()))),
+        Ok(None) => Err(Problem::of(&codes::FILE_MISSING, format!("the file {} does not exist", file.display()))),
         Err(error) => Err(Problem::of(&codes::FILE_UNREADABLE, format!("cannot read {}: {error}", file.display()))),
     }
 }
@@ -371,7 +374,7 @@ mod tests {
         assert!(text(json!({"changes": [change]})).contains("10.1.0.0/16 behind router | exit"));
         assert_eq!(
             text(json!({"kinds": 1, "omitted": one("old")})),
-            "No change of access (1 group of nodes compared).\nNot compared (expired, suspended or not approved): old\n"
+            "No access changes (1 group of nodes compared).\nNot compared (expired, suspended or not approved): old\n"
         );
     }
 

@@ -29,22 +29,22 @@ pub enum PreAuthKeyCommand {
         /// Owner of the nodes: id or name; an unknown name creates the user
         #[arg(short, long, alias = "namespace", short_alias = 'n', default_value = "", hide_default_value = true)]
         user: String,
-        /// Allow more than one node
+        /// Allow the key to register more than one node
         #[arg(long)]
         reusable: bool,
-        /// Delete its nodes soon after they disconnect
+        /// Delete the key's nodes soon after they disconnect
         #[arg(long)]
         ephemeral: bool,
         /// Lifetime of the key, such as 30m, 24h or 90d
         #[arg(short, long, alias = "expiry", default_value = "1h", value_parser = duration::parse)]
         expiration: Duration,
-        /// Tags of the nodes it registers
+        /// Tags for the nodes that the key registers
         #[arg(long, value_delimiter = ',')]
         tags: Vec<String>,
-        /// What the key is for
+        /// Description of the key's purpose
         #[arg(short, long, default_value = "", hide_default_value = true)]
         description: String,
-        /// Its nodes wait for approval if node.approval is set
+        /// Require approval for the key's nodes if node.approval is enabled
         #[arg(long)]
         needs_approval: bool,
     },
@@ -66,13 +66,13 @@ pub enum PreAuthKeyCommand {
 /// Which key.
 #[derive(Args, Debug)]
 pub struct PreAuthKeySelector {
-    /// Id
+    /// Id of the key
     #[arg(short, long)]
     id: Option<u64>,
-    /// The key itself, in the form used before 0.28
+    /// The key itself (syntax of Headscale before 0.28)
     #[arg(hide = true)]
     key: Option<String>,
-    /// Ignored
+    /// Ignored; accepted for compatibility
     #[arg(short, long, hide = true)]
     user: Option<String>,
 }
@@ -93,7 +93,7 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
             let reply: OnePreAuthKey = match made {
                 Err(problem) if problem.code() == &codes::NOT_FOUND && is_name(&user) => {
                     ctx.client.post::<Value>("/api/v1/user", json!({ "name": user })).await?;
-                    ctx.output.notice(&format!("Created user {user}, who did not exist"));
+                    ctx.output.notice(&format!("Created user {user}, which did not exist yet"));
                     ctx.client.post("/api/v1/preauthkey", request).await?
                 }
                 made => made?,
@@ -141,7 +141,7 @@ fn is_name(user: &str) -> bool {
 async fn print_usage(key: &str, ctx: &CommandContext) {
     if let Ok(status) = ctx.client.get::<ClusterStatus>("/api/v1/cluster/status").await {
         ctx.output.notice(&format!(
-            "On the machine to register:\n  tailscale up --login-server {} --auth-key {key}",
+            "To register a machine, run this command on it:\n  tailscale up --login-server {} --auth-key {key}",
             status.server_url
         ));
     }
@@ -152,7 +152,9 @@ impl PreAuthKeySelector {
         match (self.id, &self.key) {
             (Some(id), _) => Ok(json!({ "id": id.to_string() })),
             (None, Some(key)) => Ok(json!({ "key": key })),
-            (None, None) => Err(Problem::of(&codes::WHICH, "which key? --id ID; see: hsraft preauthkeys list")),
+            (None, None) => {
+                Err(Problem::of(&codes::WHICH, "no key was specified: pass --id ID; see: hsraft preauthkeys list"))
+            }
         }
     }
 }

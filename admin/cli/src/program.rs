@@ -9,10 +9,10 @@ use super::duration;
 /// `check`.
 #[derive(Args, Clone, Debug, Default)]
 pub struct CheckArgs {
-    /// What to check [default: all]
+    /// Checks to run [default: all]
     #[arg(value_enum, value_name = "WHAT", value_delimiter = ',')]
     pub what: Vec<CheckKind>,
-    /// Members to measure the network to, comma-separated host:port [default: those the local member knows]
+    /// Comma-separated host:port list of members for the network check [default: the members known to the local member]
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT")]
     pub members: Vec<String>,
 }
@@ -20,7 +20,7 @@ pub struct CheckArgs {
 /// What can be looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum CheckKind {
-    /// Sync latency of the disk below the data folder
+    /// Sync latency of the disk that holds the data directory
     Perf,
     /// Network latency to the other members
     Net,
@@ -32,19 +32,19 @@ pub enum CheckKind {
     Certs,
     /// Clock skew between the members
     Clock,
-    /// Whether backups are up to date, and their storage can be used
+    /// Whether backups are up to date and their storage is usable
     Backup,
     /// All checks
     All,
 }
 
-/// What can be done with the data folder of this machine.
+/// What can be done with the data directory of this machine.
 #[derive(Debug, clap::Subcommand)]
 pub enum DataCommand {
-    /// Show which member a data folder holds; changes nothing
+    /// Show which member a data directory belongs to; changes nothing
     #[command(after_help = "Example:\n  hsraft data status -o json | jq .state")]
     Status(DataArgs),
-    /// Move the files of a stopped member to set-aside/ in its data folder, so that the machine can join again
+    /// Move the files of a stopped member to set-aside/ in its data directory, so that the machine can join again
     #[command(after_help = "Example:\n  hsraft data set-aside")]
     SetAside(DataArgs),
 }
@@ -52,7 +52,7 @@ pub enum DataCommand {
 /// `data status` and `data set-aside`.
 #[derive(Args, Clone, Debug)]
 pub struct DataArgs {
-    /// Data folder [default: cluster.data_dir]
+    /// Data directory [default: cluster.data_dir]
     #[arg(long, value_name = "FOLDER")]
     pub data_dir: Option<PathBuf>,
 }
@@ -60,16 +60,16 @@ pub struct DataArgs {
 /// `leave`.
 #[derive(Args, Debug)]
 pub struct LeaveArgs {
-    /// How long to wait for its clients to reconnect elsewhere
+    /// How long to wait for the member's clients to reconnect to other members
     #[arg(long, default_value = "30s", value_parser = duration::parse)]
     pub drain_timeout: Duration,
-    /// Remove it even if the remaining members have no quorum
+    /// Remove the member even if the remaining members would have no quorum
     #[arg(long)]
     pub risk_quorum: bool,
-    /// Delete its data and keys once its process has ended
+    /// Delete the member's data and keys after its process exits
     #[arg(long)]
     pub wipe: bool,
-    /// Data folder of the member, if the configuration file does not name it
+    /// Data directory of the member, if the configuration file does not specify it
     #[arg(long, requires = "wipe", value_name = "FOLDER")]
     pub data_dir: Option<PathBuf>,
 }
@@ -77,19 +77,20 @@ pub struct LeaveArgs {
 /// `restart`.
 #[derive(Args, Debug)]
 pub struct RestartArgs {
-    /// Command that restarts the member, where systemd does not run it
+    /// Command that restarts the member, if it is not managed by systemd
     #[arg(long, value_name = "COMMAND")]
     pub command: Option<String>,
-    /// Do not restart: wait until the quorum holds without this member, drain it, print a line, and keep its turn for a minute
+    /// Prepare for a stop instead of restarting: wait until the quorum is safe, drain the member, and hold its turn for
+    /// a minute
     #[arg(long, conflicts_with = "command")]
     pub prepare_stop: bool,
-    /// How long to wait for the other members; after that it exits 20 and nothing was restarted
+    /// How long to wait for the other members before exiting with code 20 without a restart
     #[arg(long, default_value = "15m", value_parser = duration::parse, value_name = "SPAN")]
     pub wait_for: Duration,
-    /// How long to wait for its clients to reconnect elsewhere
+    /// How long to wait for the member's clients to reconnect to other members
     #[arg(long, default_value = "10s", value_parser = duration::parse, value_name = "SPAN")]
     pub drain_timeout: Duration,
-    /// Data folder of the member, if the configuration file does not name it
+    /// Data directory of the member, if the configuration file does not specify it
     #[arg(long, value_name = "FOLDER")]
     pub data_dir: Option<PathBuf>,
 }
@@ -103,7 +104,7 @@ pub enum ForeignServer {
 /// `import`.
 #[derive(Args, Debug)]
 pub struct ImportArgs {
-    /// Kind of server the database belongs to
+    /// Type of server that the database belongs to
     #[arg(long, value_enum, default_value = "headscale")]
     pub from: ForeignServer,
     /// SQLite file, or postgres://USER:PASSWORD@HOST:PORT/NAME (without TLS) [default: from the configuration file]
@@ -115,7 +116,7 @@ pub struct ImportArgs {
     /// Policy file that Headscale reads [default: policy.path of its configuration file, or the policy in the database]
     #[arg(long, value_name = "FILE")]
     pub policy: Option<PathBuf>,
-    /// Show what would be imported and corrected, and change nothing
+    /// Show what would be imported and corrected, without changing anything
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
@@ -125,7 +126,7 @@ pub struct ImportArgs {
 /// What an import does where access would change.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct AccessArgs {
-    /// Go on although some nodes gain access that Headscale did not give them
+    /// Continue even if some nodes gain access that they did not have in Headscale
     #[arg(long)]
     pub accept_wider_access: bool,
     /// Let nodes with advertised tags keep the access of their users, as in Headscale 0.26 and 0.27
@@ -136,7 +137,7 @@ pub struct AccessArgs {
 /// `export`.
 #[derive(Args, Debug)]
 pub struct ExportArgs {
-    /// Kind of server to write for
+    /// Type of server to export for
     #[arg(long, value_enum, default_value = "headscale")]
     pub to: ForeignServer,
     /// SQLite file to create
@@ -150,7 +151,7 @@ pub struct FromHeadscaleArgs {
     /// Headscale's configuration file
     #[arg(default_value = "/etc/headscale/config.yaml")]
     pub file: PathBuf,
-    /// Show what would be done and change nothing
+    /// Show what would be done, without changing anything
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]

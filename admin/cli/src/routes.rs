@@ -22,14 +22,14 @@ pub enum RouteCommand {
     Enable(RouteSelector),
     /// Withdraw the approval of a route
     Disable(RouteSelector),
-    /// The same: a route that its node still advertises cannot be deleted
+    /// Same as disable; a route that its node still advertises cannot be deleted
     Delete(RouteSelector),
 }
 
 /// Which route.
 #[derive(clap::Args, Debug)]
 pub struct RouteSelector {
-    /// Number of the route, from `routes list`
+    /// Id of the route, as shown by `routes list`
     #[arg(short, long)]
     route: u64,
 }

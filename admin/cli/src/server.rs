@@ -48,7 +48,7 @@ pub fn explain(code: Option<&str>, output: &Output) -> Result<(), Problem> {
         Some(text) => vec![ErrorCode::find(text).ok_or_else(|| {
             Problem::of(
                 &codes::CODE_UNKNOWN,
-                format!("{text:?} is not an error code; codes look like HSR-2001, and hsraft explain lists all"),
+                format!("{text:?} is not an error code; codes look like HSR-2001, and hsraft explain lists them all"),
             )
         })?],
     };

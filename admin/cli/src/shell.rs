@@ -22,8 +22,9 @@ pub enum Shell {
 /// `completion`.
 #[derive(Args, Debug)]
 pub struct Completion {
+    /// Shell to generate completions for
     pub shell: Shell,
-    /// Name of the program to complete
+    /// Command name to generate completions for
     #[arg(long, default_value = "hsraft", value_name = "NAME")]
     pub name: String,
 }
@@ -31,7 +32,7 @@ pub struct Completion {
 /// `manual`.
 #[derive(Args, Debug)]
 pub struct Manual {
-    /// Folder to write hsraft.1, hsraft-nodes.1, … to
+    /// Directory to write hsraft.1, hsraft-nodes.1, … to
     pub folder: PathBuf,
 }
 
@@ -66,7 +67,7 @@ pub fn manual(args: &Manual, output: &Output) -> Result<(), Problem> {
     let mut grammar = command();
     grammar.build();
     let count = pages(&grammar, "", &args.folder).map_err(written)?;
-    output.line(&format!("{count} pages in {}", args.folder.display()))
+    output.line(&format!("Wrote {count} pages to {}", args.folder.display()))
 }
 
 fn pages(word: &clap::Command, above: &str, folder: &Path) -> std::io::Result<usize> {
@@ -85,7 +86,7 @@ pub fn generate(word: &GenerateCommand, output: &Output) -> Result<(), Problem> 
     rustls::crypto::ring::default_provider()
         .secure_random
         .fill(&mut key)
-        .map_err(|_| Problem::of(&codes::NO_RANDOMNESS, "the system provides no random numbers"))?;
+        .map_err(|_| Problem::of(&codes::NO_RANDOMNESS, "cannot get random numbers from the operating system"))?;
     // Clamped as Curve25519 wants it, as Go's key package does.
     key[0] &= 248;
     key[31] = key[31] & 127 | 64;

@@ -14,19 +14,19 @@ use super::{
 /// What can be done about them.
 #[derive(Debug, Subcommand)]
 pub enum SshCommand {
-    /// List waiting and recently decided SSH connections
+    /// List pending and recently decided SSH connections
     #[command(alias = "ls", after_help = "Example:\n  hsraft ssh list")]
     List,
-    /// Approve a connection; others between the same two nodes are approved for the rule's checkPeriod
+    /// Approve a connection, and further connections between the same two nodes for the rule's checkPeriod
     #[command(after_help = "Example:\n  hsraft ssh approve 4vXk2mJr0bQfZp8sYw1nTq7d")]
     Approve {
-        /// Id that the connecting user sees, or the whole URL
+        /// Id that is shown to the connecting user, or the whole URL
         id: String,
     },
     /// Reject a connection
     #[command(after_help = "Example:\n  hsraft ssh reject 4vXk2mJr0bQfZp8sYw1nTq7d")]
     Reject {
-        /// Id that the connecting user sees, or the whole URL
+        /// Id that is shown to the connecting user, or the whole URL
         id: String,
     },
 }

@@ -16,13 +16,14 @@ use super::{
 /// What can be done about an upgrade.
 #[derive(Debug, Subcommand)]
 pub enum UpgradeCommand {
-    /// Check whether this version can join the cluster; run it with the new version before the first member is upgraded
+    /// Check whether this version is compatible with the cluster; run it with the new binary before you upgrade the
+    /// first member
     #[command(after_help = "Example:\n  ./hsraft-new upgrade check")]
     Check(CheckArgs),
     /// Show the version of each member and the next step
     #[command(after_help = "Example:\n  hsraft upgrade status")]
     Status,
-    /// Enable the features of the new version; after this no member can go back to the older one
+    /// Enable the features of the new version; after this, no member can be rolled back
     #[command(after_help = "Example:\n  hsraft upgrade finalize")]
     Finalize(FinalizeArgs),
 }
@@ -30,7 +31,7 @@ pub enum UpgradeCommand {
 /// `upgrade check`.
 #[derive(Args, Debug)]
 pub struct CheckArgs {
-    /// Expected version; it must be the version of this program
+    /// Expected version; the check fails if this binary is a different version
     version: Option<String>,
 }
 
@@ -40,7 +41,7 @@ pub struct FinalizeArgs {
     /// Do not wait until all members have run the new version for five minutes; for lab clusters
     #[arg(long)]
     now: bool,
-    /// Users who get the role admin right afterwards, and so stay in autogroup:admin
+    /// Users who get the admin role immediately after finalizing, so that they stay in autogroup:admin
     #[arg(long, value_delimiter = ',', value_name = "USERS")]
     admins: Vec<String>,
 }
@@ -67,7 +68,7 @@ async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Probl
     if let Some(other) = version.filter(|version| version.trim_start_matches('v') != this) {
         return Err(Problem::of(
             &codes::UPGRADE_OTHER_PROGRAM,
-            format!("this is version {this}, not {other}; run the check with the new program: ./hsraft upgrade check"),
+            format!("this is version {this}, not {other}; run the check with the new binary: ./hsraft upgrade check"),
         ));
     }
     let upgrade = ask(ctx).await?;
@@ -76,7 +77,7 @@ async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Probl
             &codes::START_SKEW,
             format!(
                 "the cluster uses feature level {}, but this version ({this}) supports only {FEATURE_LEVEL}, so a \
-                 member with it would not start; use a newer version",
+                 member running it would not start; use a newer version",
                 upgrade.feature_level
             ),
         ));
@@ -91,14 +92,15 @@ async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Probl
     ctx.output.show_native(&facts, || {
         let then = match upgrade.feature_level < FEATURE_LEVEL {
             true => format!(
-                "the cluster stays at {} until hsraft upgrade finalize; until then every member can go back to its old version",
+                "the cluster stays at feature level {} until you run hsraft upgrade finalize; until then, every member \
+                 can be rolled back",
                 upgrade.feature_level
             ),
-            false => "it has no new feature level, so going back stays possible".to_owned(),
+            false => "this version adds no feature level, so a rollback remains possible".to_owned(),
         };
         format!(
             "{this} is compatible: it supports feature level {FEATURE_LEVEL}, the cluster uses {}\n{then}\nnext, on \
-             every machine: replace the program, then: hsraft restart\n",
+             each machine, replace the binary and run: hsraft restart\n",
             upgrade.feature_level
         )
     })?;
@@ -117,10 +119,10 @@ pub fn page(upgrade: &UpgradeStatus) -> String {
         ]);
     }
     let next = match upgrade.common_level {
-        None => "a member does not report its version; start it: hsraft members".to_owned(),
+        None => "a member has not reported its version; find it with hsraft members and start it".to_owned(),
         Some(common) if upgrade.can_finalize => format!(
-            "all members support {common}, for {}; when that is long enough: hsraft upgrade finalize (this cannot be \
-             undone)",
+            "all members have supported feature level {common} for {}; when you no longer need to roll back, run: \
+             hsraft upgrade finalize (this cannot be undone)",
             span(upgrade.common_for_secs * 1000)
         ),
         Some(_)
@@ -131,7 +133,7 @@ pub fn page(upgrade: &UpgradeStatus) -> String {
         {
             "some members still run the old version; upgrade the next one".to_owned()
         }
-        Some(_) => "nothing to finalize: the cluster uses all features of its version".to_owned(),
+        Some(_) => "nothing to finalize: all features of this version are enabled".to_owned(),
     };
     format!("{}feature level {}\n{next}\n{}", table.render(), upgrade.feature_level, losses(upgrade))
 }
@@ -141,7 +143,7 @@ fn losses(upgrade: &UpgradeStatus) -> String {
         return String::new();
     }
     format!(
-        "Finalizing takes access away:\n  {}\nTo keep users in autogroup:admin: hsraft upgrade finalize --admins NAME,NAME\n",
+        "Finalizing removes this access:\n  {}\nTo keep users in autogroup:admin: hsraft upgrade finalize --admins NAME,NAME\n",
         upgrade.losses.join("\n  ")
     )
 }
@@ -159,7 +161,7 @@ async fn finalize(FinalizeArgs { now, admins }: FinalizeArgs, ctx: &CommandConte
             if !admins.is_empty() {
                 ctx.output.warn(&["--admins is ignored; use: hsraft users set-role NAME admin".to_owned()]);
             }
-            ctx.output.done("Nothing to finalize: the cluster uses all features of its version")?;
+            ctx.output.done("Nothing to finalize: all features of this version are enabled")?;
             return Ok(exit::OK);
         }
         return Err(Problem::of(
@@ -171,10 +173,10 @@ async fn finalize(FinalizeArgs { now, admins }: FinalizeArgs, ctx: &CommandConte
         ctx.output.warn(&before.losses);
         ctx.output.notice(&match admins.is_empty() {
             true => "To keep users in autogroup:admin: hsraft upgrade finalize --admins NAME,NAME".to_owned(),
-            false => format!("These get the role admin, and so stay in autogroup:admin: {}", admins.join(", ")),
+            false => format!("These users get the admin role and stay in autogroup:admin: {}", admins.join(", ")),
         });
     }
-    if !ctx.require_confirmation("No member can go back to its old version afterwards. Continue?")? {
+    if !ctx.require_confirmation("After finalizing, no member can be rolled back to the previous version. Continue?")? {
         super::users::declined(ctx, "Nothing was changed")?;
         return Ok(exit::OK);
     }

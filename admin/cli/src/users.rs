@@ -23,12 +23,15 @@ pub enum UserCommand {
     /// Create a user
     #[command(aliases = ["c", "new"], after_help = "Example:\n  hsraft users create alice --email alice@example.com")]
     Create {
+        /// Name of the new user
         name: String,
         /// Display name
         #[arg(short, long, default_value = "", hide_default_value = true)]
         display_name: String,
+        /// Email address
         #[arg(short, long, default_value = "", hide_default_value = true)]
         email: String,
+        /// URL of the profile picture
         #[arg(short, long, default_value = "", hide_default_value = true, value_name = "URL")]
         picture_url: String,
     },
@@ -37,6 +40,7 @@ pub enum UserCommand {
     List {
         #[command(flatten)]
         which: UserSelector,
+        /// Show only users with this email address
         #[arg(short, long)]
         email: Option<String>,
     },
@@ -45,7 +49,7 @@ pub enum UserCommand {
     Destroy {
         #[command(flatten)]
         which: UserSelector,
-        /// Name or id, in the form used before 0.25
+        /// Name or id (syntax of Headscale before 0.25)
         #[arg(hide = true)]
         user: Option<String>,
     },
@@ -56,6 +60,7 @@ pub enum UserCommand {
     SetRole {
         /// Name or id
         user: String,
+        /// New role of the user
         #[arg(value_parser = Role::ALL.map(Role::name))]
         role: String,
         /// Users whom a delegated administrator manages
@@ -65,18 +70,18 @@ pub enum UserCommand {
         #[arg(long, value_delimiter = ',')]
         tags: Vec<String>,
     },
-    /// Take all access from a user: nodes, sessions, keys and sign-in; nothing is deleted
+    /// Suspend a user: block the user's nodes, sessions, keys and sign-in without deleting anything
     #[command(after_help = "Example:\n  hsraft users suspend alice")]
     Suspend {
         #[command(flatten)]
         which: UserSelector,
         /// Name or id
         user: Option<String>,
-        /// Also expire the keys that the user created for programs; restore does not undo this
+        /// Also expire the keys that the user created for automation; restore does not undo this
         #[arg(long)]
         expire_keys: bool,
     },
-    /// Give a suspended user the access back
+    /// Restore the access of a suspended user
     #[command(after_help = "Example:\n  hsraft users restore alice")]
     Restore {
         #[command(flatten)]
@@ -84,12 +89,12 @@ pub enum UserCommand {
         /// Name or id
         user: Option<String>,
     },
-    /// Set the address ranges of a user's new nodes; without ranges they use all prefixes
+    /// Set the address ranges for a user's new nodes; without ranges, addresses come from the whole tailnet prefixes
     #[command(after_help = "Example:\n  hsraft users set-ranges alice 100.64.8.0/24")]
     SetRanges {
         /// Name or id
         user: String,
-        /// Ranges within prefixes.v4 and prefixes.v6 of the configuration
+        /// Ranges in CIDR notation, within prefixes.v4 and prefixes.v6 of the configuration
         ranges: Vec<String>,
     },
     /// List users with address ranges
@@ -100,9 +105,10 @@ pub enum UserCommand {
     Rename {
         #[command(flatten)]
         which: UserSelector,
+        /// New name of the user
         #[arg(short = 'r', long)]
         new_name: Option<String>,
-        /// Old and new name, in the form used before 0.25
+        /// Old and new name (syntax of Headscale before 0.25)
         #[arg(hide = true, num_args = 0..=2)]
         names: Vec<String>,
     },
@@ -111,9 +117,10 @@ pub enum UserCommand {
 /// Which user.
 #[derive(Args, Debug)]
 pub struct UserSelector {
-    /// Id
+    /// Id of the key
     #[arg(short, long, allow_negative_numbers = true)]
     identifier: Option<i64>,
+    /// Name of the user
     #[arg(short, long)]
     name: Option<String>,
 }
@@ -183,7 +190,8 @@ pub async fn run(word: UserCommand, ctx: &CommandContext) -> Result<(), Problem>
             let mut names = names.into_iter();
             let old = if which.is_empty() { names.next() } else { None };
             let new = new_name.or_else(|| names.next());
-            let new = new.ok_or_else(|| Problem::of(&codes::WHICH, "which new name? --new-name NAME"))?;
+            let new =
+                new.ok_or_else(|| Problem::of(&codes::WHICH, "no new name was specified: pass --new-name NAME"))?;
             let user = one(ctx, which, old).await?;
             let path = format!("/api/v1/user/{}/rename/{}", user.id, escape(&new));
             let WithWarnings { reply, warnings }: WithWarnings<OneUser> = ctx.client.post(&path, json!({})).await?;
@@ -216,7 +224,7 @@ impl UserSelector {
             self.id().map(|id| id.to_string()).into_iter().chain(self.name).chain(positional).collect();
         match given.as_slice() {
             [user] => Ok(escape(user)),
-            _ => Err(Problem::of(&codes::WHICH, "which user? give one name or id; see: hsraft users list")),
+            _ => Err(Problem::of(&codes::WHICH, "specify exactly one user by name or id; see: hsraft users list")),
         }
     }
 
@@ -257,10 +265,10 @@ fn suspension(reply: &SuspendedUser) -> String {
                 state.into(),
             ]);
         }
-        text += &format!("\nKeys that {name} created for programs:\n{}", table.render());
+        text += &format!("\nKeys that {name} created for automation:\n{}", table.render());
     }
     if reply.program_keys.iter().any(|key| !key.expired) {
-        text += &format!("Replace them, then: hsraft users suspend {name} --expire-keys\n");
+        text += &format!("Replace these keys, then run: hsraft users suspend {name} --expire-keys\n");
     }
     if !reply.tagged_nodes.is_empty() {
         text += &format!("\nTagged nodes that {name} added keep their access: {}\n", reply.tagged_nodes.join(", "));

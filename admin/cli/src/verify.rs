@@ -22,10 +22,10 @@ pub struct VerifyArgs {
     /// Compare the states of all members at one log index; this is the default
     #[arg(long)]
     cluster: bool,
-    /// Verify every checksum on the disk of the member that replies, at most 20 MB a second
+    /// Verify every checksum on the disk of the member that responds, reading at most 20 MB per second
     #[arg(long)]
     deep: bool,
-    /// Verify this data folder instead; its member must not run
+    /// Verify this data directory instead; its member must be stopped
     #[arg(long, value_name = "FOLDER", requires = "deep")]
     pub data_dir: Option<PathBuf>,
 }
@@ -71,15 +71,18 @@ async fn compare(ctx: &CommandContext) -> Result<i32, Problem> {
     let (wrong, lost, silent) = (with("differs"), with("no_majority"), with("unknown"));
     if !wrong.is_empty() {
         ctx.output.notice(&format!(
-            "{} has a different state than the majority and stops by itself (exit code 40); replace it: hsraft token \
-             create --name {}, then on its machine: hsraft data set-aside, hsraft join … --replace {}",
+            "the state of {} differs from the majority, and the member will stop (exit code 40); to replace it, run \
+             hsraft token create --name {}, then on its machine: hsraft data set-aside, hsraft join … --replace {}",
             wrong.join(", "),
             wrong[0],
             wrong[0]
         ));
     }
     if !lost.is_empty() {
-        ctx.output.notice(&format!("no majority has the same state; hsraft explain {}", codes::STATES_DIFFER));
+        ctx.output.notice(&format!(
+            "no majority of the members has the same state; see: hsraft explain {}",
+            codes::STATES_DIFFER
+        ));
     }
     if !silent.is_empty() {
         ctx.output.notice(&format!(
@@ -97,7 +100,7 @@ async fn deep(ctx: &CommandContext) -> Result<(), Problem> {
         now = match ctx.client.get("/api/v1/cluster/scrub").await {
             Ok(now) => now,
             Err(problem) => {
-                ctx.output.notice("the member stopped during the verification: see its log and quarantine.txt");
+                ctx.output.notice("the member stopped during verification: check its log and quarantine.txt");
                 return Err(problem);
             }
         };
@@ -106,7 +109,7 @@ async fn deep(ctx: &CommandContext) -> Result<(), Problem> {
         (Some(error), _) => {
             Err(Problem::of(&codes::START_INTEGRITY, format!("the disk is damaged or cannot be read: {error}")))
         }
-        (None, Some(done)) => show(done, "the member that replied", &ctx.output),
+        (None, Some(done)) => show(done, "the member that responded", &ctx.output),
         (None, None) => Err(Problem::of(&codes::SCRUB_NONE, "nothing was verified")),
     }
 }

@@ -22,11 +22,12 @@ pub enum WebhookCommand {
     /// List webhooks
     #[command(alias = "ls", after_help = "Example:\n  hsraft webhooks list")]
     List,
-    /// Create a webhook; prints the signing secret, only once
+    /// Create a webhook; its signing secret is shown only once
     #[command(
         after_help = "Example:\n  hsraft webhooks create https://hooks.example.com/tailnet --events nodeCreated,nodeNeedsApproval\n  hsraft webhooks create https://chat.example.com/robot --format dingtalk --secret-file robot.txt --events all"
     )]
     Create {
+        /// URL that receives the events
         url: String,
         /// Events to send: all, default (nodeCreated, nodeNeedsApproval, nodeApproved, nodeDeleted, policyUpdate,
         /// userCreated, userDeleted), nodeOffline, nodeOnline, nodeKeyExpiringInSevenDays, nodeKeyExpiringInOneDay,
@@ -36,16 +37,22 @@ pub enum WebhookCommand {
         /// Send text messages to a chat service instead of signed JSON
         #[arg(long, value_parser = ["json", "slack", "wecom", "dingtalk", "feishu"])]
         format: Option<String>,
-        /// File with the signing secret of a DingTalk or Feishu robot; - for standard input
+        /// File with the signing secret of a DingTalk or Feishu bot; - reads standard input
         #[arg(long, value_name = "FILE")]
         secret_file: Option<PathBuf>,
     },
-    /// Send a test event from this member and show the reply
+    /// Send a test event from this member and show the response
     #[command(after_help = "Example:\n  hsraft webhooks test 0a1b2c3d")]
-    Test { id: String },
+    Test {
+        /// Id of the webhook, as shown by `webhooks list`
+        id: String,
+    },
     /// Delete a webhook
     #[command(alias = "del", after_help = "Example:\n  hsraft webhooks delete 0a1b2c3d")]
-    Delete { id: String },
+    Delete {
+        /// Id of the webhook, as shown by `webhooks list`
+        id: String,
+    },
 }
 
 pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Problem> {
@@ -80,10 +87,10 @@ pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Probl
             let id = &new.id;
             ctx.output.show_native(&new, || match new.secret.as_str() {
                 "" if events.is_empty() => format!(
-                    "Webhook {id} created, without events for offline nodes and expiring keys (--events all has \
-                     them). Try it: hsraft webhooks test {id}\n"
+                    "Webhook {id} created, without events for offline nodes and expiring keys (--events all includes \
+                     them). Test it with: hsraft webhooks test {id}\n"
                 ),
-                "" => format!("Webhook {id} created. Try it: hsraft webhooks test {id}\n"),
+                "" => format!("Webhook {id} created. Test it with: hsraft webhooks test {id}\n"),
                 secret => format!("Webhook {id} created. Its secret, shown only once:\n{secret}\n"),
             })
         }

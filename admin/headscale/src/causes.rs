@@ -32,41 +32,44 @@ pub struct Cause {
 type Explanation = (&'static str, &'static str);
 
 const ALSO_USERS: Explanation = (
-    "a node with advertised tags also counted as its user's, and now has only its tags",
-    "add the tags to the rules that it needs, or import with --keep-user-access",
+    "a node with advertised tags used to have its user's access as well, and now has only the access of its tags",
+    "add the tags to the rules that the node needs, or import with --keep-user-access",
 );
-const IN_GROUPS: Explanation =
-    ("a tagged node also counted for the groups of its user", "add its tags to the rules that it needs");
+const IN_GROUPS: Explanation = (
+    "a tagged node used to belong to the groups of its user as well",
+    "add the node's tags to the rules that it needs",
+);
 const UNOWNED_TAG: Explanation = (
-    "a node that advertised a tag which its user does not own was not counted as that user's, and now is",
-    "make the user an owner of the tag, give the node a tag in Headscale, or delete the node",
+    "a node that advertised a tag that its user does not own did not have the user's access, and now does",
+    "make the user an owner of the tag, tag the node in Headscale, or delete the node",
 );
 const UNCHECKED_TAGS: Explanation = (
-    "advertised tags are not taken over, because there is no policy that names their owners",
+    "advertised tags are not imported, because there is no policy that defines their owners",
     "if Headscale has a policy file, import with --policy FILE",
 );
-const SKIPPED: Explanation = ("the row of the node could not be converted", "register it again");
+const SKIPPED: Explanation = ("the node's database row could not be converted", "register the node again");
 const NO_IDENTIFIER: Explanation = (
     "the user came from an OIDC login, but Headscale stored no identifier, so the next login creates another user",
-    "add the mail address of each person to the policy beside the old name",
+    "add each person's email address to the policy next to the old name",
 );
 const SSH_CHECK: Explanation = (
-    "the action check let SSH sessions in without asking, and now asks for a login",
-    "write \"accept\" to keep it as it was",
+    "the check action used to allow SSH sessions without a prompt, and now requires a login",
+    "change the action to \"accept\" to keep the old behavior",
 );
 const SSH_OTHERS: Explanation =
-    ("SSH reaches only tagged nodes and one's own", "give shared machines a tag, and name it in the rule");
+    ("SSH reaches only tagged nodes and a user's own nodes", "tag the shared nodes, and use the tag in the rule");
 const SSH_NON_ROOT: Explanation = (
-    "autogroup:nonroot let nobody in, and now means every user but root",
+    "autogroup:nonroot used to match no user, and now matches every user except root",
     "remove it from the rule if that is not intended",
 );
 const HIDDEN_ROUTER: Explanation = (
-    "a rule for a part of a route had no effect unless another rule made the router visible, and now has",
+    "a rule for part of a route used to have no effect unless another rule made the router visible, and now takes \
+     effect",
     "remove the destination from the rule if that is not intended",
 );
 const EXIT_NODES: Explanation = (
     "exit nodes are offered only for the whole internet",
-    "write autogroup:internet, or advertise the prefix as a subnet route",
+    "use autogroup:internet, or advertise the prefix as a subnet route",
 );
 
 impl fmt::Display for Cause {

@@ -43,8 +43,8 @@ pub async fn import_rows(
         return Err(Problem::of(
             &codes::IMPORT_OUTSIDE,
             format!(
-                "node {} ({}) has an address outside the cluster's prefixes; give the cluster the prefixes of Headscale's \
-             configuration first",
+                "node {} ({}) has an address outside the cluster's prefixes; configure the cluster with the same \
+                 prefixes as Headscale first",
                 node.id, node.given_name
             ),
         ));
@@ -67,7 +67,8 @@ pub async fn import_rows(
         if target.feature_level < Feature::WithdrawnRoutes.level() && !node.withdrawn_routes.is_empty() {
             node.withdrawn_routes.clear();
             outcome.warnings.push(format!(
-                "autoApprovers will approve the waiting routes of {}: the cluster's feature level cannot hold them back",
+                "autoApprovers will approve the pending routes of {}: this cannot be prevented at the cluster's \
+                 feature level",
                 node.given_name
             ));
         }
@@ -76,7 +77,7 @@ pub async fn import_rows(
         if target.feature_level >= FEATURE_LEVEL || !problem.to_string().contains("tag") {
             return problem;
         }
-        let hint = "below its newest feature level the cluster takes fewer names of tags than Headscale; run hsraft \
+        let hint = "at its current feature level, the cluster accepts fewer tag names than Headscale; run hsraft \
                     upgrade finalize, then import again";
         Problem::of(problem.code(), format!("{problem}; {hint}"))
     })?;
@@ -118,9 +119,7 @@ async fn send(
         // Now the warnings take the nodes into account. The same text makes no new version.
         outcome.warnings.extend(set_policy(policy).await?.warnings);
         if target.policy.is_some() {
-            outcome
-                .warnings
-                .push("the policy that the cluster had was replaced; see: hsraft policy history".to_owned());
+            outcome.warnings.push("the cluster's previous policy was replaced; see: hsraft policy history".to_owned());
         }
     }
     Ok(())

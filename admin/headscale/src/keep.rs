@@ -59,7 +59,7 @@ pub(crate) fn unapproved_routes(made: &mut ConvertedDatabase, policy: &Policy, t
     }
     if !waiting.is_empty() {
         made.repairs.push(format!(
-            "routes that were not approved stay so, although autoApprovers covers them: {}; to approve them: hsraft \
+            "unapproved routes stay unapproved, although autoApprovers covers them: {}; to approve them, run: hsraft \
              nodes approve-routes",
             some_of(&waiting)
         ));
@@ -114,7 +114,7 @@ impl<'a> PolicyRewriter<'a> {
             let others = policy.notes.len();
             policy.modernize_aliases()?;
             let count = policy.notes.drain(others..).count();
-            policy.notes.extend((count > 0).then(|| format!("{} got the spelling NAME@", counted(count, "user name"))));
+            policy.notes.extend((count > 0).then(|| format!("{} rewritten as NAME@", counted(count, "user name"))));
         }
         if Policy::parse(&policy.text).is_err() {
             policy.modernize(InexpressibleSsh::Remove)?;
@@ -135,8 +135,8 @@ impl<'a> PolicyRewriter<'a> {
         let Some(user) = old.and_then(|old| self.tailnet.users.get(&old)) else {
             if let Some(user) = new.and_then(|new| self.tailnet.users.get(&new)) {
                 self.warnings.insert(format!(
-                    "{alias:?} in the policy meant nobody in Headscale {}, where a name had to be exact and unique; \
-                     here it means user {} ({}): remove it if that is not intended",
+                    "{alias:?} in the policy matched no user in Headscale {}, where a name had to be exact and unique; \
+                     it now matches user {} ({}): remove it if that is not intended",
                     self.source.release, user.id, user.name
                 ));
             }
@@ -150,8 +150,8 @@ impl<'a> PolicyRewriter<'a> {
         let name = names.find(|name| self.called.get(&name_key(name)) == Some(&user.id));
         if name.is_none() {
             self.warnings.insert(format!(
-                "{alias:?} in the policy meant user {} ({}), whose names all mean older users here: rename that user \
-                 in Headscale",
+                "{alias:?} in the policy matched user {} ({}), but every name of that user now matches an older user: \
+                 rename the user in Headscale",
                 user.id, user.name
             ));
         }
@@ -174,8 +174,8 @@ impl<'a> PolicyRewriter<'a> {
         let words = &self.lost[alias];
         if self.added_addresses + words.len() > ADDED_ADDRESSES_MAX {
             self.warnings.insert(format!(
-                "{alias:?} matched more nodes in Headscale than their addresses in the policy can make up for: add \
-                 their tags to its rules"
+                "{alias:?} matched nodes in Headscale whose access cannot be preserved by adding their addresses to \
+                 the policy: add their tags to its rules"
             ));
             return Vec::new();
         }

@@ -19,7 +19,7 @@ pub fn merge(rows: &mut ImportedRows, here: &ImportedRows) -> Result<Vec<String>
                 return Err(other("user", user.id, &user.name, &known.name));
             }
             (None, Some(id)) => {
-                return Err(other("user", user.id, &user.name, &format!("{} with the number {id}", user.name)));
+                return Err(other("user", user.id, &user.name, &format!("{} with id {id}", user.name)));
             }
             _ => {}
         }
@@ -40,8 +40,8 @@ pub fn merge(rows: &mut ImportedRows, here: &ImportedRows) -> Result<Vec<String>
     for node in rows.nodes.iter().filter(|node| nodes.get(&node.id).is_some_and(|known| known.tags != node.tags)) {
         let tags = Vec::from_iter(node.tags.iter().map(String::as_str)).join(",");
         repairs.push(format!(
-            "node {} ({}) is in the cluster already with other tags, and stays so; in Headscale it has [{tags}]; to \
-             change it: hsraft nodes tag",
+            "node {} ({}) already exists in the cluster with different tags and is left unchanged; in Headscale it has \
+             [{tags}]; to change its tags, run: hsraft nodes tag",
             node.id, node.given_name
         ));
     }
@@ -56,7 +56,7 @@ pub fn merge(rows: &mut ImportedRows, here: &ImportedRows) -> Result<Vec<String>
     for key in rows.api_keys.iter_mut().filter(|key| taken.contains(&key.id)) {
         last += 1;
         repairs.push(format!(
-            "API key {} ({}) gets the number {last}: the cluster has a key {}",
+            "API key {} ({}) gets id {last}, because the cluster already has a key {}",
             key.id, key.prefix, key.id
         ));
         key.id = ApiKeyId(last);
@@ -66,8 +66,8 @@ pub fn merge(rows: &mut ImportedRows, here: &ImportedRows) -> Result<Vec<String>
 
 fn other(what: &str, id: impl std::fmt::Display, theirs: &str, ours: &str) -> String {
     format!(
-        "{what} {id} is {theirs:?} in the database and {ours:?} in the cluster, and an import keeps these numbers; \
-         nothing was changed. Delete that one in the cluster, or import into a new cluster before users, nodes or \
-         pre-auth keys are created there"
+        "{what} {id} is {theirs:?} in the database and {ours:?} in the cluster, and an import preserves ids; nothing \
+         was changed. Delete the conflicting object from the cluster, or import into a new cluster before you create \
+         users, nodes or pre-auth keys there"
     )
 }

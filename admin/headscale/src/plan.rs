@@ -96,8 +96,8 @@ pub fn plan(database: HeadscaleDatabase, options: &ImportOptions) -> Result<Impo
     let policy = match (in_force, &mut text) {
         (Some(in_force), _) => {
             report.warnings.push(match own {
-                Some(_) => "the cluster reads its policy from a file, so Headscale's is not imported".to_owned(),
-                None => "the policy that the cluster has applies to the imported nodes".to_owned(),
+                Some(_) => "the cluster reads its policy from a file, so Headscale's policy is not imported".to_owned(),
+                None => "the cluster's current policy applies to the imported nodes".to_owned(),
             });
             Some(Policy::parse_stored(in_force).map_err(invalid)?)
         }
@@ -129,7 +129,7 @@ pub fn plan(database: HeadscaleDatabase, options: &ImportOptions) -> Result<Impo
     match source.unknown_alias() {
         Some(alias) => {
             let why = format!(
-                "access was not compared: Headscale {} does not start with a policy that has {alias:?}",
+                "access was not compared: Headscale {} does not start with a policy that contains {alias:?}",
                 source.release
             );
             // Headscale stores no such policy, so hsraft has exported it. Unchanged, it allows what it allowed there.
@@ -162,26 +162,28 @@ fn headscale_policy(
             if stored.is_some() && stored != text {
                 warnings.push(match text {
                     Some(_) => "the policy in the database is not imported: policy.mode is file".to_owned(),
-                    None => "the policy in the database is not imported: Headscale does not read it with policy.mode \
-                             file, and there is no policy in a file, so every node reached every other; if it had a \
-                             policy, name it: hsraft import --policy FILE"
-                        .to_owned(),
+                    None => {
+                        "the policy in the database is not imported, because Headscale ignores it when policy.mode is \
+                         file; no policy file was found, so every node could reach every other node; if Headscale used \
+                         a policy file, specify it: hsraft import --policy FILE"
+                            .to_owned()
+                    }
                 });
             }
             text
         }
         HeadscalePolicy::Unknown if stored.is_none() && !is_set => {
             warnings.push(
-                "the database has no policy, so every node reaches every other; if Headscale reads its policy from a \
-                 file, name it: --policy FILE"
+                "the database has no policy, so every node can reach every other node; if Headscale reads its policy \
+                 from a file, pass --policy FILE"
                     .to_owned(),
             );
             None
         }
         HeadscalePolicy::Unknown if stored.is_some() => {
             warnings.push(
-                "the policy in the database is used, which is right only if Headscale has policy.mode database; if it \
-                 reads a file, name it: --policy FILE"
+                "the policy in the database is used, which is correct only if Headscale's policy.mode is database; if \
+                 Headscale reads a file, pass --policy FILE"
                     .to_owned(),
             );
             stored
@@ -197,7 +199,10 @@ fn accepted(text: &mut Converted, tailnet: &Tailnet, warnings: &mut Vec<String>)
         Ok(parsed) => parsed,
         // Headscale starts with tests that fail, and before 0.29 it did not run them.
         Err(rejection) => {
-            comment_out_tests(text, &format!("the cluster would refuse the policy for its tests ({rejection})"))?;
+            comment_out_tests(
+                text,
+                &format!("the cluster would reject the policy because its tests fail ({rejection})"),
+            )?;
             checked(&text.text).map_err(invalid)?
         }
     };
@@ -222,7 +227,7 @@ fn check_edition(text: &str, tailnet: &Tailnet, feature_level: u32) -> Result<()
     }
     Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(tailnet)).map_err(|why| {
         let message = format!(
-            "nothing was imported, because the cluster refuses the policy at its feature level: {why}; run hsraft \
+            "nothing was imported, because the cluster rejects the policy at its feature level: {why}; run hsraft \
              upgrade finalize, then import again"
         );
         Problem::of(&codes::POLICY_REJECTED, message)
@@ -258,7 +263,7 @@ impl AccessReport {
             (None, None) => return Ok(()),
         };
         let message =
-            format!("nothing was imported, because {why}; correct the cause, or go on with --accept-wider-access");
+            format!("nothing was imported, because {why}; fix the cause, or pass --accept-wider-access to continue");
         Err(Problem::of(&codes::IMPORT_WIDENS, message))
     }
 
@@ -303,7 +308,7 @@ pub fn first_lines(prefix: &str, items: &[impl ToString]) -> Vec<String> {
     let mut lines: Vec<String> =
         items.iter().take(LINES_SHOWN).map(|item| prefix.to_owned() + &item.to_string()).collect();
     if items.len() > LINES_SHOWN {
-        lines.push(format!("{prefix}… and {} more; --output json lists all", items.len() - LINES_SHOWN));
+        lines.push(format!("{prefix}… and {} more; --output json lists them all", items.len() - LINES_SHOWN));
     }
     lines
 }

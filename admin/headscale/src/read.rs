@@ -169,7 +169,7 @@ pub(super) fn check(names: &[String], called: &str) -> Result<(), String> {
         ));
     }
     if !has("nodes") || !has("users") {
-        return Err(format!("{called} is not a database of Headscale: the tables nodes and users are missing"));
+        return Err(format!("{called} is not a Headscale database: the nodes and users tables are missing"));
     }
     Ok(())
 }

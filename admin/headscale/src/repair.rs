@@ -57,7 +57,8 @@ fn skipped_client(client: &read::OauthClient) -> String {
         words.iter().map(|word| format!(" --{flag} {}", plain(word, 255))).collect::<String>()
     };
     format!(
-        "OAuth client {} ({}) is skipped, its secret cannot be taken over; make a new one: hsraft oauth-clients create{}{}",
+        "OAuth client {} ({}) is skipped because its secret cannot be imported; create a new one: hsraft oauth-clients \
+         create{}{}",
         plain(&client.client_id, 64),
         plain(&client.description, 255),
         flags("scope", &client.scopes),
@@ -92,7 +93,7 @@ fn users(made: &mut ConvertedDatabase, users: Vec<read::User>) {
         // A policy compares names without case.
         let name = free(&wanted, |name| !names.contains(&policy::name_key(name)));
         if name != wanted {
-            made.record(format!("user {id} has the name of another user ({wanted:?}) and is renamed to {name:?}"));
+            made.record(format!("user {id} has the same name as another user ({wanted:?}) and is renamed to {name:?}"));
         }
         names.insert(policy::name_key(&name));
         let is_url = user.profile_pic_url.starts_with("https://") || user.profile_pic_url.starts_with("http://");
@@ -147,12 +148,12 @@ fn pre_auth_keys(made: &mut ConvertedDatabase, keys: Vec<read::PreAuthKey>, node
             (_, Some(hash)) if !key.prefix.is_empty() => (key.prefix.clone(), [0; 32], Some(hash)),
             (Some((prefix, secret)), _) => (prefix.to_owned(), key_format::hash(secret), None),
             _ => {
-                made.record(format!("pre-auth key {id} has neither a text nor a hash and is skipped"));
+                made.record(format!("pre-auth key {id} has neither a secret nor a hash and is skipped"));
                 continue;
             }
         };
         if !prefixes.insert(prefix.clone()) {
-            made.record(format!("pre-auth key {id} has the prefix of another one and is skipped"));
+            made.record(format!("pre-auth key {id} has the same prefix as another key and is skipped"));
             continue;
         }
         let let_in = in_use.contains(&id);
@@ -162,7 +163,7 @@ fn pre_auth_keys(made: &mut ConvertedDatabase, keys: Vec<read::PreAuthKey>, node
         }
         let mut expiration = moment(&key.expiration);
         if is_revoked(&key.revoked) {
-            made.record(format!("pre-auth key {id} was revoked and is taken over as expired"));
+            made.record(format!("pre-auth key {id} was revoked and is imported as expired"));
             expiration = Some(moment(&key.revoked).unwrap_or(Timestamp(1)));
         }
         made.rows.pre_auth_keys.push(PreAuthKey {
@@ -224,7 +225,7 @@ fn nodes(made: &mut ConvertedDatabase, nodes: Vec<read::Node>, enabled: &BTreeMa
             continue;
         };
         if !keys.insert(node_key) {
-            made.record(format!("{label} has the key of another node and is skipped"));
+            made.record(format!("{label} has the same key as another node and is skipped"));
             continue;
         }
         let Some((user, tags)) = owner_of(made, &label, &node) else { continue };
@@ -323,7 +324,7 @@ fn claim_address<T: FromStr + Into<IpAddr> + Copy>(
 ) -> Option<T> {
     let address: T = text.trim().parse().ok()?;
     if !taken.insert(address.into()) {
-        made.record(format!("{label} has the address of another node and loses it: {text}"));
+        made.record(format!("{label} has the same address as another node and loses it: {text}"));
         return None;
     }
     Some(address)
@@ -332,7 +333,7 @@ fn claim_address<T: FromStr + Into<IpAddr> + Copy>(
 fn claim_name(made: &mut ConvertedDatabase, label: &str, wanted: &str, taken: &mut BTreeSet<String>) -> String {
     let name = free(wanted, |name| !taken.contains(name));
     if name != wanted {
-        made.record(format!("{label} has the name of another node and is renamed to {name:?}"));
+        made.record(format!("{label} has the same name as another node and is renamed to {name:?}"));
     }
     taken.insert(name.clone());
     name
@@ -537,7 +538,7 @@ mod tests {
             ends[0].starts_with("2030") && ends[1].starts_with("2026-01-02") && ends[2].starts_with("1970"),
             "{ends:?}"
         );
-        assert!(made.repairs.iter().any(|line| line == "pre-auth key 2 was revoked and is taken over as expired"));
+        assert!(made.repairs.iter().any(|line| line == "pre-auth key 2 was revoked and is imported as expired"));
         assert!(
             made.repairs.iter().any(|line| line.starts_with("OAuth client k1 (ci) is skipped")
                 && line.ends_with("create --scope dns --tag tag:ci")),

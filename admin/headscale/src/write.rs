@@ -104,14 +104,14 @@ fn insert_users(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) ->
     for user in &rows.users {
         if !user.ranges.is_empty() {
             left.push(format!(
-                "ranges of user {} are not exported: Headscale assigns all addresses from the prefixes",
+                "the address ranges of user {} are not exported: Headscale assigns all addresses from the prefixes",
                 user.name
             ));
         }
         if user.suspended {
             left.push(format!(
-                "user {} is suspended, which Headscale does not know: the user's keys are exported as expired, but a \
-                 login provider must refuse this person",
+                "user {} is suspended, which Headscale does not support: the user's keys are exported as expired, but \
+                 you must block this person at the identity provider",
                 user.name
             ));
         }
@@ -204,14 +204,14 @@ fn insert_nodes(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) ->
     for node in &rows.nodes {
         if node.suspended {
             left.push(format!(
-                "node {} belongs to a suspended user, which Headscale does not know: it is not exported",
+                "node {} belongs to a suspended user, which Headscale does not support: it is not exported",
                 node.id
             ));
             continue;
         }
         if node.unapproved {
             left.push(format!(
-                "node {} waits for approval, which Headscale does not know: it is not exported",
+                "node {} is awaiting approval, which Headscale does not support: it is not exported",
                 node.id
             ));
             continue;
@@ -226,7 +226,7 @@ fn insert_nodes(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) ->
         let ephemeral_key = node.pre_auth_key.and_then(|id| rows.pre_auth_keys.iter().find(|key| key.id == id));
         if node.ephemeral && !ephemeral_key.is_some_and(|key| key.ephemeral) {
             left.push(format!(
-                "node {} requested to be ephemeral, which the file cannot store: Headscale will keep it",
+                "node {} registered as ephemeral, which the database cannot record: Headscale will keep it",
                 node.id
             ));
         }

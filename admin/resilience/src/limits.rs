@@ -43,4 +43,4 @@ pub const R13: Limits = Limits::max("R13", 15_000);
 /// The quorum is lost: a client that the survivor sent away has its map again.
 pub const R14: Limits = Limits::max("R14", 15_000);
 /// A disk is full: writes are back.
-pub const FULL_DISK: Limits = Limits::max("fault matrix 13", 5_000);
+pub const FULL_DISK: Limits = Limits::max("drill goal", 5_000);

@@ -173,14 +173,16 @@ impl Check<'_> {
         let limit = self.find_node(id).and_then(|node| node.expiry).map(|current| current.max(self.now));
         let is_sooner = expiry.is_some_and(|expiry| limit.is_none_or(|limit| expiry <= limit));
         require("expiry", ground == Ground::Administrator || is_sooner, || {
-            ApiError::forbidden("the owner of a node can only shorten its expiry; log in again: tailscale up")
+            ApiError::forbidden(
+                "the owner of a node can only shorten its expiry; to extend it, log in again with tailscale up",
+            )
         })?;
         Ok(ground)
     }
 
     fn node_tags(&self, id: NodeId, tags: &BTreeSet<String>) -> Checked {
         require("node-tags", self.forbidden_tags(Scope::Devices, tags).is_empty(), || {
-            ApiError::forbidden("this caller can assign only its own tags, and those that they own in tagOwners")
+            ApiError::forbidden("the caller can assign only its own tags and the tags that those own in tagOwners")
         })?;
         // Without tags the node is its user's again.
         let user = self.find_node(id).and_then(|node| node.user).filter(|_| tags.is_empty());
@@ -232,7 +234,9 @@ impl Check<'_> {
 
     fn owner_if(&self, concerns_owner: bool) -> Checked {
         require("owner", !concerns_owner || self.rights.owner, || {
-            ApiError::forbidden("only an owner can do this, or an operator on a member: hsraft users set-role")
+            ApiError::forbidden(
+                "only an owner can do this, or an operator on a member's host with: hsraft users set-role",
+            )
         })
     }
 
@@ -240,7 +244,7 @@ impl Check<'_> {
         self.scope(Scope::Users)?;
         self.act_for(Scope::Users, id)?;
         require("role", self.covers_role(role), || {
-            ApiError::forbidden(format!("you do not have all rights of the role {role}, so you cannot grant it"))
+            ApiError::forbidden(format!("you do not have all permissions of the role {role}, so you cannot grant it"))
         })?;
         self.owner_if(role == Role::Owner || self.find_user(id).is_some_and(|user| user.role == Role::Owner))
     }
@@ -261,10 +265,12 @@ impl Check<'_> {
         require("pre-auth-key", administers, || match self.rights {
             Rights { delegation: Some(Delegation { tags, .. }), .. } => {
                 let tags = tags.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-                ApiError::forbidden(format!("you manage pre-auth keys only of your users, and of the tags [{tags}]"))
+                ApiError::forbidden(format!(
+                    "you can manage pre-auth keys only for your managed users and the tags [{tags}]"
+                ))
             }
             Rights { own: Some(_), .. } => {
-                ApiError::forbidden("this API key can create pre-auth keys for its own user only, and none with tags")
+                ApiError::forbidden("this API key can create only untagged pre-auth keys for its own user")
             }
             rights => rights.lacks(Scopes::of(&[Scope::AuthKeys])),
         })?;
@@ -307,7 +313,9 @@ impl Check<'_> {
             Some(user) => self.act_for(Scope::AuthKeys, user),
             None => require("key-role", self.covers_key(key), || {
                 let role = key.role.name();
-                ApiError::forbidden(format!("you do not have all rights of the role {role}; choose another: --role"))
+                ApiError::forbidden(format!(
+                    "you do not have all permissions of the role {role}; choose another role with --role"
+                ))
             }),
         }
     }
@@ -321,7 +329,7 @@ impl Check<'_> {
         let key = self.state.api_key_by_prefix(prefix);
         self.scope(if key.is_some_and(|key| !key.scopes.is_empty()) { Scope::OauthClients } else { Scope::ApiKeys })?;
         require("stronger-key", self.rights.client_tags.is_some() || key.is_none_or(|key| self.covers_key(key)), || {
-            ApiError::forbidden("this key has rights that you do not have; ask an administrator")
+            ApiError::forbidden("this key has permissions that you do not have; ask an administrator")
         })
     }
 
@@ -360,5 +368,5 @@ impl Check<'_> {
 }
 
 fn outranks(user: &User) -> ApiError {
-    ApiError::forbidden(format!("{} has the role {}, with rights that you do not have", user.name, user.role))
+    ApiError::forbidden(format!("{} has the role {}, with permissions that you do not have", user.name, user.role))
 }

@@ -107,7 +107,7 @@ async fn a_repeated_request_revives_no_join_token_and_no_webhook_secret() {
         };
         let first = repeat(&path, &body).await;
         assert_eq!((first.0, repeat(&path, &body).await), (200, first.clone()));
-        assert_eq!(repeat(&path, &json!({ "id": "another body" })).await.0, 422);
+        assert_eq!(repeat(&path, &json!({ "id": "a different request body" })).await.0, 422);
         let listed = sample.done("GET", &path, json!({})).await[resource].as_array().unwrap().clone();
         assert_eq!(listed.len(), 1);
         sample.done("DELETE", &format!("{path}/{}", listed[0]["id"].as_str().unwrap()), json!({})).await;
@@ -148,9 +148,9 @@ async fn a_tag_taken_through_autogroup_admin_ends_after_the_upgrade() {
     assert_eq!(
         sample.done("GET", "/api/v1/cluster/upgrade", json!({})).await["losses"],
         json!([
-            "pre-auth key 1 can no longer give tag:db",
+            "pre-auth key 1 can no longer assign tag:db",
             "guest loses the rules for autogroup:admin",
-            "node 1 keeps tag:db only until its next login, since its user is no owner",
+            "node 1 keeps tag:db only until its next login, because its user is not a tag owner",
         ])
     );
 

@@ -67,7 +67,7 @@ pub async fn admit(
         }
         Interface::RestV2 if is_member => Some(oauth::NOT_FOR_MEMBERS),
         Interface::Grpc if is_member && need != ANY_KEY => {
-            Some("a user's API key works over REST only: https://…/api/v1")
+            Some("a user's API key works only with the REST API: https://…/api/v1")
         }
         _ => None,
     };
@@ -100,7 +100,8 @@ async fn run(api: Api, interface: Interface, credential: String, request: Reques
         Ok(caller) => caller,
         Err(AuthError::InvalidKey) if interface == Interface::RestV1 => return unauthorized(),
         Err(AuthError::InvalidKey) => {
-            return ApiError::unauthorized("API token invalid; make a key with: hsraft apikeys create").into_response();
+            return ApiError::unauthorized("API token invalid; create a key with: hsraft apikeys create")
+                .into_response();
         }
         Err(AuthError::RateLimited(wait)) => return auth::too_many(wait),
         Err(AuthError::Forbidden(error)) => return error.into_response(),

@@ -83,7 +83,9 @@ impl Scopes {
             Some((scopes, name, _)) => Ok((format!("{name}{suffix}"), scopes, suffix.is_empty())),
             None => {
                 let names = known.map(|(_, name, _)| name).collect::<Vec<_>>().join(", ");
-                Err(ApiError::invalid(format!("no such scope: {text:?}; there are {names}, each also with :read")))
+                Err(ApiError::invalid(format!(
+                    "no such scope: {text:?}; the valid scopes are {names}, each with an optional :read suffix"
+                )))
             }
         }
     }

@@ -124,10 +124,10 @@ impl Rights {
                 "a delegated administrator cannot do this; ask an administrator".to_owned()
             }
             Rights { client_tags: None, read: Scopes::NONE, .. } => {
-                "this API key is restricted to the objects of its user; use one made with role admin".to_owned()
+                "this API key is restricted to the objects of its user; use a key with the admin role".to_owned()
             }
             Rights { client_tags: None, read: Scopes::ALL, write: Scopes::NONE, .. } => {
-                "this API key is read-only; use one made with role admin".to_owned()
+                "this API key is read-only; use a key with the admin role".to_owned()
             }
             _ => format!("calling actor does not have enough permissions: this needs the scope {scopes}"),
         })

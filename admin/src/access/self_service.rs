@@ -29,11 +29,11 @@ pub(super) fn check_new_key(state: &State, now: Timestamp, key: &PreAuthKey) -> 
     let life = key_life(state);
     require("key-life", key.expiration.is_none_or(|end| end <= now.after(life + CLOCK_SKEW)), || {
         let limit = now.after(life);
-        ApiError::forbidden(format!("expiration is too late: a key of your own can be valid until {limit}"))
+        ApiError::forbidden(format!("the expiration is too late: your own keys can be valid until {limit} at most"))
     })?;
     let own = key.user.into_iter().flat_map(|user| state.pre_auth_keys_of(user));
     require("key-count", own.filter(|key| key.self_service && key.is_usable(now)).count() < KEYS_MAX, || {
-        ApiError::over_quota(format!("you have {KEYS_MAX} usable pre-auth keys already; expire one first"))
+        ApiError::over_quota(format!("you already have {KEYS_MAX} usable pre-auth keys; expire one first"))
     })
 }
 

@@ -400,7 +400,7 @@ async fn upgrade_says_who_loses_what() {
         json!([
             "adam loses the rules for autogroup:admin",
             "guest loses the rules for autogroup:admin",
-            "guest loses the rules for shared@example.com, which will mean only olga",
+            "guest loses the rules for shared@example.com, which will match only olga",
         ])
     );
     assert_eq!(sample.ask("", "POST", "/api/v1/cluster/users/adam/suspend", json!({})).await.1["hsr"], "HSR-1201");
@@ -413,5 +413,5 @@ async fn upgrade_says_who_loses_what() {
     assert_eq!(roles, ["owner", "admin", "member"]);
     assert!(!warned("GET", "cluster/status").await);
     let checked = sample.done("POST", "/api/v1/policy/check", json!({ "policy": policy })).await;
-    assert!(checked["warnings"].to_string().contains("means only the oldest"), "{checked}");
+    assert!(checked["warnings"].to_string().contains("matches only the oldest"), "{checked}");
 }

@@ -17,27 +17,28 @@ use crate::{
 /// Maximum number of entries per reply.
 const ROWS_MAX: u64 = 1_000;
 
-/// Which records are listed; by default the latest. With a filter, rows between them are missing, and the chain with them.
+/// Filters for the audit log. By default, the latest entries are listed. A filtered list has gaps, so its hash chain
+/// cannot be verified.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct AuditQuery {
-    /// The records that follow this number.
+    /// Return the entries after this number.
     after: Option<u64>,
-    /// The latest records before this number.
+    /// Return the latest entries before this number.
     before: Option<u64>,
-    /// At most 1,000.
+    /// The maximum number of entries, at most 1,000.
     limit: Option<u64>,
-    /// Text in the name of the caller, or of the user behind its key.
+    /// Text to find in the name of the caller or of the user behind the caller's key.
     by: Option<String>,
-    /// Text in the command.
+    /// Text to find in the command.
     what: Option<String>,
-    /// Text in the kind or the id of a changed object; with `id`, exactly its kind.
+    /// Text to find in the kind or id of a changed object. With `id`, the exact kind.
     object: Option<String>,
-    /// Exactly the id of a changed object.
+    /// The exact id of a changed object.
     id: Option<String>,
-    /// Text anywhere in the record.
+    /// Text to find anywhere in the entry.
     search: Option<String>,
-    /// Add the names of the objects that the records mention; `search` then also finds current names.
+    /// Include the names of the objects in the entries. `search` then also matches current names.
     names: bool,
 }
 

@@ -24,7 +24,7 @@ pub(crate) async fn save(
     Ok(Reply(SavedBackup { file, data: BASE64_STANDARD.encode(bytes) }))
 }
 
-/// Reply and request with a recovery key.
+/// A recovery key.
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct RecoveryKeyBody {
@@ -51,7 +51,8 @@ pub(crate) async fn confirm_key(
     match api.backend.confirm_recovery_key(&message.key, &caller.by).await?? {
         true => Ok(Reply(Empty {})),
         false => Err(ApiError::invalid(
-            "this is not the current recovery key: check it for typing errors, or create a new one: hsraft recovery-key create",
+            "this is not the current recovery key: check it for typos, or create a new one with: hsraft recovery-key \
+             create",
         )),
     }
 }

@@ -26,11 +26,11 @@ use crate::{
 /// A warning appears below this remaining fraction of the lifetime; renewal starts at a third.
 const EXPIRY_WARN_FRACTION: u64 = 4;
 
-/// Which member.
+/// The member whose certificate is renewed.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct RenewRequest {
-    /// Name or id; empty: the one that answers.
+    /// The member's name or id. Empty means the responding member.
     member: String,
 }
 
@@ -58,20 +58,21 @@ pub(crate) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         {
             let left = counted(days(shown.not_after_ms, now), "day");
             warnings.push(format!(
-                "the certificate that {name} uses between members expires in {left} and was not renewed: see its log; hsraft cert renew {name}"
+                "the member certificate of {name} expires in {left} and has not been renewed; check the member's log, \
+                 then run: hsraft cert renew {name}"
             ));
         }
         let Some(shown) = &contact.client_certificate else { continue };
         if shown.source != "self-signed" && is_late(shown.not_before_ms, shown.not_after_ms, now) {
             let left = counted(days(shown.not_after_ms, now), "day");
             warnings.push(format!(
-                "the certificate that {name} serves to clients expires in {left} and was not renewed; hsraft \
+                "the certificate that {name} serves to clients expires in {left} and has not been renewed; see: hsraft \
                  cert status"
             ));
         }
         if !shown.error.is_empty() {
             warnings.push(format!(
-                "{name} cannot use its newest certificate files and keeps the previous ones: {}",
+                "{name} cannot load its new certificate files and still uses the previous ones: {}",
                 shown.error
             ));
         }
@@ -90,13 +91,16 @@ pub(crate) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     if !waiting.is_empty() {
         let names: Vec<String> = waiting.iter().map(|id| name_of(state, *id)).collect();
         warnings.push(format!(
-            "the certificate authority rotation waits for {}; start members that are down, or remove them: hsraft member remove",
+            "the CA rotation is waiting for {}; start the members that are down, or remove them with: hsraft member \
+             remove",
             names.join(", ")
         ));
     }
     if state.recovery_fingerprint().is_some() && !state.recovery_confirmed() {
-        warnings
-            .push("the recovery key was not confirmed yet; write it down, then: hsraft recovery-key confirm".into());
+        warnings.push(
+            "the recovery key has not been confirmed; store it in a safe place, then run: hsraft recovery-key confirm"
+                .into(),
+        );
     }
     warnings
 }
@@ -204,7 +208,7 @@ pub(crate) async fn renew(
     Ok(Reply(RenewReply { member: name_of(&state, id), serial, not_after: Some(not_after) }))
 }
 
-/// A certificate for clients and its key, both PEM.
+/// The certificate to serve to clients and its private key, both in PEM format.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetClientCertificateRequest {
@@ -223,8 +227,8 @@ pub(crate) async fn set_client_certificate(
     let name = row.map(|row| row.request.name.clone()).ok_or_else(|| {
         ApiError::unfit(
             &codes::CERTIFICATE_UNWANTED,
-            "no member uses a certificate managed by the cluster; write cluster.certificate_name: NAME into the \
-             configuration in place of tls_cert_path and tls_key_path, and restart the member",
+            "no member uses a certificate managed by the cluster; replace tls_cert_path and tls_key_path with \
+             cluster.certificate_name: NAME in the configuration, and restart the member",
         )
     })?;
     let chain = certificates_only(&given.chain);
@@ -252,7 +256,7 @@ pub(crate) async fn rotate(
     Extension(caller): Extension<Caller>,
     Json(_): Json<Empty>,
 ) -> Result<Reply<CertificateStatus>, ApiError> {
-    tracing::info!(by = caller.by, "replacing the certificate authority");
+    tracing::info!(by = caller.by, "rotating the CA");
     api.backend.rotate_authority(&caller.by).await??;
     Ok(Reply(view(&api, &api.backend.latest())))
 }
@@ -274,7 +278,7 @@ pub(crate) async fn rotate_sealing_key(
     Extension(caller): Extension<Caller>,
     Json(_): Json<Empty>,
 ) -> Result<Reply<SealingKeyRotationReply>, ApiError> {
-    tracing::info!(by = caller.by, "replacing the sealing key");
+    tracing::info!(by = caller.by, "rotating the sealing key");
     let done = api.backend.rotate_sealing_key(&caller.by).await??;
     Ok(Reply(SealingKeyRotationReply {
         data_key: done.data_key,

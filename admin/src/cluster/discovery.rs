@@ -16,37 +16,37 @@ use crate::{
     users,
 };
 
-/// One target and what is known of it.
+/// A Prometheus scrape target and its labels.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct ScrapeTarget {
     targets: Vec<String>,
     labels: BTreeMap<&'static str, String>,
 }
 
-/// Which nodes are targets.
+/// Selects the nodes to list as targets.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct NodeTargetsQuery {
-    /// 9100 by default.
+    /// The port to scrape. The default is 9100.
     #[schemars(range(min = 1))]
     port: Option<u16>,
-    /// A name or an id.
+    /// List only the nodes of this user (name or id).
     user: Option<String>,
     tag: Option<String>,
     online: Option<bool>,
 }
 
-/// Where members serve their metrics.
+/// Options for listing members as targets.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct MemberTargetsQuery {
-    /// 9090 by default.
+    /// The port to scrape. The default is 9090.
     #[schemars(range(min = 1))]
     port: Option<u16>,
 }
 
 fn port(given: Option<u16>, usual: u16) -> Result<u16, ApiError> {
-    if given == Some(0) { Err(ApiError::invalid("0 is not a port")) } else { Ok(given.unwrap_or(usual)) }
+    if given == Some(0) { Err(ApiError::invalid("0 is not a valid port")) } else { Ok(given.unwrap_or(usual)) }
 }
 
 /// `GET /prometheus/nodes`: each node by its address in the tailnet.

@@ -22,7 +22,7 @@ use crate::{
     status::ApiError,
 };
 
-/// What else is shown.
+/// Options for the drill status.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct DrillQuery {
@@ -82,9 +82,9 @@ fn frozen_until(api: &Api) -> Option<String> {
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct BeginDrillRequest {
     id: String,
-    /// The session lasts so long unless renewed.
+    /// How long the drill lasts unless it is renewed, in seconds.
     for_secs: u64,
-    /// Also within a freeze window: who does that says so.
+    /// Start the drill even during a freeze window.
     despite_freeze: bool,
 }
 
@@ -99,7 +99,9 @@ pub(crate) async fn begin(
 ) -> Result<Reply<Empty>, ApiError> {
     let fits = |id: &str| id.len() <= ID_LEN_MAX && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     if request.id.is_empty() || !fits(&request.id) {
-        return Err(ApiError::invalid(format!("a drill's id has 1 to {ID_LEN_MAX} letters, digits and dashes")));
+        return Err(ApiError::invalid(format!(
+            "a drill id must consist of 1 to {ID_LEN_MAX} letters, digits and hyphens"
+        )));
     }
     let drills = api.backend.drills();
     let goes_on = drills.look().session.is_some_and(|(id, ..)| id == request.id);
@@ -114,16 +116,16 @@ pub(crate) async fn begin(
     Ok(Reply(Empty {}))
 }
 
-/// What shall break, and how long.
+/// The fault to inject and its duration.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct InjectFaultRequest {
     #[schemars(extend("enum" = ["crash", "cut", "vanish", "slow-disk", "full-disk"]))]
     kind: String,
     for_ms: u64,
-    /// Of a cut: names or ids; none: all members.
+    /// For `cut`: the names or ids of the members to disconnect from. Empty means all members.
     members: Vec<String>,
-    /// Of a slow disk: how much longer a sync takes.
+    /// For `slow-disk`: the delay added to each sync, in milliseconds.
     delay_ms: u64,
 }
 
@@ -146,7 +148,7 @@ pub(crate) async fn inject(
         "full-disk" => Fault::FullDisk,
         other => {
             return Err(ApiError::invalid(format!(
-                "kind is {other:?}; it can be crash, cut, vanish, slow-disk or full-disk"
+                "kind is {other:?}; it must be crash, cut, vanish, slow-disk or full-disk"
             )));
         }
     };

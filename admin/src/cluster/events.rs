@@ -44,15 +44,15 @@ use crate::{
     status::ApiError,
 };
 
-/// Which events are sent.
+/// Selects the events to stream.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct EventsQuery {
     /// The id of the last event that was received; the header `Last-Event-ID` takes precedence.
     after: Option<u64>,
-    /// Names of events, separated by commas; by default `change`, `online`, `presence` and `reset`.
+    /// Comma-separated event names. The default is `change`, `online`, `presence` and `reset`.
     kinds: Option<String>,
-    /// The longest silence in seconds; 15 by default.
+    /// The maximum interval between messages, in seconds. The default is 15.
     #[schemars(range(min = 1, max = 60))]
     alive: Option<u64>,
 }
@@ -87,14 +87,14 @@ impl Output for Events {
 #[serde(rename_all = "camelCase")]
 struct PresenceEvent {
     node: String,
-    /// Null if the node was deleted.
+    /// The node's name. Null if the node was deleted.
     name: Option<String>,
     online: bool,
     #[serde(with = "Moment")]
     last_seen: Option<Timestamp>,
 }
 
-/// The changes since an event are no longer available.
+/// The changes since the requested event are no longer available.
 #[derive(Serialize, JsonSchema)]
 struct ResetEvent {
     after: u64,

@@ -45,7 +45,12 @@ impl EventKinds {
         };
         let known = |text: &str| {
             let kind = KINDS.into_iter().find(|kind| *kind == text.trim());
-            kind.ok_or_else(|| ApiError::invalid(format!("kinds has {text:?}; there are {}", KINDS.join(", "))))
+            kind.ok_or_else(|| {
+                ApiError::invalid(format!(
+                    "kinds contains the unknown event {text:?}; the valid events are {}",
+                    KINDS.join(", ")
+                ))
+            })
         };
         let mut kinds: BTreeSet<&'static str> = text.split(',').map(known).collect::<Result<_, _>>()?;
         // Whoever follows changes must learn that some are missing.
@@ -69,11 +74,11 @@ impl EventKinds {
 pub(crate) fn keep_alive(alive: Option<u64>) -> Result<Duration, ApiError> {
     match alive.unwrap_or(ALIVE_SECS) {
         secs @ 1..=ALIVE_SECS_MAX => Ok(Duration::from_secs(secs)),
-        secs => Err(ApiError::invalid(format!("alive is {secs}; it can be 1 to {ALIVE_SECS_MAX} seconds"))),
+        secs => Err(ApiError::invalid(format!("alive is {secs}; it must be 1 to {ALIVE_SECS_MAX} seconds"))),
     }
 }
 
-/// The status, and the time of day at the member that tells it: the clock of a browser may be wrong.
+/// The cluster status and the responding member's current time, which a browser can use instead of its own clock.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct TimedStatus {
     #[serde(flatten)]
@@ -108,22 +113,22 @@ struct StatusMark {
     links: Vec<LinkState>,
 }
 
-/// Ids of nodes.
+/// A list of node ids.
 #[derive(Serialize, JsonSchema)]
 pub(super) struct NodeIds {
     pub nodes: Vec<String>,
 }
 
-/// The status in the event stream.
+/// The cluster status, as sent in the event stream.
 #[derive(Serialize, JsonSchema)]
 pub(super) struct StatusEvent {
     #[serde(flatten)]
     status: TimedStatus,
-    /// By the name of the member.
+    /// Relay usage, by member name.
     relays: BTreeMap<String, RelayUse>,
 }
 
-/// A member's DERP region, and how many online nodes have their home there.
+/// A member's DERP region and the number of online nodes that use it as their home region.
 #[derive(Serialize, JsonSchema)]
 struct RelayUse {
     region: u32,
@@ -138,7 +143,7 @@ fn relays(state: &State) -> BTreeMap<String, RelayUse> {
     members.map(|one| (one.name.clone(), usage(one.region_id))).collect()
 }
 
-/// How much waits for a person.
+/// The number of items that are awaiting approval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Waiting {

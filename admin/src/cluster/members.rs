@@ -15,11 +15,11 @@ use crate::{
     status::ApiError,
 };
 
-/// Which members are listed.
+/// Options for listing members.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct MemberListQuery {
-    /// Also those that were removed.
+    /// Include removed members.
     all: bool,
 }
 
@@ -39,11 +39,11 @@ pub(crate) async fn status(Shared(api): Shared<Api>) -> Reply<TimedStatus> {
     Reply(TimedStatus::of(&api))
 }
 
-/// Who shall lead.
+/// The target of a leadership transfer.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct TransferLeaderRequest {
-    /// Name or id; empty: the one that is furthest.
+    /// The name or id of the new leader. Empty means the most up-to-date member.
     #[serde(with = "types::NameOrId")]
     to: String,
 }
@@ -64,13 +64,13 @@ pub(crate) async fn transfer_leader(
     Ok(Reply(Empty {}))
 }
 
-/// What a member shall be.
+/// The new role of a member.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetRoleRequest {
     #[schemars(extend("enum" = ["voter", "learner"]))]
     role: String,
-    /// Also when the number of voters becomes even.
+    /// Apply the change even if the number of voters becomes even.
     force: bool,
 }
 
@@ -85,14 +85,14 @@ pub(crate) async fn set_role(
     let role = match request.role.as_str() {
         "voter" => MemberRole::Voter,
         "learner" => MemberRole::Learner,
-        other => return Err(ApiError::invalid(format!("role is {other:?}; it can be voter or learner"))),
+        other => return Err(ApiError::invalid(format!("role is {other:?}; it must be voter or learner"))),
     };
     api.propose(&caller, Command::SetMemberRole { id, role, insist: request.force && role == MemberRole::Voter })
         .await?;
     Ok(Reply(Empty {}))
 }
 
-/// Whether a member shall be left alone.
+/// Whether to drain a member or return it to service.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetDrainingRequest {
@@ -111,11 +111,11 @@ pub(crate) async fn set_draining(
     Ok(Reply(Empty {}))
 }
 
-/// How a member is removed.
+/// Options for removing a member.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct RemoveMemberQuery {
-    /// Also if the remaining members would have no quorum.
+    /// Remove the member even if the remaining members would have no quorum.
     risk_quorum: bool,
 }
 
@@ -129,7 +129,7 @@ pub(crate) async fn remove(
     let id = find(&*api.current().await?, &id)?;
     let raft_view = api.backend.raft_view();
     if raft_view.voters.len() == 1 && raft_view.voters.contains(&id) {
-        return Err(ApiError::invalid("the last voter cannot be removed; a cluster needs one"));
+        return Err(ApiError::invalid("the last voter cannot be removed; a cluster needs at least one voter"));
     }
     api.backend.remove_member(id, query.risk_quorum, &caller.by).await?;
     Ok(Reply(Empty {}))

@@ -24,17 +24,17 @@ const LIFE: Duration = Duration::from_secs(15 * 60);
 /// And at most.
 const LIFE_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// What a new token allows.
+/// The options of a new join token.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct CreateJoinTokenRequest {
     ttl_secs: Option<u64>,
     name: String,
-    /// `voter` (also when empty) or `learner`.
+    /// `voter` (the default) or `learner`.
     role: String,
-    /// For so many members; absent: one.
+    /// The number of members that may join with the token. The default is 1.
     uses: u32,
-    /// Networks like `10.0.0.0/24` a joiner must call from; empty: any.
+    /// The networks from which members may join, such as `10.0.0.0/24`. Empty means any network.
     from: Vec<String>,
 }
 
@@ -78,12 +78,14 @@ pub(crate) async fn create(
 ) -> Result<Reply<NewJoinToken>, ApiError> {
     let ttl = request.ttl_secs.map_or(LIFE, Duration::from_secs);
     if ttl.is_zero() || ttl > LIFE_MAX {
-        return Err(ApiError::invalid("the lifetime of a join token is between 1 second and 24 hours: --ttl 15m"));
+        return Err(ApiError::invalid(
+            "the lifetime of a join token must be between 1 second and 24 hours, such as --ttl 15m",
+        ));
     }
     let role = match request.role.as_str() {
         "" | "voter" => MemberRole::Voter,
         "learner" => MemberRole::Learner,
-        other => return Err(ApiError::invalid(format!("role is {other:?}; it can be voter or learner"))),
+        other => return Err(ApiError::invalid(format!("role is {other:?}; it must be voter or learner"))),
     };
     let from = request.from.iter().map(|text| network(text)).collect::<Result<Vec<IpNet>, ApiError>>()?;
     // A repeated request finds its token again by the stored expiry. That differs each time, so a request that is
@@ -107,7 +109,7 @@ pub(crate) async fn create(
 fn network(text: &str) -> Result<IpNet, ApiError> {
     let alone = || text.parse::<std::net::IpAddr>().ok().map(IpNet::from);
     let network = text.parse::<IpNet>().ok().or_else(alone);
-    let invalid = || ApiError::invalid(format!("{text:?} is not a network; write for example 10.0.0.0/24"));
+    let invalid = || ApiError::invalid(format!("{text:?} is not a network; use CIDR notation, such as 10.0.0.0/24"));
     crate::prefixes::network_of(network.ok_or_else(invalid)?)
 }
 

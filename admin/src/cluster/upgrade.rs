@@ -49,11 +49,14 @@ fn losses(state: &State, policy: &Policy) -> Vec<String> {
     let sentence = |loss| match loss {
         UpgradeLoss::Admin { user } => format!("{} loses the rules for autogroup:admin", name(user)),
         UpgradeLoss::Name { user, name: shared, oldest } => {
-            format!("{} loses the rules for {shared}, which will mean only {}", name(user), name(oldest))
+            format!("{} loses the rules for {shared}, which will match only {}", name(user), name(oldest))
         }
-        UpgradeLoss::KeyTags { key, tags } => format!("pre-auth key {key} can no longer give {}", tags.join(", ")),
+        UpgradeLoss::KeyTags { key, tags } => format!("pre-auth key {key} can no longer assign {}", tags.join(", ")),
         UpgradeLoss::NodeTags { node, tags } => {
-            format!("node {node} keeps {} only until its next login, since its user is no owner", tags.join(", "))
+            format!(
+                "node {node} keeps {} only until its next login, because its user is not a tag owner",
+                tags.join(", ")
+            )
         }
     };
     state.upgrade_losses(policy).into_iter().map(sentence).collect()
@@ -67,7 +70,7 @@ pub(crate) fn loss_warning(state: &State, policy: &Policy) -> Option<String> {
         losses[SHOWN] = format!("and {} more", losses.len() - SHOWN);
         losses.truncate(SHOWN + 1);
     }
-    let what = "the policy gives more access than it says until hsraft upgrade finalize. Then";
+    let what = "until you run hsraft upgrade finalize, the policy grants more access than it specifies. After that,";
     (!losses.is_empty()).then(|| format!("{what} {}; see: hsraft upgrade status", losses.join("; ")))
 }
 
@@ -76,13 +79,13 @@ pub(crate) async fn status(Shared(api): Shared<Api>) -> Reply<UpgradeStatus> {
     Reply(view(&api.backend.latest(), &api.backend.raft_view()))
 }
 
-/// How a level shall be raised.
+/// Options for finalizing an upgrade.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct FinalizeRequest {
-    /// Without waiting until all programs have run for five minutes.
+    /// Do not wait until all members have run the new version for five minutes.
     now: bool,
-    /// Users who get the role `admin` right afterwards, by name or id.
+    /// The names or ids of users who get the `admin` role immediately after finalizing.
     admins: Vec<String>,
 }
 

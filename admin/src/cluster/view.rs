@@ -279,19 +279,20 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         raft_view.contacts.iter().filter_map(|(id, contact)| Some((*id, contact.backup.as_ref()?))).collect();
     if backups.is_empty() && raft_view.is_fresh() {
         warnings.push(
-            "no member writes a backup: if all are lost, so is the data; set cluster.backup_dir or cluster.backup_url"
+            "no member writes backups, so all data is lost if all members are lost; set cluster.backup_dir or \
+             cluster.backup_url"
                 .into(),
         );
     }
     for (id, backup) in &backups {
         let name = name_of(state, *id);
         if !backup.error.is_empty() {
-            warnings.push(format!("the backup of {name} fails: {} [{}]", backup.error, codes::BACKUP_BEHIND));
+            warnings.push(format!("backups are failing on {name}: {} [{}]", backup.error, codes::BACKUP_BEHIND));
         }
         if !backup.trial_error.is_empty() {
             warnings.push(format!(
-                "the test restore of the backup failed: {}; a new full backup is written; hsraft snapshot verify {} \
-                 [{}]",
+                "the test restore of the backup failed: {}; a new full backup will be written; check it with: hsraft \
+                 snapshot verify {} [{}]",
                 backup.trial_error,
                 backup.place,
                 codes::BACKUP_DAMAGED
@@ -300,14 +301,14 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     }
     if let Some((_, backup)) = backups.iter().find(|(_, backup)| !backup.prune_error.is_empty()) {
         warnings.push(format!(
-            "old backups cannot be deleted, so {} grows without end: {}; new ones are made",
+            "old backups cannot be deleted, so {} keeps growing: {}; new backups are still being written",
             backup.place, backup.prune_error
         ));
     }
     let behind = backups.iter().filter_map(|(_, backup)| backup.behind_ms).min();
     if let Some(behind) = behind.filter(|behind| u128::from(*behind) > BACKUP_OLD.as_millis()) {
         warnings.push(format!(
-            "no backup for {} s: these writes would be lost with all members [{}]",
+            "no backup for {} s: the writes since then would be lost if all members were lost [{}]",
             behind / 1000,
             codes::BACKUP_BEHIND
         ));
@@ -315,8 +316,8 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     for (id, contact) in &raft_view.contacts {
         if let Some(ahead) = contact.clock_ahead_ms.filter(|ahead| ahead.unsigned_abs() > CLOCK_MS) {
             warnings.push(format!(
-                "the clock of {} differs from the leader's by {ahead:+} ms: check its NTP; above {} ms a member \
-                 reports itself not ready and gives up leadership",
+                "the clock of {} differs from the leader's by {ahead:+} ms: check its time synchronization (NTP); \
+                 above {} ms, a member reports itself as not ready and gives up leadership",
                 name_of(state, *id),
                 raft::CLOCK_SKEW_LIMIT_MS
             ));
@@ -324,7 +325,9 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     }
     if !backups.is_empty() && !state.secrets().contains_key(raft::backup::RECOVERY_SECRET) {
         warnings.push(
-            "there is no recovery key: only the file sealing.key of a member can open a backup; hsraft recovery-key create".into(),
+            "there is no recovery key, so only a member's sealing.key file can decrypt a backup; run: hsraft \
+             recovery-key create"
+                .into(),
         );
     }
     warnings.extend(failing_services(state, raft_view));
@@ -344,7 +347,10 @@ fn failing_services(state: &State, raft_view: &RaftView) -> Vec<String> {
             members.entry(failure).or_default().push(name_of(state, *id));
         }
     }
-    members.iter().map(|((service, why), names)| format!("{service} fails at {}: {why}", names.join(", "))).collect()
+    members
+        .iter()
+        .map(|((service, why), names)| format!("{service} is failing on {}: {why}", names.join(", ")))
+        .collect()
 }
 
 /// The health of the cluster. Status, members, checks, metrics and the console all show this.
@@ -383,12 +389,15 @@ fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict
     }
     let halted = raft_view.halted.as_ref().map(|why| {
         format!(
-            "no writes are accepted: {why}; hsraft verify --cluster compares the members' states [{}]",
+            "no writes are accepted: {why}; compare the members' states with hsraft verify --cluster [{}]",
             codes::STATES_DIFFER
         )
     });
-    let slow = (raft_view.quorum == Quorum::Slow)
-        .then(|| "writes wait behind a large entry or a snapshot on a slow link; it is making progress".to_owned());
+    let slow = (raft_view.quorum == Quorum::Slow).then(|| {
+        "writes are delayed while a large entry or a snapshot is sent over a slow link; the transfer is making \
+         progress"
+            .to_owned()
+    });
     let reasons: Vec<String> = halted.into_iter().chain(slow).chain(advice_for(members)).collect();
     let takes_entries = |id: &MemberId| {
         let is_stuck =
@@ -457,18 +466,20 @@ fn no_quorum(state: &State, raft_view: &RaftView) -> String {
     let reached = 1 + raft_view.voters.iter().filter(answers).count();
     let (why, next) = match raft_view.quorum {
         Quorum::Stalled => (
-            format!("the leader {leader} reaches that many, but they store no entries"),
+            format!("the leader {leader} can reach enough of them, but they are not storing log entries"),
             "check their disks and the network between them",
         ),
         _ if reached < quorum => (
-            "this member cannot reach that many".to_owned(),
-            "either it is cut off, or the others are down: run hsraft status on them, and start those that are stopped",
+            "this member cannot reach enough of them".to_owned(),
+            "either this member is isolated or the others are down: run hsraft status on the others, and start any \
+             that are stopped",
         ),
         Quorum::LeaderUnreachable => (
-            format!("this member does not reach the leader {leader}"),
-            "if that lasts, the others may still have a quorum: repair the network between the two",
+            format!("this member cannot reach the leader {leader}"),
+            "the other members may still have a quorum; if this persists, check the network between this member and \
+             the leader",
         ),
-        _ => ("no leader has their support yet".to_owned(), "if that lasts, check the network between the members"),
+        _ => ("no leader has been elected yet".to_owned(), "if this persists, check the network between the members"),
     };
     format!(
         "no quorum: writes need {quorum} of {voters} voters and {why}; connected clients keep their network maps; {next}"
@@ -482,49 +493,54 @@ fn advice_for(members: &[MemberInfo]) -> Vec<String> {
         let name = &member.name;
         match (member.state.as_str(), member.role.as_str()) {
             ("unreachable", _) if !member.reached_by.is_empty() => worries.push(format!(
-                "{name} runs, but is cut off from the leader (it answers {}): repair the network between them",
+                "{name} is running but cut off from the leader (it is reachable from {}): check the network between it \
+                 and the leader",
                 member.reached_by.join(", ")
             )),
             ("unreachable", _) => {
                 let silence = match member.last_contact_ms {
-                    Some(silence) => format!("silent for {} s", silence / 1000),
-                    None => "silent since the current leader was elected".to_owned(),
+                    Some(silence) => format!("unreachable for {} s", silence / 1000),
+                    None => "unreachable since the current leader was elected".to_owned(),
                 };
                 worries.push(format!(
-                    "{name} is {silence}: start it again, or repair its network; only if the machine is gone: hsraft token create --name {name}, \
-                     then on the new one: hsraft join … --replace {name}"
+                    "{name} has been {silence}: start it, or check its network; if the machine is permanently lost, \
+                     run hsraft token create --name {name}, then on the new machine: hsraft join … --replace {name}"
                 ));
             }
             _ if member.disk_full => worries.push(format!(
-                "the disk of {name} is almost full ({} MiB free): it accepts no writes and does not lead; free or add space for its data folder, then it continues by itself [{}]",
+                "the disk of {name} is almost full ({} MiB free): it accepts no writes and cannot be the leader; free \
+                 or add space for its data directory, and it will resume automatically [{}]",
                 member.disk_free_bytes.unwrap_or_default() >> 20,
                 codes::NO_SPACE
             )),
             _ if member.same_state == Some(false) => worries.push(format!(
-                "{name} has a different state than the others: its memory, its disk or its program is faulty; stop \
-                 it and replace it: hsraft token create --name {name}, then on its machine: hsraft data set-aside, \
+                "{name} has a different state than the other members, so its memory, disk or binary is faulty; stop it \
+                 and replace it: run hsraft token create --name {name}, then on its machine: hsraft data set-aside, \
                  hsraft join … --replace {name}"
             )),
             (_, "learner") if !member.cut_off_from.is_empty() => worries.push(format!(
-                "{name} cannot vote yet: it and {} do not reach each other; open the peer port (TCP) in both directions",
+                "{name} cannot vote yet: it and {} cannot reach each other; open the peer port (TCP) in both \
+                 directions",
                 member.cut_off_from.join(", ")
             )),
             _ if member.stalled => worries.push(format!(
-                "{name} answers but stores no entries, so it does not count for the quorum: check its disk and network"
+                "{name} responds but is not storing log entries, so it does not count toward the quorum: check its \
+                 disk and network"
             )),
             _ if !member.cut_off_from.is_empty() => worries.push(format!(
-                "{name} does not reach {}, which may cost the quorum when the leader fails; open the peer port (TCP) in \
-                 both directions",
+                "{name} cannot reach {}, so the cluster may lose its quorum if the leader fails; open the peer port \
+                 (TCP) in both directions",
                 member.cut_off_from.join(", ")
             )),
             _ if member.draining => {
-                worries.push(format!("{name} is drained; after the maintenance: hsraft undrain {name}"));
+                worries.push(format!("{name} is drained; after the maintenance, run: hsraft undrain {name}"));
             }
             _ if member.has_shut_clients_out() => worries.push(format!(
-                "the client port of {name} is closed ({}): clients use other members; it opens by itself when the cause is gone",
+                "the client port of {name} is closed ({}): clients use other members; the port reopens automatically \
+                 once the cause is fixed",
                 member.client_port_closed.as_deref().unwrap_or_default()
             )),
-            (_, "none") => worries.push(format!("{name} was admitted but has not connected yet: see its log")),
+            (_, "none") => worries.push(format!("{name} was admitted but has not connected yet: check its log")),
             (_, "learner") if member.lag.is_some_and(|lag| lag > LAG) => {
                 worries.push(format!("{name} is still catching up: {} entries left", member.lag.unwrap_or_default()));
             }

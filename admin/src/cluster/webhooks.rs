@@ -25,17 +25,17 @@ const SECRET: &str = api::secrets::WEBHOOK;
 /// DingTalk's signing secrets have 67 characters, Feishu's 22.
 const CHAT_SECRET_BYTES_MAX: usize = 256;
 
-/// Where to, and of what.
+/// The URL and events of a new webhook.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct CreateWebhookRequest {
-    /// `user:password@` in it is sent as Basic authentication, and is never shown again.
+    /// The receiver's URL. A `user:password@` part is sent as Basic authentication and is never shown again.
     url: String,
-    /// Event types, `default` or `all`. Empty: `default`.
+    /// Event types, `default` or `all`. Empty means `default`.
     events: BTreeSet<String>,
-    /// Absent: `json`.
+    /// The message format. The default is `json`.
     format: Option<WebhookFormat>,
-    /// The signing secret of a DingTalk or Feishu robot, if it has one.
+    /// The signing secret of a DingTalk or Feishu bot, if it has one.
     secret: Option<String>,
 }
 
@@ -95,7 +95,7 @@ pub(crate) async fn test(
     let state = api.current().await?;
     let webhook = state.webhooks().get(&id).cloned();
     let webhook =
-        webhook.ok_or_else(|| ApiError::not_found(format!("there is no webhook {id:?}: hsraft webhooks list")))?;
+        webhook.ok_or_else(|| ApiError::not_found(format!("there is no webhook {id:?}; see: hsraft webhooks list")))?;
     match (api.options.send_test_event)(webhook, caller.by).await {
         Ok(status) => Ok(Reply(Tried { status: status.as_u16() })),
         Err(why) => Err(ApiError::unfit(&codes::WEBHOOK_DEAF, format!("the receiver rejected the test event: {why}"))),
@@ -124,7 +124,9 @@ fn choose_format(url: &url::Url, format: Option<WebhookFormat>) -> Result<Webhoo
         "open.feishu.cn" | "open.larksuite.com" => WebhookFormat::Feishu,
         _ => return Ok(WebhookFormat::Json),
     };
-    Err(ApiError::invalid(format!("this URL belongs to a chat service, which needs its own format: --format {needed}")))
+    Err(ApiError::invalid(format!(
+        "this URL belongs to a chat service, which requires its own format: pass --format {needed}"
+    )))
 }
 
 /// Replaces `all` and `default` by the names they stand for today, so that an upgrade changes no subscription.
@@ -145,13 +147,14 @@ fn expand_events(mut events: BTreeSet<String>, state: &State) -> Result<BTreeSet
 
 fn check_chat_secret(format: WebhookFormat, secret: String) -> Result<String, ApiError> {
     if !matches!(format, WebhookFormat::DingTalk | WebhookFormat::Feishu) {
-        let why = format!("the format {format} takes no signing secret, only dingtalk and feishu do: leave it out");
+        let why =
+            format!("the format {format} does not use a signing secret (only dingtalk and feishu do): omit the secret");
         return Err(ApiError::invalid(why));
     }
     if !(1..=CHAT_SECRET_BYTES_MAX).contains(&secret.len()) || !secret.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(ApiError::invalid(format!(
-            "a signing secret is one word of at most {CHAT_SECRET_BYTES_MAX} ASCII characters: copy it from the \
-             robot's security settings"
+            "a signing secret must have at most {CHAT_SECRET_BYTES_MAX} ASCII characters and no spaces: copy it from \
+             the bot's security settings"
         )));
     }
     Ok(secret)

@@ -55,7 +55,7 @@ struct Claims {
     e: u64,
 }
 
-/// A session, and what a page needs to begin.
+/// A console session and the data that the console needs to start.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct Session {
@@ -65,7 +65,7 @@ struct Session {
     #[schemars(extend("enum" = ["admin", "network_admin", "it_admin", "delegated_admin", "read_only", "user"]))]
     role: &'static str,
     rights: SessionRights,
-    /// Who is signed in, for people.
+    /// The display name of the signed-in caller.
     name: String,
     /// The user for whom the session acts.
     user: Option<Named>,
@@ -78,20 +78,20 @@ struct Session {
     members: Vec<MemberUrl>,
 }
 
-/// What a session may do, so that pages offer no more.
+/// The permissions of a session, which determine the actions that the console offers.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct SessionRights {
     role: Role,
-    /// Scopes for all objects.
+    /// The scopes that the session may read for all objects.
     read: Vec<&'static str>,
     write: Vec<&'static str>,
-    /// It may rename, delete and expire the nodes of its user, and create pre-auth keys for that user.
+    /// Whether the session may rename, delete and expire its user's nodes, and create pre-auth keys for that user.
     self_service: bool,
     manages: Option<Managed>,
 }
 
-/// Where browsers reach a member.
+/// The URL at which browsers can reach a member.
 #[derive(Serialize, JsonSchema)]
 struct MemberUrl {
     name: String,
@@ -114,12 +114,12 @@ pub fn cookie_for(token_key: &[u8; 32], state: &State, key: &ApiKey, now: Timest
 
 /// These check the credential themselves.
 pub(crate) const ROUTES: &[Route<()>] = routes! {
-    POST "/api/v1/cluster/session" => open, (), "OpenSession", "Exchange an API key for a session of twelve hours that every member accepts";
+    POST "/api/v1/cluster/session" => open, (), "OpenSession", "Exchange an API key for a 12-hour session that is valid on every member";
     GET "/api/v1/cluster/session" => renew, (), "RenewSession", "Renew a session";
-    DELETE "/api/v1/cluster/session" => close, (), "CloseSession", "End a session, and delete the cookie of this browser";
+    DELETE "/api/v1/cluster/session" => close, (), "CloseSession", "End a session and delete its browser cookie";
 };
 
-/// JSON, unlike the 401 of other paths, which consoles of Headscale compare with one word.
+/// The response when the caller is not signed in. It is JSON, unlike the plain-text 401 response of other paths.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct SignedOut {
@@ -127,7 +127,7 @@ struct SignedOut {
     hsr: String,
     why: &'static str,
     next: &'static str,
-    /// Where to sign in through the login provider, if anybody can.
+    /// The URL for signing in through the identity provider, if that is enabled.
     provider_url: Option<String>,
 }
 
@@ -195,7 +195,7 @@ async fn close(
         // Every role may end its own session. Without a quorum the cookie has to go all the same.
         let expired = api.backend.propose(&caller.by, Command::ExpireApiKey { prefix: key.prefix });
         if !matches!(tokio::time::timeout(QUORUM_TIMEOUT, expired).await, Ok(Ok(Ok(_)))) {
-            tracing::warn!(by = caller.by, "cannot end a session; it holds until its API key expires");
+            tracing::warn!(by = caller.by, "cannot end a session; it remains valid until its API key expires");
         }
     }
     let gone = format!("{}; Max-Age=0", cookie_line(&api.backend.latest(), ""));
@@ -279,7 +279,7 @@ fn provider_url(api: &Api) -> Option<String> {
 fn signed_out(api: &Api) -> SessionError {
     let code = &codes::UNAUTHORIZED;
     SessionError::SignedOut(SignedOut {
-        message: "nobody is signed in, or the API key is wrong or expired",
+        message: "you are not signed in, or the API key is invalid or expired",
         hsr: code.to_string(),
         why: code.why,
         next: code.next,

@@ -29,7 +29,7 @@ type Statuses = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> +
 impl Health for Wellness {
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         if !is_ours(&request.get_ref().service) {
-            return Err(Status::not_found("the services here: headscale.v1.HeadscaleService"));
+            return Err(Status::not_found("unknown service; this server provides headscale.v1.HeadscaleService"));
         }
         Ok(Response::new(answer(now(&self.0).await)))
     }

@@ -32,7 +32,8 @@ impl Service {
     /// The API as the caller may read it, the caller, and the message.
     fn open<T>(&self, request: Request<T>) -> Result<(Shared<Api>, Extension<Caller>, T), Status> {
         let caller = request.extensions().get::<Caller>().cloned();
-        let caller = caller.ok_or_else(|| Status::internal("a call came in without its caller"))?;
+        let caller =
+            caller.ok_or_else(|| Status::internal("internal error: the request has no authenticated caller"))?;
         Ok((Shared(self.0.seen_by(&caller)), Extension(caller), request.into_inner()))
     }
 }

@@ -47,18 +47,18 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
     Ok(Reply(ApiKeys { api_keys: state.api_keys().values().map(|key| view(&state, key)).collect() }))
 }
 
-/// What a new key may do and how long.
+/// The permissions and lifetime of a new API key.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct CreateApiKeyRequest {
     #[serde(with = "types::Moment")]
     pub expiration: Option<Timestamp>,
-    /// Not in Headscale: `admin` (also when empty), `network_admin`, `it_admin`, `read_only`, `user` or `personal`.
+    /// Not in Headscale: `admin` (the default), `network_admin`, `it_admin`, `read_only`, `user` or `personal`.
     pub role: String,
-    /// For whom a key of role `user` or `personal` acts: a name or an id.
+    /// The name or id of the user for whom a key with the role `user` or `personal` acts.
     #[serde(with = "types::NameOrId")]
     pub user: String,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     pub description: String,
 }
 
@@ -72,15 +72,17 @@ pub(crate) async fn create(
     let name = if name == "auditor" { "read_only" } else { &name };
     let role = ApiKeyRole::ALL.into_iter().find(|role| role.name() == name).ok_or_else(|| {
         let names = ApiKeyRole::ALL.map(ApiKeyRole::name).join(", ");
-        ApiError::invalid(format!("role is {:?}; it can be {names}", request.role))
+        ApiError::invalid(format!("role is {:?}; it must be one of {names}", request.role))
     })?;
     let user = match (role.has_user(), request.user.trim()) {
         (true, "") => {
-            return Err(ApiError::invalid(format!("a key of role {name} needs a user: give a name or an id")));
+            return Err(ApiError::invalid(format!(
+                "a key with the role {name} requires a user: specify a name or an id"
+            )));
         }
         (true, text) => Some(users::find(&*api.current().await?, text)?.id),
         (false, "") => None,
-        (false, _) => return Err(ApiError::invalid("only a key of role user or personal can have a user")),
+        (false, _) => return Err(ApiError::invalid("only a key with the role user or personal can have a user")),
     };
     let expiration = request.expiration.unwrap_or_else(|| api.now().after(LIFE));
     if expiration <= api.now() {
@@ -91,7 +93,7 @@ pub(crate) async fn create(
     Ok(Reply(OneApiKey { api_key: new_keys::create_api_key(&api, &caller, key).await?.text }))
 }
 
-/// Which key is meant: by prefix in any of its forms, or by id; not both.
+/// Selects an API key by prefix (in any of its forms) or by id, but not both.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SelectApiKeyRequest {
@@ -111,7 +113,7 @@ pub(crate) async fn expire(
     Ok(Reply(with_descendants(&api.latest(), &prefix)))
 }
 
-/// The id, in place of the prefix.
+/// Selects an API key by id instead of by prefix.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct DeleteApiKeyQuery {
@@ -158,10 +160,14 @@ pub(super) fn with_descendants(state: &State, prefix: &str) -> WithWarnings<Empt
 fn find(state: &State, prefix: &str, id: &str) -> Result<String, ApiError> {
     let id = if id == "0" { "" } else { id };
     let key = match (prefix, id) {
-        ("", "") => return Err(ApiError::invalid("which key? give its id or its prefix; see: hsraft apikeys list")),
+        ("", "") => {
+            return Err(ApiError::invalid(
+                "no key was specified: provide its id or its prefix; see: hsraft apikeys list",
+            ));
+        }
         ("", id) => state.api_keys().get(&ApiKeyId(number("API key", id)?)),
         (prefix, "") => state.api_key_by_prefix(key_format::public_prefix(API, prefix)),
-        _ => return Err(ApiError::invalid("give the id or the prefix of the key, not both")),
+        _ => return Err(ApiError::invalid("specify either the id or the prefix of the key, not both")),
     };
     let named = if prefix.is_empty() { id } else { key_format::public_prefix(API, prefix) };
     key.map(|key| key.prefix.clone()).ok_or_else(|| ApiError::not_found(format!("API key {named:?} not found")))

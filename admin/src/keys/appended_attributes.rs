@@ -39,13 +39,13 @@ pub(crate) fn redirect(uri: &Uri) -> Option<Response> {
     Some(Redirect::temporary(&target).into_response())
 }
 
-/// They win over the body, in which the client has its defaults.
+/// Query parameters that override the corresponding fields of the request body.
 #[derive(Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AppendedAttributes {
-    /// Replaces `capabilities.devices.create.ephemeral`.
+    /// Overrides `capabilities.devices.create.ephemeral`.
     pub(super) ephemeral: Option<bool>,
-    /// Replaces `capabilities.devices.create.preauthorized`.
+    /// Overrides `capabilities.devices.create.preauthorized`.
     pub(super) preauthorized: Option<bool>,
 }
 

@@ -11,7 +11,10 @@ use crate::{Api, auth::Caller, status::ApiError};
 /// Stores the key with a new prefix and secret.
 pub(crate) async fn create_api_key(api: &Api, caller: &Caller, key: ApiKey) -> Result<NewKey, ApiError> {
     if key.scopes.is_empty() && key.description.starts_with(ApiKey::SESSION) {
-        return Err(ApiError::invalid(format!("description: only those of sessions begin with {:?}", ApiKey::SESSION)));
+        return Err(ApiError::invalid(format!(
+            "description: the prefix {:?} is reserved for console sessions",
+            ApiKey::SESSION
+        )));
     }
     create(api, caller, API, |prefix, secret_sha256| Command::CreateApiKey {
         key: ApiKey { prefix, secret_sha256, ..key },

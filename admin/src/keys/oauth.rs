@@ -70,19 +70,19 @@ pub(crate) const ROUTES: &[Route<()>] = routes! {
     POST "/api/v2/oauth/token" => token, (), "CreateAccessToken", "Exchange client credentials for a token that is valid for an hour";
 };
 
-/// The client may be in the header `Authorization` instead.
+/// An OAuth token request. The client credentials may be sent in the `Authorization` header instead.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 struct TokenRequest {
-    /// `client_credentials`.
+    /// Must be `client_credentials`.
     grant_type: String,
     client_id: String,
     client_secret: String,
-    /// Some of the client's scopes, separated by spaces; by default all.
+    /// A space-separated subset of the client's scopes. The default is all of them.
     scope: String,
-    /// Some of the tags that the client may use, separated by spaces; by default all.
+    /// A space-separated subset of the tags that the client may use. The default is all of them.
     tags: String,
-    /// Ignored: a token is good for this cluster only.
+    /// Ignored: a token is valid only for this cluster.
     #[serde(rename = "resource")]
     #[schemars(with = "String")]
     _resource: IgnoredAny,
@@ -114,19 +114,19 @@ impl Input for TokenRequest {
     }
 }
 
-/// RFC 6749, 5.1.
+/// An access token, as defined in RFC 6749, section 5.1.
 #[derive(Serialize, JsonSchema)]
 struct AccessToken {
     access_token: String,
-    /// `Bearer`.
+    /// Always `Bearer`.
     token_type: &'static str,
-    /// Seconds.
+    /// The lifetime of the token in seconds.
     expires_in: u64,
-    /// Separated by spaces.
+    /// The granted scopes, separated by spaces.
     scope: String,
 }
 
-/// RFC 6749, 5.2, and what programs for Tailscale's API read besides.
+/// An OAuth error, as defined in RFC 6749, section 5.2, with the additional fields that Tailscale API clients read.
 #[derive(Serialize, JsonSchema)]
 struct OauthProblem {
     error: &'static str,
@@ -202,7 +202,8 @@ async fn token(
     // The first proof of a key of another server has just been written down.
     let key = api.backend.latest().api_key_by_prefix(&key.prefix).map_or(key, |key| (**key).clone());
     if caller.rights.is_limited() {
-        let why = "this API key is restricted to some objects, and a token cannot be; use the key itself";
+        let why = "this API key is restricted to certain objects, but a token cannot be restricted that way; use the \
+                   key directly";
         return Err(TokenError::bad_request("unauthorized_client", why));
     }
     let scopes = granted_scopes(&request.scope, &key, &caller.rights)?;
@@ -236,7 +237,7 @@ fn granted_tags(
     let invalid = |why: String| Err(TokenError::bad_request("invalid_request", why));
     let wanted: BTreeSet<String> = words(wanted).map(str::to_owned).collect();
     if !wanted.is_empty() && scopes.contains("all") {
-        return invalid("tags: a token with the scope all may use every tag; ask for fewer scopes".into());
+        return invalid("tags: a token with the scope all may use every tag; request fewer scopes".into());
     }
     match wanted.iter().find(|tag| !may_use_tag(api, key, tag)) {
         Some(beyond) => invalid(format!("tags: this client does not have {beyond:?}")),

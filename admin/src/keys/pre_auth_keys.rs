@@ -43,11 +43,11 @@ pub(crate) fn view(state: &State, key: &state_machine::PreAuthKey) -> PreAuthKey
     }
 }
 
-/// As consoles before 0.28 asked.
+/// The filter that consoles written before Headscale 0.28 send.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PreAuthKeyFilter {
-    /// Only the keys of this user: a name or an id.
+    /// List only the keys of this user (name or id).
     user: Option<String>,
 }
 
@@ -62,23 +62,24 @@ pub(crate) async fn list(
     Ok(Reply(PreAuthKeys { pre_auth_keys: keys.map(|key| view(&state, key)).collect() }))
 }
 
-/// What a new key is for.
+/// The options of a new pre-auth key.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct CreatePreAuthKeyRequest {
-    /// Id or name; empty for a key that only tags.
+    /// The id or name of the user. Empty for a key that has only tags.
     #[serde(with = "types::NameOrId")]
     pub user: String,
     pub reusable: bool,
     pub ephemeral: bool,
-    /// Absent: never expires.
+    /// When the key expires. If absent, it never expires.
     #[serde(with = "types::Moment")]
     pub expiration: Option<Timestamp>,
     #[serde(alias = "acl_tags")]
     pub acl_tags: Vec<String>,
-    /// Not in Headscale.
+    /// Not in Headscale: the user's role.
     pub description: String,
-    /// Not in Headscale: whether its nodes need no approval. Absent: as far as the caller may approve them.
+    /// Not in Headscale: whether nodes that register with the key skip approval. The default is true if the caller may
+    /// approve nodes.
     pub preauthorized: Option<bool>,
 }
 
@@ -100,10 +101,10 @@ pub(crate) async fn create(
         return Err(ApiError::invalid("the expiration is in the past"));
     }
     if request.preauthorized == Some(false) && !state.has(Feature::KeyCreators) {
-        return Err(ApiError::invalid("preauthorized: false is obeyed only after hsraft upgrade finalize"));
+        return Err(ApiError::invalid("preauthorized: false is supported only after hsraft upgrade finalize"));
     }
     if request.preauthorized == Some(true) && user == caller.rights.own && !caller.rights.write.has(Scope::AuthKeys) {
-        return Err(ApiError::forbidden("preauthorized: only an administrator's key approves nodes"));
+        return Err(ApiError::forbidden("preauthorized: only an administrator's key can approve nodes"));
     }
     let key = state_machine::PreAuthKey {
         user,
@@ -124,7 +125,9 @@ pub(crate) async fn create(
 /// The same answer whether the user exists or not.
 fn hide_user(caller: &Caller, error: ApiError) -> ApiError {
     match caller.rights.is_limited() {
-        true => ApiError::forbidden("this API key can create pre-auth keys only for its own user, or those it manages"),
+        true => {
+            ApiError::forbidden("this API key can create pre-auth keys only for its own user or the users it manages")
+        }
         false => error,
     }
 }
@@ -172,7 +175,7 @@ fn with_user_name(key: &PreAuthKey) -> Value {
     shown
 }
 
-/// Which key is meant: by id, or by its text as consoles before 0.28 did.
+/// Selects a pre-auth key by id or, as before Headscale 0.28, by the key itself.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SelectPreAuthKeyRequest {
@@ -228,7 +231,7 @@ fn named(
         return key.map(|key| key.id).ok_or_else(|| ApiError::not_found(format!("pre-auth key {prefix:?} not found")));
     }
     match either(&query.id, &which.id) {
-        "" => Err(ApiError::invalid("which key? give its id; see: hsraft preauthkeys list")),
+        "" => Err(ApiError::invalid("no key was specified: provide its id; see: hsraft preauthkeys list")),
         text => number("pre-auth key", text).map(PreAuthKeyId),
     }
 }

@@ -32,7 +32,7 @@ const LIFE_SECS: u64 = 90 * 24 * 3600;
 /// How much of an unknown id an error shows: no kind of key has its secret that early.
 const SHOWN_CHARS: usize = API.len() + api::key_format::PREFIX_LEN;
 
-/// A key of either kind.
+/// An auth key, OAuth client or API key.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "TailscaleKey")]
@@ -40,10 +40,10 @@ pub struct Key {
     id: String,
     #[schemars(extend("enum" = ["auth", "client", "api"]))]
     key_type: &'static str,
-    /// Whole in the answer to its making, and nowhere else.
+    /// The secret. It is returned only when the key is created.
     #[serde(skip_serializing_if = "String::is_empty")]
     key: String,
-    /// The secret of a client as `tailscale up --auth-key` takes it, beside `key`.
+    /// An OAuth client's secret in the form that `tailscale up --auth-key` accepts. It is returned together with `key`.
     #[serde(skip_serializing_if = "String::is_empty")]
     auth_key: String,
     description: String,
@@ -53,7 +53,7 @@ pub struct Key {
     created: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     expires: Option<String>,
-    /// Used up, or over.
+    /// Whether the key has been used up or has expired.
     invalid: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     capabilities: Option<Capabilities>,
@@ -63,12 +63,12 @@ pub struct Key {
     tags: BTreeSet<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
     user_id: String,
-    /// Not at Tailscale.
+    /// Not in Tailscale: the creator of the key.
     #[serde(skip_serializing_if = "Option::is_none")]
     created_by: Option<KeyCreator>,
 }
 
-/// What a key for nodes does.
+/// The capabilities of an auth key.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "KeyCapabilities")]
@@ -76,7 +76,7 @@ pub struct Capabilities {
     devices: Devices,
 }
 
-/// Below `devices`.
+/// The capabilities that apply to devices.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 #[schemars(inline)]
@@ -84,7 +84,7 @@ struct Devices {
     create: Create,
 }
 
-/// Below `create`.
+/// The options for devices that register with the key.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 #[schemars(inline)]
@@ -176,18 +176,18 @@ fn missing(id: &str) -> ApiError {
     ApiError::not_found(format!("key not found: {:?}", id.chars().take(SHOWN_CHARS).collect::<String>()))
 }
 
-/// Keys in a list.
+/// A list of keys.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "TailscaleKeys")]
 pub struct Keys {
     keys: Vec<Key>,
 }
 
-/// Which keys are listed.
+/// Options for listing keys.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct KeyListQuery {
-    /// Also those that are expired or used.
+    /// Include expired and used keys.
     all: bool,
 }
 
@@ -251,11 +251,11 @@ pub async fn change(
     shown(&api, &id, String::new())
 }
 
-/// What a new key shall be.
+/// The options of a new key.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CreateKeyRequest {
-    /// `auth`, which is also meant when it is empty, or `client`.
+    /// `auth` (the default) or `client`.
     key_type: String,
     capabilities: Capabilities,
     #[schemars(range(min = 0))]
@@ -279,11 +279,11 @@ pub async fn create(
     match request.key_type.as_str() {
         "" | "auth" => create_auth(&api, &caller, request, attributes).await,
         "client" if attributes != AppendedAttributes::default() => {
-            Err(ApiError::invalid("ephemeral and preauthorized belong to auth keys, not to clients; leave them out"))
+            Err(ApiError::invalid("ephemeral and preauthorized apply to auth keys, not to OAuth clients; omit them"))
         }
         "client" => create_client(&api, &caller, request).await,
         "federated" => Err(ApiError::not_implemented("federated identities are not supported; create a client")),
-        other => Err(ApiError::invalid(format!("keyType is {other:?}; it can be auth or client"))),
+        other => Err(ApiError::invalid(format!("keyType is {other:?}; it must be auth or client"))),
     }
 }
 
@@ -299,7 +299,7 @@ fn refuse_if(is_given: bool, field: &str, why: &str) -> Result<(), ApiError> {
 
 /// None for 0, which programs send when they mean no value.
 fn expiration(api: &Api, secs: i64) -> Result<Option<Timestamp>, ApiError> {
-    let secs = u64::try_from(secs).map_err(|_| ApiError::invalid("expirySeconds is below 0"))?;
+    let secs = u64::try_from(secs).map_err(|_| ApiError::invalid("expirySeconds must not be negative"))?;
     Ok((secs > 0).then(|| api.now().after(Duration::from_secs(secs))))
 }
 
@@ -311,14 +311,18 @@ async fn create_auth(
 ) -> Result<Reply<Key>, ApiError> {
     caller.rights.admit(write(Scope::AuthKeys).delegated())?;
     let create = request.capabilities.devices.create;
-    refuse_if(!request.scopes.is_empty(), "scopes", "an auth key has none; for an OAuth client set keyType to client")?;
+    refuse_if(
+        !request.scopes.is_empty(),
+        "scopes",
+        "an auth key has no scopes; to create an OAuth client, set keyType to client",
+    )?;
     let has_other_tags = !request.tags.is_empty() && request.tags != create.tags;
-    refuse_if(has_other_tags, "tags", "those of an auth key belong in capabilities.devices.create.tags")?;
+    refuse_if(has_other_tags, "tags", "the tags of an auth key belong in capabilities.devices.create.tags")?;
     let tags = tags(caller, create.tags);
     if tags.is_empty() {
         return Err(ApiError::invalid(
-            "tailnet-owned auth key must have tags set: OAuth clients and API keys have no user; for a key of a user: \
-             hsraft preauthkeys create --user NAME",
+            "tailnet-owned auth key must have tags set: OAuth clients and API keys have no user; to create a key for a \
+             user, run: hsraft preauthkeys create --user NAME",
         ));
     }
     let preauthorized = attributes.preauthorized.unwrap_or(create.preauthorized);
@@ -338,7 +342,11 @@ async fn create_auth(
 /// A client without its secret.
 fn requested_client(caller: &Caller, request: CreateKeyRequest) -> Result<ApiKey, ApiError> {
     caller.rights.admit(write(Scope::OauthClients))?;
-    refuse_if(request.capabilities != Capabilities::default(), "capabilities", "a client has scopes and tags instead")?;
+    refuse_if(
+        request.capabilities != Capabilities::default(),
+        "capabilities",
+        "an OAuth client has scopes and tags instead",
+    )?;
     let scopes = request.scopes.iter().map(|name| Ok(Scopes::parse(name)?.0));
     let scopes = scopes.collect::<Result<BTreeSet<String>, ApiError>>()?;
     if scopes.is_empty() {
@@ -347,7 +355,8 @@ fn requested_client(caller: &Caller, request: CreateKeyRequest) -> Result<ApiKey
     let tags = tags(caller, request.tags);
     if tags.is_empty() && ["auth_keys", "devices:core"].iter().any(|name| scopes.contains(*name)) {
         return Err(ApiError::invalid(
-            "scopes auth_keys and devices:core need at least one tag, which keys created by the client get",
+            "the scopes auth_keys and devices:core require at least one tag, which is applied to the keys that the \
+             client creates",
         ));
     }
     let role =

@@ -34,13 +34,13 @@ pub(crate) struct LoginRequest {
     pub reason: String,
 }
 
-/// The same in the query.
+/// The same parameters as in the request body.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct RegisterQuery {
-    /// A name or an id.
+    /// List only the nodes of this user (name or id).
     user: String,
-    /// What the client shows.
+    /// The registration key that the client shows.
     key: String,
 }
 
@@ -70,7 +70,9 @@ pub(crate) async fn approve(
     Json(request): Json<LoginRequest>,
 ) -> Result<Reply<Empty>, ApiError> {
     if request.auth_id.trim().is_empty() {
-        return Err(ApiError::invalid("which connection? give the id that its user sees: --auth-id …"));
+        return Err(ApiError::invalid(
+            "no connection was specified: pass the id that is shown to its user with --auth-id",
+        ));
     }
     ssh_checks::decide(&api, &caller, &request.auth_id, true).await
 }
@@ -115,7 +117,7 @@ pub(crate) async fn create_debug_node(
     };
     if !request.key.strip_prefix(LOGIN).is_some_and(fits) {
         return Err(ApiError::invalid(format!(
-            "{:?} is not a login id: write {LOGIN} and {LOGIN_LEN} letters",
+            "{:?} is not a login id: expected {LOGIN} followed by {LOGIN_LEN} characters",
             request.key
         )));
     }
@@ -145,7 +147,7 @@ pub(crate) async fn create_debug_node(
 
 async fn finish(api: &Api, caller: &Caller, key: &str, user: &str) -> Result<Reply<OneNode>, ApiError> {
     if user.is_empty() {
-        return Err(ApiError::invalid("which user? give a name or an id: --user NAME"));
+        return Err(ApiError::invalid("no user was specified: pass a name or an id with --user"));
     }
     // The login may have started at another member a moment ago.
     let state = api.current().await?;
@@ -164,7 +166,9 @@ async fn finish(api: &Api, caller: &Caller, key: &str, user: &str) -> Result<Rep
 fn find<'a>(state: &'a State, text: &str) -> Result<&'a Login, ApiError> {
     let text = text.trim().rsplit('/').next().unwrap_or_default();
     if text.is_empty() {
-        return Err(ApiError::invalid("which login? give the key the client shows: --key hskey-authreq-…"));
+        return Err(ApiError::invalid(
+            "no login was specified: pass the key that the client shows with --key hskey-authreq-…",
+        ));
     }
     let bare = text.strip_prefix(LOGIN).unwrap_or(text);
     let by_id = [bare.to_owned(), format!("{LOGIN}{bare}")].into_iter().find_map(|id| state.login(&LoginId(id)));
@@ -178,8 +182,7 @@ fn find<'a>(state: &'a State, text: &str) -> Result<&'a Login, ApiError> {
     };
     by_id.or_else(by_key).map(|login| &**login).ok_or_else(|| {
         ApiError::not_found(
-            "there is no pending login with that key: it was finished or has expired; run tailscale \
-                             up again",
+            "there is no pending login with that key: it has been completed or has expired; run tailscale up again",
         )
     })
 }

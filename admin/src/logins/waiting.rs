@@ -18,7 +18,7 @@ use crate::{
     status::ApiError,
 };
 
-/// Reply around logins.
+/// A list of pending logins.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct WaitingLogins {
     logins: Vec<WaitingLogin>,
@@ -31,11 +31,12 @@ struct WaitingLogin {
     hostname: String,
     os: String,
     client_version: String,
-    /// Where the request came from, or the proxy if that is not in `trusted_proxies`. Null before feature level 7.
+    /// The source address of the request, or the proxy's address if the proxy is not in `trusted_proxies`. Null below
+    /// feature level 7.
     source_address: Option<IpAddr>,
-    /// Those it asks for.
+    /// The requested tags.
     tags: BTreeSet<String>,
-    /// The node that its machine is already.
+    /// The existing node of the same machine, if any.
     node: Option<Named>,
     #[serde(with = "Moment")]
     created_at: Option<Timestamp>,

@@ -16,7 +16,7 @@ use crate::{
     status::ApiError,
 };
 
-/// The addresses that shall be, one of each family at most; a family that is not there stays as it is.
+/// The new addresses, at most one for each family. The address of an omitted family is not changed.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetAddressesRequest {
@@ -32,16 +32,15 @@ pub(crate) async fn set_addresses(
 ) -> Result<Reply<OneNode>, ApiError> {
     let (mut ipv4, mut ipv6) = (None, None);
     for text in &request.addresses {
-        let address: IpAddr = text
-            .trim()
-            .parse()
-            .map_err(|_| ApiError::invalid(format!("{text:?} is not an address; write for example 100.64.0.7")))?;
+        let address: IpAddr = text.trim().parse().map_err(|_| {
+            ApiError::invalid(format!("{text:?} is not an IP address; use an address such as 100.64.0.7"))
+        })?;
         let twice = match address {
             IpAddr::V4(address) => ipv4.replace(address).is_some(),
             IpAddr::V6(address) => ipv6.replace(address).is_some(),
         };
         if twice {
-            return Err(ApiError::invalid("a node has only one address of each family"));
+            return Err(ApiError::invalid("a node can have only one IPv4 and one IPv6 address"));
         }
     }
     let node = nodes::find(&*api.current().await?, &id)?.id;
@@ -49,7 +48,7 @@ pub(crate) async fn set_addresses(
     nodes::reply(&api.latest(), node)
 }
 
-/// Whether the node may come in.
+/// Whether the node is approved.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(extend("required" = ["approved"]))]
@@ -65,7 +64,8 @@ pub(crate) async fn approve(
     Path(id): Path<String>,
     Json(request): Json<ApproveNodeRequest>,
 ) -> Result<Reply<OneNode>, ApiError> {
-    let approved = request.approved.ok_or_else(|| ApiError::invalid("approved is missing; it can be true or false"))?;
+    let approved =
+        request.approved.ok_or_else(|| ApiError::invalid("approved is missing; it must be true or false"))?;
     let node = nodes::find(&*api.current().await?, &id)?.id;
     api.propose(&caller, Command::SetNodeApproval { node, approved }).await?;
     nodes::reply(&api.latest(), node)

@@ -31,7 +31,7 @@ const NODES_MAX: usize = 1_000;
 /// Commands under way at a time; the log writes them together.
 const AT_ONCE: usize = 128;
 
-/// The nodes and what shall become of them, or what an earlier change says they were.
+/// The nodes and the change to apply to them, or the previous values that an earlier change returned.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct ChangeNodesRequest {
@@ -40,7 +40,7 @@ pub(crate) struct ChangeNodesRequest {
     restore: Vec<NodeBefore>,
 }
 
-/// Exactly one of these.
+/// The change to apply. Specify exactly one.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum NodesChange {
@@ -48,7 +48,7 @@ enum NodesChange {
     /// The new owner.
     User(String),
     Routes(RoutesChange),
-    /// `now`, `never` or a moment.
+    /// `now`, `never` or a time.
     Expiry(String),
     Approved(bool),
     Delete(bool),
@@ -65,9 +65,9 @@ struct TagsChange {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct RoutesChange {
-    /// Routes, or `offered`.
+    /// The routes to approve, or `offered` for all advertised routes.
     approve: RouteSelection,
-    /// Routes, or `all`.
+    /// The routes to withdraw, or `all`.
     withdraw: RouteSelection,
 }
 
@@ -84,7 +84,7 @@ impl Default for RouteSelection {
     }
 }
 
-/// How a node was: the fields that a change has changed.
+/// The previous values of the fields that were changed on a node.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 struct NodeBefore {
@@ -101,7 +101,7 @@ struct NodeBefore {
     approved: Option<bool>,
 }
 
-/// When a key ends; none: never.
+/// When a key expires. Null means never.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[schemars(inline)]
 struct Expiry(#[serde(with = "Moment")] Option<Timestamp>);
@@ -111,17 +111,17 @@ fn expiry_before<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Ex
     Expiry::deserialize(deserializer).map(Some)
 }
 
-/// What was done.
+/// The result of the change.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodesChanged {
     changed: usize,
     refused: Vec<RefusedNode>,
     before: Vec<NodeBefore>,
-    /// Names in the current policy that match nothing any more.
+    /// Names in the current policy that no longer match anything.
     warnings: Vec<String>,
 }
 
-/// A node that stays as it is, and why.
+/// A node that was not changed, and the reason.
 #[derive(Debug, Serialize, JsonSchema)]
 struct RefusedNode {
     id: String,
@@ -166,7 +166,7 @@ impl PlannedChange {
         let routes = |selection: RouteSelection, all: &str| match selection {
             RouteSelection::Word(word) if word == all => Ok(None),
             RouteSelection::Word(word) => {
-                Err(ApiError::invalid(format!("routes are {word:?}; they can be {all:?} or a list")))
+                Err(ApiError::invalid(format!("routes is {word:?}; it must be {all:?} or a list")))
             }
             RouteSelection::Routes(routes) => parse_routes(&routes).map(Some),
         };
@@ -181,12 +181,12 @@ impl PlannedChange {
                 "now" => Some(api.now()),
                 text => {
                     let at = parse_moment(text).map_err(ApiError::invalid)?;
-                    Some(at.ok_or_else(|| ApiError::invalid("expiry is empty; it can be now, never or a moment"))?)
+                    Some(at.ok_or_else(|| ApiError::invalid("expiry is empty; it must be now, never or a time"))?)
                 }
             }),
             NodesChange::Approved(approved) => PlannedChange::Approved(approved),
             NodesChange::Delete(true) => PlannedChange::Delete,
-            NodesChange::Delete(false) => return Err(ApiError::invalid("delete is false; omit it, or write true")),
+            NodesChange::Delete(false) => return Err(ApiError::invalid("delete is false; omit it, or set it to true")),
         })
     }
 
@@ -290,7 +290,7 @@ pub(crate) async fn change(
                 request.restore.iter().map(|node| restore_one(&api, &caller, &before, node).boxed()).collect();
             stream::iter(changes).buffered(AT_ONCE).collect().await
         }
-        _ => return Err(ApiError::invalid("give nodes and one change, or restore alone")),
+        _ => return Err(ApiError::invalid("specify either nodes and one change, or only restore")),
     };
     let mut reply = NodesChanged { changed: 0, refused: Vec::new(), before: Vec::new(), warnings: Vec::new() };
     for result in results {

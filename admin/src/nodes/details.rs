@@ -14,19 +14,19 @@ use crate::{
     status::ApiError,
 };
 
-/// Reply around a node.
+/// The response with the details of a node.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodeDetailsReply {
     node: NodeDetails,
 }
 
-/// Its row in a list, and the rest.
+/// The details of a node, including the fields shown in lists.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct NodeDetails {
     #[serde(flatten)]
     row: NodeRow,
-    /// Empty without a base domain.
+    /// The node's DNS name. Empty if there is no base domain.
     domain_name: String,
     note: String,
     os_version: String,
@@ -36,14 +36,14 @@ struct NodeDetails {
     pre_auth_key_id: Option<String>,
     machine_key: String,
     node_key: String,
-    /// The member that holds its stream.
+    /// The member that the node is connected to.
     member: Option<String>,
     relay: Option<Relay>,
     endpoints: Vec<EndpointInfo>,
     warning_texts: Vec<String>,
 }
 
-/// Its home region.
+/// A node's home DERP region.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "HomeRelay")]
 struct Relay {
@@ -51,7 +51,7 @@ struct Relay {
     name: String,
 }
 
-/// Where peers reach it directly.
+/// An endpoint at which peers can reach a node directly.
 #[derive(Debug, Serialize, JsonSchema)]
 struct EndpointInfo {
     address: String,

@@ -65,7 +65,7 @@ const GONE_SINCE: HeaderValue = HeaderValue::from_static("@1693526400");
 
 async fn mark(request: Request, next: Next) -> Response {
     let path = request.uri().path().to_owned();
-    tracing::debug!(path, "a console uses a path of an older API");
+    tracing::debug!(path, "a console is using a deprecated API path");
     let mut response = next.run(request).await;
     response.headers_mut().insert(HeaderName::from_static("deprecation"), GONE_SINCE);
     response

@@ -35,18 +35,18 @@ pub struct NodePages {
     primary: BTreeMap<NodeId, Vec<IpNet>>,
 }
 
-/// Which nodes are listed.
+/// Filters and paging options for listing nodes.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct NodeListQuery {
-    /// Only those of this user: a name or an id.
+    /// List only the nodes of this user (name or id).
     pub user: Option<String>,
-    /// Not in Headscale: only those that contain this text in a name, an address, a tag or the note.
+    /// Not in Headscale: list only nodes that contain this text in a name, address, tag or note.
     pub search: Option<String>,
-    /// Not in Headscale: the size of a page.
+    /// Not in Headscale: the page size.
     #[schemars(range(min = 1))]
     pub limit: Option<u64>,
-    /// Not in Headscale: `next` of the previous page.
+    /// Not in Headscale: the `next` value of the previous page.
     pub after: u64,
 }
 
@@ -54,7 +54,9 @@ pub(crate) struct NodeListQuery {
 pub fn asked(state: Arc<State>, query: &NodeListQuery) -> Result<NodePages, ApiError> {
     let owner = query.user.as_ref().map(|text| users::find(&state, text)).transpose()?.map(|user| user.id);
     if query.limit == Some(0) {
-        return Err(ApiError::invalid("limit is 0; give the number of nodes per page, or omit it for all"));
+        return Err(ApiError::invalid(
+            "limit is 0; set it to the number of nodes per page, or omit it to list all nodes",
+        ));
     }
     let mut primary = BTreeMap::<NodeId, Vec<IpNet>>::new();
     for (route, node) in state.primaries() {

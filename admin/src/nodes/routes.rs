@@ -15,13 +15,13 @@ use crate::{
     status::ApiError,
 };
 
-/// Reply around routes.
+/// A list of routes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct RouteList {
     routes: Vec<RouteInfo>,
 }
 
-/// A prefix; `0.0.0.0/0` stands for both exit routes.
+/// A route. `0.0.0.0/0` represents both the IPv4 and the IPv6 exit route.
 #[derive(Debug, Serialize, JsonSchema)]
 struct RouteInfo {
     prefix: IpNet,
@@ -37,9 +37,9 @@ struct RouteNode {
     expired: bool,
     offered: bool,
     approved: bool,
-    /// Traffic leads through it.
+    /// Whether the node currently carries the route's traffic.
     serves: bool,
-    /// It would take over from the node that serves.
+    /// Whether the node would take over if the serving node failed.
     next: bool,
 }
 

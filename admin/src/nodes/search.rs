@@ -31,14 +31,14 @@ const FACETS_MAX: usize = 500;
 /// A key that ends within this time counts as expiring.
 const EXPIRES_SOON: Duration = Duration::from_secs(14 * 24 * 3600);
 
-/// A node as a row of a list.
+/// A node, as shown in a list.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct NodeRow {
     id: String,
     name: String,
     hostname: String,
-    /// The owner; none: it belongs to its tags.
+    /// The owner. Null for a tagged node.
     user: Option<Named>,
     tags: BTreeSet<String>,
     addresses: Vec<String>,
@@ -54,16 +54,17 @@ pub(crate) struct NodeRow {
     expired: bool,
     ephemeral: bool,
     unapproved: bool,
-    /// Its user is suspended.
+    /// Whether the node's user is suspended.
     suspended: bool,
     offered_routes: BTreeSet<IpNet>,
     approved_routes: BTreeSet<IpNet>,
     served_routes: BTreeSet<IpNet>,
-    /// A subnet router that is connected but fails its probes; another router takes its routes if there is one.
+    /// Whether the node is a subnet router that is connected but fails its health probes. Another router takes over its
+    /// routes, if there is one.
     unresponsive: bool,
-    /// Several machines use its keys, probably clones.
+    /// Whether several machines use the node's keys, usually because a machine was cloned.
     duplicated: bool,
-    /// How many its client reports.
+    /// The number of warnings that the client reports.
     warnings: usize,
 }
 
@@ -104,11 +105,11 @@ fn owner<'a>(state: &'a State, node: &Node) -> Option<&'a state_machine::User> {
     node.user.filter(|_| !node.is_tagged()).and_then(|id| state.user(id)).map(|user| &**user)
 }
 
-/// A page of them.
+/// A page of nodes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodePage {
     revision: String,
-    /// How many fit.
+    /// The total number of matching nodes.
     total: usize,
     counts: NodeCounts,
     nodes: Vec<NodeRow>,
@@ -116,7 +117,7 @@ pub(crate) struct NodePage {
     facets: Option<Facets>,
 }
 
-/// How many fit apart from the wanted state, by state.
+/// The number of matching nodes in each state, ignoring the state filter.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 struct NodeCounts {
     all: usize,
@@ -143,7 +144,7 @@ impl NodeCounts {
     }
 }
 
-/// What a list can be narrowed by, the most frequent first.
+/// The values by which the list can be filtered, the most frequent first.
 #[derive(Debug, Serialize, JsonSchema)]
 struct Facets {
     users: Vec<UserCount>,
@@ -164,7 +165,7 @@ struct Count {
     count: usize,
 }
 
-/// The states a node can be in; several at once.
+/// A state of a node. A node can be in several states at once.
 #[derive(Clone, Copy, PartialEq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum NodeState {
@@ -173,7 +174,7 @@ enum NodeState {
     Expired,
     Expiring,
     Unapproved,
-    /// It advertises routes that are not approved.
+    /// The node advertises routes that are not approved.
     Routes,
     Warnings,
 }
@@ -192,27 +193,27 @@ fn states(state: &State, node: &Node, now: Timestamp) -> impl Iterator<Item = No
     .filter_map(|(state, is_so)| is_so.then_some(state))
 }
 
-/// Which nodes are listed, and in which order.
+/// Filters and sort order for searching nodes.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct SearchQuery {
-    /// Words that must all occur in its names, addresses, tags, note, system or user.
+    /// Words that must all occur in the node's names, addresses, tags, note, operating system or user.
     search: String,
     state: Option<NodeState>,
-    /// A name or an id.
+    /// List only the nodes of this user (name or id).
     user: Option<String>,
     tag: Option<String>,
     os: Option<String>,
-    /// The id of the key with which it was registered.
+    /// The id of the pre-auth key with which the node was registered.
     pre_auth_key: Option<u64>,
-    /// Ids, separated by commas.
+    /// Comma-separated node ids.
     ids: Option<String>,
     sort: Sort,
     order: Order,
     offset: u64,
-    /// 100 by default, and at most 1,000.
+    /// The page size. The default is 100, and the maximum is 1,000.
     limit: Option<u64>,
-    /// Also count the users, tags and systems of all nodes.
+    /// Also count the users, tags and operating systems of all nodes.
     facets: bool,
 }
 

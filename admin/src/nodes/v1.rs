@@ -143,7 +143,7 @@ pub(crate) async fn delete(
     Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.latest()) }))
 }
 
-/// The tags that shall be, all of them.
+/// The complete list of tags for the node.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetTagsRequest {
@@ -165,7 +165,8 @@ pub(crate) async fn set_tags(
             return Ok(Reply(WithWarnings { reply, warnings: Vec::new() }));
         }
         return Err(ApiError::invalid(
-            "cannot remove all tags: a tagged node has no user to return to; log it in again to assign one",
+            "cannot remove all tags: a tagged node has no user to fall back to; log in again on the node to assign it \
+             to a user",
         ));
     }
     let (before, api) = (shared.current().await?, shared.0.clone());
@@ -173,7 +174,7 @@ pub(crate) async fn set_tags(
     Ok(Reply(WithWarnings { reply, warnings: new_policy_warnings(&before, &api.latest()) }))
 }
 
-/// The routes that shall be approved, all of them.
+/// The complete list of approved routes for the node.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct ApproveRoutesRequest {
@@ -196,7 +197,8 @@ pub(crate) fn parse_routes(texts: &[String]) -> Result<BTreeSet<IpNet>, ApiError
     let mut routes = BTreeSet::new();
     for text in texts.iter().map(|text| text.trim()).filter(|text| !text.is_empty()) {
         let route = text.parse::<IpNet>().or_else(|_| text.parse().map(|address: std::net::IpAddr| address.into()));
-        let route = route.map_err(|_| ApiError::invalid(format!("{text:?} is not a route, such as 10.0.0.0/24")))?;
+        let route = route
+            .map_err(|_| ApiError::invalid(format!("{text:?} is not a route; use a prefix such as 10.0.0.0/24")))?;
         routes.insert(crate::prefixes::network_of(route)?);
     }
     if routes.iter().any(|route| route.prefix_len() == 0) {
@@ -205,7 +207,7 @@ pub(crate) fn parse_routes(texts: &[String]) -> Result<BTreeSet<IpNet>, ApiError
     Ok(routes)
 }
 
-/// When the node key shall end.
+/// The new expiry of the node key.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ExpireNodeRequest {
@@ -224,7 +226,7 @@ pub(crate) async fn expire(
 ) -> Result<Reply<OneNode>, ApiError> {
     let never = request.disable_expiry || query.disable_expiry;
     let expiry = match (query.expiry.or(request.expiry), never) {
-        (Some(_), true) => return Err(ApiError::invalid("give an expiry or disable it, not both")),
+        (Some(_), true) => return Err(ApiError::invalid("set an expiry or disable it, not both")),
         (None, true) => None,
         (at, false) => Some(at.unwrap_or_else(|| shared.now())),
     };
@@ -240,7 +242,7 @@ pub(crate) async fn rename(
     change(shared, caller, &id, |node| Command::RenameNode { node, name }).await
 }
 
-/// The new note; an empty one removes it.
+/// The new note. An empty string removes the note.
 #[derive(Default, Deserialize, JsonSchema)]
 #[schemars(extend("required" = ["note"]))]
 pub(crate) struct SetNoteRequest {
@@ -255,7 +257,8 @@ pub(crate) async fn set_note(
     Path(id): Path<String>,
     Json(body): Json<SetNoteRequest>,
 ) -> Result<Reply<OneNode>, ApiError> {
-    let note = body.note.ok_or_else(|| ApiError::invalid("note is missing; send an empty one to remove it"))?;
+    let note =
+        body.note.ok_or_else(|| ApiError::invalid("note is missing; send an empty string to remove the note"))?;
     change(shared, caller, &id, |node| Command::SetNodeNote { node, note }).await
 }
 
@@ -279,7 +282,7 @@ pub(crate) async fn move_to_user(
     change(shared, caller, &id, |node| Command::MoveNode { node, user }).await
 }
 
-/// Nothing is done without it.
+/// The confirmation that the request requires.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct BackfillQuery {
@@ -293,7 +296,7 @@ pub(crate) async fn backfill(
     query: Query<BackfillQuery>,
 ) -> Result<Reply<Changes>, ApiError> {
     if !query.confirmed {
-        return Err(ApiError::invalid("not confirmed, aborting; say confirmed=true"));
+        return Err(ApiError::invalid("not confirmed, aborting; pass confirmed=true"));
     }
     let before = api.current().await?;
     api.propose(&caller, Command::BackfillAddresses { seed: api.seed() }).await?;

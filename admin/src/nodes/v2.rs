@@ -25,12 +25,12 @@ const NEVER: &str = "0001-01-01T00:00:00Z";
 /// How long a node key lives from now when it shall end again and no `node.expiry` is set: 180 days, as Tailscale's.
 const KEY_LIFE_SECS: u64 = 180 * 24 * 3600;
 
-/// One machine.
+/// A device in the tailnet.
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Device {
     addresses: Vec<String>,
-    /// With the base domain.
+    /// The device's name, including the base domain.
     name: String,
     id: String,
     node_id: String,
@@ -43,14 +43,14 @@ pub struct Device {
     client_version: String,
     #[schemars(with = "Time")]
     created: String,
-    /// The year 1 means never.
+    /// When the key expires. A date in the year 1 means never.
     #[schemars(with = "Time")]
     expires: String,
     hostname: String,
     is_ephemeral: bool,
     is_external: bool,
     connected_to_control: bool,
-    /// Not included in lists of online nodes.
+    /// When the device was last connected. Omitted for online devices in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_seen: Option<String>,
     machine_key: String,
@@ -69,11 +69,11 @@ pub struct Device {
     client_connectivity: Option<ClientConnectivity>,
 }
 
-/// How peers reach a device.
+/// How peers can reach a device.
 #[derive(Debug, Serialize, JsonSchema)]
 struct ClientConnectivity {
     endpoints: Vec<String>,
-    /// The id of its home region; empty if it has none.
+    /// The id of the home DERP region. Empty if there is none.
     derp: String,
 }
 
@@ -155,7 +155,7 @@ impl<S: Sync> FromRequestParts<S> for DeviceFilters {
         for (name, value) in pairs.filter(|(name, _)| name != "fields" && name != "consistency") {
             let (name, test) = FILTERS.into_iter().find(|(known, _)| *known == name).ok_or_else(|| {
                 let known = FILTERS.map(|(name, _)| name).join(", ");
-                ApiError::invalid(format!("no such filter: {name:?}; there are {known}"))
+                ApiError::invalid(format!("no such filter: {name:?}; the valid filters are {known}"))
             })?;
             filters.entry(name).or_insert((test, Vec::new())).1.push(value.into_owned());
         }
@@ -166,14 +166,14 @@ impl<S: Sync> FromRequestParts<S> for DeviceFilters {
 impl Input for DeviceFilters {
     fn describe(signature: &mut Signature<'_>) {
         for (name, _) in FILTERS {
-            let description = "Only devices with one of these values in the field of this name.";
+            let description = "Return only devices that have one of these values in the field of the same name.";
             let schema = json!({ "type": "array", "items": { "type": "string" }, "description": description });
             signature.parameter(name, schema, false);
         }
     }
 }
 
-/// How much of a device is shown.
+/// Selects the fields to return for a device.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct DeviceQuery {
@@ -181,7 +181,7 @@ pub(crate) struct DeviceQuery {
     fields: String,
 }
 
-/// Machines in a list.
+/// A list of devices.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "DeviceList")]
 pub struct Devices {
@@ -231,7 +231,7 @@ pub async fn delete(
     change(&api, &caller, &id, |node| Command::DeleteNode { node }).await
 }
 
-/// Whether a machine shall be let in.
+/// Whether the device is authorized.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AuthorizeDeviceRequest {
@@ -253,7 +253,7 @@ pub async fn authorize(
     change(&api, &caller, &id, |node| Command::SetNodeApproval { node, approved }).await
 }
 
-/// An address of the tailnet.
+/// The new tailnet address of the device.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SetAddressRequest {
@@ -272,7 +272,7 @@ pub async fn set_address(
     change(&api, &caller, &id, |node| Command::SetNodeAddresses { node, ipv4: Some(ipv4), ipv6: None }).await
 }
 
-/// A name, with the base domain or without.
+/// The new name, with or without the base domain.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RenameDeviceRequest {
@@ -296,7 +296,7 @@ pub async fn rename(
     change(&api, &caller, &id, |node| Command::RenameNode { node, name }).await
 }
 
-/// All tags a machine shall have.
+/// The complete list of tags for the device.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SetDeviceTagsRequest {
@@ -324,7 +324,7 @@ pub async fn set_tags(
     change(&api, &caller, &id, |node| Command::SetNodeTags { node, tags }).await
 }
 
-/// Whether a machine's key ends.
+/// Whether the device's key expires.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SetDeviceKeyRequest {
@@ -383,7 +383,7 @@ pub async fn routes(
     Ok(Reply(reported(nodes::find(&state, &id)?)))
 }
 
-/// All routes a machine shall be allowed.
+/// The complete list of enabled routes for the device.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SetDeviceRoutesRequest {
@@ -403,12 +403,12 @@ pub async fn set_routes(
     Ok(Reply(reported(nodes::find(&state, &id)?)))
 }
 
-/// What a device reports of itself.
+/// The attributes that a device reports.
 #[derive(Serialize, JsonSchema)]
 pub struct DeviceAttributes {
     /// `node:os` and `node:tsVersion`.
     attributes: BTreeMap<&'static str, String>,
-    /// These attributes do not expire.
+    /// Always empty, because these attributes do not expire.
     expiries: Empty,
 }
 

@@ -9,16 +9,16 @@ use tailcfg::Omission;
 const FLAGS: [(&str, &str); 3] = [
     (
         "warn-ip-forwarding-off",
-        "the system does not forward packets, so the node's routes do not work; on Linux: sysctl -w \
-         net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1",
+        "IP forwarding is disabled, so the node's routes do not work; on Linux, run: sysctl -w net.ipv4.ip_forward=1 \
+         net.ipv6.conf.all.forwarding=1",
     ),
     (
         "warn-router-unhealthy",
-        "the system rejects Tailscale's routes or firewall rules; see the log of tailscaled on the node",
+        "the operating system rejects Tailscale's routes or firewall rules; check the tailscaled log on the node",
     ),
     (
         "warn-etc-apt-source-disabled",
-        "a system upgrade disabled the package source of Tailscale, so it gets no updates; enable it in \
+        "a system upgrade disabled the Tailscale package repository, so the client receives no updates; enable it in \
          /etc/apt/sources.list.d",
     ),
 ];
@@ -39,8 +39,8 @@ pub fn of(node: &Node) -> Vec<String> {
 fn found_by_server(node: &Node) -> impl Iterator<Item = String> + use<> {
     let conflict = node.ipv4.zip(node.conflicting_cloud_service()).map(|(address, service)| {
         format!(
-            "its address {address} is also that of {service}, which its peers there cannot reach; give it another: \
-             hsraft nodes set-ip --identifier {} ADDRESS",
+            "its address {address} is also used by {service}, so its peers there cannot reach that service; assign \
+             another address with: hsraft nodes set-ip --identifier {} ADDRESS",
             node.id
         )
     });
@@ -71,7 +71,9 @@ fn dns_warnings(state: &State) -> Vec<String> {
     let names = DnsNames::of(state.settings());
     let no_target = |alias: &String| {
         let target = state.settings().dns_aliases.get(alias).map_or("", String::as_str);
-        format!("the DNS alias {alias} has no answer: {target} is no node and no other entry of dns.extra_records")
+        format!(
+            "the DNS alias {alias} does not resolve: {target} is neither a node nor another entry in dns.extra_records"
+        )
     };
     let missing = names.of_nodes.iter().filter(|(name, _)| state.node_by_name(name).is_none());
     let unanswered =
@@ -90,7 +92,9 @@ fn dns_warnings(state: &State) -> Vec<String> {
     });
     let hidden: BTreeMap<_, _> = by_records.chain(by_aliases).map(|node| (node.id, &node.given_name)).collect();
     let hidden = hidden.into_iter().map(|(id, name)| {
-        format!("an entry of dns.extra_records has the name of node {id} ({name}) and hides it; rename one of them")
+        format!(
+            "an entry in dns.extra_records has the same name as node {id} ({name}) and hides it; rename one of them"
+        )
     });
     unanswered.chain(&names.unresolved).map(no_target).chain(hidden).collect()
 }

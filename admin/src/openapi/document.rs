@@ -79,8 +79,8 @@ pub(super) fn build() -> Value {
         "openapi": "3.1.0",
         "info": {
             "title": "hsraft",
-            "description": "The API of Headscale 0.29, the cluster's own below /api/v1/cluster, and part of Tailscale's \
-                            below /api/v2. Every member serves all of it.",
+            "description": "The Headscale 0.29 API under /api/v1, the cluster API under /api/v1/cluster, and a subset \
+                            of the Tailscale API under /api/v2. Every member serves all three.",
             "version": version::this().version,
         },
         "servers": [{ "url": "/" }],
@@ -90,7 +90,7 @@ pub(super) fn build() -> Value {
             "schemas": schemas,
             "responses": errors,
             "securitySchemes": {
-                "key": { "type": "http", "scheme": "bearer", "description": "An API key: hsraft apikeys create" },
+                "key": { "type": "http", "scheme": "bearer", "description": "An API key. Create one with: hsraft apikeys create" },
             },
         },
     });
@@ -138,13 +138,13 @@ fn shared_errors(replies: &mut SchemaGenerator) -> Value {
         error["content"]["text/plain"] = json!({ "schema": { "type": "string" } });
         error
     };
-    let too_many = "Too many failed attempts from this address, or a limit of the user.";
+    let too_many = "There were too many failed attempts from this address, or the user exceeded a limit.";
     json!({
-        "Error": error("An error.", &problem),
+        "Error": error("The request failed.", &problem),
         // Consoles of Headscale recognise an invalid key by one word, not by JSON.
-        "Unauthorized": or_text(error("The API key is missing, wrong or expired.", &problem)),
+        "Unauthorized": or_text(error("The API key is missing, invalid or expired.", &problem)),
         "TooManyRequests": or_text(error(too_many, &problem)),
-        "TailscaleError": error("An error.", &tailscale),
+        "TailscaleError": error("The request failed.", &tailscale),
         "TailscaleTooManyRequests": or_text(error(too_many, &tailscale)),
     })
 }

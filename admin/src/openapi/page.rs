@@ -16,14 +16,15 @@ const CHAPTERS: [(Family, &str, &str, &str); 3] = [
     (
         Family::Cluster,
         "cluster",
-        "The cluster",
-        "What Headscale lacks: members, tokens, drills, certificates, roles, the audit log and events.",
+        "Cluster",
+        "Extensions to the Headscale API: members, join tokens, drills, certificates, roles, the audit log and events.",
     ),
     (
         Family::Tailscale,
         "tailscale",
         "Tailscale",
-        "The part of Tailscale's API that programs use, with API keys (as the user name of Basic authentication) or OAuth clients and scopes.",
+        "A subset of the Tailscale API for automation tools. Authenticate with an API key (as the user name in Basic \
+         authentication) or with an OAuth client and its scopes.",
     ),
 ];
 
@@ -52,7 +53,7 @@ pub(super) fn render(openapi: &Value) -> String {
                 if family == Family::Headscale {
                     chapters += &format!("<h3>{noun}</h3>");
                 }
-                chapters += "<table><tr><th class=\"m\">Method</th><th class=\"p\">Path</th><th>What</th>\
+                chapters += "<table><tr><th class=\"m\">Method</th><th class=\"p\">Path</th><th>Description</th>\
                              <th class=\"a\">Query and body</th></tr>";
             }
             chapters += &row(operation, &openapi["paths"][operation.path][operation.method.to_lowercase()]);
@@ -63,10 +64,10 @@ pub(super) fn render(openapi: &Value) -> String {
         "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width,initial-scale=1\"><title>hsraft API</title>\
          <style>{STYLE}</style></head><body><h1>hsraft API</h1>\
-         <p>Call any member with <code>Authorization: Bearer KEY</code>; make a key with \
-         <code>hsraft apikeys create</code>. For programs: <a href=\"/api/v1/openapi.yaml\">OpenAPI 3.1</a>, \
+         <p>Send requests to any member with <code>Authorization: Bearer KEY</code>; create a key with \
+         <code>hsraft apikeys create</code>. Specifications: <a href=\"/api/v1/openapi.yaml\">OpenAPI 3.1</a>, \
          <a href=\"/swagger/v1/openapiv2.json\">Swagger 2.0</a>.</p>\
-         <nav><a href=\"#headscale\">Headscale</a><a href=\"#cluster\">The cluster</a><a href=\"#tailscale\">Tailscale</a>\
+         <nav><a href=\"#headscale\">Headscale</a><a href=\"#cluster\">Cluster</a><a href=\"#tailscale\">Tailscale</a>\
          </nav>{chapters}</body></html>"
     )
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde_json::Value;
 
-/// A policy. It is returned as it was written, so names of fields may differ in case.
+/// A policy. It is returned as it was written, so field names may differ in case.
 #[derive(JsonSchema)]
 #[schemars(rename_all = "camelCase", extend("required" = []))]
 pub(super) struct PolicyDocument {
@@ -37,7 +37,7 @@ struct PolicyAcl {
     proto: Option<Protocol>,
 }
 
-/// A name or a number.
+/// A protocol name or number.
 #[derive(JsonSchema)]
 #[schemars(untagged, inline)]
 enum Protocol {
@@ -116,7 +116,7 @@ mod tests {
     /// The parser lists the fields that it knows when it meets `x`.
     fn compare<T: JsonSchema>(policy: &str) {
         let error = policy::Policy::parse(policy).map(drop).unwrap_err().to_string();
-        let known = error.split_once("known here: ").unwrap_or_else(|| panic!("{error}")).1;
+        let known = error.split_once("valid fields: ").unwrap_or_else(|| panic!("{error}")).1;
         let known: BTreeSet<&str> = known.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty()).collect();
         let schema = schemars::schema_for!(T).to_value();
         let documented: BTreeSet<&str> = schema["properties"].as_object().unwrap().keys().map(String::as_str).collect();

@@ -59,14 +59,14 @@ pub(crate) async fn check(
 
 /// Errors of the current policy, for the cluster status.
 pub(crate) fn warnings(state: &State) -> Vec<String> {
-    let mend = "correct it: hsraft policy get > FILE, edit, hsraft policy set --file FILE";
+    let mend = "to fix it, run hsraft policy get > FILE, edit the file, and run hsraft policy set --file FILE";
     match (state.policy(), state.policy_in_force()) {
         (Some(_), None) => {
-            vec![format!("this version cannot read the current policy, so no node reaches another; {mend}")]
+            vec![format!("this version cannot read the current policy, so no node can reach another; {mend}")]
         }
         (_, Some(policy)) if !policy.outdated().is_empty() => {
             let outdated: Vec<String> = policy.outdated().iter().map(ToString::to_string).collect();
-            vec![format!("the current policy would be rejected today: {}; {mend}", outdated.join("; "))]
+            vec![format!("the current policy would be rejected if it were set now: {}; {mend}", outdated.join("; "))]
         }
         _ => Vec::new(),
     }
@@ -95,7 +95,7 @@ pub(crate) async fn why(
 /// Which node.
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct ReachQuery {
-    /// A name or an id.
+    /// List only the nodes of this user (name or id).
     node: String,
 }
 
@@ -126,11 +126,11 @@ pub(crate) async fn impact(
     impact.map(Reply).map_err(ApiError::invalid)
 }
 
-/// Which of the older texts.
+/// The policy version to restore.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct RollbackRequest {
-    /// Absent: the one before the one in force.
+    /// The version number. The default is the version before the current one.
     number: Option<u64>,
 }
 

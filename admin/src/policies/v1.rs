@@ -18,7 +18,7 @@ use crate::{
     status::ApiError,
 };
 
-/// Which version.
+/// Selects a policy version.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PolicyQuery {
@@ -40,11 +40,11 @@ pub(crate) async fn latest(Shared(api): Shared<Api>, query: Query<PolicyQuery>) 
     Ok(Reply(Policy { policy: version.text.to_string(), updated_at: Some(version.set_at) }))
 }
 
-/// How much of each version.
+/// Options for listing policy versions.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct HistoryQuery {
-    /// Include the texts.
+    /// Include the text of each version.
     text: bool,
 }
 
@@ -64,7 +64,7 @@ pub(crate) async fn history(
     Ok(Reply(PolicyHistory { history: history.collect() }))
 }
 
-/// The new text.
+/// The new policy text.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetPolicyRequest {
@@ -123,8 +123,8 @@ pub(crate) fn judge(text: &str, state: &State) -> Result<ParsedPolicy, ApiError>
 pub(crate) fn refuse_in_file_mode(api: &Api) -> Result<(), ApiError> {
     match api.options.policy_file {
         true => Err(ApiError::invalid(
-            "update is disabled for modes other than 'database': this member takes the policy from policy.path; change \
-             that file and send the member SIGHUP, or set policy.mode to database",
+            "update is disabled for modes other than 'database': this member reads the policy from policy.path; change \
+             that file and send SIGHUP to the member, or set policy.mode to database",
         )),
         false => Ok(()),
     }

@@ -148,11 +148,11 @@ pub async fn set(
     written(&api.latest(), as_hujson)
 }
 
-/// Empty if the policy is valid.
+/// The result of a validation. Empty if the policy is valid.
 #[derive(Default, Serialize, JsonSchema)]
 #[schemars(rename = "PolicyValidation")]
 pub struct Validation {
-    /// What is wrong.
+    /// A description of the error.
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -26,8 +26,8 @@ pub struct Query<T = Empty> {
     pub parameters: T,
 }
 
-/// How current a reply must be. By default it is current, or marked with `x-hsraft-stale` if there is no quorum.
-/// `local` does not ask other members; `linearizable` fails without a quorum.
+/// The read consistency. By default, a response is current, or is marked with `x-hsraft-stale` if there is no quorum.
+/// `local` does not contact other members. `linearizable` fails without a quorum.
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Consistency {
@@ -94,7 +94,7 @@ struct Parameter<'a> {
 impl Parameter<'_> {
     fn expected(&self, what: &str) -> Error {
         let text: String = self.text.chars().take(100).collect();
-        Error::custom(format!("{} is {text:?}; it can be {what}", self.name))
+        Error::custom(format!("{} is {text:?}; it must be {what}", self.name))
     }
 
     fn number<N: FromStr>(&self, what: &str) -> Result<N, Error> {
@@ -185,7 +185,7 @@ mod tests {
     fn an_invalid_value_is_refused_and_named() {
         assert_eq!(read("all=yes").unwrap_err(), r#"all is "yes"; it can be true or false"#);
         for limit in ["-1", "many", "1.5", "99999999999999999999"] {
-            let expected = format!("limit is {limit:?}; it can be a whole number");
+            let expected = format!("limit is {limit:?}; it must be a whole number");
             assert_eq!(read(&format!("limit={limit}")), Err(expected));
         }
     }

@@ -68,7 +68,7 @@ fn server(text: &str) -> Result<String, ApiError> {
     let text = text.trim();
     match text.parse::<IpAddr>().is_ok() || text.starts_with("https://") {
         true => Ok(text.to_owned()),
-        false => Err(ApiError::invalid(format!("{text:?} is not a name server: write an address or an https:// URL"))),
+        false => Err(ApiError::invalid(format!("{text:?} is not a name server: use an IP address or an https:// URL"))),
     }
 }
 
@@ -84,7 +84,7 @@ pub(super) fn domain(text: &str) -> Result<String, ApiError> {
     };
     match name.len() <= 253 && name.split('.').all(fits) {
         true => Ok(name),
-        false => Err(ApiError::invalid(format!("{text:?} is not a domain, such as corp.example.com"))),
+        false => Err(ApiError::invalid(format!("{text:?} is not a domain; use a name such as corp.example.com"))),
     }
 }
 
@@ -205,7 +205,7 @@ pub async fn change_split(
     Ok(Reply(change(&api, &caller, edit).await?.split_dns))
 }
 
-/// Whether machines have names.
+/// Whether MagicDNS is enabled.
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
 #[schemars(rename = "MagicDnsPreference")]
 pub struct Preferences {
@@ -237,11 +237,11 @@ pub async fn set_preferences(
 #[serde(rename_all = "camelCase", default)]
 struct Resolver {
     address: String,
-    /// Also used while a node uses an exit node.
+    /// Whether the name server is also used while a node uses an exit node.
     use_with_exit_node: bool,
 }
 
-/// The whole DNS configuration.
+/// The complete DNS configuration.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DnsConfiguration {
@@ -252,7 +252,7 @@ pub struct DnsConfiguration {
     preferences: DnsPreferences,
 }
 
-/// The same in a request, where programs write `null` for what is empty.
+/// The new DNS configuration. `null` is accepted for empty fields.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SetDnsRequest {
@@ -263,7 +263,7 @@ pub struct SetDnsRequest {
     preferences: Option<DnsPreferences>,
 }
 
-/// Below `preferences`.
+/// The DNS preferences.
 #[derive(Default, Deserialize, Serialize, JsonSchema)]
 #[serde(default)]
 struct DnsPreferences {

@@ -15,10 +15,10 @@ use crate::{
     status::ApiError,
 };
 
-/// An A or AAAA record; the address decides which.
+/// An A or AAAA record, depending on the address family.
 #[derive(Deserialize, Serialize, JsonSchema)]
 struct ExtraRecord {
-    /// A full name, such as `wiki.example.com`.
+    /// A fully qualified name, such as `wiki.example.com`.
     name: String,
     /// An IPv4 or IPv6 address.
     value: String,
@@ -26,22 +26,24 @@ struct ExtraRecord {
 
 impl ExtraRecord {
     fn address(&self) -> Result<IpAddr, ApiError> {
-        let why = || format!("{:?} is not an address; a record points to one, such as 100.64.0.7", self.value);
+        let why =
+            || format!("{:?} is not an IP address; a record must point to an address such as 100.64.0.7", self.value);
         self.value.trim().parse().map_err(|_| ApiError::invalid(why()))
     }
 }
 
-/// Reply around extra records.
+/// A list of extra DNS records.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct ExtraRecords {
     records: Vec<ExtraRecord>,
-    /// The `CNAME` entries of the configuration: each name, and the node or record that it stands for.
+    /// The `CNAME` entries of the configuration: each name and the node or record that it points to.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(default)]
     aliases: BTreeMap<String, String>,
 }
 
-/// Records to remove and to add, in that order. Others stay, so concurrent changes do not overwrite each other.
+/// Records to remove and to add, in that order. Other records are kept, so concurrent changes do not overwrite each
+/// other.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct ChangeRecordsRequest {

@@ -26,7 +26,7 @@ const KEY_DAYS: &str = "devicesKeyDurationDays";
 const APPROVAL: &str = "devicesApprovalOn";
 const AUTO_UPDATES: &str = "devicesAutoUpdatesOn";
 
-/// The settings of the tailnet. Those that a cluster lacks are always off.
+/// The tailnet settings. Settings that hsraft does not support are always off.
 #[derive(Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TailnetSettings {
@@ -34,14 +34,14 @@ pub struct TailnetSettings {
     acls_external_link: &'static str,
     devices_approval_on: bool,
     devices_auto_updates_on: bool,
-    /// 0: node keys do not expire.
+    /// The lifetime of node keys in days. 0 means that they do not expire.
     devices_key_duration_days: u64,
     users_approval_on: bool,
     users_role_allowed_to_join_external_tailnets: &'static str,
     network_flow_logging_on: bool,
     regional_routing_on: bool,
     posture_identity_collection_on: bool,
-    /// Follows `cert_dns` in the configuration.
+    /// Whether HTTPS certificates are enabled, as determined by `cert_dns` in the configuration.
     https_enabled: bool,
 }
 
@@ -88,21 +88,23 @@ pub async fn change(
     let now = json!(view(api.current().await?.settings()));
     let (mut days, mut approval, mut updates) = (None, None, None);
     for (name, value) in request.iter().filter(|(_, value)| !value.is_null()) {
-        let flag = || value.as_bool().ok_or_else(|| ApiError::invalid(format!("{name} is true or false")));
+        let flag = || value.as_bool().ok_or_else(|| ApiError::invalid(format!("{name} must be true or false")));
         match now.get(name) {
             None => return Err(ApiError::invalid(format!("no such setting: {name:?}"))),
             Some(is) if is == value => {}
             Some(_) if name == KEY_DAYS => {
                 let wished = value.as_u64().filter(|days| *days <= DAYS_MAX);
                 let why = || {
-                    ApiError::invalid(format!("{KEY_DAYS} is a whole number up to {DAYS_MAX}; 0: keys do not expire"))
+                    ApiError::invalid(format!(
+                        "{KEY_DAYS} must be a whole number up to {DAYS_MAX}; 0 means that keys do not expire"
+                    ))
                 };
                 days = Some(wished.ok_or_else(why)?);
             }
             Some(_) if name == APPROVAL => approval = Some(flag()?),
             Some(_) if name == AUTO_UPDATES => updates = Some(flag()?),
             Some(is) => {
-                return Err(ApiError::not_implemented(format!("{name} is {is} here and cannot be changed")));
+                return Err(ApiError::not_implemented(format!("{name} is {is} on this server and cannot be changed")));
             }
         }
     }

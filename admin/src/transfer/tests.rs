@@ -402,7 +402,7 @@ async fn what_does_not_fit_changes_nothing() {
         .unwrap();
     let before = cluster.latest();
     let refused = cluster.apply(Command::Import { batch: taken.rows.clone() }).unwrap_err();
-    assert_eq!(refused.to_string(), "user \"1\" exists already");
+    assert_eq!(refused.to_string(), "user \"1\" already exists");
     assert_eq!(cluster.latest().users(), before.users());
     assert_eq!(cluster.latest().nodes(), before.nodes());
 
@@ -534,7 +534,7 @@ async fn a_real_postgres_is_read_as_its_sqlite_twin() {
     .unwrap();
     let connection = tokio::spawn(connection);
     let empty = headscale::postgres::database(&config).await.unwrap_err();
-    assert!(empty.contains("not a database of Headscale"), "{empty}");
+    assert!(empty.contains("not a Headscale database"), "{empty}");
     for age in [Age::Today, Age::ForcedTags, Age::Routes] {
         let file = server.folder.path().join("twin.sqlite");
         make(&file, age);

@@ -24,7 +24,7 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
     Ok(Reply(UserRangesList { users: users.map(|user| view(user)).collect() }))
 }
 
-/// The ranges that shall be, all of them.
+/// The complete list of address ranges for the user.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct SetRangesRequest {
@@ -42,7 +42,7 @@ pub(crate) async fn set(
         let alone = || text.trim().parse::<IpAddr>().ok().map(IpNet::from);
         let range = text.trim().parse::<IpNet>().ok().or_else(alone);
         crate::prefixes::exact(range.ok_or_else(|| {
-            ApiError::invalid(format!("{text:?} is not an address range; write for example 100.64.8.0/24"))
+            ApiError::invalid(format!("{text:?} is not an address range; use CIDR notation, such as 100.64.8.0/24"))
         })?)
     };
     let ranges = request.ranges.iter().map(read).collect::<Result<BTreeSet<IpNet>, ApiError>>()?;

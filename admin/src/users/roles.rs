@@ -26,8 +26,9 @@ const PRE_AUTH_KEY: &str = "pre-auth key";
 pub(crate) struct SetRoleRequest {
     #[schemars(with = "state_machine::Role")]
     pub role: String,
-    /// What a delegated administrator manages: users by name or id, and tags.
+    /// The users that a delegated administrator manages, by name or id.
     pub users: Vec<String>,
+    /// The tags that a delegated administrator manages.
     pub tags: BTreeSet<String>,
 }
 
@@ -47,9 +48,12 @@ pub(crate) async fn set_role(
     let after = api.latest();
     let mut warnings = new_policy_warnings(&before, &after);
     let with_role = managed.iter().filter(|other| !other.role.is_member() || other.id == user.id);
-    warnings.extend(with_role.map(|other| format!("{} has a role, and is managed only as a member", other.name)));
+    warnings.extend(
+        with_role.map(|other| format!("{} has a role, and can be managed only while that role is member", other.name)),
+    );
     if user.role_from_provider && role.is_member() {
-        warnings.push(format!("the next sign-in gives the role {} again, unless oidc.console changes", user.role));
+        warnings
+            .push(format!("the next sign-in will assign the role {} again, unless you change oidc.console", user.role));
     }
     if !user.role.is_member() && role != user.role {
         let mut keys = program_keys(&after, |creator, _| creator.user == Some(user.id));
@@ -64,11 +68,11 @@ pub(crate) async fn set_role(
     Ok(Reply(WithWarnings { reply, warnings }))
 }
 
-/// What else a suspension does.
+/// Options for suspending a user.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct SuspendRequest {
-    /// Also expire the keys that the user created for programs. A restore does not undo that.
+    /// Also expire the keys that the user created for automation. Restoring the user does not undo this.
     expire_keys: bool,
 }
 

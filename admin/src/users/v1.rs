@@ -76,13 +76,13 @@ pub(crate) fn find<'a>(state: &'a State, text: &str) -> Result<&'a state_machine
     }
 }
 
-/// The first filter that is given counts.
+/// Filters for listing users. Only the first filter that is set applies.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct UserFilter {
     pub name: Option<String>,
     pub email: Option<String>,
-    /// 0 means any, as Headscale's command line sends it.
+    /// The user id. 0 matches any user, for compatibility with the Headscale CLI.
     pub id: u64,
 }
 
@@ -108,7 +108,7 @@ pub(crate) async fn one(
     Ok(Reply(OneUser { user: view(find(&state, &name)?) }))
 }
 
-/// What a new user is called.
+/// The name and profile of a new user.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct CreateUserRequest {
@@ -140,8 +140,9 @@ pub(crate) async fn create(
     let state = api.latest();
     let Reply(reply) = reply(&state, id)?;
     let older = state.users_called(&reply.user.email).find(|older| older.id < id);
-    let warning =
-        older.map(|older| format!("{} has this mail address too; in the policy it means that user", older.name));
+    let warning = older.map(|older| {
+        format!("{} has the same email address; in the policy, the address refers to that user", older.name)
+    });
     Ok(Reply(WithWarnings { reply, warnings: warning.into_iter().collect() }))
 }
 
@@ -172,7 +173,8 @@ pub(crate) async fn delete(
     let mut warnings = new_policy_warnings(&before, &after);
     warnings.extend(still_valid(&program_keys(&after, |creator, _| creator.user == Some(user)), "this user"));
     if before.user(user).is_some_and(|user| !user.provider_id.is_empty()) {
-        warnings.push("this person can sign in again as a new user; hsraft users suspend keeps a person out".into());
+        warnings
+            .push("this person can sign in again as a new user; to block a person, use hsraft users suspend".into());
     }
     Ok(Reply(WithWarnings { reply: Empty {}, warnings }))
 }

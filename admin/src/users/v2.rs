@@ -27,7 +27,7 @@ pub struct User {
     tailnet_id: String,
     #[schemars(with = "Time")]
     created: String,
-    /// There are no shared users here.
+    /// The user type. hsraft has no shared users.
     r#type: &'static str,
     role: Role,
     #[schemars(extend("enum" = ["active", "idle", "suspended"]))]
@@ -71,14 +71,14 @@ fn view(state: &State, user: &state_machine::User) -> User {
     }
 }
 
-/// Users in a list.
+/// A list of users.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "TailscaleUsers")]
 pub struct Users {
     users: Vec<User>,
 }
 
-/// `all` means no filter.
+/// Filters for listing users. `all` means no filter.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct UserFilter {

@@ -38,25 +38,27 @@ def run(context: Context) -> None:
         recover()
         began = time.monotonic()
         network.cut(leader.host, [third.host])
-        expect("follower cut from the leader", leader, f"{third.name} runs, but is cut off from the leader", (1, 0, 0))
+        expect(
+            "follower cut from the leader", leader, f"{third.name} is running but cut off from the leader", (1, 0, 0)
+        )
         expect("the same, at that follower", third, "no quorum", (0, 0, -1))
 
         recover()
         began = time.monotonic()
         network.cut(second.host, [third.host])
-        expect("followers cut from each other", leader, f"{second.name} does not reach {third.name}", (1, 0, 0))
+        expect("followers cut from each other", leader, f"{second.name} cannot reach {third.name}", (1, 0, 0))
 
         recover()
         began = time.monotonic()
         network.drop_large_packets(third.host)
         leader.file("/root/policy.json").write_text(policies.incompressible())
         leader.run("hsraft policy set -f policy.json")
-        expect("large packets are lost", leader, f"{third.name} answers but stores no entries", (1, 0, 0))
+        expect("large packets are lost", leader, f"{third.name} responds but is not storing log entries", (1, 0, 0))
 
         recover()
         began = time.monotonic()
         network.isolate(leader.host)
-        expect("leader cut off", leader, "this member cannot reach that many", (0, 0, -1))
+        expect("leader cut off", leader, "this member cannot reach enough of them", (0, 0, -1))
         if "--replace" in (output := leader.attempt("hsraft status").stdout):
             raise ScenarioError(f"a member that is cut off advises replacing the others:\n{output}")
         recover()

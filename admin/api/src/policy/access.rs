@@ -5,29 +5,30 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One thing that a node gains or loses. Fields that its kind does not use are empty.
+/// One kind of access that a node gains or loses. Fields that do not apply to the kind are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Access {
     pub kind: AccessKind,
-    /// It has no effect now, only when other routers fail or this one returns.
+    /// Whether the access takes effect only when other routers fail or this router comes back online.
     pub standby: bool,
-    /// For `traffic`, `app`, `route` and `approval`.
+    /// The destination, for `traffic`, `app`, `route` and `approval`.
     pub to: Place,
     /// For `traffic`: `["tcp", "udp"]`, or one protocol. Clients accept ICMP wherever they accept anything else, so
-    /// `icmp` is listed only where nothing else is.
+    /// `icmp` is listed only when it is the only protocol.
     pub protocols: Vec<String>,
     /// For `traffic`: `*`, or ports and ranges such as `22,80-90`.
     pub ports: String,
-    /// The capability of `app`, the name of an `attribute`, or the local user of `ssh`, where `*` is any user but root.
+    /// The capability of `app`, the name of an `attribute`, or the local user of `ssh`, where `*` is any user except
+    /// root.
     pub name: String,
-    /// For `ssh` as `*`: further users that are not meant.
+    /// For `ssh` as `*`: additional users that are excluded.
     pub except: Vec<String>,
-    /// For `ssh`: each connection needs a check.
+    /// For `ssh`: whether each connection requires a check.
     pub check: bool,
     /// For `ssh`: the addresses of the session recorders.
     pub recorders: Vec<String>,
-    /// For `ssh`: a session ends when no recorder accepts it.
+    /// For `ssh`: whether a session is terminated when no recorder accepts it.
     pub enforced: bool,
     /// For `ssh`: the environment variables that are accepted.
     pub environment: Vec<String>,
@@ -35,20 +36,21 @@ pub struct Access {
     pub value: String,
 }
 
-/// What is gained or lost.
+/// The kind of access that is gained or lost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum AccessKind {
-    /// Packets are delivered.
+    /// Network traffic is allowed.
     #[default]
     Traffic,
-    /// A login by Tailscale SSH, where port 22 is open too.
+    /// A Tailscale SSH login is allowed, and port 22 is open.
     Ssh,
-    /// A capability of an application.
+    /// An application capability.
     App,
-    /// The sources are given a route. Listed only where no traffic, login or capability changes between the two.
+    /// The sources receive a route. Listed only if no traffic, login or capability changes between the two sides.
     Route,
-    /// The sources see the destinations. Listed only where no traffic, login or capability changes between the two.
+    /// The sources see the destinations as peers. Listed only if no traffic, login or capability changes between the
+    /// two sides.
     Peer,
     /// An attribute from `nodeAttrs`.
     Attribute,
@@ -56,32 +58,32 @@ pub enum AccessKind {
     Approval,
 }
 
-/// Addresses of a node, or behind it.
+/// A set of addresses on a node or behind it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Place {
     pub kind: PlaceKind,
-    /// Only these addresses and prefixes. Empty: all of the kind; never empty for `subnet`.
+    /// The included addresses and prefixes. Empty means all addresses of the kind. Never empty for `subnet`.
     pub addresses: Vec<String>,
-    /// Without these addresses and prefixes. Only where `addresses` is empty.
+    /// The excluded addresses and prefixes. Set only if `addresses` is empty.
     pub except: Vec<String>,
-    /// Only this family, although the source has both. Only where `addresses` is empty.
+    /// The only address family that is included, although the source has both. Set only if `addresses` is empty.
     pub family: Option<AddressFamily>,
 }
 
-/// Where addresses are.
+/// The location of a set of addresses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum PlaceKind {
     /// The node's own addresses.
     #[default]
     Node,
-    /// Behind a subnet router.
+    /// Addresses behind a subnet router.
     Subnet,
     /// Public addresses behind an exit node.
     Internet,
-    /// Other IPv6 addresses behind an exit node, which `*` includes and `autogroup:internet` does not. Not listed
-    /// beside the same traffic to the internet.
+    /// Other IPv6 addresses behind an exit node, which `*` includes and `autogroup:internet` does not. Omitted if the
+    /// same traffic to the internet is listed.
     PrivateIpv6,
 }
 

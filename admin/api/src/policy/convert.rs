@@ -69,17 +69,19 @@ impl Converted {
         match crate::yaml::parse::<Value>(text) {
             Ok(value @ Value::Object(_)) => Ok(Converted {
                 text: serde_json::to_string_pretty(&value).map_err(|error| error.to_string())? + "\n",
-                notes: vec!["it was YAML; comments are not kept".to_owned()],
+                notes: vec!["converted from YAML; comments were not preserved".to_owned()],
             }),
             Err(limit) if limit.is_over_limit() => Err(limit.to_string()),
-            _ => Err(format!("{error}, and it is not YAML either")),
+            _ => Err(format!("{error}, and it is not valid YAML either")),
         }
     }
 
     /// Rewrites everything that has a current form. The result says whether there were users without `@`.
     pub fn modernize(&mut self, inexpressible: InexpressibleSsh) -> Result<bool, String> {
         let is_remark = |key: &str| ["comment", "description", "name"].iter().any(|name| is_key(key, name));
-        self.comment_out(|_, key| key.filter(|key| is_remark(key)).map(|_| "rules have no such field".to_owned()))?;
+        self.comment_out(|_, key| {
+            key.filter(|key| is_remark(key)).map(|_| "rules do not support this field".to_owned())
+        })?;
         self.replace_strings(|_, span, word| modern_string(span, word))?;
         let has_bare_users = self.modernize_aliases()?;
         self.replace_default_routes()?;
@@ -125,7 +127,11 @@ impl Converted {
             None => text.prepend_section("\"acls\": []"),
         };
         self.text = text.edited(edit.into_iter().collect());
-        self.notes.push("\"acls\": [] was added: without rules the policy allowed nothing, and would allow all".into());
+        self.notes.push(
+            "\"acls\": [] was added: this policy had no rules and allowed nothing, but a policy without rules now \
+             allows everything"
+                .into(),
+        );
         Ok(())
     }
 
@@ -153,7 +159,7 @@ impl Converted {
             let Some(reason) = reason else { continue };
             let bytes = start..text.end_with_comma(span);
             edits.push((bytes.clone(), format!("// {}\n", text.text[bytes].replace('\n', "\n// "))));
-            self.notes.push(format!("{} became a comment: {reason}", place(&span.path)));
+            self.notes.push(format!("{} was commented out: {reason}", place(&span.path)));
         }
         self.text = text.edited(edits);
         Ok(())
@@ -225,7 +231,8 @@ impl Converted {
             let Some(mut attributes) = is_attributes.then(|| text.strings(span)).flatten() else { continue };
             if attributes.iter().any(|name| name.trim() == FLOW_LOGS) {
                 attributes.retain(|name| name.trim() != FLOW_LOGS);
-                self.notes.push(format!("{}: {FLOW_LOGS:?} was removed: it switches clients off", place(&span.path)));
+                self.notes
+                    .push(format!("{}: {FLOW_LOGS:?} was removed: it makes clients disconnect", place(&span.path)));
                 edits.push((span.bytes.clone(), format!("[{}]", quoted(&attributes))));
             }
         }
@@ -254,7 +261,7 @@ impl Converted {
             None => text.prepend_section(&format!("\"tagOwners\": {{{entries}}}")),
         };
         self.text = text.edited(edit.into_iter().collect());
-        self.notes.push(format!("tagOwners: {} had no owner; add who may use it", missing.join(", ")));
+        self.notes.push(format!("tagOwners: {} had no owner; add the users who may assign it", missing.join(", ")));
         Ok(())
     }
 }
@@ -411,7 +418,7 @@ mod tests {
             converted.text
         );
         assert!(policy::Policy::parse(&converted.text).unwrap().warnings.is_empty());
-        assert_eq!(converted.notes[0], "it was YAML; comments are not kept");
+        assert_eq!(converted.notes[0], "converted from YAML; comments were not preserved");
         let old = "{\"acls\": [{\"action\": \"accept\", \"src\": [\"tag:a\"], \"dst\": [\"tag:b:22\", \"tag:a:*\"]}]}";
         let converted = convert(old).unwrap();
         assert!(
@@ -422,7 +429,7 @@ mod tests {
         let old = converted.text.replace("\"tag:b\": []", "\"tag:c\": [\"ann@\"]");
         let converted = convert(&old).unwrap();
         assert!(converted.text.contains("\"tagOwners\": {\"tag:b\": [], \"tag:a\": []"), "{}", converted.text);
-        assert_eq!(converted.notes, ["tagOwners: tag:b had no owner; add who may use it"]);
+        assert_eq!(converted.notes, ["tagOwners: tag:b had no owner; add the users who may assign it"]);
         assert!(policy::Policy::parse(&converted.text).is_ok());
         for bad in ["{\"acls\": [}", "just words", "", "- a\n- b\n"] {
             assert!(convert(bad).is_err(), "{bad:?}");

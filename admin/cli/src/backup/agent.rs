@@ -12,8 +12,8 @@ use crate::{
 };
 
 /// What there is to do, and when.
-const SCHEDULE: &str =
-    "log every 10 s, full every hour, restored on trial every week; kept: 24 h, 7 d, 4 w of fulls, 7 d of log";
+const SCHEDULE: &str = "log backup every 10 s, full backup every hour, test restore every week; retention: 24 hourly, \
+                        7 daily and 4 weekly full backups, 7 days of log";
 
 /// Returns exit code 1 when no member writes backups or a restore would lose more than a minute.
 pub async fn status(ctx: &CommandContext) -> Result<i32, Problem> {
@@ -52,7 +52,7 @@ pub async fn status(ctx: &CommandContext) -> Result<i32, Problem> {
             None if backups.is_empty() => {
                 "no member writes backups: set cluster.backup_dir or cluster.backup_url\n".to_owned()
             }
-            None => "no backup was written yet\n".to_owned(),
+            None => "no backup has been written yet\n".to_owned(),
         };
         format!("{}{SCHEDULE}\n{now}", table.render())
     })?;

@@ -42,11 +42,11 @@ pub async fn renew(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
 pub async fn rotate(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     let before: CertificateStatus = run.stage.api.get("/api/v1/cluster/certificates").await?;
     if before.rotation.is_some() {
-        return Err(Abort("a certificate authority rotation is already running: hsraft cert status".into()));
+        return Err(Abort("a CA rotation is already in progress; see: hsraft cert status".into()));
     }
     let old: Vec<String> = before.authorities.iter().map(|one| one.fingerprint.clone()).collect();
     let since = run.log.now();
-    run.watch.note("injected", format!("#{repeat} replacing the members' certificate authority"));
+    run.watch.note("injected", format!("#{repeat} rotating the cluster CA"));
     (0..run.names.len()).for_each(|target| run.target(target));
     run.stage.api.post::<CertificateStatus>("/api/v1/cluster/certificates/rotate", json!({})).await?;
     let members = run.names.len();
@@ -57,14 +57,11 @@ pub async fn rotate(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     if !until(run, run.settings.time_limit, over).await? {
         let now: CertificateStatus = run.stage.api.get("/api/v1/cluster/certificates").await?;
         let waiting = now.rotation.map(|rotation| rotation.waiting_for.join(", ")).unwrap_or_default();
-        return Err(Abort(format!(
-            "the new certificate authority has not reached every member; still waiting for: \
-                                  {waiting}"
-        )));
+        return Err(Abort(format!("the new CA has not reached every member; still waiting for: {waiting}")));
     }
     let took = (run.log.now() - since) / 1000;
-    run.output.notice(&format!("  every member uses a certificate of the new authority after {took} ms"));
-    run.watch.note("recovered", format!("every member uses a certificate of the new authority after {took} ms"));
+    run.output.notice(&format!("  every member uses a certificate from the new CA after {took} ms"));
+    run.watch.note("recovered", format!("every member uses a certificate from the new CA after {took} ms"));
     run.value("rotation", "ms", took);
     settle(run, since).await
 }

@@ -50,7 +50,7 @@ pub async fn lose_member(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
         }
     }
     let took = (run.log.now() - since) / 1000;
-    let text = format!("{moved} of {clients} clients had a map from another member after {took} ms");
+    let text = format!("{moved} of {clients} clients received a network map from another member after {took} ms");
     run.output.notice(&format!("  {text}"));
     run.watch.note("clients", text);
     run.value("clients", "count", clients);
@@ -59,7 +59,7 @@ pub async fn lose_member(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     run.value("clients_left", "count", if have_all_moved(moved, clients) { 0 } else { clients - moved });
     if vanishes {
         let left = end.saturating_duration_since(Instant::now());
-        run.output.notice(&format!("  {name} returns in {} s", left.as_secs()));
+        run.output.notice(&format!("  {name} will be back in {} s", left.as_secs()));
         run.rest(left, Through::Except(target)).await?;
     }
     run.outcome(since, run.log.now(), Through::Except(target));

@@ -81,11 +81,11 @@ pub fn abort(facts: &Progress) -> Option<String> {
     let unwell = facts.silent_for.iter().find(|(_, silence)| silence.is_some_and(|silence| silence > UNWELL_US));
     if let Some((name, silence)) = unwell {
         let secs = silence.unwrap_or_default() / 1_000_000;
-        return Some(format!("{name}, which has no fault, does not reply for {secs} s"));
+        return Some(format!("{name} has not responded for {secs} s, although no fault was injected there"));
     }
     let (failed, all) = facts.writes;
     if facts.watched >= ERRORS_OVER_US && all > 0 && failed as f64 > all as f64 * ERROR_SHARE {
-        return Some(format!("{failed} of {all} writes of the last 30 s failed, more than 5 %"));
+        return Some(format!("{failed} of {all} writes in the last 30 s failed, which is more than 5%"));
     }
     match (facts.outage, facts.goal) {
         (Some(outage), Some(goal)) if outage > goal * RTO_TIMES => Some(format!(
@@ -128,7 +128,7 @@ pub fn preflight(before: &PreflightInput<'_>) -> Vec<Condition> {
         all.push(Condition { name: name.into(), holds: bad.is_none(), text: bad.unwrap_or_else(|| good.into()) });
     };
     let Some(status) = before.status else {
-        add("healthy", Some("no member replies".into()), "");
+        add("healthy", Some("no member responds".into()), "");
         return all;
     };
     let reasons = (status.verdict != Health::Healthy).then(|| status.reasons.join("; "));
@@ -138,12 +138,17 @@ pub fn preflight(before: &PreflightInput<'_>) -> Vec<Condition> {
     add("failure tolerance", thin, &format!("{} can fail", counted(spare.unwrap_or_default(), "more member")));
 
     let silent: Vec<&str> = names(&before.looks, |look| look.is_none());
-    add("reachable", describe("does not reply at its client_url", &silent), "every member replies at its client_url");
+    add(
+        "reachable",
+        describe("does not respond at its client_url", &silent),
+        "every member responds at its client_url",
+    );
     let shut = names(&before.looks, |look| look.as_ref().is_some_and(|look| !look.allowed));
-    let shut = describe("does not allow drills (cluster.drills: true, then restart)", &shut).filter(|_| before.breaks);
+    let shut =
+        describe("does not allow drills (set cluster.drills: true and restart it)", &shut).filter(|_| before.breaks);
     add("door", shut, "every member allows drills");
     let busy = names(&before.looks, |look| look.as_ref().is_some_and(|look| look.drill.is_some()));
-    add("no other drill", describe("already runs a drill", &busy), "no drill is running");
+    add("no other drill", describe("is already running a drill", &busy), "no drill is running");
     let frozen = names(&before.looks, |look| look.as_ref().is_some_and(|look| look.frozen_until.is_some()));
     let frozen = describe("is in a freeze window (cluster.drills_freeze)", &frozen).filter(|_| !before.despite_freeze);
     add("no freeze window", frozen, "no freeze window is active");
@@ -152,10 +157,10 @@ pub fn preflight(before: &PreflightInput<'_>) -> Vec<Condition> {
     let old = match age {
         Some(age) if age <= BACKUP_AGE_MS => None,
         Some(age) => Some(format!("the newest backup is {} minutes old", age / 60_000)),
-        None => Some("no member writes a backup".into()),
+        None => Some("no member writes backups".into()),
     };
     match before.check_backup {
-        true => add("backup", old, "the newest backup is younger than 15 minutes"),
+        true => add("backup", old, "the newest backup is less than 15 minutes old"),
         false => add("backup", None, "skipped (--no-backup-check)"),
     }
     all

@@ -56,7 +56,7 @@ pub async fn race(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
         }
         drop(racing);
         let Some(winner) = winner.filter(|index| *index < run.stage.members.len()) else {
-            return Err(Abort("no member replied to a client with one dead address".into()));
+            return Err(Abort("no member responded to a client with one dead address".into()));
         };
         let name = format!("{}dns-{repeat}-{attempt}", prefix(&run.stage.id));
         run.stage.members[winner].canary.post::<OneUser>("/api/v1/user", json!({ "name": name })).await?;

@@ -177,7 +177,7 @@ impl DisasterLab<'_> {
         self.note(
             "counted",
             format!(
-                "{} acknowledged, {} lost, the oldest {span} ms before the end",
+                "{} writes acknowledged, {} lost; the oldest lost write was {span} ms before the failure",
                 found.acknowledged,
                 found.missing.len()
             ),
@@ -228,7 +228,7 @@ impl DisasterLab<'_> {
         let key =
             reply["key"].as_str().ok_or_else(|| Problem::of(&codes::DRILL_HALTED, "no recovery key was created"))?;
         files::write(&self.scratch.0.join("recovery.key"), key)
-            .map_err(|error| Problem::of(&codes::DRILL_HALTED, format!("the recovery key: {error}")))
+            .map_err(|error| Problem::of(&codes::DRILL_HALTED, format!("cannot use the recovery key: {error}")))
     }
 
     async fn serves(&self, client: &Client) -> Result<(), Problem> {
@@ -245,7 +245,7 @@ impl DisasterLab<'_> {
         }
         Err(Problem::of(
             &codes::DRILL_HALTED,
-            format!("{} does not serve after {} s", client.place(), TIMEOUT.as_secs()),
+            format!("{} is not serving after {} s", client.place(), TIMEOUT.as_secs()),
         ))
     }
 
@@ -255,7 +255,7 @@ impl DisasterLab<'_> {
         while Instant::now() < until {
             let status: ClusterStatus = client.get("/api/v1/cluster/status").await?;
             if status.summary.backup_at.is_some_and(|at| at > since) {
-                self.note("archived", "the backup is complete so far; writing some more");
+                self.note("archived", "the backup is up to date; sending more writes");
                 return Ok(());
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
@@ -321,5 +321,5 @@ async fn noise_key(place: &MemberLayout) -> Result<String, Problem> {
     let key: Value = Client::new(Target::Remote(remote), Duration::from_secs(5)).get("/key?v=133").await?;
     let text = key["publicKey"].as_str();
     text.map(str::to_owned)
-        .ok_or_else(|| Problem::of(&codes::DRILL_HALTED, format!("{} does not name a Noise key: {key}", place.url)))
+        .ok_or_else(|| Problem::of(&codes::DRILL_HALTED, format!("{} did not return a Noise key: {key}", place.url)))
 }

@@ -166,9 +166,9 @@ fn chart(report: &Report) -> String {
         );
         at += step;
     }
-    svg + "</svg></div><p class=\"key\"><span><i style=\"background:var(--fault);opacity:.35\"></i>broken</span>\
+    svg + "</svg></div><p class=\"key\"><span><i style=\"background:var(--fault);opacity:.35\"></i>fault active</span>\
            <span><i style=\"background:var(--fault)\"></i>fault injected</span><span><i style=\"background:var(--lead)\"></i>new leader</span>\
-           <span><i style=\"background:var(--heal)\"></i>writes back</span></p>"
+           <span><i style=\"background:var(--heal)\"></i>writes recovered</span></p>"
 }
 
 /// From each fault to its healing.

@@ -38,13 +38,13 @@ impl Records {
     /// By id; without one, the last.
     pub fn find(&self, id: Option<&str>) -> Result<Report, Problem> {
         let none = || {
-            let text = format!("there is no report in {}; run a drill: hsraft drill run NAME", self.0.display());
+            let text = format!("there is no report in {}; run a drill first: hsraft drill run NAME", self.0.display());
             Problem::of(&codes::DRILL_RECORD_NONE, text)
         };
         let Some(id) = id else { return self.all()?.pop().ok_or_else(none) };
         // An id becomes part of a path.
         if !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
-            return Err(Problem::of(&codes::DRILL_RECORD_NONE, format!("{id:?} is not the id of a drill")));
+            return Err(Problem::of(&codes::DRILL_RECORD_NONE, format!("{id:?} is not a valid drill id")));
         }
         let file = report_file(&self.folder(id), id);
         let text = files::read(&file)
@@ -102,7 +102,7 @@ fn parse(text: &str, id: &str) -> Result<Report, Problem> {
         Some(report::SCHEMA) => serde_json::from_str(text)
             .map_err(|error| Problem::of(&codes::DRILL_RECORD_DAMAGED, format!("the report {id} is damaged: {error}"))),
         other => {
-            let text = format!("the report {id} has the format {other:?}; this program reads {}", report::SCHEMA);
+            let text = format!("the report {id} has format {other:?}; this version supports only {}", report::SCHEMA);
             Err(Problem::of(&codes::DRILL_RECORD_DAMAGED, text))
         }
     }

@@ -22,12 +22,13 @@ const SILENT: Duration = Duration::from_secs(12);
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 pub async fn replace(run: &mut Run<'_>, target: usize, repeat: u32) -> Result<(), Abort> {
-    let place = run.stage.place(target).ok_or_else(|| Abort("this drill needs a lab cluster: --lab DIR".into()))?;
+    let place =
+        run.stage.place(target).ok_or_else(|| Abort("this drill requires a lab cluster: pass --lab DIR".into()))?;
     let name = run.stage.members[target].name.clone();
     process::kill(&place)?;
-    let since = run.injected(target, repeat, "process killed and data folder deleted");
+    let since = run.injected(target, repeat, "process killed and data directory deleted");
     if !process::ended(&place, Duration::from_secs(5)).await {
-        return Err(Abort(format!("{name} was killed and still runs")));
+        return Err(Abort(format!("{name} was killed but is still running")));
     }
     files::remove_all(&place.data)
         .map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{}: {error}", place.data.display())))?;
@@ -36,7 +37,7 @@ pub async fn replace(run: &mut Run<'_>, target: usize, repeat: u32) -> Result<()
     let token: NewJoinToken =
         run.stage.client_except(target).post("/api/v1/cluster/tokens", json!({ "name": name, "ttlSecs": 600 })).await?;
     let address = token.addresses.iter().find(|address| **address != run.stage.members[target].peer_address);
-    let address = address.cloned().ok_or_else(|| Abort("no member to join through".into()))?;
+    let address = address.cloned().ok_or_else(|| Abort("there is no running member to join through".into()))?;
     let joining = run.log.now();
     run.watch.note("joins", format!("#{repeat} joining an empty {name} through {address}"));
     process::start(&place, StartMode::Replace { address, token: token.token, name: name.clone() })?;
@@ -55,7 +56,7 @@ pub async fn replace(run: &mut Run<'_>, target: usize, repeat: u32) -> Result<()
         run.check(Through::Except(target), None)?;
         if begun.elapsed() > TIMEOUT {
             return Err(Abort(format!(
-                "the new {name} has no vote after {} s; see its log: {}",
+                "the new {name} is not a voter after {} s; check its log: {}",
                 TIMEOUT.as_secs(),
                 place.log.display()
             )));
@@ -67,8 +68,8 @@ pub async fn replace(run: &mut Run<'_>, target: usize, repeat: u32) -> Result<()
     let others = Through::Except(target);
     let failed = resilience::failures(&run.log.operations(), OperationKind::Write, others, since, run.log.now()).0;
     run.value("write_errors", "count", failed);
-    run.watch.note("recovered", format!("#{repeat} the new {name} votes, {took} ms after it started to join"));
-    run.output.notice(&format!("  the new {name} votes after {took} ms"));
+    run.watch.note("recovered", format!("#{repeat} the new {name} became a voter {took} ms after it started to join"));
+    run.output.notice(&format!("  the new {name} became a voter after {took} ms"));
     match run.stage.well(run.settings.time_limit).await {
         Some(_) => Ok(()),
         None => Err(Abort("the cluster is not healthy with its new member".into())),

@@ -121,7 +121,10 @@ impl Rpo {
 /// How many acknowledged writes were lost, and whether they may.
 fn lost(rpo: &Rpo) -> String {
     let Rpo { acked, missing, allowed, .. } = rpo;
-    format!("{missing} of {acked}{}", if *allowed && *missing > 0 { " (the newest; within the goal)" } else { "" })
+    format!(
+        "{missing} of {acked}{}",
+        if *allowed && *missing > 0 { " (the most recent writes; within the goal)" } else { "" }
+    )
 }
 
 /// Whether the members came to the same state.
@@ -188,7 +191,10 @@ pub fn findings(measured: &Measures, aborted: Option<&str>, floor: bool) -> Vec<
     if !measured.rpo.kept() {
         add(
             "critical",
-            format!("{} missing: keep all data folders and report it", counted(missing, "acknowledged write")),
+            format!(
+                "{} missing: keep all data directories and report this as a bug",
+                counted(missing, "acknowledged write")
+            ),
         );
     }
     if stale_reads > 0 {
@@ -198,9 +204,10 @@ pub fn findings(measured: &Measures, aborted: Option<&str>, floor: bool) -> Vec<
         Some(false) => {
             add("critical", "the members have different states: hsraft members shows which one differs".into())
         }
-        None => {
-            add("minor", "the members' states could not be compared at one revision, because writes continued".into())
-        }
+        None => add(
+            "minor",
+            "the members' states could not be compared at the same revision, because writes continued".into(),
+        ),
         Some(true) => {}
     }
     if let Some(why) = aborted {
@@ -211,7 +218,8 @@ pub fn findings(measured: &Measures, aborted: Option<&str>, floor: bool) -> Vec<
         add(
             "major",
             format!(
-                "there were {writes_per_s:.0} canary writes per second, at least {floor_per_s:.0} are needed: the results are not meaningful"
+                "the drill reached {writes_per_s:.0} canary writes per second but needs at least {floor_per_s:.0}, so \
+                 the results are not meaningful"
             ),
         );
     }
@@ -228,7 +236,7 @@ pub fn findings(measured: &Measures, aborted: Option<&str>, floor: bool) -> Vec<
         add(
             "minor",
             format!(
-                "{} canary users remain: hsraft users list, names start with drill-",
+                "{} canary users were not deleted; their names start with drill- in hsraft users list",
                 measured.integrity.canaries_left_behind
             ),
         );
@@ -317,7 +325,7 @@ pub fn sections(report: &Report) -> Vec<Section> {
     let measured = &report.measured;
     let Rpo { ambiguous, ambiguous_applied, .. } = measured.rpo;
     let remark = format!(
-        "{} got no reply; {ambiguous_applied} of them applied. {}",
+        "{} received no response; {ambiguous_applied} of them were applied. {}",
         counted(ambiguous, "write"),
         states(report)
     );
@@ -398,8 +406,8 @@ pub fn states(report: &Report) -> String {
 /// `write_rto` as people read it.
 pub fn figure_label(figure: &str) -> String {
     match figure {
-        "clients" => "clients of the member".into(),
-        "clients_half" => "half of them had moved after".into(),
+        "clients" => "clients on the member".into(),
+        "clients_half" => "half of the clients had moved after".into(),
         "clients_back" => "clients had moved after".into(),
         "clients_left" => "clients that did not move".into(),
         "write_rto" => "writes recovered after".into(),
@@ -407,7 +415,7 @@ pub fn figure_label(figure: &str) -> String {
         "register_rto" => "registrations recovered after".into(),
         "added_p99" => "writes slower by".into(),
         "left_lead" => "new leader after".into(),
-        "lost_span" => "oldest lost write, before the end".into(),
+        "lost_span" => "age of the oldest lost write".into(),
         _ => figure.replace('_', " "),
     }
 }

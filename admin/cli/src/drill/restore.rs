@@ -27,7 +27,9 @@ pub async fn restore(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     let (flag, file) = match &run.settings.key {
         BackupKey::Recovery(file) => ("--recovery-key-file", path_text(file)),
         BackupKey::Sealing(file) => ("--sealing-key-file", path_text(file)),
-        BackupKey::None => return Err(Abort("which recovery key? --recovery-key-file FILE".into())),
+        BackupKey::None => {
+            return Err(Abort("this drill requires the recovery key: pass --recovery-key-file FILE".into()));
+        }
     };
     let scratch = Scratch::new(&run.stage.id, "restore")?;
     let since = run.log.now();
@@ -37,17 +39,18 @@ pub async fn restore(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
         let written = ops.iter().filter(|op| op.kind == OperationKind::Write && op.ok && op.answered < since);
         written.map(|op| op.serial.clone()).collect()
     };
-    run.watch.note("injected", format!("#{repeat} saving a backup and restoring it into a temporary folder"));
+    run.watch.note("injected", format!("#{repeat} saving a backup and restoring it into a temporary directory"));
     let saved: SavedBackup = run.stage.api.get("/api/v1/cluster/backup").await?;
     let bytes = BASE64_STANDARD
         .decode(&saved.data)
-        .map_err(|error| Problem::of(&codes::ANSWER_UNREADABLE, format!("the backup: {error}")))?;
+        .map_err(|error| Problem::of(&codes::ANSWER_UNREADABLE, format!("cannot read the backup: {error}")))?;
     let backup = scratch.path("now.hsfull");
     files::write_bytes(std::path::Path::new(&backup), &bytes)
         .map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{backup}: {error}")))?;
     let (facts, _) = run_hsraft(&["snapshot", "inspect", &backup, "--names", "-o", "json"], &[]).await?;
-    let facts: serde_json::Value = serde_json::from_str(&facts)
-        .map_err(|error| Problem::of(&codes::ANSWER_UNREADABLE, format!("the contents of the backup: {error}")))?;
+    let facts: serde_json::Value = serde_json::from_str(&facts).map_err(|error| {
+        Problem::of(&codes::ANSWER_UNREADABLE, format!("cannot read the contents of the backup: {error}"))
+    })?;
     let has: BTreeSet<&str> =
         facts["user_names"].as_array().into_iter().flatten().filter_map(|name| name.as_str()).collect();
     let missing = acknowledged.iter().filter(|name| !has.contains(name.as_str())).count() as u64;

@@ -134,7 +134,7 @@ pub async fn run(
     }
     run.stage.heal().await;
     if run.stage.well(run.settings.time_limit).await.is_none() {
-        let why = "the cluster did not become healthy again: hsraft status shows why".to_owned();
+        let why = "the cluster did not become healthy again; run hsraft status to see why".to_owned();
         run.watch.note("unwell", why.clone());
         measured.aborted.get_or_insert(why);
     }
@@ -174,7 +174,7 @@ async fn count(
     measured: &mut RunResult,
     output: &Output,
 ) -> Result<(), Problem> {
-    output.notice("canaries stopped; comparing the contents of the members");
+    output.notice("canary writes stopped; comparing the data on the members");
     let mut have = Vec::new();
     let mut all = Vec::new();
     for member in stage.members.iter() {

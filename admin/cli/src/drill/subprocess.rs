@@ -15,7 +15,7 @@ use super::target::DrillCluster;
 /// Runs `hsraft` with these arguments; returns its output and duration. `secrets` are environment variables.
 pub async fn run_hsraft(words: &[&str], secrets: &[(&str, &str)]) -> Result<(String, std::time::Duration), Problem> {
     let program = std::env::current_exe()
-        .map_err(|error| Problem::of(&codes::DRILL_HALTED, format!("cannot find this program: {error}")))?;
+        .map_err(|error| Problem::of(&codes::DRILL_HALTED, format!("cannot find the path of this binary: {error}")))?;
     let begun = Instant::now();
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
@@ -32,7 +32,7 @@ pub async fn run_hsraft(words: &[&str], secrets: &[(&str, &str)]) -> Result<(Str
         let last = complaint.lines().last().unwrap_or_default();
         return Err(Problem::of(
             &codes::DRILL_HALTED,
-            format!("hsraft {} ended with {}: {last}", words.join(" "), done.status),
+            format!("hsraft {} failed with {}: {last}", words.join(" "), done.status),
         ));
     }
     Ok((String::from_utf8_lossy(&done.stdout).into_owned(), begun.elapsed()))
@@ -46,7 +46,7 @@ impl Scratch {
     pub fn new(drill: &str, what: &str) -> Result<Scratch, Problem> {
         let folder = std::env::temp_dir().join(format!("hsraft-drill-{drill}-{what}"));
         files::create_dir_all(&folder).map_err(|error| {
-            Problem::of(&codes::FILE_UNWRITABLE, format!("cannot make {}: {error}", folder.display()))
+            Problem::of(&codes::FILE_UNWRITABLE, format!("cannot create {}: {error}", folder.display()))
         })?;
         Ok(Scratch(folder))
     }

@@ -83,7 +83,8 @@ impl DrillCluster {
             members.members.iter().filter(|one| one.client_url.is_empty()).map(|one| one.name.as_str()).collect();
         if !unreachable.is_empty() {
             let text = format!(
-                "{} has no cluster.client_url: a drill must reach every member by itself; set it and restart",
+                "{} has no cluster.client_url, which a drill needs to connect to each member directly; set it and \
+                 restart the member",
                 unreachable.join(", ")
             );
             return Err(Problem::of(&codes::DRILL_SETUP, text));
@@ -189,7 +190,7 @@ impl DrillCluster {
         futures::future::join_all(self.members.iter().map(|member| member.client.delete::<Value>(&path))).await;
         let prefix = key_format::public_prefix(key_format::API, &self.key);
         if let Err(problem) = self.api.delete::<Value>(&format!("/api/v1/apikey/{}", escape(prefix))).await {
-            tracing::warn!(%problem, "the drill's API key was not deleted; it expires by itself");
+            tracing::warn!(%problem, "the drill's API key was not deleted; it will expire automatically");
         }
     }
 
@@ -244,7 +245,8 @@ const LAG: u64 = 100;
 
 fn target_member(member: &MemberInfo, key: &str, trust: &Trust) -> Result<DrillMember, Problem> {
     let url = url::Url::parse(&member.client_url).map_err(|error| {
-        let text = format!("cluster.client_url of {} is no URL: {:?} ({error})", member.name, member.client_url);
+        let text =
+            format!("cluster.client_url of {} is not a valid URL: {:?} ({error})", member.name, member.client_url);
         Problem::of(&codes::DRILL_SETUP, text)
     })?;
     let remote = RemoteMember { url: url.clone(), api_key: key.into(), trust: trust.clone() };

@@ -95,14 +95,14 @@ impl Observations {
 
     fn answered(&mut self, index: usize, name: &str, now: u64, leader: Option<String>, term: u64) {
         if std::mem::take(&mut self.seen[index].silent) {
-            self.note(now, "answers", format!("{name} replies again"));
+            self.note(now, "answers", format!("{name} responds again"));
         }
         if let Some(leader) = &leader
             && self.leaders.last().is_none_or(|(_, known, _)| term > *known)
         {
             self.leaders.push((now, term, leader.clone()));
             if self.leaders.len() > 1 {
-                self.note(now, "leader", format!("{leader} leads, term {term} (reported by {name})"));
+                self.note(now, "leader", format!("{leader} is the leader in term {term} (reported by {name})"));
             }
         }
         self.seen[index] = LastReply { answered: now, silent: false };
@@ -110,7 +110,7 @@ impl Observations {
 
     fn silent(&mut self, index: usize, name: &str, now: u64) {
         if !std::mem::replace(&mut self.seen[index].silent, true) {
-            self.note(now, "silent", format!("{name} does not reply"));
+            self.note(now, "silent", format!("{name} does not respond"));
         }
     }
 
@@ -149,7 +149,10 @@ mod tests {
         assert_eq!(sight.silences(&["hs1".into(), "hs2".into()], 900_000, Through::Except(0)), [("hs2".into(), None)]);
         sight.answered(0, "hs1", 950_000, leader("hs1"), 1);
         let output: Vec<&str> = sight.events.iter().map(|event| event.ev.as_str()).collect();
-        assert_eq!(output, ["hs1 does not reply", "hs2 leads, term 2 (reported by hs2)", "hs1 replies again"]);
+        assert_eq!(
+            output,
+            ["hs1 does not respond", "hs2 is the leader in term 2 (reported by hs2)", "hs1 responds again"]
+        );
         assert_eq!((sight.leaders_since(0), sight.leaders_since(600_000)), (2, 1));
         assert_eq!(sight.leader_changed_at(600_000, "hs1"), sight.leaders.last().map(|(at, ..)| *at));
         assert_eq!(sight.leader_changed_at(600_000, "hs2"), None, "it leads still");

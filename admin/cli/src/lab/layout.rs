@@ -41,7 +41,7 @@ pub struct MemberLayout {
 /// A folder as members in other working folders see it.
 pub fn absolute(dir: &Path) -> Result<PathBuf, Problem> {
     std::path::absolute(dir)
-        .map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{} is not a folder: {error}", dir.display())))
+        .map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{} is not a directory: {error}", dir.display())))
 }
 
 impl Layout {
@@ -79,14 +79,14 @@ impl Layout {
         if members == 0 || members > MEMBERS_MAX {
             return Err(Problem::of(
                 &codes::LAB_SIZE,
-                format!("a lab cluster has between 1 and {MEMBERS_MAX} members"),
+                format!("a lab cluster must have between 1 and {MEMBERS_MAX} members"),
             ));
         }
         if usize::from(self.base_port) + 10 * members > usize::from(u16::MAX) || self.base_port < 1024 {
             return Err(Problem::of(
                 &codes::LAB_PORTS,
                 format!(
-                    "the ports from {} do not fit below 65536; choose for example --base-port 8080",
+                    "the ports starting at {} would exceed 65535; choose a lower port, such as --base-port 8080",
                     self.base_port
                 ),
             ));
@@ -111,7 +111,7 @@ impl Layout {
         let socket = quoted(&place.socket);
         let data = quoted(&place.data);
         format!(
-            "# Member {name} of a laboratory. Everything listens on this machine only.\n\
+            "# Member {name} of a lab cluster. Everything listens on this machine only.\n\
              server_url: {server_url}\n\
              listen_addr: 127.0.0.1:{client_port}\n\
              metrics_listen_addr: 127.0.0.1:{metrics_port}\n\
@@ -128,11 +128,11 @@ impl Layout {
              \n\
              cluster:\n  name: {name}\n  data_dir: {data}\n  client_url: {url}\n  \
              peer_listen_addr: 127.0.0.1:{peer_port}\n  peer_advertise_addr: 127.0.0.1:{peer_port}\n  timing: lan\n  \
-             # Drills may break a member here on purpose: hsraft drill list\n  drills: true\n  \
-             # A laboratory runs on whatever machine there is.\n  timing_check: warn\n  \
+             # Drills may inject faults into this member: hsraft drill list\n  drills: true\n  \
+             # A lab cluster must also start on slow machines.\n  timing_check: warn\n  \
              derp_listen_addr: 127.0.0.1:{derp_port}\n  derp_host_name: 127.0.0.1\n  derp_port: {derp_port}\n  \
              derp_stun_port: {stun_port}\n  \
-             # The relay's certificate is made at its start; clients are told not to verify it.\n  \
+             # The relay's certificate is generated at startup; clients do not verify it.\n  \
              derp_insecure_for_tests: true\n"
         )
     }

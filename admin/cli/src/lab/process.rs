@@ -38,7 +38,7 @@ pub fn start(place: &MemberLayout, begin: StartMode) -> Result<Child, Problem> {
     };
     let log = files::append(&place.log).map_err(|error| failed("its log", error))?;
     let errors = log.try_clone().map_err(|error| failed("its log", error))?;
-    let program = std::env::current_exe().map_err(|error| failed("this program", error))?;
+    let program = std::env::current_exe().map_err(|error| failed("the path of this binary", error))?;
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
         if name.to_str().is_some_and(|name| OVERRIDES.iter().any(|prefix| name.starts_with(prefix))) {
@@ -60,15 +60,16 @@ pub fn start(place: &MemberLayout, begin: StartMode) -> Result<Child, Problem> {
         command.arg("--config").arg(&place.config);
     }
     command.current_dir(&place.folder).stdin(Stdio::null()).stdout(log).stderr(errors);
-    let child = command.spawn().map_err(|error| failed("this program", error))?;
+    let child = command.spawn().map_err(|error| failed("the path of this binary", error))?;
     files::write(&place.pid, &child.id().to_string()).map_err(|error| failed("its pid file", error))?;
     Ok(child)
 }
 
 /// Starts another process that starts the member after a while, unless it runs by then: the caller may be gone.
 pub fn start_later(place: &MemberLayout, dir: &Path, after: Duration) -> Result<(), Problem> {
-    let failed =
-        |error: std::io::Error| Problem::of(&codes::LAB_START, format!("cannot observe {}: {error}", place.name));
+    let failed = |error: std::io::Error| {
+        Problem::of(&codes::LAB_START, format!("cannot check the process of {}: {error}", place.name))
+    };
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
     command.args(["lab", "detach", "--", "lab", "revive", &place.name, "--after", &format!("{}s", after.as_secs())]);
     command.arg("--dir").arg(dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -78,13 +79,13 @@ pub fn start_later(place: &MemberLayout, dir: &Path, after: Duration) -> Result<
 /// `lab detach -- ARGS`: leaves the terminal's session and becomes `hsraft ARGS`. Returns only on failure.
 pub fn detach(words: &[OsString]) -> Problem {
     if let Err(error) = rustix::process::setsid() {
-        return Problem::of(&codes::LAB_START, format!("cannot leave the session: {error}"));
+        return Problem::of(&codes::LAB_START, format!("cannot start a new session: {error}"));
     }
     match std::env::current_exe() {
         Ok(program) => {
             Problem::of(&codes::LAB_START, format!("cannot start: {}", Command::new(program).args(words).exec()))
         }
-        Err(error) => Problem::of(&codes::LAB_START, format!("cannot find this program: {error}")),
+        Err(error) => Problem::of(&codes::LAB_START, format!("cannot find the hsraft binary: {error}")),
     }
 }
 

@@ -103,7 +103,7 @@ impl<'a> LabStartup<'a> {
             let others = self.memory.members.iter().filter(|known| known.joined).count() > 1;
             if others && !has_member(&place.data) {
                 // Started with an empty folder it would found a cluster of its own.
-                self.output.notice(&format!("{} lost its data folder and joins as a new member", place.name));
+                self.output.notice(&format!("{} lost its data directory and joins as a new member", place.name));
                 self.memory.members[index].joined = false;
                 continue;
             }
@@ -195,7 +195,7 @@ impl<'a> LabStartup<'a> {
 
     /// Every member answers for itself.
     async fn wait_for_voters(&mut self, api: &Client) -> Result<(), Problem> {
-        let mut time_limit = ProgressTimer::new("waiting for every member to reply");
+        let mut time_limit = ProgressTimer::new("waiting for every member to respond");
         loop {
             let voters = self.seated(api).await.iter().filter(|(_, votes)| *votes).count();
             let mut answering = 0;
@@ -255,7 +255,8 @@ impl<'a> LabStartup<'a> {
         }
         if Instant::now() >= self.deadline {
             let text = format!(
-                "gave up {}; the members keep trying: check hsraft lab status, read the logs in {}, or run lab up again",
+                "timed out {}; the members keep trying: check hsraft lab status, read the logs in {}, or run lab up \
+                 again",
                 time_limit.what,
                 self.layout.dir.display()
             );
@@ -291,8 +292,8 @@ fn ended_at_once(place: &MemberLayout, status: ExitStatus) -> Problem {
     Problem::of(
         &codes::LAB_START,
         match word {
-            Some(word) => format!("{name} exited at once: {word}; its log is {log}"),
-            None => format!("{name} exited at once ({status}); the end of {log}:\n{end}"),
+            Some(word) => format!("{name} exited immediately: {word}; its log is {log}"),
+            None => format!("{name} exited immediately ({status}); the last lines of {log}:\n{end}"),
         },
     )
 }

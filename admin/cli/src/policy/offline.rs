@@ -29,7 +29,7 @@ pub fn check(args: &CheckArgs, output: &Output) -> Result<(), Problem> {
             let open = parsed.policy.check_alone().map_err(rejected)?;
             let tests = if open.is_empty() { String::new() } else { format!(", and {}", open.join(", ")) };
             output.notice(&format!(
-                "not checked without a server: whether the users and mail domains exist that the policy names{tests}"
+                "not checked without a server: whether the users and email domains in the policy exist{tests}"
             ));
         }
     }

@@ -133,10 +133,10 @@ describe('the verdict', () => {
   const three = [member('hs1', { state: 'leader', me: true }), member('hs2'), member('hs3')];
 
   test('is one sentence', () => {
-    expect(headline(en, status('healthy', 1, three))).toBe('Healthy, one more member may fail');
-    expect(headline(en, status('healthy', 2, three))).toBe('Healthy, 2 more members may fail');
+    expect(headline(en, status('healthy', 1, three))).toBe('Healthy, can tolerate 1 member failure');
+    expect(headline(en, status('healthy', 2, three))).toBe('Healthy, can tolerate 2 member failures');
     expect(headline(en, status('healthy', 0, three.slice(0, 1)))).toBe('Healthy, but there is only one member');
-    expect(headline(en, status('degraded', 0, three))).toBe('Working, but no further member may fail');
+    expect(headline(en, status('degraded', 0, three))).toBe('Available, but cannot tolerate another failure');
     expect(headline(en, status('no_quorum', null, three))).toBe('No quorum: changes are not possible');
   });
 
@@ -148,9 +148,11 @@ describe('the verdict', () => {
       member('hs4', { cutOffFrom: ['hs3'] }),
     ];
     expect(reasons(en, status('degraded', 0, cut))).toEqual([
-      { text: 'hs2 runs, but is cut off from the leader (it answers hs3): repair the network between them' },
-      { text: 'hs3 responds but stores no changes: check its disk and network' },
-      { text: 'hs4 does not reach hs3, which may cost the quorum when the leader fails' },
+      {
+        text: 'hs2 is running but cut off from the leader (it is reachable from hs3): check the network between it and the leader',
+      },
+      { text: 'hs3 responds but is not storing changes: check its disk and network' },
+      { text: 'hs4 cannot reach hs3, so the cluster may lose its quorum if the leader fails' },
     ]);
   });
 

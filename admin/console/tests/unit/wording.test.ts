@@ -85,7 +85,7 @@ test("access is worded in both languages, or else in the server's English", () =
   ).toEqual([
     'tcp port 22 (router on standby or offline)',
     'the internet (IPv4 only) (except 1.1.1.1): ports 80,443',
-    'SSH as any user but root, git (after a check)',
+    'SSH as any user except root, git (after a check)',
     'as sent',
     'as sent',
   ]);

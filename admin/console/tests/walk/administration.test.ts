@@ -132,7 +132,7 @@ test('the link of tailscale up leads through the sign-in to an approval, which c
   await see(page, 'dd', 'onerror');
   await inspect(page, 'login-odd');
   await press(page, 'Reject');
-  await see(page, 'main', 'no longer waiting');
+  await see(page, 'main', 'no longer pending');
   expect(await logins()).toEqual([]);
 });
 
@@ -225,7 +225,7 @@ test('an OAuth client is created, gets a token, is changed with undo, and delete
   await page.getByLabel('Description').fill('terraform');
   await page.selectOption('select[name=auth_keys]', 'write');
   await page.click(SUBMIT);
-  await see(page, `${DIALOG} [role=alert]`, 'need at least one tag');
+  await see(page, `${DIALOG} [role=alert]`, 'require at least one tag');
   await page.getByPlaceholder('tag:ci').fill('tag:ci');
   await page.keyboard.press('Tab');
   await inspectAll(page, 'oauth-form');

@@ -47,8 +47,8 @@ test('routers and exit nodes have badges, which follow an approval', async () =>
   expect(await Promise.all(['laptop', 'gateway', 'half', 'new-router'].map(badges))).toEqual([
     [],
     ['Subnets', 'Exit node'],
-    ['Subnets', '1 more waiting'],
-    ['Subnets waiting', 'Exit node waiting'],
+    ['Subnets', '1 more pending'],
+    ['Subnets pending', 'Exit node pending'],
   ]);
   await inspectAll(page, 'badges', 600);
   await press(page, 'Actions for half');

@@ -109,7 +109,7 @@ describe('sessions', () => {
     await see(second, 'h1', 'Keys');
     await press(second, 'Menu');
     await press(second, 'Sign out');
-    await see(page, 'h1', 'Your session has ended');
+    await see(page, 'h1', 'Your session has expired');
     await signIn(second, lab.key);
     await page.locator(DIALOG).waitFor({ state: 'detached' });
   });
@@ -120,7 +120,7 @@ describe('sessions', () => {
     await beginUser(page, 'late');
     await lab.api('/api/v1/apikey/expire', { id: (await apiKeys()).find(({ prefix }) => key.startsWith(prefix))!.id });
     // The event stream ends with its key.
-    await see(page, 'h1', 'Your session has ended');
+    await see(page, 'h1', 'Your session has expired');
     await signIn(page, lab.key);
     await submit(page);
     await see(page, 'tr', 'late');
@@ -366,9 +366,9 @@ describe('failures', () => {
     await paste(page, policy('survivor'));
     const leader = await lab.heal();
     lab.signal(leader, 'SIGKILL');
-    await see(page, '.health', 'no further member may fail');
+    await see(page, '.health', 'cannot tolerate another failure');
     await lab.heal();
-    await see(page, '.health', 'Healthy, one more member may fail');
+    await see(page, '.health', 'Healthy, can tolerate 1 member failure');
     await press(page, 'Apply…');
     lab.signal('hs1', 'SIGKILL');
     await submit(page);
@@ -619,7 +619,7 @@ describe('login provider', () => {
     EmailVerified,
     Groups,
   });
-  const PROVIDER = 'text=Sign in with your organisation';
+  const PROVIDER = 'text=Sign in with your organization';
 
   beforeAll(() => {
     const people = [
@@ -663,7 +663,7 @@ describe('login provider', () => {
 
   test('an unverified address has no role, and a user needs a first machine', async () => {
     const page = await open('');
-    for (const why of ['no role', 'not a user of this network yet']) {
+    for (const why of ['no console role', 'not a user of this network yet']) {
       await page.click(PROVIDER);
       await see(page, '.why', why);
       await inspect(page, 'sign-in-refused');
@@ -698,8 +698,8 @@ describe('login provider', () => {
   test('after a first machine a user sees that one alone', async () => {
     const page = await open('');
     await page.goto(`${lab.url()}/register/${await lab.knock('ann', 'umas')}`);
-    await press(page, 'Yes, let it in');
-    await see(page, 'h1', 'The machine is in');
+    await press(page, 'Approve');
+    await see(page, 'h1', 'The device was added');
     await page.goto(lab.url());
     await page.click(PROVIDER);
     await see(page, '#machine-0', 'umas');

@@ -26,7 +26,10 @@ pub(crate) fn new_rights(source: &SourceTailnet, tailnet: &Tailnet) -> Vec<Strin
             let bare = name.strip_prefix("user:").unwrap_or(name);
             let user = meant.get(&name_key(bare.strip_suffix('@').unwrap_or(bare)));
             if let Some(user) = user.filter(|_| seen.insert((place, name))) {
-                found.push(format!("{place}: {name:?} meant nobody, and now means user {} ({})", user.id, user.name));
+                found.push(format!(
+                    "{place}: {name:?} matched no user before, and now matches user {} ({})",
+                    user.id, user.name
+                ));
             }
         }
     }

@@ -117,7 +117,7 @@ pub(super) fn describe(services: &BTreeSet<Service>) -> Vec<String> {
     let mut others = Vec::new();
     let login = |user: &str| match user {
         OTHER_LOGIN => "any other user".to_owned(),
-        OWN_LOGIN => "the local part of the mail address".to_owned(),
+        OWN_LOGIN => "the local part of the email address".to_owned(),
         user => user.to_owned(),
     };
     for service in services {

@@ -160,7 +160,11 @@ fn names_keep_their_users() {
     let plan = planned(database);
     assert_eq!(new_policy(&plan)["acls"][0]["src"], json!(["ann-1@"]));
     assert_eq!(changes(&plan), ["wider: acls[1]: bobs can now reach upper (tcp,udp:81)"]);
-    assert!(plan.access.warnings[0].starts_with("\"BOB@\" in the policy meant nobody"), "{:?}", plan.access.warnings);
+    assert!(
+        plan.access.warnings[0].starts_with("\"BOB@\" in the policy matched no user"),
+        "{:?}",
+        plan.access.warnings
+    );
 }
 
 #[test]
@@ -226,7 +230,7 @@ fn failing_tests_do_not_stop_the_import() {
     let tests = json!([{"src": "ann@", "accept": ["bob@:22"]}]);
     let plan = planned(database(Release::V26, &["ann", "bob"], json!({"acls": [], "tests": tests})));
     assert_eq!(new_policy(&plan), json!({"acls": []}));
-    assert!(plan.access.policy_changes[0].contains("became a comment"));
+    assert!(plan.access.policy_changes[0].contains("was commented out"));
 }
 
 /// Ann and Bob have mail addresses and a node each; the third node has `tag:s`.
@@ -276,7 +280,7 @@ fn local_parts_and_the_logins_of_the_cluster_are_compared() {
     };
     let local = "localpart:*@example.com";
     let gained = changes(&planned(three_nodes(Release::V28, policy(&[local]))));
-    let expected = "wider: ssh[0]: pc, laptop can now reach server (ssh as the local part of the mail address)";
+    let expected = "wider: ssh[0]: pc, laptop can now reach server (ssh as the local part of the email address)";
     assert!(gained.iter().any(|change| change == expected), "{gained:?}");
     for users in [&[local][..], &[local, "ann"], &[local, "autogroup:nonroot"]] {
         assert_eq!(changes(&planned(three_nodes(Release::V29, policy(users)))), [""; 0], "{users:?}");
@@ -294,10 +298,10 @@ fn a_stored_policy_is_used_with_a_warning_or_not_at_all() {
         plan(three_nodes(Release::V29, json!({"acls": []})), &ImportOptions { policy, ..Default::default() }).unwrap()
     };
     let unknown = planned_with(HeadscalePolicy::Unknown);
-    assert!(unknown.converted.policy.is_some() && unknown.access.warnings[0].contains("policy.mode database"));
+    assert!(unknown.converted.policy.is_some() && unknown.access.warnings[0].contains("policy.mode is database"));
     let no_file = planned_with(HeadscalePolicy::File(None));
     assert!(
-        no_file.converted.policy.is_none() && no_file.access.warnings[0].contains("every node reached every other")
+        no_file.converted.policy.is_none() && no_file.access.warnings[0].contains("every node could reach every other")
     );
 }
 

@@ -131,14 +131,17 @@ impl<'a> Trace<'a> {
         let mut notes = Vec::from_iter(self.source.into_iter().chain(self.target).filter_map(|it| self.condition(it)));
         notes.dedup();
         if self.is_loop() {
-            notes.push("both ends are the same node, whose own packets pass no filter".to_owned());
+            notes.push(
+                "the source and the destination are the same node, and a node does not filter its own packets"
+                    .to_owned(),
+            );
         }
         let ends = [self.source, self.target].map(|end| end.and_then(|node| self.network.clients.get(&node.id.0)));
         if let [Some(source), Some(target)] = ends
             && self.network.are_peers(source, target)
             && receivers.is_empty()
         {
-            notes.push("disable-ipv4 in nodeAttrs leaves the two without IPv4 between them".to_owned());
+            notes.push("disable-ipv4 in nodeAttrs prevents IPv4 traffic between the two".to_owned());
         }
         if self.source.is_none() {
             notes.extend(self.source_note(senders, receivers));
@@ -161,7 +164,7 @@ impl<'a> Trace<'a> {
         if node.suspended {
             Some(format!("the user of {name} is suspended, so other nodes do not see it"))
         } else if node.unapproved {
-            Some(format!("{name} waits for approval, so other nodes do not see it"))
+            Some(format!("{name} is awaiting approval, so other nodes do not see it"))
         } else if self.state.is_expired(node.id) {
             Some(format!("the key of {name} has expired, so other nodes do not see it"))
         } else {
@@ -174,7 +177,7 @@ impl<'a> Trace<'a> {
         let mut used = senders.iter().filter(|sender| receivers.iter().any(|it| self.leads(it, sender, from)));
         match (used.next(), senders.is_empty()) {
             (Some(router), _) => Some(format!("packets from {from} enter the tailnet at {}", self.name(router))),
-            (None, true) => Some(format!("{from} is no node, and behind no router")),
+            (None, true) => Some(format!("{from} is not a node and is not behind a subnet router")),
             (None, false) => self.target.map(|node| format!("{} has no route back to {from}", node.given_name)),
         }
     }
@@ -201,11 +204,13 @@ impl<'a> Trace<'a> {
         let has_route = self.receivers().iter().any(|router| senders.iter().any(|it| self.leads(it, router, to)));
         notes.push(match serving.and_then(|(route, id)| Some((route, &self.state.node(*id)?.given_name))) {
             Some((route, name)) if has_route => format!("{name} serves {route}"),
-            Some((route, name)) => format!("{name} serves {route}, but the source is not given that route"),
+            Some((route, name)) => format!("{name} serves {route}, but the source does not receive that route"),
             None => format!("no node serves a route to {to}"),
         });
         if INTERNET.contains(to) && !has_route {
-            notes.push("the source is given no exit node; autogroup:internet applies to exit nodes only".to_owned());
+            notes.push(
+                "no exit node is available to the source; autogroup:internet applies only to exit nodes".to_owned(),
+            );
         }
         notes
     }

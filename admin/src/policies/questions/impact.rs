@@ -128,7 +128,7 @@ impl<'a> Comparison<'a> {
             true => Ok(()),
             false => Err(format!(
                 "the policies distinguish {} groups of nodes, with too many connections between them to compare; check \
-                 single connections: hsraft policy why",
+                 individual connections with: hsraft policy why",
                 self.groups.len()
             )),
         }

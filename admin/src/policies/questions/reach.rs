@@ -15,18 +15,18 @@ use super::{
     network::{Client, Network},
 };
 
-/// Both directions, by what is allowed.
+/// A node's inbound and outbound access, grouped by what is allowed.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 pub(crate) struct NodeReach {
     from: Vec<AllowedServices>,
     to: Vec<AllowedServices>,
 }
 
-/// Nodes, and what may be sent from them or to them.
+/// A group of nodes and the traffic that is allowed from or to them.
 #[derive(Debug, Serialize, JsonSchema)]
 struct AllowedServices {
     nodes: NodeGroup,
-    /// `443`, `tcp:22`, `ssh as root`.
+    /// The allowed access, such as `443`, `tcp:22` or `ssh as root`.
     what: Vec<String>,
 }
 

@@ -28,7 +28,7 @@ pub(super) fn answer(
     // Programs try both families, so the first one that arrives is the answer.
     let delivery = packets.map(|packet| Delivery::of(state, network, packet)).min_by_key(|it| it.rules.is_empty());
     let Delivery { packet, mut rules, through, notes } =
-        delivery.ok_or("the two have no address of the same family")?;
+        delivery.ok_or("the source and the destination have no address family in common")?;
     let allowed = !rules.is_empty();
     if !allowed {
         rules = network.compiled.why(packet.from, packet.to, port, protocol).rules;
@@ -111,13 +111,13 @@ fn find<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
     }
     match found.values().collect::<Vec<_>>()[..] {
         [(_, node)] => Ok(AccessParty::Node(node)),
-        [] => Err(format!(
-            "{word:?} is neither a node, an address, nor a user or tag with a node; see: hsraft nodes list"
-        )),
+        [] => {
+            Err(format!("{word:?} is not a node, an address, or a user or tag that has a node; see: hsraft nodes list"))
+        }
         ref several => {
             let named = several.iter().map(|(user, node)| format!("{} ({})", users::view(user).name, node.given_name));
             let named = named.collect::<Vec<_>>().join(", ");
-            Err(format!("{word:?} matches several users; name a node of the one you mean: {named}"))
+            Err(format!("{word:?} matches several users; specify a node of the intended user: {named}"))
         }
     }
 }
@@ -136,11 +136,11 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
         return Ok((host, None));
     }
     match port.parse() {
-        Ok(0) => Err("ports begin at 1".to_owned()),
+        Ok(0) => Err("the port must be at least 1".to_owned()),
         Ok(port) => Ok((host, Some(port))),
         // `tag:web` and the like.
         Err(_) if host == "tag" || host == "autogroup" || host == "group" => Ok((text, None)),
-        Err(_) => Err(format!("{port:?} is not a port; write for example {host}:443")),
+        Err(_) => Err(format!("{port:?} is not a port; use a destination such as {host}:443")),
     }
 }
 
@@ -151,7 +151,7 @@ fn read_protocol(word: &str) -> Result<u8, String> {
         "icmp" => Ok(1),
         "icmpv6" | "ipv6-icmp" => Ok(58),
         "sctp" => Ok(132),
-        number => number.parse().map_err(|_| format!("{word:?} is not a protocol; write tcp, udp, icmp or a number")),
+        number => number.parse().map_err(|_| format!("{word:?} is not a protocol; use tcp, udp, icmp or a number")),
     }
 }
 

@@ -67,8 +67,8 @@ fn note(index: usize, rules: &[Ends], lost: &[String]) -> String {
     match lost {
         [] => note,
         lost => format!(
-            "{note}; this allows less than {} did, because SSH reaches only tagged nodes and one's own: give shared \
-             machines a tag",
+            "{note}; this allows less than {} did, because SSH reaches only tagged nodes and a user's own nodes: tag \
+             the shared nodes",
             quoted(lost)
         ),
     }

@@ -98,8 +98,8 @@ fn a_grant_to_the_internet_does_not_open_a_public_subnet_of_a_router() {
     assert!(!answer.allowed);
     assert_eq!(answer.rules[0].misses, ["route"]);
     let notes = [
-        "router serves 203.0.113.0/24, but the source is not given that route",
-        "the source is given no exit node; autogroup:internet applies to exit nodes only",
+        "router serves 203.0.113.0/24, but the source does not receive that route",
+        "no exit node is available to the source; autogroup:internet applies only to exit nodes",
     ];
     assert_eq!(answer.notes, notes);
 }
@@ -176,7 +176,7 @@ fn why_finds_the_family_that_arrives() {
     assert_eq!((answer.allowed, answer.destination.address.as_str()), (true, "fd7a:115c:a1e0::2"));
     let answer = ask(&tailnet, "laptop", "100.64.0.2:80");
     assert!(!answer.allowed);
-    assert_eq!(answer.notes, ["disable-ipv4 in nodeAttrs leaves the two without IPv4 between them"]);
+    assert_eq!(answer.notes, ["disable-ipv4 in nodeAttrs prevents IPv4 traffic between the two"]);
 }
 
 #[test]
