@@ -6,8 +6,6 @@ mod alerts;
 mod operators;
 #[path = "house/packages.rs"]
 mod packages;
-#[path = "house/translations.rs"]
-mod translations;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,7 +31,10 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("admin", &["api", "cli", "headscale", "netmap", "policy", "raft", "state-machine", "tailcfg"]),
     ("server", &["admin", "api", "bucket", "derp", "netmap", "policy", "raft", "state-machine", "tailcfg", "world"]),
     ("node", &["api", "bucket", "cli", "derp", "headscale", "policy", "raft", "server", "state-machine", "world"]),
-    ("chaos-tests", &["derp", "netmap", "policy", "raft", "resilience", "server", "state-machine", "tailcfg", "world"]),
+    (
+        "chaos-tests",
+        &["cli", "derp", "netmap", "policy", "raft", "resilience", "server", "state-machine", "tailcfg", "world"],
+    ),
     ("fuzz", &["api", "derp", "policy", "raft", "server", "state-machine", "world"]),
 ];
 

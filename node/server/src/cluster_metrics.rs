@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use prometheus::{GaugeVec, IntGauge, Opts, Registry};
+use prometheus::{GaugeVec, IntGauge, Opts};
 use raft::Cluster;
 use state_machine::MemberId;
+
+use crate::observe::Register;
 
 /// Silence that counts as an outage (as in `hsraft members`).
 const SILENT: Duration = Duration::from_secs(5);
@@ -23,7 +25,7 @@ pub struct ClusterMetrics {
 }
 
 impl ClusterMetrics {
-    pub fn new(registry: &Registry) -> Result<ClusterMetrics, prometheus::Error> {
+    pub fn new(registry: &impl Register) -> Result<ClusterMetrics, prometheus::Error> {
         let gauge = |name: &str, help: &str| {
             let metric = IntGauge::new(name, help)?;
             registry.register(Box::new(metric.clone())).map(|()| metric)
@@ -33,25 +35,39 @@ impl ClusterMetrics {
             registry.register(Box::new(metric.clone())).map(|()| metric)
         };
         Ok(ClusterMetrics {
-            can_commit: gauge("hsraft_cluster_can_commit", "1 while a write at this member can be committed")?,
-            healthy: gauge("hsraft_cluster_healthy", "1 while hsraft status says healthy at this member")?,
+            can_commit: gauge(
+                "hsraft_cluster_can_commit",
+                "1 if a write submitted to this member can be committed, otherwise 0.",
+            )?,
+            healthy: gauge(
+                "hsraft_cluster_healthy",
+                "1 if hsraft status on this member reports the cluster as healthy, otherwise 0.",
+            )?,
             failures_tolerated: gauge(
                 "hsraft_cluster_failures_tolerated",
-                "How many more voters can fail; -1 without a quorum, or while that is not known",
+                "Number of additional voters that can fail without loss of quorum. -1 if there is no quorum or the \
+                 number is unknown.",
             )?,
-            leader: gauge("hsraft_raft_leader", "Id of the leading member; 0 while this member has no quorum")?,
-            is_leader: gauge("hsraft_raft_is_leader", "1 while this member leads and has a quorum")?,
+            leader: gauge("hsraft_raft_leader", "Member ID of the current leader. 0 if this member has no quorum.")?,
+            is_leader: gauge("hsraft_raft_is_leader", "1 if this member is the leader and has a quorum, otherwise 0.")?,
             voters_silent: gauge(
                 "hsraft_raft_voters_silent",
-                "Voters that have not answered this member for five seconds; 0 at a follower that has a quorum",
+                "Number of voters that have not responded to this member for five seconds. Always 0 on a follower that \
+                 has a quorum.",
             )?,
-            users_suspended: gauge("hsraft_users_suspended", "Users that are suspended")?,
-            round_trip: per_member("hsraft_member_round_trip_seconds", "Round trip from this member to another")?,
+            users_suspended: gauge("hsraft_users_suspended", "Number of suspended users.")?,
+            round_trip: per_member(
+                "hsraft_member_round_trip_seconds",
+                "Round-trip time from this member to another member.",
+            )?,
             throughput: per_member(
                 "hsraft_member_throughput_bytes_per_second",
-                "Throughput from this member to another, in the last large transfer or test",
+                "Throughput from this member to another member, measured during the last large transfer or test.",
             )?,
-            silence: per_member("hsraft_member_silence_seconds", "Time since another member last answered this one")?,
+            silence: per_member(
+                "hsraft_member_silence_seconds",
+                "Time since another member last responded to this member.",
+            )?,
         })
     }
 

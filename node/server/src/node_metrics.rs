@@ -10,7 +10,7 @@ use prometheus::{GaugeVec, IntGauge, Opts, Registry};
 use raft::Quorum;
 use state_machine::{Node, NodeId, State};
 
-use crate::observe;
+use crate::observe::{self, Register};
 
 /// Tags that name a stage of somebody's own.
 const STAGES: [&str; 8] = ["prod", "production", "staging", "stage", "test", "testing", "dev", "development"];
@@ -18,6 +18,17 @@ const STAGES: [&str; 8] = ["prod", "production", "staging", "stage", "test", "te
 /// All of them in Prometheus' text form. A node that the atlas does not know yet has no peer count.
 pub fn render(state: &State, atlas: &Atlas, quorum: Quorum) -> Result<String, prometheus::Error> {
     let registry = Registry::new();
+    collect(&registry, state, atlas, quorum)?;
+    Ok(observe::render(&registry))
+}
+
+/// Registers the metrics with their current values.
+pub fn collect(
+    registry: &impl Register,
+    state: &State,
+    atlas: &Atlas,
+    quorum: Quorum,
+) -> Result<(), prometheus::Error> {
     let gauges = |name: &str, help: &str, labels: &[&str]| {
         let metric = GaugeVec::new(Opts::new(name, help), labels)?;
         registry.register(Box::new(metric.clone()))?;
@@ -26,21 +37,28 @@ pub fn render(state: &State, atlas: &Atlas, quorum: Quorum) -> Result<String, pr
     let node = ["id", "name"];
     let info = gauges(
         "headscale_nodes_info",
-        "1 for each node, with its attributes as labels.",
+        "Always 1. The labels carry the attributes of each node.",
         &["id", "name", "hostname", "user", "os", "version", "ip_addresses", "tags", "ephemeral"],
     )?;
-    let online = gauges("headscale_nodes_online", "1 while the node is online.", &node)?;
-    let seen = gauges("headscale_nodes_last_seen_timestamp", "When the node was last seen, coarsely.", &node)?;
-    let expiry = gauges("headscale_nodes_expiry_timestamp", "When the node's key ends; absent: never.", &node)?;
-    let approved = gauges("headscale_nodes_approved_routes", "Routes the node may serve.", &node)?;
-    let available = gauges("headscale_nodes_available_routes", "Routes the node offers.", &node)?;
-    let serving = gauges("headscale_nodes_subnet_routes", "Subnet routes the node serves now.", &node)?;
-    let up = gauges("tailscale_up", "1 while the node is online.", &["hostname", "user", "env"])?;
-    let peers = gauges("tailscale_peer_count", "Peers in the node's network map.", &["hostname", "user", "env"])?;
-    let warnings = gauges("hsraft_node_warnings", "Problems that the client reports of its machine.", &node)?;
+    let online = gauges("headscale_nodes_online", "1 if the node is online, otherwise 0.", &node)?;
+    let seen =
+        gauges("headscale_nodes_last_seen_timestamp", "Approximate Unix time at which the node was last seen.", &node)?;
+    let expiry = gauges(
+        "headscale_nodes_expiry_timestamp",
+        "Unix time at which the node's key expires. Absent if the key does not expire.",
+        &node,
+    )?;
+    let approved = gauges("headscale_nodes_approved_routes", "Number of routes approved for the node.", &node)?;
+    let available = gauges("headscale_nodes_available_routes", "Number of routes that the node advertises.", &node)?;
+    let serving =
+        gauges("headscale_nodes_subnet_routes", "Number of subnet routes that the node currently serves.", &node)?;
+    let up = gauges("tailscale_up", "1 if the node is online, otherwise 0.", &["hostname", "user", "env"])?;
+    let peers =
+        gauges("tailscale_peer_count", "Number of peers in the node's network map.", &["hostname", "user", "env"])?;
+    let warnings = gauges("hsraft_node_warnings", "Number of health warnings that the node's client reports.", &node)?;
     let current = IntGauge::new(
         "hsraft_node_metrics_current",
-        "1 if this page is from a member with a quorum; 0: it may be old.",
+        "1 if the member that served these metrics has a quorum. 0 if the values may be stale.",
     )?;
     registry.register(Box::new(current.clone()))?;
     current.set(quorum.can_commit().into());
@@ -86,7 +104,7 @@ pub fn render(state: &State, atlas: &Atlas, quorum: Quorum) -> Result<String, pr
             peers.with_label_values(&host).set(*count as f64);
         }
     }
-    Ok(observe::render(&registry))
+    Ok(())
 }
 
 /// Counted once a class, not once a pair of nodes.

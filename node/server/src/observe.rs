@@ -1,12 +1,14 @@
 //! Logs and metrics of a member, and whether it is well.
 
 mod log_lines;
+#[cfg(test)]
+mod reference;
 
 use std::io::IsTerminal;
 
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
-    TextEncoder,
+    TextEncoder, core::Collector,
 };
 use state_machine::{MemberState, State};
 use tracing_subscriber::{EnvFilter, layer::SubscriberExt, reload, util::SubscriberInitExt};
@@ -25,7 +27,7 @@ impl LogFilter {
         let filter = EnvFilter::try_new(with_quiet_engine(filter)).map_err(|error| error.to_string())?;
         match &self.0 {
             Some(handle) => handle.reload(filter).map_err(|error| error.to_string()),
-            None => Err("the log was started by somebody else".to_owned()),
+            None => Err("logging was initialized elsewhere".to_owned()),
         }
     }
 }
@@ -62,7 +64,7 @@ pub fn start_logging(filter: &str, format: LogFormat) -> LogFilter {
     match started {
         Ok(()) => LogFilter(Some(handle)),
         Err(_) => {
-            tracing::debug!("logging was started already");
+            tracing::debug!("logging is already initialized");
             LogFilter(None)
         }
     }
@@ -162,9 +164,21 @@ struct TailnetGauges {
     level: IntGauge,
 }
 
+/// Where metrics are registered. The manual's list is collected through this too, because a [`Registry`] hides a labelled
+/// metric until it has a series.
+pub trait Register {
+    fn register(&self, collector: Box<dyn Collector>) -> Result<(), prometheus::Error>;
+}
+
+impl Register for Registry {
+    fn register(&self, collector: Box<dyn Collector>) -> Result<(), prometheus::Error> {
+        Registry::register(self, collector)
+    }
+}
+
 impl Metrics {
     /// Makes and registers all of them.
-    pub fn new(registry: &Registry) -> Result<Metrics, prometheus::Error> {
+    pub fn new(registry: &impl Register) -> Result<Metrics, prometheus::Error> {
         let counter = |name: &str, help: &str| {
             let metric = IntCounter::new(name, help)?;
             registry.register(Box::new(metric.clone()))?;
@@ -200,98 +214,148 @@ impl Metrics {
             Ok::<_, prometheus::Error>(metric)
         };
         Ok(Metrics {
-            connections: counter("hsraft_client_connections_total", "Connections accepted on the client port.")?,
-            connections_open: gauge("hsraft_client_connections_open", "Connections open on the client port.")?,
+            connections: counter(
+                "hsraft_client_connections_total",
+                "Number of connections accepted on the client port.",
+            )?,
+            connections_open: gauge(
+                "hsraft_client_connections_open",
+                "Number of open connections on the client port.",
+            )?,
             client_port_open: gauge(
                 "hsraft_client_port_open",
-                "1 while the client port is open; 0 while this member cannot serve and sends clients to others.",
+                "1 if the client port is open. 0 if this member has closed it so that clients use other members.",
             )?,
             connections_refused: counters_from_zero(
                 "hsraft_client_connections_refused_total",
-                "Connections closed at once because of a limit.",
+                "Number of client connections rejected by a connection limit, by reason.",
                 "reason",
                 &["address", "all"],
             )?,
-            handshakes: counters("hsraft_noise_handshakes_total", "Noise handshakes by result.", &["result"])?,
+            handshakes: counters(
+                "hsraft_noise_handshakes_total",
+                "Number of Noise handshakes, by result.",
+                &["result"],
+            )?,
             connections_broken: counter(
                 "hsraft_noise_connections_broken_total",
-                "Noise connections ended by a malformed record or HTTP/2 error.",
+                "Number of Noise connections closed because of a malformed record or an HTTP/2 error.",
             )?,
-            requests: counters("hsraft_machine_requests_total", "Requests inside Noise.", &["path", "status"])?,
+            requests: counters(
+                "hsraft_machine_requests_total",
+                "Number of client requests received over Noise connections, by path and status.",
+                &["path", "status"],
+            )?,
             registrations: counters_from_zero(
                 "hsraft_registrations_total",
-                "Answers to registrations of clients.",
+                "Number of responses to node registration requests, by result.",
                 "result",
                 &["accepted", "login", "expired", "refused", "error"],
             )?,
             derp_latency_seconds: histogram(
                 "hsraft_derp_latency_seconds",
-                "Round trips to their home relays, as clients report them with map requests.",
+                "Round-trip time from clients to their home relays, as reported in map requests.",
                 0.000_5,
             )?,
-            sessions: gauge("hsraft_map_sessions_open", "Map streams open at this member.")?,
-            first_maps_waiting: gauge("hsraft_first_maps_waiting", "Map streams that wait for their first map.")?,
+            sessions: gauge("hsraft_map_sessions_open", "Number of open map streams on this member.")?,
+            first_maps_waiting: gauge(
+                "hsraft_first_maps_waiting",
+                "Number of map streams that are waiting for their first network map.",
+            )?,
             sessions_ended: counters(
                 "headscale_mapresponse_ended_total",
-                "Map streams by how they ended.",
+                "Number of map streams that ended, by reason.",
                 &["reason"],
             )?,
             clients_sent_away: counter(
                 "hsraft_clients_sent_away_total",
-                "Times this member closed its client port for a moment because it has no quorum.",
+                "Number of times this member briefly closed its client port because it had no quorum.",
             )?,
             router_probes_failed: counter(
                 "hsraft_router_probes_failed_total",
-                "Probes that a subnet router with a standby did not answer in time.",
+                "Number of probes that timed out for subnet routers that have a standby.",
             )?,
             node_duplicated: gauges(
                 "hsraft_node_duplicated",
-                "1 while this member sees the node on more than one machine.",
+                "1 if this member sees the node's keys in use on more than one machine.",
                 &["node_id", "node"],
             )?,
             derp_external_up: gauges(
                 "hsraft_derp_external_up",
-                "0 while an external DERP region fails its probes and is left out of the map; at the leader.",
+                "0 if an external DERP region fails its probes and is omitted from the DERP map, otherwise 1. Reported \
+                 by the leader.",
                 &["region"],
             )?,
-            frames: counters("headscale_mapresponse_sent_total", "Map frames sent.", &["status", "type"])?,
-            frame_bytes: counters("hsraft_map_frame_bytes_total", "Bytes of map frames sent.", &["type"])?,
-            full_map_seconds: histogram("hsraft_map_full_seconds", "Time to compute a full map.", 0.000_1)?,
-            redraw_seconds: histogram("hsraft_atlas_redraw_seconds", "Time to recompute the atlas.", 0.000_05)?,
-            report_batch: histogram("hsraft_report_batch_size", "Reports of clients in one command.", 1.0)?,
-            presence_batch: histogram("hsraft_presence_batch_size", "Opened and closed streams in one command.", 1.0)?,
+            frames: counters(
+                "headscale_mapresponse_sent_total",
+                "Number of map responses sent to clients, by status and type.",
+                &["status", "type"],
+            )?,
+            frame_bytes: counters(
+                "hsraft_map_frame_bytes_total",
+                "Bytes of map responses sent to clients, by type.",
+                &["type"],
+            )?,
+            full_map_seconds: histogram(
+                "hsraft_map_full_seconds",
+                "Time taken to compute a full network map.",
+                0.000_1,
+            )?,
+            redraw_seconds: histogram(
+                "hsraft_atlas_redraw_seconds",
+                "Time taken to update the shared data from which network maps are computed.",
+                0.000_05,
+            )?,
+            report_batch: histogram(
+                "hsraft_report_batch_size",
+                "Number of client reports batched into one log entry.",
+                1.0,
+            )?,
+            presence_batch: histogram(
+                "hsraft_presence_batch_size",
+                "Number of map stream open and close events batched into one log entry.",
+                1.0,
+            )?,
             webhook_requests: counters(
                 "hsraft_webhook_requests_total",
-                "Requests to webhooks, by result.",
+                "Number of webhook requests, by result.",
                 &["result"],
             )?,
-            webhooks_failing: gauge("hsraft_webhooks_failing", "Webhooks whose last request failed; at the leader.")?,
+            webhooks_failing: gauge(
+                "hsraft_webhooks_failing",
+                "Number of webhooks whose last request failed. Reported by the leader.",
+            )?,
             policy_file_differs: gauge(
                 "hsraft_policy_file_differs",
-                "1 while this member's policy file differs from the policy in force.",
+                "1 if this member's policy file differs from the active policy, otherwise 0.",
             )?,
             client_certificate_left: gauge(
                 "hsraft_client_certificate_seconds_left",
-                "Time until the client certificate expires; 0: expired; -1: this member serves plain HTTP.",
+                "Time until the server certificate expires. 0 if it has expired, and -1 if this member serves plain \
+                 HTTP.",
             )?,
             webhook_failures: counter(
                 "hsraft_webhook_failures_total",
-                "Failed webhook deliveries that will be retried.",
+                "Number of failed webhook deliveries, which are retried.",
             )?,
             cert_dns_answers: counters(
                 "hsraft_cert_dns_answers_total",
-                "Answers of this member's DNS port for certificate authorities.",
+                "Number of responses from this member's DNS port, which serves challenges for tailscale cert, by \
+                 result.",
                 &["said"],
             )?,
-            cert_dns_failures: counter("hsraft_cert_dns_failures_total", "Failed DNS UPDATEs that will be retried.")?,
+            cert_dns_failures: counter(
+                "hsraft_cert_dns_failures_total",
+                "Number of failed DNS UPDATE requests, which are retried.",
+            )?,
             task_panics: counters(
                 "hsraft_task_panics_total",
-                "Panics of background tasks, which are restarted.",
+                "Number of panics in background tasks, by task. The task is restarted after a panic.",
                 &["task"],
             )?,
             api_requests: counters(
                 "headscale_api_requests_total",
-                "Requests to the API, sign-in pages included.",
+                "Number of API requests, including sign-in pages, by method, path and status.",
                 &["method", "path", "status"],
             )?,
             api_seconds: {
@@ -306,18 +370,18 @@ impl Metrics {
                 metric
             },
             tailnet: TailnetGauges {
-                users: gauge("hsraft_users", "Users of the tailnet.")?,
-                nodes: gauge("hsraft_nodes", "Nodes of the tailnet.")?,
-                online: gauge("headscale_connected_nodes", "Nodes that are online.")?,
-                expired: gauge("hsraft_nodes_expired", "Nodes whose key has expired.")?,
-                routes: gauge("hsraft_routes_served", "Subnet routes some node serves now.")?,
+                users: gauge("hsraft_users", "Number of users in the tailnet.")?,
+                nodes: gauge("hsraft_nodes", "Number of nodes in the tailnet.")?,
+                online: gauge("headscale_connected_nodes", "Number of nodes that are online.")?,
+                expired: gauge("hsraft_nodes_expired", "Number of nodes whose key has expired.")?,
+                routes: gauge("hsraft_routes_served", "Number of subnet routes that a node currently serves.")?,
                 silent: gauge(
                     "hsraft_members_silent",
-                    "Members whose relays are left out of the DERP map because they do not respond.",
+                    "Number of members whose relays are omitted from the DERP map because the members are unreachable.",
                 )?,
                 orders_failing: gauge(
                     "hsraft_certificate_orders_failing",
-                    "Client certificates whose last ACME order failed.",
+                    "Number of server certificates whose last ACME order failed.",
                 )?,
                 level: gauge("hsraft_feature_level", "The feature level of the cluster.")?,
             },
