@@ -8,7 +8,12 @@ mod backup_target;
 mod findings;
 mod relays;
 
-use std::{collections::BTreeSet, net::IpAddr, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeSet,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use api::{
     cluster::ClusterStatus,
@@ -39,7 +44,7 @@ const EACH: [CheckKind; 7] = [
 ];
 
 /// What the configuration says of this member.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct CheckTarget {
     pub data_dir: PathBuf,
     pub server_url: String,
@@ -50,6 +55,20 @@ pub struct CheckTarget {
     pub client_certificate: Option<Result<Timestamp, String>>,
     /// The cluster keeps the certificate for clients.
     pub has_cluster_certificate: bool,
+}
+
+impl CheckTarget {
+    /// A host without a configuration file. Its data directory may not exist yet, and would be on its parent's disk.
+    pub fn of_new_host(data_dir: &Path) -> CheckTarget {
+        let existing = data_dir.ancestors().find(|directory| directory.is_dir()).unwrap_or(data_dir);
+        CheckTarget { data_dir: existing.to_owned(), ..CheckTarget::default() }
+    }
+}
+
+/// The disk and the network can be measured before a host is set up.
+pub fn needs_configuration(args: &CheckArgs) -> bool {
+    let is_of_host = |kind: &CheckKind| matches!(kind, CheckKind::Perf | CheckKind::Net | CheckKind::Disk);
+    args.what.is_empty() || !args.what.iter().all(is_of_host)
 }
 
 /// Syncs that are measured; a slow disk gets fewer.
@@ -163,7 +182,7 @@ async fn dns(place: &CheckTarget, world: &World, status: Option<&ClusterStatus>)
     let found = match tokio::time::timeout(NAME_WITHIN, world.net.resolve(&host)).await {
         Ok(Ok(found)) => Ok(found.into_iter().collect::<BTreeSet<IpAddr>>()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no reply within {} s", NAME_WITHIN.as_secs())),
+        Err(_) => Err(format!("no response within {} s", NAME_WITHIN.as_secs())),
     };
     let mut members = Vec::new();
     for member in status.iter().flat_map(|status| &status.members) {

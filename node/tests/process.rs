@@ -1,6 +1,8 @@
 //! The program itself, as a process: signals and exit codes.
 #![allow(clippy::disallowed_methods, reason = "the test plays the operator, who writes files for another process")]
 
+#[path = "process/check.rs"]
+mod check;
 #[path = "process/language.rs"]
 mod language;
 #[path = "process/logs.rs"]
@@ -179,7 +181,7 @@ async fn a_hang_up_takes_over_what_can_be_taken_over() {
     let ready = get(&metrics, "/readyz").await;
     assert!(ready.contains("[+]raft_leader ok: ") && ready.ends_with("ready\n"), "{ready}");
     let one = get(&metrics, "/readyz/cert").await;
-    assert!(one.contains("[+]cert ok: client certificate valid for ") && !one.contains("raft_leader"), "{one}");
+    assert!(one.contains("[+]cert ok: server certificate valid for ") && !one.contains("raft_leader"), "{one}");
 
     // Everything moves, and one thing that cannot.
     let second = put_certificate(process.folder.path());
@@ -203,7 +205,7 @@ async fn a_hang_up_takes_over_what_can_be_taken_over() {
     process.signal("HUP").await;
     let output = process.wait_for_log(&["reloaded in part"]).await;
     let refused = output.split("refused=").nth(1).unwrap();
-    assert!(refused.contains("policy.path (") && refused.contains("holds no certificate"), "{output}");
+    assert!(refused.contains("policy.path (") && refused.contains("contains no certificate"), "{output}");
     assert!(shows(&clients, &second).await);
     assert_eq!(process.word(&["policy", "get"]).await.unwrap(), "// two\n{}\n");
     fs::write(process.file("config.yaml"), "server_url: [").unwrap();
