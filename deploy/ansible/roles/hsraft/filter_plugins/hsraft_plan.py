@@ -41,7 +41,7 @@ def plan(hosts, seen, replace=""):
                 f"a cluster exists ({', '.join(with_data)}) and has no quorum, so no member can be added or restarted; "
                 + (f"not reached: {', '.join(silent)}; " if silent else "")
                 + ("; ".join(reasons) + "; " if reasons else "")
-                + "see incidents/troubleshooting.md in the manual"
+                + "see docs/incidents/troubleshooting.md"
             )
         elif silent:
             answer["stop"] = (
