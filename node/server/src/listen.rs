@@ -39,6 +39,7 @@ use crate::{
     },
     monitoring::MonitoringService,
     options::ServerLimits,
+    relay,
 };
 
 pub use connection_limit::{ConnectionLimiter, ConnectionSlot};
@@ -239,7 +240,7 @@ async fn verify(control: &Control, request: Request<Incoming>) -> ControlRespons
     };
     match from_client_json::<DerpAdmitClientRequest>(&body) {
         Ok(asked) => {
-            let allow = control.cluster.latest().node_by_key(&asked.node_public).is_some();
+            let allow = relay::admits(&control.cluster.latest(), &asked.node_public);
             json(&DerpAdmitClientResponse { allow })
         }
         Err(error) => {

@@ -5,7 +5,7 @@ mod mesh;
 use std::{io, sync::Arc, time::Duration};
 
 use raft::Cluster;
-use state_machine::RelayInfo;
+use state_machine::{RelayInfo, State};
 use tailcfg::NodeKey;
 use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -15,6 +15,11 @@ use crate::{keys, listen, options};
 
 /// Between two looks at who is still admitted.
 const RECHECK_GAP: Duration = Duration::from_millis(100);
+
+/// Whether a relay that verifies its clients accepts this key; the same for embedded and external relays.
+pub fn admits(state: &State, key: &NodeKey) -> bool {
+    state.node_by_key(key).is_some_and(|node| !node.suspended && !state.is_expired(node.id))
+}
 
 /// A relay whose ports are known, but which serves nobody yet: the cluster is told of it before it starts.
 pub struct PreparedRelay {
@@ -142,10 +147,7 @@ impl PreparedRelay {
         let verify = self.options.verify_clients;
         let admission = {
             let cluster = cluster.clone();
-            move |key: &NodeKey| {
-                let state = cluster.latest();
-                !verify || state.node_by_key(key).is_some_and(|node| !node.suspended && !state.is_expired(node.id))
-            }
+            move |key: &NodeKey| !verify || admits(&cluster.latest(), key)
         };
         let relay = derp::Relay::start(options, Arc::new(admission), world);
         if let Some(listener) = self.listener {

@@ -119,13 +119,21 @@ async fn expired_and_suspended_nodes_are_disconnected() {
         let stream = member.world.net.connect(&member.server.client_addr().to_string()).await.unwrap();
         derp::client::DerpClient::connect(stream, &key, &Default::default(), &member.world.entropy).await
     };
+    // What an external relay asks.
+    let verify = async || {
+        let body = json!({"NodePublic": laptop.node_key, "Source": "192.0.2.1"}).to_string();
+        let head = "POST /verify HTTP/1.1\r\nHost: x\r\nConnection: close";
+        member.http(&format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len())).await
+    };
     let (node, user) = (NodeId(1), UserId(1));
     for (take, give) in [
         (Command::SuspendUser { user }, Command::RestoreUser { user }),
         (Command::SetNodeExpiry { node, expiry: Some(Timestamp(0)) }, Command::SetNodeExpiry { node, expiry: None }),
     ] {
         let mut client = connect().await.unwrap();
+        assert!(verify().await.contains(r#"{"Allow":true}"#));
         member.done(take).await;
+        assert!(verify().await.contains(r#"{"Allow":false}"#));
         within(async { while client.next().await.is_ok() {} }).await;
         assert!(connect().await.is_err());
         member.done(give).await;
