@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn an_invalid_value_is_refused_and_named() {
-        assert_eq!(read("all=yes").unwrap_err(), r#"all is "yes"; it can be true or false"#);
+        assert_eq!(read("all=yes").unwrap_err(), r#"all is "yes"; it must be true or false"#);
         for limit in ["-1", "many", "1.5", "99999999999999999999"] {
             let expected = format!("limit is {limit:?}; it must be a whole number");
             assert_eq!(read(&format!("limit={limit}")), Err(expected));

@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(abort(&Progress { goal: None, outage: Some(u64::MAX), ..calm.clone() }), None);
         for (facts, word) in [
             (Progress { silent_for: vec![("hs3".into(), Some(UNWELL_US + 1))], ..calm.clone() }, "hs3"),
-            (Progress { writes: (6, 100), ..calm.clone() }, "5 %"),
+            (Progress { writes: (6, 100), ..calm.clone() }, "5%"),
             (Progress { outage: Some(3_000_001), ..calm.clone() }, "three times"),
         ] {
             let why = abort(&facts).unwrap();

@@ -1,15 +1,15 @@
 // Generated from admin/openapi.json by `npm run types`. Do not edit.
 
 /**
- * One thing that a node gains or loses. Fields that its kind does not use are empty.
+ * One kind of access that a node gains or loses. Fields that do not apply to the kind are empty.
  */
 export interface Access {
   /**
-   * For `ssh`: each connection needs a check.
+   * For `ssh`: whether each connection requires a check.
    */
   check: boolean;
   /**
-   * For `ssh`: a session ends when no recorder accepts it.
+   * For `ssh`: whether a session is terminated when no recorder accepts it.
    */
   enforced: boolean;
   /**
@@ -17,12 +17,13 @@ export interface Access {
    */
   environment: string[];
   /**
-   * For `ssh` as `*`: further users that are not meant.
+   * For `ssh` as `*`: additional users that are excluded.
    */
   except: string[];
   kind: AccessKind;
   /**
-   * The capability of `app`, the name of an `attribute`, or the local user of `ssh`, where `*` is any user but root.
+   * The capability of `app`, the name of an `attribute`, or the local user of `ssh`, where `*` is any user except
+   * root.
    */
   name: string;
   /**
@@ -31,7 +32,7 @@ export interface Access {
   ports: string;
   /**
    * For `traffic`: `["tcp", "udp"]`, or one protocol. Clients accept ICMP wherever they accept anything else, so
-   * `icmp` is listed only where nothing else is.
+   * `icmp` is listed only when it is the only protocol.
    */
   protocols: string[];
   /**
@@ -39,11 +40,11 @@ export interface Access {
    */
   recorders: string[];
   /**
-   * It has no effect now, only when other routers fail or this one returns.
+   * Whether the access takes effect only when other routers fail or this router comes back online.
    */
   standby: boolean;
   /**
-   * For `traffic`, `app`, `route` and `approval`.
+   * The destination, for `traffic`, `app`, `route` and `approval`.
    */
   to: Place;
   /**
@@ -53,12 +54,12 @@ export interface Access {
 }
 
 /**
- * What each of the sources gains and loses at each of the destinations other than itself.
+ * The access that each source gains and loses at each destination other than itself.
  */
 export interface AccessChange {
   /**
-   * The nodes that receive the packets: for a subnet its router, for the internet the exit node. No nodes for
-   * attributes and approvals, which concern the sources alone.
+   * The nodes that receive the packets: the router for a subnet, or the exit node for the internet. Empty for
+   * attributes and approvals, which affect only the sources.
    */
   destinations: NodeGroup;
   /**
@@ -85,40 +86,42 @@ export interface AccessChange {
 }
 
 /**
- * The answer to "may SRC reach DST?".
+ * An explanation of whether a source can reach a destination.
  */
 export interface AccessExplanation {
   /**
-   * Whether the clients' routes and packet filters deliver it, once the nodes are connected.
+   * Whether the clients' routes and packet filters allow the connection when both nodes are online.
    */
   allowed: boolean;
   destination: ConnectionEnd;
   /**
-   * What the policy does not decide: offline nodes, expired keys, routes without a server.
+   * Conditions outside the policy that affect the connection, such as offline nodes, expired keys and routes that no
+   * node serves.
    */
   notes: string[];
   /**
-   * Absent: any port.
+   * The destination port. Absent means any port.
    */
   port: number | null;
   /**
-   * The rules that let it through; where there are none, the ones that come nearest.
+   * The rules that allow the connection or, if there are none, the closest rules.
    */
   rules: MatchedRule[];
   source: ConnectionEnd;
   /**
-   * The subnet router that delivers it, or the exit nodes that do when the source selects one of them.
+   * The subnet router that forwards the traffic, or the exit nodes that forward it when the source selects one of
+   * them.
    */
   through: string[];
 }
 
 /**
- * What is gained or lost.
+ * The kind of access that is gained or lost.
  */
 export type AccessKind = 'traffic' | 'ssh' | 'app' | 'route' | 'peer' | 'attribute' | 'approval';
 
 /**
- * One fault.
+ * An injected fault.
  */
 export interface ActiveFault {
   kind: string;
@@ -131,12 +134,12 @@ export interface ActiveFault {
 export type AddressFamily = 'ipv4' | 'ipv6';
 
 /**
- * Nodes, and what may be sent from them or to them.
+ * A group of nodes and the traffic that is allowed from or to them.
  */
 export interface AllowedServices {
   nodes: NodeGroup;
   /**
-   * `443`, `tcp:22`, `ssh as root`.
+   * The allowed access, such as `443`, `tcp:22` or `ssh as root`.
    */
   what: string[];
 }
@@ -147,57 +150,57 @@ export interface AllowedServices {
 export interface ApiKey {
   createdAt: string | null;
   /**
-   * Not in Headscale.
+   * Not in Headscale: the user's role.
    */
   createdBy?: KeyCreator | null;
   /**
-   * Not in Headscale.
+   * Not in Headscale: the user's role.
    */
   description: string;
   expiration: string | null;
   id: string;
   lastSeen: string | null;
   /**
-   * Not in Headscale: whose sign-in to the console made it.
+   * Not in Headscale: the person whose console sign-in created the key.
    */
   person?: string | null;
   /**
-   * `hskey-api-<12>`, without asterisks: one widely used console looks for the key that starts with it.
+   * The key's prefix, `hskey-api-<12>`. It has no asterisks, so that consoles can match it against the full key.
    */
   prefix: string;
   /**
-   * Not in Headscale.
+   * Not in Headscale: the user's role.
    */
   role: 'admin' | 'network_admin' | 'it_admin' | 'read_only' | 'user' | 'personal' | 'oauth_client';
   /**
-   * Not in Headscale: of an OAuth client.
+   * Not in Headscale: the scopes of an OAuth client.
    */
   scopes?: string[];
   /**
-   * Not in Headscale: the name of the user for whom it acts.
+   * Not in Headscale: the name of the user for whom the key acts.
    */
   user?: string | null;
 }
 
 /**
- * Reply around API keys.
+ * A list of API keys.
  */
 export interface ApiKeys {
   apiKeys: ApiKey[];
 }
 
 /**
- * The fields of one object that changed.
+ * The changed fields of one object.
  */
 export interface AuditChange {
   /**
-   * Null for a deleted object.
+   * The new values. Null for a deleted object.
    */
   after: {
     [k: string]: unknown;
   } | null;
   /**
-   * Null for a new object.
+   * The previous values. Null for a new object.
    */
   before: {
     [k: string]: unknown;
@@ -210,7 +213,8 @@ export interface AuditChange {
 }
 
 /**
- * One change in the hash chain: `hash` is the SHA-256 of `before` (64 digits) and the record as printed here.
+ * An entry in the audit log's hash chain. `hash` is the SHA-256 of `before` (64 digits) followed by the record as
+ * returned here.
  */
 export interface AuditEntry {
   before: string;
@@ -219,14 +223,15 @@ export interface AuditEntry {
 }
 
 /**
- * Rows in order; `first` and `last` are the numbers the cluster still has.
+ * A page of audit log entries, in order. `first` and `last` are the oldest and newest numbers that the cluster
+ * retains.
  */
 export interface AuditPage {
   first: number;
   last: number;
   /**
-   * With `names=true`: by kind and id, the current or last names of the objects that the rows mention. The kind
-   * `caller` has the descriptions of the callers' keys, by prefix.
+   * With `names=true`, the current or last known names of the objects in the entries, by kind and id. The kind
+   * `caller` contains the descriptions of the callers' keys, by prefix.
    */
   names?: {
     [k: string]: {
@@ -244,11 +249,11 @@ export interface AuditRecord {
   by: string;
   changes: AuditChange[];
   /**
-   * The caller's address; empty for a caller on the member itself.
+   * The caller's address. Empty for a caller on the member's own host.
    */
   from: string;
   /**
-   * The index of the Raft log.
+   * The Raft log index.
    */
   index: number;
   /**
@@ -256,11 +261,11 @@ export interface AuditRecord {
    */
   left_out?: number | null;
   /**
-   * Its position in the audit log.
+   * The position in the audit log.
    */
   number: number;
   /**
-   * The user who created the caller's key, or else the one for whom it acts.
+   * The user who created the caller's key or, if there is none, the user for whom the key acts.
    */
   user?: string | null;
   /**
@@ -270,65 +275,66 @@ export interface AuditRecord {
 }
 
 /**
- * The state of a member's backup.
+ * The backup status of a member.
  */
 export interface BackupStatus {
   /**
-   * This member writes the backup now; others are on standby.
+   * Whether this member currently writes the backup. The other members are on standby.
    */
   acting: boolean;
   /**
-   * When everything it had applied was last archived; zero: never.
+   * When all entries that the member had applied were last backed up. Zero means never.
    */
   archivedAt: Timestamp;
   /**
-   * How old the newest write is that might be missing; absent: nothing was archived yet.
+   * The age of the newest write that may be missing from the backup, in milliseconds. Absent if nothing has been
+   * backed up yet.
    */
   behindMs: number | null;
   /**
-   * Why the last attempt failed; empty when it did not.
+   * The error of the last backup attempt. Empty if it succeeded.
    */
   error: string;
   /**
-   * When its newest full was written; zero: never.
+   * When the member's newest full backup was written. Zero means never.
    */
   fullAt: Timestamp;
   /**
-   * The log index up to which everything is archived.
+   * The log index up to which all entries are backed up.
    */
   index: number;
   /**
-   * What people call the place.
+   * The backup location, in a form for display.
    */
   place: string;
   /**
-   * Why old backups could not be deleted; empty: they were.
+   * The error that prevented old backups from being deleted. Empty if there was none.
    */
   pruneError: string;
   /**
-   * What the last trial found; empty when nothing.
+   * The error of the last test restore. Empty if it succeeded.
    */
   trialError: string;
   /**
-   * When a backup was last restored on trial and its states compared; zero: never by this member.
+   * When this member last verified a backup with a test restore. Zero means never.
    */
   verifiedAt: Timestamp;
 }
 
 /**
- * The replacement of a certificate authority.
+ * The progress of a CA rotation.
  */
 export interface CaRotation {
   begunAt: string | null;
   generation: number;
   /**
-   * Members that have not moved yet.
+   * The members that have not switched to the new CA yet.
    */
   waitingFor: string[];
 }
 
 /**
- * A certificate authority of the members.
+ * A CA that issues member certificates.
  */
 export interface CaStatus {
   daysLeft: number;
@@ -336,13 +342,13 @@ export interface CaStatus {
   generation: number;
   notAfter: string | null;
   /**
-   * It signs new certificates; the other one is on its way out.
+   * Whether this CA signs new certificates. A CA that does not is being retired.
    */
   signs: boolean;
 }
 
 /**
- * Everything about certificates.
+ * The status of all certificates in the cluster.
  */
 export interface CertificateStatus {
   authorities: CaStatus[];
@@ -354,12 +360,12 @@ export interface CertificateStatus {
 }
 
 /**
- * What a member shows to clients.
+ * The certificate that a member presents to clients.
  */
 export interface ClientCertificateInfo {
   daysLeft: number | null;
   /**
-   * Why the newest files are not shown.
+   * The reason why the newest certificate files could not be loaded.
    */
   error: string;
   issuer: string;
@@ -367,56 +373,57 @@ export interface ClientCertificateInfo {
   names: string[];
   notAfter: string | null;
   /**
-   * `files`, `acme`, `cluster` (set with `cert set`), `self-signed` (until the first one is obtained), `none` (plain
-   * HTTP).
+   * The source of the certificate: `files`, `acme`, `cluster` (set with `cert set`), `self-signed` (until the first
+   * certificate is obtained) or `none` (plain HTTP).
    */
   source: string;
 }
 
 /**
- * The last line below the table of members.
+ * A summary of the cluster's health.
  */
 export interface ClusterSummary {
   /**
-   * Problems of single members with the next step.
+   * Problems with individual members, each with the recommended action.
    */
   advice: string[];
   /**
-   * When everything was last archived, at the member where that is most recent.
+   * The time of the most recent complete backup by any member.
    */
   backupAt: string | null;
   /**
-   * How many more voters can fail, whichever they are; absent without a quorum.
+   * How many more voters can fail in the worst case. Absent without a quorum.
    */
   canLose: number | null;
   /**
-   * The shortest election timeout, which follows network and disks.
+   * The minimum election timeout, which adapts to network and disk latency.
    */
   electionTimeoutMs: number;
   /**
-   * It is how they are now.
+   * Whether that report is current.
    */
   isFresh: boolean;
   leader: string | null;
   /**
-   * For how long it has led.
+   * How long the current leader has been the leader, in seconds.
    */
   leadingSecs: number;
   /**
-   * How many voters it takes to write.
+   * The number of voters that a write requires.
    */
   quorum: number;
   /**
-   * The leader whose view of the others this is; absent if no leader had contact since this member started.
+   * The leader that reported the state of the other members. Absent if no leader has been in contact since this
+   * member started.
    */
   seenBy: string | null;
   /**
-   * How old that view is.
+   * The age of that report, in milliseconds.
    */
   seenMsAgo: number;
   term: number;
   /**
-   * Absent from d730167 and older.
+   * The overall health. Absent in version 0.1.0.
    */
   verdict: ClusterVerdict | null;
   voters: number;
@@ -427,7 +434,7 @@ export interface ClusterSummary {
 }
 
 /**
- * How the cluster is.
+ * The overall health of the cluster.
  */
 export type ClusterVerdict = 'healthy' | 'degraded' | 'no_quorum';
 
@@ -437,7 +444,7 @@ export type ClusterVerdict = 'healthy' | 'degraded' | 'no_quorum';
 export interface ConnectionEnd {
   address: string;
   /**
-   * A node's name, or empty for an address outside.
+   * The node's name. Empty for an address outside the tailnet.
    */
   name: string;
 }
@@ -448,7 +455,7 @@ export interface Count {
 }
 
 /**
- * The whole DNS configuration.
+ * The complete DNS configuration.
  */
 export interface DnsConfiguration {
   nameservers: Resolver[];
@@ -460,7 +467,7 @@ export interface DnsConfiguration {
 }
 
 /**
- * Below `preferences`.
+ * The DNS preferences.
  */
 export interface DnsPreferences {
   magicDNS: boolean;
@@ -468,32 +475,32 @@ export interface DnsPreferences {
 }
 
 /**
- * The state of this member during a drill.
+ * The drill status of this member.
  */
 export interface DrillStatus {
   /**
-   * `cluster.drills` is set here.
+   * Whether `cluster.drills` is enabled on this member.
    */
   allowed: boolean;
   applied: number;
   by: string | null;
   /**
-   * The drill under way, who runs it, and how long it lasts unless renewed.
+   * The running drill, who started it, and how long it lasts unless it is renewed.
    */
   drill: string | null;
   faults: ActiveFault[];
   /**
-   * The end of the freeze window this member is in.
+   * The end of the current freeze window.
    */
   frozenUntil: string | null;
   lastsMs: number | null;
   /**
-   * The leader that this member knows of, if any.
+   * The leader known to this member, if any.
    */
   leader: string | null;
   member: string;
   /**
-   * `?hash=true`: the state's revision and its hash.
+   * With `hash=true`, the revision of the state and its hash.
    */
   revision: number;
   stateHash: string | null;
@@ -501,17 +508,17 @@ export interface DrillStatus {
 }
 
 /**
- * A reply, with warnings about what was done.
+ * A response that may include warnings.
  */
 export interface EmptyWithWarnings {
   /**
-   * Absent where there is nothing to say.
+   * Warnings about the change. Absent if there are none.
    */
   warnings?: string[];
 }
 
 /**
- * Where peers reach it directly.
+ * An endpoint at which peers can reach a node directly.
  */
 export interface EndpointInfo {
   address: string;
@@ -519,11 +526,11 @@ export interface EndpointInfo {
 }
 
 /**
- * An A or AAAA record; the address decides which.
+ * An A or AAAA record, depending on the address family.
  */
 export interface ExtraRecord {
   /**
-   * A full name, such as `wiki.example.com`.
+   * A fully qualified name, such as `wiki.example.com`.
    */
   name: string;
   /**
@@ -533,11 +540,11 @@ export interface ExtraRecord {
 }
 
 /**
- * Reply around extra records.
+ * A list of extra DNS records.
  */
 export interface ExtraRecords {
   /**
-   * The `CNAME` entries of the configuration: each name, and the node or record that it stands for.
+   * The `CNAME` entries of the configuration: each name and the node or record that it points to.
    */
   aliases?: {
     [k: string]: string;
@@ -546,7 +553,7 @@ export interface ExtraRecords {
 }
 
 /**
- * What a list can be narrowed by, the most frequent first.
+ * The values by which the list can be filtered, the most frequent first.
  */
 export interface Facets {
   systems: Count[];
@@ -555,7 +562,7 @@ export interface Facets {
 }
 
 /**
- * Its home region.
+ * A node's home DERP region.
  */
 export interface HomeRelay {
   id: number;
@@ -568,15 +575,15 @@ export interface HomeRelay {
 export type IpNet = string;
 
 /**
- * What a key for nodes does.
+ * The capabilities of an auth key.
  */
 export interface KeyCapabilities {
   /**
-   * Below `devices`.
+   * The capabilities that apply to devices.
    */
   devices: {
     /**
-     * Below `create`.
+     * The options for devices that register with the key.
      */
     create: {
       ephemeral: boolean;
@@ -588,43 +595,44 @@ export interface KeyCapabilities {
 }
 
 /**
- * Who created a key.
+ * The creator of a key.
  */
 export interface KeyCreator {
   /**
-   * As in the audit log.
+   * The caller's name, as it appears in the audit log.
    */
   name: string;
   /**
-   * The name of the user behind it.
+   * The name of the user on whose behalf the key was created.
    */
   user: string | null;
 }
 
 /**
- * `broken`: one has had no answer from the other for five seconds. `unknown`: there is no current measurement.
+ * The state of a link. `broken` means that one member has had no response from the other for five seconds. `unknown`
+ * means that there is no current measurement.
  */
 export type LinkState = 'up' | 'broken' | 'unknown';
 
 /**
- * What a delegated administrator manages.
+ * The users and tags that a delegated administrator manages.
  */
 export interface Managed {
   tags: string[];
   /**
-   * Ids.
+   * The ids of the managed users.
    */
   users: string[];
 }
 
 /**
- * A certificate the cluster fetches.
+ * A certificate that the cluster manages.
  */
 export interface ManagedCertificateInfo {
   challenge: string;
   directory: string;
   /**
-   * Why the last attempt failed.
+   * The error of the last failed attempt.
    */
   error: string;
   failures: number;
@@ -633,7 +641,8 @@ export interface ManagedCertificateInfo {
   renewAt: string | null;
   retryAt: string | null;
   /**
-   * `valid`, `ordered`, `waiting` (after a failure), `due`, `missing` (people have to bring it).
+   * One of `valid`, `ordered`, `waiting` (after a failure), `due` or `missing` (an operator must provide the
+   * certificate).
    */
   state: string;
   wantedBy: string[];
@@ -644,141 +653,146 @@ export interface ManagedCertificateInfo {
  */
 export interface MatchedRule {
   /**
-   * Its line in the policy; 0 if unknown.
+   * The rule's line in the policy, or 0 if unknown.
    */
   line: number;
   /**
-   * The parts that do not match: `source`, `destination`, `port`, `protocol`, `via`; or `route` if all match, but
-   * the packets do not get to a node that has the rule. Empty if the rule allows the connection.
+   * The parts that do not match: `source`, `destination`, `port`, `protocol` or `via`. `route` means that all parts
+   * match, but the packets do not reach a node that has the rule. Empty if the rule allows the connection.
    */
   misses: string[];
   /**
-   * `acls[3]`.
+   * The rule's location, such as `acls[3]`.
    */
   rule: string;
   shown: string;
 }
 
 /**
- * What a member shows to other members.
+ * The certificate that a member presents to other members.
  */
 export interface MemberCertificateInfo {
   daysLeft: number | null;
   /**
-   * Fingerprint of the certificate authority that signed it.
+   * The fingerprint of the CA that signed the certificate.
    */
   issuer: string;
   name: string;
   notAfter: string | null;
   /**
-   * Hexadecimal; empty if the member had no contact lately.
+   * The serial number in hexadecimal. Empty if the member has not been in contact recently.
    */
   serial: string;
   /**
-   * Fingerprints of the certificate authorities it trusts.
+   * The fingerprints of the CAs that the member trusts.
    */
   trusts: string[];
 }
 
 /**
- * One member, for people and programs.
+ * The state of a cluster member.
  */
 export interface MemberInfo {
   /**
-   * Where clients reach it besides asking DNS.
+   * The addresses at which clients can reach the member without DNS.
    */
   addresses: string[];
   /**
-   * Within this 99 of 100 appends were synced lately; absent: nothing was written, or it says nothing.
+   * The recent p99 latency of syncing log appends, in microseconds. Absent if nothing was written or the member does
+   * not report it.
    */
   appendP99Us: number | null;
   /**
-   * The state of its backup; absent if it writes none.
+   * The member's backup status. Absent if it writes no backups.
    */
   backup: BackupStatus | null;
   /**
-   * When everything this member had applied was last archived; absent when it keeps no backup.
+   * When all entries that this member had applied were last backed up. Absent if it writes no backups.
    */
   backupAt: string | null;
   /**
-   * The same way, in the last large transfer or throughput test.
+   * The throughput from the responding member to this member in the last large transfer or throughput test.
    */
   bitsPerSecond: number | null;
   certificateEnds: string | null;
   /**
-   * Why its port for clients is closed; empty: it is open; absent: it does not say.
+   * The reason why the client port is closed. Empty if the port is open, and absent if the member does not report
+   * it.
    */
   clientPortClosed: string | null;
   clientUrl: string;
   /**
-   * How far its clock is ahead of the leader's.
+   * How far the member's clock is ahead of the leader's, in milliseconds.
    */
   clockAheadMs: number | null;
   /**
-   * Voters that it does not reach or that do not reach it; they keep a learner from voting.
+   * The voters that this member cannot reach or that cannot reach it. A learner is not promoted while there are any.
    */
   cutOffFrom: string[];
   /**
-   * Free bytes below its data folder; absent when not known.
+   * The free space for the data directory, in bytes. Absent if unknown.
    */
   diskFreeBytes: number | null;
   /**
-   * Its disk is almost full: it takes no changes and does not lead.
+   * Whether the disk is almost full. Such a member accepts no writes and cannot be the leader.
    */
   diskFull: boolean;
   /**
-   * It leads no more, says it is not ready, and sends its clients elsewhere.
+   * Whether the member is drained: it gives up leadership, reports itself as not ready, and moves its clients to
+   * other members.
    */
   draining: boolean;
   /**
-   * When it will have caught up at the current rate.
+   * The estimated number of seconds until the member has caught up.
    */
   etaSecs: number | null;
   id: string;
   /**
-   * How often it was started; absent from programs that do not say.
+   * How many times the member has been started. Absent if its version does not report this.
    */
   incarnation: number;
   joinedAt: string | null;
   lag: number | null;
   lastContactMs: number | null;
   /**
-   * The one that answered.
+   * Whether this is the responding member.
    */
   me: boolean;
   name: string;
   /**
-   * Nodes whose stream is open there.
+   * The number of nodes that are connected to the member.
    */
   nodes: number;
   peerAddress: string;
   /**
-   * Entries it took a second, lately.
+   * The recent replication rate, in log entries per second.
    */
   perSecond: number | null;
   /**
-   * Members that reach it although the leader does not: then it runs, and the network is at fault.
+   * The members that can reach this member although the leader cannot. If there are any, the member is running and
+   * the network is at fault.
    */
   reachedBy: string[];
   regionId: number;
   /**
-   * `none`: not in the membership yet.
+   * The Raft role. `none` means that the member is not part of the Raft membership yet.
    */
   role: 'voter' | 'learner' | 'none' | 'removed';
   /**
-   * From the member that answers to this one.
+   * The round-trip time from the responding member to this member, in microseconds.
    */
   roundTripUs: number | null;
   /**
-   * Its state is the others', as last compared; absent: not compared yet.
+   * Whether the member's state matched the other members at the last comparison. Absent if it has not been compared
+   * yet.
    */
   sameState: boolean | null;
   /**
-   * When its disk was last read through and was whole; absent: not since it was made.
+   * When the disk was last verified without errors. Absent if it has never been verified.
    */
   scrubbedAt: string | null;
   /**
-   * Entries wait for it, and it takes none.
+   * Whether the member has pending log entries but is not storing them.
    */
   stalled: boolean;
   state: 'leader' | 'follower' | 'unreachable' | 'unknown' | 'removed';
@@ -786,25 +800,25 @@ export interface MemberInfo {
 }
 
 /**
- * The network between two members.
+ * The network link between two members.
  */
 export interface MemberLink {
   /**
-   * Their names.
+   * The names of the two members.
    *
    * @minItems 2
    * @maxItems 2
    */
   members: [string, string];
   /**
-   * The longer of what the two measure; absent unless the link is up.
+   * The larger of the round-trip times that the two members measure, in microseconds. Absent unless the link is up.
    */
   roundTripUs: number | null;
   state: LinkState;
 }
 
 /**
- * Where browsers reach a member.
+ * The URL at which browsers can reach a member.
  */
 export interface MemberUrl {
   name: string;
@@ -812,11 +826,11 @@ export interface MemberUrl {
 }
 
 /**
- * What one member runs.
+ * The version that a member runs.
  */
 export interface MemberVersion {
   /**
-   * What its program can do; absent: it does not say.
+   * The highest feature level that the member supports. Absent if it has not reported its level.
    */
   featureLevel: number | null;
   leads: boolean;
@@ -825,7 +839,7 @@ export interface MemberVersion {
 }
 
 /**
- * A user or a node by id and name.
+ * The id and name of a user or node.
  */
 export interface Named {
   id: string;
@@ -833,11 +847,11 @@ export interface Named {
 }
 
 /**
- * A new token, whole; shown once.
+ * A new join token, including its secret. It is shown only once.
  */
 export interface NewJoinToken {
   /**
-   * Addresses a joiner can call, this member's first.
+   * The addresses that a joining member can connect to, starting with the responding member's.
    */
   addresses: string[];
   token: string;
@@ -845,12 +859,12 @@ export interface NewJoinToken {
 }
 
 /**
- * A new webhook, with what it signs with; shown once.
+ * A new webhook, including its signing secret. The secret is shown only once.
  */
 export interface NewWebhook {
   id: string;
   /**
-   * Empty for chat services, which have their own.
+   * The signing secret. Empty for chat services, which issue their own.
    */
   secret: string;
 }
@@ -865,7 +879,7 @@ export interface Node {
   discoKey: string;
   expiry: string | null;
   /**
-   * What consoles written before 0.28 read instead of `tags`.
+   * The same as `tags`, for consoles written before Headscale 0.28.
    */
   forcedTags: string[];
   givenName: string;
@@ -877,7 +891,7 @@ export interface Node {
   name: string;
   nodeKey: string;
   /**
-   * Not in Headscale: free text of an operator. Clients never get it.
+   * Not in Headscale: an operator's note. It is never sent to clients.
    */
   note: string;
   online: boolean;
@@ -888,19 +902,19 @@ export interface Node {
   user: User | null;
   validTags: string[];
   /**
-   * Not in Headscale: what the client finds wrong with its machine, a sentence each.
+   * Not in Headscale: health warnings that the client reports about its machine.
    */
   warnings: string[];
 }
 
 /**
- * How a node was: the fields that a change has changed.
+ * The previous values of the fields that were changed on a node.
  */
 export interface NodeBefore {
   approved?: boolean | null;
   approvedRoutes?: IpNet[] | null;
   /**
-   * When a key ends; none: never.
+   * When a key expires. Null means never.
    */
   expiry?: string | null;
   id: string;
@@ -909,7 +923,7 @@ export interface NodeBefore {
 }
 
 /**
- * How many fit apart from the wanted state, by state.
+ * The number of matching nodes in each state, ignoring the state filter.
  */
 export interface NodeCounts {
   all: number;
@@ -923,7 +937,7 @@ export interface NodeCounts {
 }
 
 /**
- * Its row in a list, and the rest.
+ * The details of a node, including the fields shown in lists.
  */
 export interface NodeDetails {
   addresses: string[];
@@ -931,11 +945,11 @@ export interface NodeDetails {
   clientVersion: string;
   createdAt: string | null;
   /**
-   * Empty without a base domain.
+   * The node's DNS name. Empty if there is no base domain.
    */
   domainName: string;
   /**
-   * Several machines use its keys, probably clones.
+   * Whether several machines use the node's keys, usually because a machine was cloned.
    */
   duplicated: boolean;
   endpoints: EndpointInfo[];
@@ -947,7 +961,7 @@ export interface NodeDetails {
   lastSeen: string | null;
   machineKey: string;
   /**
-   * The member that holds its stream.
+   * The member that the node is connected to.
    */
   member: string | null;
   model: string;
@@ -964,53 +978,54 @@ export interface NodeDetails {
   servedRoutes: IpNet[];
   ssh: boolean;
   /**
-   * Its user is suspended.
+   * Whether the node's user is suspended.
    */
   suspended: boolean;
   tags: string[];
   unapproved: boolean;
   /**
-   * A subnet router that is connected but fails its probes; another router takes its routes if there is one.
+   * Whether the node is a subnet router that is connected but fails its health probes. Another router takes over its
+   * routes, if there is one.
    */
   unresponsive: boolean;
   /**
-   * The owner; none: it belongs to its tags.
+   * The owner. Null for a tagged node.
    */
   user: Named | null;
   warningTexts: string[];
   /**
-   * How many its client reports.
+   * The number of warnings that the client reports.
    */
   warnings: number;
 }
 
 /**
- * Reply around a node.
+ * The response with the details of a node.
  */
 export interface NodeDetailsReply {
   node: NodeDetails;
 }
 
 /**
- * Nodes that the policies treat alike.
+ * A group of nodes that both policies treat the same way.
  */
 export interface NodeGroup {
   count: number;
   /**
-   * The first twenty.
+   * The names of the first 20 nodes.
    */
   names: string[];
 }
 
 /**
- * Ids of nodes.
+ * A list of node ids.
  */
 export interface NodeIds {
   nodes: string[];
 }
 
 /**
- * A page of them.
+ * A page of nodes.
  */
 export interface NodePage {
   counts: NodeCounts;
@@ -1018,13 +1033,13 @@ export interface NodePage {
   nodes: NodeRow[];
   revision: string;
   /**
-   * How many fit.
+   * The total number of matching nodes.
    */
   total: number;
 }
 
 /**
- * Both directions, by what is allowed.
+ * A node's inbound and outbound access, grouped by what is allowed.
  */
 export interface NodeReach {
   from: AllowedServices[];
@@ -1037,7 +1052,7 @@ export interface NodeReach {
 export type NodeRegisterMethod = 'cli' | 'auth_key' | 'oidc';
 
 /**
- * A node as a row of a list.
+ * A node, as shown in a list.
  */
 export interface NodeRow {
   addresses: string[];
@@ -1045,7 +1060,7 @@ export interface NodeRow {
   clientVersion: string;
   createdAt: string | null;
   /**
-   * Several machines use its keys, probably clones.
+   * Whether several machines use the node's keys, usually because a machine was cloned.
    */
   duplicated: boolean;
   ephemeral: boolean;
@@ -1060,27 +1075,28 @@ export interface NodeRow {
   os: string;
   servedRoutes: IpNet[];
   /**
-   * Its user is suspended.
+   * Whether the node's user is suspended.
    */
   suspended: boolean;
   tags: string[];
   unapproved: boolean;
   /**
-   * A subnet router that is connected but fails its probes; another router takes its routes if there is one.
+   * Whether the node is a subnet router that is connected but fails its health probes. Another router takes over its
+   * routes, if there is one.
    */
   unresponsive: boolean;
   /**
-   * The owner; none: it belongs to its tags.
+   * The owner. Null for a tagged node.
    */
   user: Named | null;
   /**
-   * How many its client reports.
+   * The number of warnings that the client reports.
    */
   warnings: number;
 }
 
 /**
- * Exactly one of these.
+ * The change to apply. Specify exactly one.
  */
 export type NodesChange =
   | {
@@ -1103,76 +1119,76 @@ export type NodesChange =
     };
 
 /**
- * What was done.
+ * The result of the change.
  */
 export interface NodesChanged {
   before: NodeBefore[];
   changed: number;
   refused: RefusedNode[];
   /**
-   * Names in the current policy that match nothing any more.
+   * Names in the current policy that no longer match anything.
    */
   warnings: string[];
 }
 
 /**
- * The whole text of a new API key.
+ * A new API key, including its secret.
  */
 export interface OneApiKey {
   apiKey: string;
 }
 
 /**
- * Reply around one node.
+ * A response with one node.
  */
 export interface OneNode {
   node: Node;
 }
 
 /**
- * Reply around one pre-auth key.
+ * A response with one pre-auth key.
  */
 export interface OnePreAuthKey {
   preAuthKey: PreAuthKey;
 }
 
 /**
- * A reply, with warnings about what was done.
+ * A response that may include warnings.
  */
 export interface OneUserWithWarnings {
   user: User;
   /**
-   * Absent where there is nothing to say.
+   * Warnings about the change. Absent if there are none.
    */
   warnings?: string[];
 }
 
 /**
- * Addresses of a node, or behind it.
+ * A set of addresses on a node or behind it.
  */
 export interface Place {
   /**
-   * Only these addresses and prefixes. Empty: all of the kind; never empty for `subnet`.
+   * The included addresses and prefixes. Empty means all addresses of the kind. Never empty for `subnet`.
    */
   addresses: string[];
   /**
-   * Without these addresses and prefixes. Only where `addresses` is empty.
+   * The excluded addresses and prefixes. Set only if `addresses` is empty.
    */
   except: string[];
   /**
-   * Only this family, although the source has both. Only where `addresses` is empty.
+   * The only address family that is included, although the source has both. Set only if `addresses` is empty.
    */
   family: AddressFamily | null;
   kind: PlaceKind;
 }
 
 /**
- * Where addresses are.
+ * The location of a set of addresses.
  */
 export type PlaceKind = 'node' | 'subnet' | 'internet' | 'privateIpv6';
 
 /**
- * The policy text and since when it holds.
+ * The policy text and the time when it was set.
  */
 export interface Policy {
   policy: string;
@@ -1184,7 +1200,7 @@ export interface Policy {
  */
 export interface PolicyCheckReply {
   /**
-   * What is taken, but written in a way that will not last or does nothing.
+   * Warnings about parts of the policy that are valid but deprecated or have no effect.
    */
   warnings: string[];
 }
@@ -1197,25 +1213,25 @@ export interface PolicyHistory {
 }
 
 /**
- * What a policy would change.
+ * The access changes that a policy would cause.
  */
 export interface PolicyImpact {
   /**
-   * Empty: everybody reaches what they reached before, and has the same peers, routes and attributes.
+   * The changes. Empty if every node keeps the same access, peers, routes and attributes.
    */
   changes: AccessChange[];
   /**
-   * How many kinds of nodes were compared.
+   * The number of groups of equivalent nodes that were compared.
    */
   kinds: number;
   /**
-   * Nodes that have no access under any policy now: expired, suspended, or waiting for approval.
+   * The nodes that were not compared because they are expired, suspended or awaiting approval.
    */
   omitted: NodeGroup;
 }
 
 /**
- * Not in Headscale: one version of the policy that was in force.
+ * Not in Headscale: one version in the policy history.
  */
 export interface PolicyVersion {
   author: string;
@@ -1223,23 +1239,23 @@ export interface PolicyVersion {
   policy: string;
   setAt: string | null;
   /**
-   * Bytes of the text.
+   * The size of the text in bytes.
    */
   size: number;
 }
 
 /**
- * A pre-auth key; `key` is whole in the answer to its creation and masked ever after.
+ * A pre-auth key. `key` is returned in full only when the key is created, and is masked afterward.
  */
 export interface PreAuthKey {
   aclTags: string[];
   createdAt: string | null;
   /**
-   * Not in Headscale.
+   * Not in Headscale: the user's role.
    */
   createdBy?: KeyCreator | null;
   /**
-   * Not in Headscale.
+   * Not in Headscale: the user's role.
    */
   description: string;
   ephemeral: boolean;
@@ -1247,7 +1263,7 @@ export interface PreAuthKey {
   id: string;
   key: string;
   /**
-   * Not in Headscale: its nodes need no approval.
+   * Not in Headscale: whether nodes that register with the key skip approval.
    */
   preauthorized: boolean;
   reusable: boolean;
@@ -1256,7 +1272,7 @@ export interface PreAuthKey {
 }
 
 /**
- * Reply around pre-auth keys.
+ * A list of pre-auth keys.
  */
 export interface PreAuthKeys {
   preAuthKeys: PreAuthKey[];
@@ -1268,7 +1284,7 @@ export interface PreAuthKeys {
 export interface PresenceEvent {
   lastSeen: string | null;
   /**
-   * Null if the node was deleted.
+   * The node's name. Null if the node was deleted.
    */
   name: string | null;
   node: string;
@@ -1276,8 +1292,8 @@ export interface PresenceEvent {
 }
 
 /**
- * An error of `/api/v1`. It has `code`, `message` and `details` of Headscale up to 0.29, and `title`, `status` and
- * `detail` of 0.30 (RFC 9457).
+ * An error from `/api/v1`. It has the `code`, `message` and `details` fields of Headscale up to 0.29, and the `title`,
+ * `status` and `detail` fields of Headscale 0.30 (RFC 9457).
  */
 export interface Problem {
   /**
@@ -1313,12 +1329,12 @@ export interface Problem {
 }
 
 /**
- * A key that does not depend on its creator.
+ * A key that stays valid when its creator is suspended.
  */
 export interface ProgramKey {
   description: string;
   /**
-   * This request has expired it.
+   * Whether this request expired the key.
    */
   expired: boolean;
   id: string;
@@ -1330,7 +1346,7 @@ export interface ProgramKey {
 }
 
 /**
- * A node that stays as it is, and why.
+ * A node that was not changed, and the reason.
  */
 export interface RefusedNode {
   hsr: string;
@@ -1342,13 +1358,13 @@ export interface RefusedNode {
 }
 
 /**
- * How a node came in.
+ * How a node was registered.
  */
 export type RegisterMethod =
   'REGISTER_METHOD_UNSPECIFIED' | 'REGISTER_METHOD_AUTH_KEY' | 'REGISTER_METHOD_CLI' | 'REGISTER_METHOD_OIDC';
 
 /**
- * A member's DERP region, and how many online nodes have their home there.
+ * A member's DERP region and the number of online nodes that use it as their home region.
  */
 export interface RelayUse {
   nodes: number;
@@ -1361,18 +1377,18 @@ export interface RelayUse {
 export interface Resolver {
   address: string;
   /**
-   * Also used while a node uses an exit node.
+   * Whether the name server is also used while a node uses an exit node.
    */
   useWithExitNode: boolean;
 }
 
 /**
- * The role of a user. `admin/src/access/rights.rs` says what each may do.
+ * The role of a user, which determines the user's permissions.
  */
 export type Role = 'owner' | 'admin' | 'network-admin' | 'it-admin' | 'auditor' | 'member' | 'delegated-admin';
 
 /**
- * A prefix; `0.0.0.0/0` stands for both exit routes.
+ * A route. `0.0.0.0/0` represents both the IPv4 and the IPv6 exit route.
  */
 export interface RouteInfo {
   exit: boolean;
@@ -1381,14 +1397,14 @@ export interface RouteInfo {
 }
 
 /**
- * Reply around routes.
+ * A list of routes.
  */
 export interface RouteList {
   routes: RouteInfo[];
 }
 
 /**
- * A user or a node by id and name.
+ * The id and name of a user or node.
  */
 export interface RouteNode {
   approved: boolean;
@@ -1396,13 +1412,13 @@ export interface RouteNode {
   id: string;
   name: string;
   /**
-   * It would take over from the node that serves.
+   * Whether the node would take over if the serving node failed.
    */
   next: boolean;
   offered: boolean;
   online: boolean;
   /**
-   * Traffic leads through it.
+   * Whether the node currently carries the route's traffic.
    */
   serves: boolean;
 }
@@ -1411,35 +1427,35 @@ export type RouteSelection = string | string[];
 
 export interface RoutesChange {
   /**
-   * Routes, or `offered`.
+   * The routes to approve, or `offered` for all advertised routes.
    */
   approve?: RouteSelection;
   /**
-   * Routes, or `all`.
+   * The routes to withdraw, or `all`.
    */
   withdraw?: RouteSelection;
 }
 
 /**
- * A whole backup, as the API hands it out.
+ * A full backup.
  */
 export interface SavedBackup {
   /**
-   * Base64.
+   * The contents of the backup, encoded in base64.
    */
   data: string;
   file: string;
 }
 
 /**
- * A session, and what a page needs to begin.
+ * A console session and the data that the console needs to start.
  */
 export interface Session {
   expiresAt: string;
   keyPrefix: string;
   members: MemberUrl[];
   /**
-   * Who is signed in, for people.
+   * The display name of the signed-in caller.
    */
   name: string;
   now: string;
@@ -1456,54 +1472,54 @@ export interface Session {
 }
 
 /**
- * What a session may do, so that pages offer no more.
+ * The permissions of a session, which determine the actions that the console offers.
  */
 export interface SessionRights {
   manages: Managed | null;
   /**
-   * Scopes for all objects.
+   * The scopes that the session may read for all objects.
    */
   read: string[];
   role: Role;
   /**
-   * It may rename, delete and expire the nodes of its user, and create pre-auth keys for that user.
+   * Whether the session may rename, delete and expire its user's nodes, and create pre-auth keys for that user.
    */
   selfService: boolean;
   write: string[];
 }
 
 /**
- * JSON, unlike the 401 of other paths, which consoles of Headscale compare with one word.
+ * The response when the caller is not signed in. It is JSON, unlike the plain-text 401 response of other paths.
  */
 export interface SignedOut {
   hsr: string;
   message: string;
   next: string;
   /**
-   * Where to sign in through the login provider, if anybody can.
+   * The URL for signing in through the identity provider, if that is enabled.
    */
   providerUrl: string | null;
   why: string;
 }
 
 /**
- * One question.
+ * An SSH connection that requires approval.
  */
 export interface SshCheckInfo {
   /**
-   * Who decided.
+   * Who approved or rejected the connection.
    */
   by: string;
   createdAt: string | null;
   decidedAt: string | null;
   /**
-   * The node it connects to, and under which name.
+   * The destination node and the login name.
    */
   destination: string;
   id: string;
   localUser: string;
   /**
-   * The node that connects, and whose it is.
+   * The source node and its owner.
    */
   source: string;
   sourceUser: string;
@@ -1511,14 +1527,14 @@ export interface SshCheckInfo {
 }
 
 /**
- * Reply around checks.
+ * A list of SSH connections that require approval.
  */
 export interface SshCheckList {
   checks: SshCheckInfo[];
 }
 
 /**
- * The status in the event stream.
+ * The cluster status, as sent in the event stream.
  */
 export interface StatusEvent {
   applied: number;
@@ -1528,7 +1544,7 @@ export interface StatusEvent {
   lastLog: number;
   leader: string | null;
   /**
-   * One for each pair of members.
+   * The network link between each pair of members.
    */
   links: MemberLink[];
   me: string;
@@ -1537,11 +1553,11 @@ export interface StatusEvent {
   nodesOnline: number;
   now: string;
   /**
-   * Why it is not healthy, and what to do; in whole sentences.
+   * The reasons why the cluster is not healthy, each with the recommended action.
    */
   reasons: string[];
   /**
-   * By the name of the member.
+   * Relay usage, by member name.
    */
   relays: {
     [k: string]: RelayUse;
@@ -1554,24 +1570,24 @@ export interface StatusEvent {
 }
 
 /**
- * A reply, with warnings about what was done.
+ * A response that may include warnings.
  */
 export interface SuspendedUserWithWarnings {
   /**
-   * How many nodes have left the maps.
+   * The number of nodes that lost access.
    */
   nodes: number;
   /**
-   * Valid keys that the user created for programs, also through other keys.
+   * Valid keys that the user created for automation, directly or through other keys.
    */
   programKeys: ProgramKey[];
   /**
-   * Names of tagged nodes that the user registered, or that came with a key created by the user.
+   * The names of tagged nodes that the user registered, or that registered with a key that the user created.
    */
   taggedNodes: string[];
   user: User;
   /**
-   * Absent where there is nothing to say.
+   * Warnings about the change. Absent if there are none.
    */
   warnings?: string[];
 }
@@ -1583,7 +1599,7 @@ export interface TagsChange {
 }
 
 /**
- * The settings of the tailnet. Those that a cluster lacks are always off.
+ * The tailnet settings. Settings that hsraft does not support are always off.
  */
 export interface TailnetSettings {
   aclsExternalLink: string;
@@ -1591,11 +1607,11 @@ export interface TailnetSettings {
   devicesApprovalOn: boolean;
   devicesAutoUpdatesOn: boolean;
   /**
-   * 0: node keys do not expire.
+   * The lifetime of node keys in days. 0 means that they do not expire.
    */
   devicesKeyDurationDays: number;
   /**
-   * Follows `cert_dns` in the configuration.
+   * Whether HTTPS certificates are enabled, as determined by `cert_dns` in the configuration.
    */
   httpsEnabled: boolean;
   networkFlowLoggingOn: boolean;
@@ -1606,17 +1622,17 @@ export interface TailnetSettings {
 }
 
 /**
- * A key of either kind.
+ * An auth key, OAuth client or API key.
  */
 export interface TailscaleKey {
   /**
-   * The secret of a client as `tailscale up --auth-key` takes it, beside `key`.
+   * An OAuth client's secret in the form that `tailscale up --auth-key` accepts. It is returned together with `key`.
    */
   authKey?: string;
   capabilities?: KeyCapabilities | null;
   created: string;
   /**
-   * Not at Tailscale.
+   * Not in Tailscale: the creator of the key.
    */
   createdBy?: KeyCreator | null;
   description: string;
@@ -1624,11 +1640,11 @@ export interface TailscaleKey {
   expirySeconds?: number | null;
   id: string;
   /**
-   * Used up, or over.
+   * Whether the key has been used up or has expired.
    */
   invalid: boolean;
   /**
-   * Whole in the answer to its making, and nowhere else.
+   * The secret. It is returned only when the key is created.
    */
   key?: string;
   keyType: 'auth' | 'client' | 'api';
@@ -1638,14 +1654,14 @@ export interface TailscaleKey {
 }
 
 /**
- * Keys in a list.
+ * A list of keys.
  */
 export interface TailscaleKeys {
   keys: TailscaleKey[];
 }
 
 /**
- * The status, and the time of day at the member that tells it: the clock of a browser may be wrong.
+ * The cluster status and the responding member's current time, which a browser can use instead of its own clock.
  */
 export interface TimedStatus {
   applied: number;
@@ -1655,7 +1671,7 @@ export interface TimedStatus {
   lastLog: number;
   leader: string | null;
   /**
-   * One for each pair of members.
+   * The network link between each pair of members.
    */
   links: MemberLink[];
   me: string;
@@ -1664,7 +1680,7 @@ export interface TimedStatus {
   nodesOnline: number;
   now: string;
   /**
-   * Why it is not healthy, and what to do; in whole sentences.
+   * The reasons why the cluster is not healthy, each with the recommended action.
    */
   reasons: string[];
   revision: number;
@@ -1680,41 +1696,41 @@ export interface TimedStatus {
 export type Timestamp = number;
 
 /**
- * The receiver's reply to a test event.
+ * The receiver's response to a test event.
  */
 export interface Tried {
   /**
-   * Its HTTP status.
+   * The HTTP status of the response.
    */
   status: number;
 }
 
 /**
- * The state of the upgrade.
+ * The status of an upgrade.
  */
 export interface UpgradeStatus {
   /**
-   * What the program of the member that answers can do.
+   * The highest feature level that the responding member supports.
    */
   answeredByLevel: number;
   /**
-   * Every program can do more than the cluster does: finalize raises it.
+   * Whether all members support a higher feature level than the cluster uses, so that the upgrade can be finalized.
    */
   canFinalize: boolean;
   /**
-   * For how long that has been so, as the leader saw it.
+   * How long all members have supported that level, in seconds, as observed by the leader.
    */
   commonForSecs: number;
   /**
-   * What every program can do; absent: some member does not say.
+   * The highest feature level that all members support. Absent if a member has not reported its level.
    */
   commonLevel: number | null;
   /**
-   * What the cluster does.
+   * The feature level that the cluster uses.
    */
   featureLevel: number;
   /**
-   * Who loses which access when it is finalized, a sentence each.
+   * The access that finalizing would remove, one sentence for each loss.
    */
   losses?: string[];
   members: MemberVersion[];
@@ -1729,7 +1745,7 @@ export interface User {
   email: string;
   id: string;
   /**
-   * Not in Headscale: of a delegated administrator.
+   * Not in Headscale: the users and tags that a delegated administrator manages.
    */
   manages?: Managed | null;
   name: string;
@@ -1737,21 +1753,21 @@ export interface User {
   provider: string;
   providerId: string;
   /**
-   * Not in Headscale.
+   * Not in Headscale: the user's role.
    */
   role: Role;
   /**
-   * Not in Headscale: the role follows `oidc.console` at each sign-in.
+   * Not in Headscale: whether the role is assigned from `oidc.console` at each sign-in.
    */
   roleFromProvider?: boolean;
   /**
-   * Not in Headscale.
+   * Not in Headscale: the user's role.
    */
   suspended: boolean;
 }
 
 /**
- * A user or a node by id and name.
+ * The id and name of a user or node.
  */
 export interface UserCount {
   count: number;
@@ -1760,14 +1776,14 @@ export interface UserCount {
 }
 
 /**
- * Reply around users.
+ * A list of users.
  */
 export interface Users {
   users: User[];
 }
 
 /**
- * How much waits for a person.
+ * The number of items that are awaiting approval.
  */
 export interface Waiting {
   logins: number;
@@ -1782,29 +1798,30 @@ export interface WaitingLogin {
   hostname: string;
   id: string;
   /**
-   * The node that its machine is already.
+   * The existing node of the same machine, if any.
    */
   node: Named | null;
   os: string;
   /**
-   * Where the request came from, or the proxy if that is not in `trusted_proxies`. Null before feature level 7.
+   * The source address of the request, or the proxy's address if the proxy is not in `trusted_proxies`. Null below
+   * feature level 7.
    */
   sourceAddress: string | null;
   /**
-   * Those it asks for.
+   * The requested tags.
    */
   tags: string[];
 }
 
 /**
- * Reply around logins.
+ * A list of pending logins.
  */
 export interface WaitingLogins {
   logins: WaitingLogin[];
 }
 
 /**
- * What the requests of a webhook look like: signed JSON in Tailscale's form, or a text message for a chat service.
+ * The format of a webhook's requests: signed JSON in Tailscale's format, or a text message for a chat service.
  */
 export type WebhookFormat = 'json' | 'slack' | 'wecom' | 'dingtalk' | 'feishu';
 
@@ -1813,13 +1830,13 @@ export type WebhookFormat = 'json' | 'slack' | 'wecom' | 'dingtalk' | 'feishu';
  */
 export interface WebhookInfo {
   /**
-   * What was not delivered yet: entries of the audit log, including those it does not subscribe to, and its events
-   * of presence and key expiry.
+   * The delivery backlog: audit log entries, including those that the webhook does not subscribe to, plus its
+   * presence and key expiry events.
    */
   behind: number;
   createdAt: string | null;
   /**
-   * Empty: the default events.
+   * The subscribed events. Empty means the default events.
    */
   events: string[];
   format: WebhookFormat;
@@ -1828,7 +1845,7 @@ export interface WebhookInfo {
 }
 
 /**
- * Reply around webhooks.
+ * A list of webhooks.
  */
 export interface WebhookList {
   webhooks: WebhookInfo[];
