@@ -16,8 +16,9 @@ fn calls(line: &str, root: &Command) -> Vec<Vec<String>> {
         let is_command = at == 0 || BEFORE.contains(&words[at - 1].as_str());
         // Elsewhere it may name a unit, a container or a user: `docker exec hs1 hsraft status`, `systemctl stop hsraft`.
         let has_subcommand = words.get(at + 1).is_some_and(|word| root.find_subcommand(word).is_some());
-        let is_namespace = at > 0 && words[at - 1].starts_with('-') && words[at - 1] != "--";
-        if is_command || (has_subcommand && !is_namespace) {
+        let before = words[..at].last().map_or("", String::as_str);
+        let is_name = before == "exec" || (before.starts_with('-') && before != "--");
+        if is_command || (has_subcommand && !is_name) {
             let is_argument = |word: &&String| !word.contains('|') && !word.starts_with(['&', '>', '#']);
             calls.push(words[at + 1..].iter().take_while(is_argument).cloned().collect());
         }
