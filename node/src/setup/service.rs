@@ -76,6 +76,8 @@ impl SystemdService {
             return None;
         }
         let program = std::env::current_exe().ok()?;
+        // A new version that was extracted below /root is out of the user's reach, and `runuser` would exit with 1.
+        run("runuser", &["-u", &self.user, "--", "test", "-x", program.to_str()?]).await.ok()?;
         let mut command = Command::new("runuser");
         command.args(["-u", &self.user, "--"]).arg(program).args(["configtest", "--config", CONFIG]);
         command.args(is_joining.then_some("--joining"));
@@ -154,8 +156,8 @@ mod tests {
         assert_eq!((service.user.as_str(), service.group.as_str()), ("hsraft", "hsraft"));
         assert!(SystemdService::read("User=\nGroup=\nLoadState=not-found\n").is_none());
 
-        let starts = condition("ActiveState=activating\nNRestarts=0\nStatusText=reading the data folder\n");
-        assert_eq!(starts, ServiceStatus { has_failed: false, status_line: "reading the data folder".into() });
+        let starts = condition("ActiveState=activating\nNRestarts=0\nStatusText=reading the data directory\n");
+        assert_eq!(starts, ServiceStatus { has_failed: false, status_line: "reading the data directory".into() });
         assert!(condition("ActiveState=activating\nNRestarts=1\n").has_failed);
         assert!(condition("ActiveState=failed\nNRestarts=0\n").has_failed);
         // The unit looks for a member elsewhere than the configuration keeps it.
