@@ -66,7 +66,7 @@ pub async fn run(arguments: Arguments) -> Result<()> {
         let context = Arc::new(ClientContext { world: world.clone(), server_key, received: Default::default() });
         let mut run = LoadRun { arguments: &arguments, server: &server, context, table: &mut table };
         if let Err(error) = run.measure(nodes as usize).await {
-            table.record("not finished", format!("{error:#}"));
+            table.record("Not finished", format!("{error:#}"));
             is_complete = false;
         }
     }
@@ -97,15 +97,17 @@ impl LoadRun<'_> {
         let before = processes.cpu_secs();
         let registrations = stream::iter(clients.clone()).map(LoadClient::register);
         registrations.buffer_unordered(REGISTRATIONS_AT_ONCE).try_collect::<()>().await?;
-        self.table
-            .record("register: CPU each", format!("{:.2} ms", (processes.cpu_secs() - before) * 1e3 / nodes as f64));
+        self.table.record(
+            "CPU time per registration",
+            format!("{:.2} ms", (processes.cpu_secs() - before) * 1e3 / nodes as f64),
+        );
         self.write_latency().await?;
         clients.truncate(self.arguments.connected.max(3));
 
         let memory_before = processes.memory_kb()?;
-        let mut streams = self.storm("all connect", &clients).await?;
+        let mut streams = self.storm("Connect", &clients).await?;
         let rest = processes.cpu_share(REST).await;
-        self.table.record("at rest: share of a core", format!("{:.2} %", rest * 100.0));
+        self.table.record("Idle CPU use (% of a core)", format!("{:.2} %", rest * 100.0));
 
         // Everybody sees the first node.
         let mover = &clients[0];
@@ -114,25 +116,26 @@ impl LoadRun<'_> {
             mover.connect().await?.update(&mover.identity, &[endpoint], 901).await
         };
         report(0).await?;
-        self.change("an endpoint changes", rest, &report).await?;
+        self.change("Endpoint change", rest, &report).await?;
         let last = self.arguments.rounds;
-        self.change("an update without news", rest, async |_| report(last).await).await?;
+        self.change("No-op update", rest, async |_| report(last).await).await?;
         let join = async |round: usize| {
             let joiner = client(nodes + round);
             joiner.clone().register().await?;
             streams.spawn(joiner.follow());
             Ok(())
         };
-        self.change("a node joins", rest, join).await?;
-        self.change("one more rule", rest, async |round| server.set_policy(round).await).await?;
+        self.change("New node", rest, join).await?;
+        self.change("New policy rule", rest, async |round| server.set_policy(round).await).await?;
         let memory = processes.memory_kb()?;
         let each = (memory - memory_before) / clients.len() as f64;
-        self.table.record("memory; of it for each client", format!("{:.0} MB; {each:.0} KB", memory / 1024.0));
+        self.table
+            .record("Memory, all clients connected; per client", format!("{:.0} MB; {each:.0} KB", memory / 1024.0));
 
         streams.shutdown().await;
-        let _streams = self.storm("all reconnect", &clients).await?;
+        let _streams = self.storm("Reconnect", &clients).await?;
         sleep(SETTLE).await;
-        self.table.record("memory ten seconds later", format!("{:.0} MB", processes.memory_kb()? / 1024.0));
+        self.table.record("Memory 10 s after all reconnect", format!("{:.0} MB", processes.memory_kb()? / 1024.0));
         Ok(())
     }
 
@@ -142,7 +145,7 @@ impl LoadRun<'_> {
         for member in [0, self.server.addresses.len() - 1] {
             medians.push(format!("{:.2} ms", percentile(&mut self.server.time_writes(member).await?, 0.5) * 1e3));
         }
-        self.table.record("a write takes, at the first; the last member", medians.join("; "));
+        self.table.record("Median write latency, leader; last member", medians.join("; "));
         Ok(())
     }
 
@@ -174,11 +177,11 @@ impl LoadRun<'_> {
         let mut waits: Vec<f64> = received.first_maps.iter().map(|at| (*at - begun).as_secs_f64()).collect();
         let [third, last] = [1.0 / 3.0, 1.0].map(|share| percentile(&mut waits, share));
         self.table.record(
-            &format!("{name}: CPU; a third, the last has its map"),
+            &format!("{name}: CPU time; time to first map, p33, maximum"),
             format!("{cpu:.2} s; {third:.2} s, {last:.2} s"),
         );
         let (megabytes, failed) = (received.bytes as f64 / 1e6, received.failed_attempts);
-        self.table.record(&format!("{name}: sent; failed attempts"), format!("{megabytes:.0} MB; {failed}"));
+        self.table.record(&format!("{name}: data sent; failed attempts"), format!("{megabytes:.0} MB; {failed}"));
         Ok(streams)
     }
 
@@ -196,8 +199,10 @@ impl LoadRun<'_> {
             frames.push(received.frames as f64);
         }
         let [cpu, wait, frames] = [cpus, waits, frames].map(|mut values| percentile(&mut values, 0.5));
-        self.table
-            .record(&format!("{name}: CPU; frames; the last hears"), format!("{cpu:.1} ms; {frames}; {wait:.0} ms"));
+        self.table.record(
+            &format!("{name}: CPU time; map updates sent; propagation time"),
+            format!("{cpu:.1} ms; {frames}; {wait:.0} ms"),
+        );
         Ok(())
     }
 

@@ -131,7 +131,7 @@ impl RelayUnderLoad {
         }
         let [cpu, memory] = [(self.processes.cpu_secs() - cpu) * 1e3, self.processes.memory_kb()? - memory]
             .map(|all| all / idle.len() as f64);
-        table.record("a connection: CPU; memory", format!("{cpu:.2} ms; {memory:.1} KB"));
+        table.record("CPU time per new connection; memory per connection", format!("{cpu:.2} ms; {memory:.1} KB"));
 
         let mut micros = Vec::new();
         for _ in 0..5000 {
@@ -141,9 +141,11 @@ impl RelayUnderLoad {
             micros.push(begun.elapsed().as_secs_f64() * 1e6);
         }
         let [p50, p99] = [0.5, 0.99].map(|share| percentile(&mut micros, share));
-        table.record("there and back: p50, p99", format!("{p50:.0} µs, {p99:.0} µs"));
+        table.record("Round-trip latency: median, p99", format!("{p50:.0} µs, {p99:.0} µs"));
 
-        for (name, window, every) in [("full speed", WINDOW, Duration::ZERO), ("paced", 5, Duration::from_millis(5))] {
+        for (name, window, every) in
+            [("Full load", WINDOW, Duration::ZERO), ("Fixed rate", 5, Duration::from_millis(5))]
+        {
             let (cpu, begun) = (self.processes.cpu_secs(), Instant::now());
             let until = begun + Duration::from_secs(arguments.secs);
             let pairs = try_join_all((0..PAIRS).map(|_| self.send_until(until, window, every))).await?;
@@ -151,7 +153,7 @@ impl RelayUnderLoad {
             let (rate, each) =
                 (arrived / begun.elapsed().as_secs_f64(), (self.processes.cpu_secs() - cpu) * 1e6 / arrived);
             table.record(
-                &format!("{name}: packets; CPU each; lost"),
+                &format!("{name}: throughput; CPU time per packet; packets lost"),
                 format!("{rate:.0}/s; {each:.2} µs; {}", sent - arrived),
             );
         }
