@@ -1,237 +1,249 @@
-# Every key that people set, with a value to copy. `hsraft init` writes a file of some fifteen lines, the same for all members.
-# Check a file without starting anything: hsraft configtest --config /etc/hsraft/config.yaml
+# Sample hsraft configuration with the commonly used settings. `hsraft init` writes a much shorter file, which is the
+# same on every member. To check a file without starting a member, run:
+#   hsraft configtest --config /etc/hsraft/config.yaml
 #
-# (shared): the value is part of the cluster. The file counts when the cluster is created, and after a reload:
-# systemctl reload hsraft. The log then names the keys that need a restart.
-# Types and defaults: runbook configuration.
+# Settings marked (shared) are stored in the cluster. They are taken from this file when the cluster is created and on
+# reload (systemctl reload hsraft). After a reload, the log lists the changed settings that require a restart.
+# For all settings, with their types and defaults, see docs/reference/configuration.md.
 
-# The URL at which clients log in. All members answer under it: a name with one address per member, or a load
-# balancer. (shared)
+# The URL that clients use to log in. It must reach every member: use a DNS name with one address per member, or a
+# load balancer. (shared)
 server_url: https://hs.example.com
-# Client port: control protocol, API and, without cluster.derp_listen_addr, DERP.
+# Address of the client port, which serves the control protocol, the API and, unless cluster.derp_listen_addr is
+# set, DERP.
 listen_addr: 0.0.0.0:443
-# Port of /metrics, /metrics/nodes, /livez and /readyz; not opened unless set.
+# Address that serves /metrics, /metrics/nodes, /livez and /readyz. If unset, the port is not opened.
 metrics_listen_addr: 127.0.0.1:9090
-# gRPC port for Headscale's command line. Opened only with a client certificate or grpc_allow_insecure.
+# Address of the gRPC API for Headscale's CLI. The port is opened only when TLS is configured or grpc_allow_insecure
+# is true.
 grpc_listen_addr: 127.0.0.1:50443
-# Serves gRPC without TLS.
+# Serve gRPC without TLS.
 # grpc_allow_insecure: true
-# Reverse proxies whose X-Forwarded-For names the client: addresses or prefixes.
+# Addresses or prefixes of reverse proxies whose X-Forwarded-For header is trusted.
 # trusted_proxies: [127.0.0.1, "::1"]
 
 prefixes:
-  # IPv4 addresses of nodes; within 100.64.0.0/10. With only one prefix set there is none of the other family.
-  # (shared)
+  # IPv4 range for node addresses, within 100.64.0.0/10. If only one of the two prefixes is set, nodes get no
+  # address of the other family. (shared)
   v4: 100.64.0.0/10
-  # IPv6 addresses of nodes; within fd7a:115c:a1e0::/48. (shared)
+  # IPv6 range for node addresses, within fd7a:115c:a1e0::/48. (shared)
   v6: fd7a:115c:a1e0::/48
-  # How addresses are chosen. (shared)
+  # How addresses are assigned to new nodes. (shared)
   allocation: sequential
 
 derp:
   server:
-    # Runs a DERP relay in this member, as a region of its own.
+    # Run the embedded DERP relay. Each member's relay is a separate region.
     enabled: true
     # Region code of this member's relay.
     # region_code: hs1
     # Region name of this member's relay.
     # region_name: hs1
-    # Only nodes of the tailnet may use the relay.
+    # Allow only nodes of this tailnet to use the relay.
     verify_clients: true
-    # STUN port (UDP).
+    # UDP address of the STUN server. If unset, STUN is not served.
     stun_listen_addr: 0.0.0.0:3478
-    # Lists the relay in the DERP map.
+    # Add this member's relay to the DERP map.
     automatically_add_embedded_derp_region: true
-    # IPv4 address of the relay in the DERP map; none: no IPv4.
+    # IPv4 address of the relay in the DERP map. Set it to none to disable IPv4.
     # ipv4: 203.0.113.1
-    # IPv6 address of the relay in the DERP map; none: no IPv6.
+    # IPv6 address of the relay in the DERP map. Set it to none to disable IPv6.
     # ipv6: 2001:db8::1
-  # DERP maps that the leader fetches, following redirects. Later maps win; a map that cannot be fetched changes
-  # nothing. A region with nomeasurenohome: true is no node's home; homeparams.regionscore prefers regions (0.5)
-  # or avoids them (2).
+  # URLs of DERP maps, which the leader fetches. Later maps override earlier ones, and a failed fetch changes
+  # nothing. In a map, nomeasurenohome: true keeps nodes from choosing a region as their home, and
+  # homeparams.regionscore makes a region more (0.5) or less (2) preferred.
   urls: []
-  # Files with DERP maps, in Headscale's or Tailscale's form; they win over derp.urls. (Restart when derp.urls is
-  # set.)
+  # Files that contain DERP maps in Headscale's or Tailscale's format. They override derp.urls. If derp.urls is
+  # set, a change requires a restart.
   paths: []
-  # Interval for fetching derp.urls; at least 1m.
+  # How often derp.urls is fetched. The minimum is 1m.
   update_frequency: 3h
 
 node:
-  # Nodes added by a sign-in wait for: hsraft nodes approve (shared)
+  # Require approval (hsraft nodes approve) for nodes that are added by a sign-in. (shared)
   approval: false
-  # Lifetime of node keys; 0: no expiry. (shared)
+  # Lifetime of node keys. 0 means that keys do not expire. (shared)
   expiry: 0
   ephemeral:
-    # Ephemeral nodes are deleted after this time offline; longer than 65s. (shared)
+    # How long an ephemeral node can be offline before it is deleted. Must be longer than 65s. (shared)
     inactivity_timeout: 30m
 
-# Orders the client certificate for this name by ACME, once for all members. Without it, tls_cert_path or
-# cluster.certificate_name this member serves plain HTTP.
+# Obtain the server certificate for this name through ACME. All members share the certificate. If none of this key,
+# tls_cert_path and cluster.certificate_name is set, the member serves plain HTTP.
 tls_letsencrypt_hostname: hs.example.com
-# Client certificate chain (PEM), read again when the file changes. Needs tls_key_path.
+# Path to the server certificate chain in PEM format. The file is reloaded when it changes. Requires tls_key_path.
 # tls_cert_path: /etc/hsraft/tls/fullchain.pem
-# Private key of tls_cert_path, readable for the user hsraft.
+# Path to the private key for tls_cert_path. The hsraft user must be able to read it.
 # tls_key_path: /etc/hsraft/tls/privkey.pem
 
 log:
-  # error, warn, info, debug, trace, or a filter such as node::control=debug,info. RUST_LOG wins.
+  # Log level: error, warn, info, debug, trace, or a filter such as node::control=debug,info. RUST_LOG takes
+  # precedence.
   level: info
-  # Format of log lines.
+  # Format of the log output.
   format: text
 
 policy:
-  # database: policy.path is not read.
+  # If set to database, policy.path is ignored.
   mode: file
-  # The first policy of a cluster. An empty file is refused, or is no policy beside Headscale's database section.
-  # Afterwards: hsraft policy set, or SIGHUP to apply the file.
+  # Path to the initial policy of the cluster. To change the policy later, run hsraft policy set, or edit the file
+  # and send SIGHUP. An empty file is rejected, unless the configuration has Headscale's database section, in
+  # which case it means no policy.
   path: ""
 
 dns:
-  # Names for nodes, such as laptop.tailnet.example.net. (shared)
+  # Enable MagicDNS, which gives nodes names such as laptop.tailnet.example.net. (shared)
   magic_dns: true
-  # Domain of the nodes' names; must not contain the host of server_url. (shared)
+  # Domain of the MagicDNS names. The host of server_url must not be in this domain. (shared)
   base_domain: tailnet.example.net
-  # Clients use only these resolvers. (shared)
+  # Make clients use only the resolvers in dns.nameservers.global instead of their local ones. (shared)
   override_local_dns: true
   nameservers:
-    # Resolvers: addresses, https:// URLs, or {address: 10.0.0.53, use_with_exit_node: true}, which clients from
-    # 1.88 on also ask while they use an exit node. (shared)
+    # DNS resolvers for clients. Each is an IP address, an https:// URL, or an entry such as {address:
+    # 10.0.0.53, use_with_exit_node: true}, which clients 1.88 and later also query while they use an exit node.
+    # (shared)
     global: [1.1.1.1, 9.9.9.9]
-    # Resolvers for single domains. (shared)
+    # DNS resolvers for specific domains (split DNS). (shared)
     split: {corp.example.com: [10.0.0.53]}
-  # Search domains beside dns.base_domain. (shared)
+  # Search domains in addition to dns.base_domain. (shared)
   search_domains: []
-  # Further records for clients: A, AAAA, and CNAME to a node or to another record. A name without a dot is also
-  # served below dns.base_domain. (shared)
+  # Additional DNS records for clients: A, AAAA, or a CNAME that points to a node or another record. A name
+  # without a dot is also served under dns.base_domain. (shared)
   extra_records: [{name: printer.tailnet.example.net, type: A, value: 100.64.0.9}]
 
-# Admin socket for the command line on this machine.
+# Path of the admin socket, which the CLI uses on this host.
 unix_socket: /run/hsraft/hsraft.sock
 # File mode of unix_socket.
 unix_socket_permission: "0o770"
 
 http:
   cors:
-    # Origins whose web pages may call the API.
+    # Origins that are allowed to call the API from a browser (CORS).
     allowed_origins: []
 
 # oidc:
-#   # OpenID Connect provider for sign-ins; without it nodes are added with hsraft nodes register.
+#   # Issuer URL of the OpenID Connect identity provider. If unset, register nodes with a pre-auth key or with
+#   # hsraft nodes register.
 #   issuer: https://idp.example.com
-#   # Client id at the provider.
+#   # Client ID registered with the identity provider.
 #   client_id: hsraft
-#   # The same as a file; the path may name variables such as ${CREDENTIALS_DIRECTORY}.
+#   # Path to a file that contains the client secret. The path can include variables such as
+#   # ${CREDENTIALS_DIRECTORY}.
 #   client_secret_path: /etc/hsraft/oidc-secret
-#   # Requested scopes. (shared)
+#   # Scopes to request from the identity provider. (shared)
 #   scope: [openid, profile, email]
-#   # Allowed domains of mail addresses; empty: all. (shared)
+#   # Email domains that are allowed to sign in. An empty list allows all domains. (shared)
 #   allowed_domains: [example.com]
-#   # Groups, one of which is required; empty: none. (shared)
+#   # Users must be in one of these groups to sign in. If the list is empty, no group is required. (shared)
 #   allowed_groups: []
-#   # Allowed mail addresses; empty: all. (shared)
+#   # Email addresses that are allowed to sign in. An empty list allows all addresses. (shared)
 #   allowed_users: []
 
 logtail:
-  # Clients send their logs to Tailscale. (shared)
+  # Allow clients to send their logs to Tailscale. (shared)
   enabled: false
 
 taildrop:
-  # Clients can send files to each other. (shared)
+  # Allow clients to send files to each other with Taildrop. (shared)
   enabled: true
 
 # auto_update:
-#   # Whether new clients update themselves; unset: their user decides. A client keeps the first value it receives.
-#   # (shared)
+#   # Whether new clients update themselves automatically. If unset, each user decides. A client keeps the first
+#   # value that it receives. (shared)
 #   enabled: true
-#   # Clients below this version show that an update is available. (shared)
+#   # Clients older than this version report that an update is available. (shared)
 #   latest_version: 1.102.1
-#   # Clients below this version show that the update is urgent. (shared)
+#   # Clients older than this version report that an urgent update is available. (shared)
 #   secure_version: 1.98.2
 
-# Clients use a random WireGuard port. (shared)
+# Make clients use a random WireGuard port. (shared)
 randomize_client_port: false
 
 presence:
-  # A node whose map stream ended stays online for this time. (shared)
+  # How long a node stays online after its map stream ends. (shared)
   grace: 10s
-  # The same for the nodes of a member that failed. (shared)
+  # How long a node stays online after the member it was connected to fails. (shared)
   member_loss_grace: 60s
 
 cluster:
-  # Name of this member: a DNS label, unique in the cluster.
+  # Name of this member. It must be a DNS label that is unique in the cluster.
   # name: hs1
-  # Data folder.
+  # Path of the data directory.
   data_dir: /var/lib/hsraft
-  # Port for other members (mutual TLS). Open it to members only.
+  # Address of the peer port, which other members connect to with mutual TLS. Allow access from members only.
   # peer_listen_addr: 0.0.0.0:7443
-  # host:port that other members dial. Clients get the same address for the relay, STUN and the dial plan where
-  # DNS points at the members.
+  # The host:port that other members use to connect to this member. If DNS points directly at the members, clients
+  # receive the same address for the relay, STUN and the dial plan.
   # peer_advertise_addr: 10.0.0.1:7443
-  # Raft timing follows round trips and disks by itself. This sets a lower limit of the election timeout for the
-  # whole cluster: 150 ms (auto, lan), 300 ms (cautious) or 1 s (wan).
+  # Lower limit of the election timeout for the whole cluster: 150 ms (auto, lan), 300 ms (cautious) or 1 s (wan).
+  # Above this limit, Raft timing adapts to network and disk latency automatically.
   timing: auto
-  # refuse: a new member whose disk takes more than 1 s to sync does not start (exit 16); warn: it logs a warning.
+  # What a new member does if its disk takes more than 1 s to sync: exit with code 16 (refuse) or log a warning
+  # (warn).
   timing_check: refuse
-  # Removes a voter that does not respond for this time, if a learner can replace it; at least 1m; 0: never.
+  # Remove a voter that has been unreachable for this long, if a learner can replace it. The minimum is 1m. 0
+  # disables automatic removal.
   # auto_remove_after: 24h
-  # Log entries between snapshots; at least 100.
+  # Number of log entries between snapshots. The minimum is 100.
   snapshot_every: 10000
-  # Folder for backups, the same at every member: hourly full backups, and the log every 10 s.
+  # Directory for backups, which must be the same on every member. A full backup is written every hour, and the
+  # log is archived every 10 s.
   # backup_dir: /backup/hsraft
-  # Bucket for backups, instead of cluster.backup_dir.
+  # S3 bucket for backups, as an alternative to cluster.backup_dir.
   # backup_url: s3://backups/hsraft
   # backup_s3:
-  #   # S3 endpoint.
+  #   # URL of the S3 endpoint.
   #   endpoint: https://s3.example.com
   #   # S3 region.
   #   region: eu-central-1
-  # The key that unseals the cluster's secrets (runbook certificates).
+  # Path to the sealing key, which decrypts the cluster's secrets. See docs/cluster/key-rotation.md.
   # sealing_key_path: /run/credentials/hsraft.service/sealing.key
-  # Below so much free space (MiB) changes are refused.
+  # Writes are refused when free disk space falls below this many MiB.
   # disk_low_mib: 256
-  # Space (MiB) that is reserved, to keep reading on a full disk.
+  # Disk space in MiB that is reserved so that the member can keep serving reads when the disk is full.
   # disk_reserve_mib: 64
-  # Allows drills to inject faults into this member (runbook drills).
+  # Allow drills to inject faults into this member. See docs/cluster/drills.md.
   # drills: true
-  # Times without drills: from/until.
+  # Periods during which drills are not allowed, each written as START/END.
   # drills_freeze: ["2026-12-20T00:00:00Z/2027-01-04T00:00:00Z"]
-  # Rows that the audit log keeps; 100 to 1000000. (shared)
+  # Number of entries that the audit log keeps, from 100 to 1000000. (shared)
   # audit_rows: 10000
-  # The client certificate for this name is kept in the cluster and set with: hsraft cert set --cert FILE --key
-  # FILE
+  # Serve the certificate that the cluster stores for this name. Upload it with hsraft cert set --cert FILE --key
+  # FILE.
   # certificate_name: hs.example.com
-  # URL of this member alone; the relay's host name is taken from it.
+  # URL that reaches only this member. The relay's host name is derived from it.
   # client_url: https://hs1.example.com
-  # Addresses at which clients reach this member, for cluster.dial_plan and its relay.
+  # Addresses that clients use to reach this member. They are used for cluster.dial_plan and for the member's
+  # relay.
   # client_addresses: [203.0.113.1, "2001:db8::1"]
-  # Sends the members' addresses to clients, which then need no DNS. Members that are drained or do not respond
-  # are left out. Only without a proxy, and with the same port everywhere. (shared)
+  # Send the members' addresses to clients, so that they can reconnect without DNS. Drained and unreachable
+  # members are omitted. Enable this only if there is no proxy and all members use the same port. (shared)
   dial_plan: false
   # cert_dns:
-  #   # DNS for tailscale cert: answer (the members are name servers of dns.base_domain) or update (RFC 2136;
-  #   # runbook cert-dns). (shared)
+  #   # How DNS challenges for tailscale cert are published: answer (the members are the name servers for
+  #   # dns.base_domain) or update (RFC 2136). See docs/tailnet/https-certificates.md. (shared)
   #   mode: answer
-  #   # answer: DNS port (UDP and TCP).
+  #   # In answer mode, the address of the DNS port (UDP and TCP).
   #   listen_addr: 0.0.0.0:53
-  #   # answer: names of the name servers.
+  #   # In answer mode, the host names of the name servers.
   #   name_servers: [hs1.example.com, hs2.example.com, hs3.example.com]
-  #   # update: the DNS server, port 53 unless given.
+  #   # In update mode, the DNS server to send updates to. The default port is 53.
   #   update_server: ns1.example.com:53
-  #   # update: the zone of dns.base_domain.
+  #   # In update mode, the zone that contains dns.base_domain.
   #   update_zone: ts.example.com
-  #   # update: name of the TSIG key (tsig-keygen -a hmac-sha256 NAME).
+  #   # In update mode, the name of the TSIG key (tsig-keygen -a hmac-sha256 NAME).
   #   tsig_key_name: hsraft
-  #   # The same as a file.
+  #   # Path to a file that contains the TSIG secret.
   #   tsig_secret_path: /etc/hsraft/tsig
-  # A port of its own for the relay; without it DERP is served on listen_addr.
+  # Separate address for the relay. If unset, DERP is served on listen_addr.
   # derp_listen_addr: 0.0.0.0:8443
-  # Host name of the relay, as in its certificate.
+  # Host name of the relay. It must match the relay's certificate.
   # derp_host_name: hs1.example.com
   # Port of the relay in the DERP map.
   # derp_port: 8443
-  # STUN port in the DERP map.
+  # STUN port of the relay in the DERP map.
   # derp_stun_port: 3478
-  # Certificate chain of the relay (PEM).
+  # Path to the relay's certificate chain in PEM format.
   # derp_tls_cert_path: /etc/hsraft/derp-cert.pem
-  # Private key of the relay's certificate.
+  # Path to the private key for the relay's certificate.
   # derp_tls_key_path: /etc/hsraft/derp-key.pem

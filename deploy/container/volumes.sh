@@ -225,7 +225,7 @@ eventually prints '"can_lose":0' hsraft hs1 status --output json-line
 eventually is_backed_up
 lose hs1
 install -m 0444 saved-key key
-refuses 41 "the key does not open the newest backup" hs1 HSRAFT_RESTORE=true
+refuses 41 "the key does not decrypt the newest backup" hs1 HSRAFT_RESTORE=true
 start hs1 HSRAFT_RESTORE=true HSRAFT_RESTORE_FROM="$work/backup/$recovered"
 eventually logs hs1 "HSRAFT_RESTORE_REPLACES to "
 stop hs1

@@ -32,7 +32,7 @@ pub(crate) struct AuthenticatedClient {
 pub(crate) enum HandshakeError {
     #[error("the TLS handshake failed")]
     Tls(#[source] std::io::Error),
-    #[error("no request could be read")]
+    #[error("the request could not be read")]
     Request(#[source] ReadError),
     #[error("timed out")]
     Timeout,
@@ -44,7 +44,7 @@ pub(crate) enum HandshakeError {
     Hello(#[from] HelloError),
     #[error("the client uses the relay's own key")]
     OwnKey,
-    #[error("the key is not admitted")]
+    #[error("the client's key is not allowed to use this relay")]
     NotAdmitted,
     #[error("too many connections")]
     Full,

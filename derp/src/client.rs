@@ -25,11 +25,11 @@ pub enum ClientError {
     Io(#[from] io::Error),
     #[error("the relay did not answer in time")]
     Timeout,
-    #[error("the relay did not switch protocols but answered {0:?}")]
+    #[error("the relay responded with {0:?} instead of switching protocols")]
     Answer(String),
     #[error("the relay sent bytes that are not a frame")]
     Frame(#[from] FrameError),
-    #[error("the relay's server info does not decrypt")]
+    #[error("the relay's server info cannot be decrypted")]
     Hello(#[from] HelloError),
     #[error("the relay sent an unexpected frame during the handshake")]
     Unexpected,
@@ -175,7 +175,7 @@ impl DerpClient {
                 break end + 4;
             }
             if self.buffer.len() > http::HEAD_BYTES_MAX {
-                return Err(ClientError::Answer("an endless head".into()));
+                return Err(ClientError::Answer("the response header is too long".into()));
             }
             self.read_some().await?;
         };

@@ -348,7 +348,8 @@ impl Connection {
                     at += used;
                 }
                 Ok(ParsedFrame::Skip { kind: FORWARD_PACKET | WATCH_CONNS | CLOSE_PEER, .. }) => {
-                    tracing::debug!(key = ?self.who.key, "closing: the client takes this relay for one of a mesh");
+                    tracing::debug!(key = ?self.who.key, "closing the connection: the client requested a mesh \
+                                                          operation, which this relay does not support");
                     return Err(DisconnectReason::NotMesh);
                 }
                 Ok(ParsedFrame::Skip { kind, used, payload }) => {
@@ -359,7 +360,8 @@ impl Connection {
                 }
                 Ok(ParsedFrame::Incomplete) => return Ok(at),
                 Err(error) => {
-                    tracing::debug!(key = ?self.who.key, %error, "closing: the client broke the protocol");
+                    tracing::debug!(key = ?self.who.key, %error, "closing the connection: the client violated the \
+                                                                  protocol");
                     return Err(DisconnectReason::BadFrame);
                 }
             }

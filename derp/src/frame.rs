@@ -110,11 +110,11 @@ pub enum Frame<'a> {
 /// Why bytes are not a frame.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
-    #[error("frame {kind:#04x} is {length} bytes long, at most {most} are taken")]
+    #[error("frame {kind:#04x} is {length} bytes long, but the limit is {most}")]
     TooLong { kind: u8, length: usize, most: usize },
-    #[error("frame {kind:#04x} is {length} bytes long, at least {least} are needed")]
+    #[error("frame {kind:#04x} is {length} bytes long, but the minimum is {least}")]
     TooShort { kind: u8, length: usize, least: usize },
-    #[error("frame {kind:#04x} does not carry {expected}")]
+    #[error("frame {kind:#04x} does not contain {expected}")]
     Content { kind: u8, expected: &'static str },
 }
 
@@ -246,7 +246,7 @@ fn decode(kind: u8, payload: &[u8]) -> Result<Frame<'_>, FrameError> {
                 try_for_ms: u32::from_be_bytes([e, f, g, h]),
             }
         }
-        _ => return Err(FrameError::Content { kind, expected: "anything known" }),
+        _ => return Err(FrameError::Content { kind, expected: "a known payload" }),
     })
 }
 

@@ -296,7 +296,7 @@ impl AdmittedClient {
         let ended = self.connection.run().await;
         let AdmittedClient { connection, here, _permit } = *self;
         here.reception.around.metrics.ended.with_label_values(&[ended.label()]).inc();
-        tracing::debug!(key = ?here.key, reason = ended.label(), "client left");
+        tracing::debug!(key = ?here.key, reason = ended.label(), "client disconnected");
         let stream = connection.into_stream();
         drop(here);
         close_stream(stream).await;

@@ -67,7 +67,7 @@ pub struct ClientInfo {
 pub enum HelloError {
     #[error("the sealed info is too short to hold a nonce")]
     TooShort,
-    #[error("the sealed info does not decrypt: it was sealed for another key or changed in transit")]
+    #[error("the sealed info cannot be decrypted: it was sealed for another key or changed in transit")]
     Sealed,
     #[error("the sealed info is not a JSON object")]
     NotJson,

@@ -36,7 +36,7 @@ pub struct Head {
 /// Why bytes are not a request we read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum HeadError {
-    #[error("the request's head is longer than {HEAD_BYTES_MAX} bytes")]
+    #[error("the request header is longer than {HEAD_BYTES_MAX} bytes")]
     TooLong,
     #[error("this is not an HTTP/1 request")]
     Malformed,
@@ -47,7 +47,7 @@ pub enum HeadError {
 pub enum ReadError {
     #[error(transparent)]
     Head(#[from] HeadError),
-    #[error("no request came in time")]
+    #[error("timed out waiting for the request")]
     Timeout,
     #[error("the connection was closed")]
     Closed,

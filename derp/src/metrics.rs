@@ -42,66 +42,106 @@ impl Metrics {
     pub fn new() -> Metrics {
         let dropped = ["reason", "kind"];
         Metrics {
-            accepts: counter("derp_accepts", "Requests for a relayed connection."),
-            current_connections: gauge("derp_current_connections", "Connections that passed the handshake."),
+            accepts: counter("derp_accepts", "Number of requests to open a DERP connection."),
+            current_connections: gauge(
+                "derp_current_connections",
+                "Number of open DERP connections that completed the handshake.",
+            ),
             current_home_connections: gauge(
                 "derp_current_home_connections",
-                "Clients that call this relay their home.",
+                "Number of connected clients that use this relay as their home relay.",
             ),
             current_notideal_connections: gauge(
                 "derp_current_notideal_connections",
-                "Clients that prefer another relay of the region.",
+                "Number of connected clients that would prefer another relay in the region.",
             ),
-            clients_total: gauge("derp_clients_total", "Client keys known, here and elsewhere."),
-            clients_local: gauge("derp_clients_local", "Client keys connected here."),
-            current_dup_client_keys: gauge("derp_current_dup_client_keys", "Keys with more than one connection."),
-            current_dup_client_conns: gauge("derp_current_dup_client_conns", "Connections of those keys."),
+            clients_total: gauge(
+                "derp_clients_total",
+                "Number of client keys known to this relay, whether connected locally or through the mesh.",
+            ),
+            clients_local: gauge("derp_clients_local", "Number of client keys connected to this relay."),
+            current_dup_client_keys: gauge(
+                "derp_current_dup_client_keys",
+                "Number of client keys that have more than one connection.",
+            ),
+            current_dup_client_conns: gauge(
+                "derp_current_dup_client_conns",
+                "Number of open connections whose client key has more than one connection.",
+            ),
             total_dup_client_conns: counter(
                 "derp_total_dup_client_conns",
-                "Connections of a key that was already here.",
+                "Number of connections opened with a client key that was already connected.",
             ),
-            watchers: gauge("derp_watchers", "Connections that watch who comes and goes."),
-            bytes_received: counter("derp_bytes_received", "Bytes of packets received from clients."),
-            bytes_sent: counter("derp_bytes_sent", "Bytes handed to clients' connections, frame headers included."),
-            packets_received: counter("derp_packets_received", "Packets received from clients."),
+            watchers: gauge(
+                "derp_watchers",
+                "Number of connections that subscribe to client connect and disconnect events.",
+            ),
+            bytes_received: counter("derp_bytes_received", "Bytes of packet data received from clients."),
+            bytes_sent: counter("derp_bytes_sent", "Bytes written to client connections, including frame headers."),
+            packets_received: counter("derp_packets_received", "Number of packets received from clients."),
             packets_received_kind: labelled(
                 "derp_packets_received_kind",
-                "Packets received from clients, by kind: disco (path discovery) or other.",
+                "Number of packets received from clients, by kind: disco (path discovery) or other.",
                 &["kind"],
             ),
-            packets_sent: counter("derp_packets_sent", "Packets handed to clients' connections."),
-            packets_dropped: labelled("derp_packets_dropped", "Packets that were not delivered.", &dropped),
-            bytes_dropped: labelled("derp_bytes_dropped", "Bytes of packets that were not delivered.", &dropped),
+            packets_sent: counter("derp_packets_sent", "Number of packets written to client connections."),
+            packets_dropped: labelled(
+                "derp_packets_dropped",
+                "Number of dropped packets, by reason and kind.",
+                &dropped,
+            ),
+            bytes_dropped: labelled("derp_bytes_dropped", "Bytes of dropped packets, by reason and kind.", &dropped),
             packets_forwarded_in: counter(
                 "derp_packets_forwarded_in",
-                "Packets other relays of the mesh forwarded here.",
+                "Number of packets forwarded to this relay by other relays in the mesh.",
             ),
-            unknown_frames: counter("derp_unknown_frames", "Frames of a type this relay does not know, skipped."),
-            home_moves_in: counter("derp_home_moves_in", "Clients that made this relay their home after a while."),
-            home_moves_out: counter("derp_home_moves_out", "Clients that chose another home after a while."),
-            got_ping: counter("derp_got_ping", "Pings received."),
-            sent_pong: counter("derp_sent_pong", "Pings answered."),
+            unknown_frames: counter(
+                "derp_unknown_frames",
+                "Number of frames that were skipped because their type is unknown.",
+            ),
+            home_moves_in: counter(
+                "derp_home_moves_in",
+                "Number of times an already connected client made this relay its home relay.",
+            ),
+            home_moves_out: counter(
+                "derp_home_moves_out",
+                "Number of times a connected client switched its home from this relay to another.",
+            ),
+            got_ping: counter("derp_got_ping", "Number of pings received from clients."),
+            sent_pong: counter("derp_sent_pong", "Number of pings answered."),
             peer_gone_disconnected_frames: counter(
                 "derp_peer_gone_disconnected_frames",
-                "Times a client was told that a peer hung up.",
+                "Number of notifications sent to clients that a peer has disconnected.",
             ),
             peer_gone_not_here_frames: counter(
                 "derp_peer_gone_not_here_frames",
-                "Times a client was told that a peer is not connected here.",
+                "Number of notifications sent to clients that a peer is not connected to this relay.",
             ),
             sclient_write_timeouts: counter(
                 "derp_sclient_write_timeouts",
-                "Clients disconnected because they did not read.",
+                "Number of clients disconnected because a write to them timed out.",
             ),
             refused: labelled(
                 "derp_refused",
-                "Connections refused before or during the handshake, by reason.",
+                "Number of connections refused before or during the handshake, by reason.",
                 &["reason"],
             ),
-            ended: labelled("derp_ended", "Admitted connections that ended, by reason.", &["reason"]),
-            requests: labelled("derp_http_requests", "Other requests than those for a relayed connection.", &["path"]),
-            stun_requests: labelled("stun_requests", "Packets on the STUN socket, by result.", &["disposition"]),
-            stun_addrfamily: labelled("stun_addrfamily", "STUN requests answered, by family of address.", &["family"]),
+            ended: labelled("derp_ended", "Number of established connections that ended, by reason.", &["reason"]),
+            requests: labelled(
+                "derp_http_requests",
+                "Number of HTTP requests other than DERP connection upgrades, by path.",
+                &["path"],
+            ),
+            stun_requests: labelled(
+                "stun_requests",
+                "Number of packets received on the STUN socket, by result.",
+                &["disposition"],
+            ),
+            stun_addrfamily: labelled(
+                "stun_addrfamily",
+                "Number of STUN requests answered, by address family.",
+                &["family"],
+            ),
         }
     }
 

@@ -147,7 +147,7 @@ pub fn respond(
         RequestKind::Home => HttpResponse::text(
             200,
             "OK",
-            "This is a DERP relay for Tailscale clients, run by hsraft. There is nothing to see for browsers.\n",
+            "This is a DERP relay for Tailscale clients, run by hsraft. It does not serve web pages.\n",
         ),
         RequestKind::Robots => HttpResponse::text(200, "OK", "User-agent: *\nDisallow: /\n"),
         RequestKind::Derp | RequestKind::Other => HttpResponse::text(404, "Not Found", "not found\n"),

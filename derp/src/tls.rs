@@ -39,15 +39,17 @@ const SELF_SIGNED_BEFORE: Duration = Duration::from_secs(2 * 24 * 3600);
 /// Why a certificate cannot be used.
 #[derive(Debug, Error)]
 pub enum CertificateError {
-    #[error("the certificate file holds no certificate; it must be PEM, the server's own certificate first")]
+    #[error(
+        "the certificate file contains no certificate; it must be in PEM format, with the server's certificate first"
+    )]
     NoCertificate,
-    #[error("the certificate file is not PEM")]
+    #[error("the certificate file is not in PEM format")]
     Certificate(#[source] rustls::pki_types::pem::Error),
-    #[error("the key file holds no usable private key; it must be PEM, unencrypted")]
+    #[error("the key file contains no usable private key; it must be unencrypted and in PEM format")]
     Key(#[source] rustls::pki_types::pem::Error),
-    #[error("the private key is of a kind that is not supported, or does not belong to the certificate")]
+    #[error("the private key has an unsupported type or does not match the certificate")]
     Mismatch(#[source] rustls::Error),
-    #[error("could not make a self-signed certificate")]
+    #[error("could not create a self-signed certificate")]
     SelfSigned(#[source] rcgen::Error),
 }
 
@@ -203,7 +205,7 @@ fn show(certificate: &Certificate, public_key: &NodeKey, clock: &dyn Clock, entr
         }
         // Without it clients need one more round trip and are otherwise content.
         Err(error) => {
-            tracing::warn!(%error, "could not make the certificate that announces the relay's key");
+            tracing::warn!(%error, "could not create the certificate that announces the relay's key");
             certificate.key.clone()
         }
     };

@@ -75,7 +75,7 @@ impl AsyncRead for WebSocket {
                 Some(Ok(Message::Text(_))) => {
                     return Poll::Ready(Err(io::Error::new(
                         io::ErrorKind::InvalidData,
-                        "a text message instead of a binary one",
+                        "received a text message instead of a binary message",
                     )));
                 }
                 // Pings are answered below us.

@@ -40,7 +40,7 @@ pub async fn save(file: &str, ctx: &CommandContext, world: &World) -> Result<(),
     let saved: SavedBackup = ctx.client.get("/api/v1/cluster/backup").await?;
     let bytes = BASE64_STANDARD
         .decode(&saved.data)
-        .map_err(|error| Problem::of(&codes::ANSWER_UNREADABLE, format!("the reply is not a backup: {error}")))?;
+        .map_err(|error| Problem::of(&codes::ANSWER_UNREADABLE, format!("the response is not a backup: {error}")))?;
     let full =
         raft::backup::read_full(&bytes.clone().into()).map_err(|why| Problem::of(&codes::BACKUP_DAMAGED, why))?;
     let broken = |error: std::io::Error| Problem::of(&codes::FILE_UNWRITABLE, format!("{file}: {error}"));
@@ -56,7 +56,7 @@ pub async fn save(file: &str, ctx: &CommandContext, world: &World) -> Result<(),
         return Err(Problem::of(&codes::BACKUP_NOT_KEPT, format!("{name} did not store what was written")));
     }
     ctx.output.done(&format!(
-        "{name}: {} bytes, log index {}, {}; written, read back and compared",
+        "{name}: {} bytes, log index {}, {}; written and verified",
         bytes.len(),
         full.head.index,
         users_and_nodes(full.state.users().len(), full.state.nodes().len())
@@ -193,7 +193,7 @@ async fn verify(
                 counted(done.compared + 1, "full backup")
             ));
             for gap in &done.gaps {
-                lines.push(format!("{place}: times between two full backups cannot be restored: {gap}"));
+                lines.push(format!("{place}: a period between two full backups cannot be restored: {gap}"));
             }
             found.add(place, done.state, done.term);
         }
@@ -207,7 +207,7 @@ async fn verify(
         let settled = settled.map_err(failed)?;
         removed.map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{}: {error}", scratch.display())))?;
         lines.push(format!(
-            "restored a member with {} and {} into a temporary folder",
+            "restored a member with {} and {} into a temporary directory",
             counted(settled.users, "user"),
             counted(settled.nodes, "node")
         ));

@@ -75,7 +75,7 @@ fn status(folder: &Path, output: &Output, world: &World) -> Result<(), Problem> 
     };
     output.show_native(&status, || {
         let mut text = match files::exists(folder) {
-            true => format!("{} holds {contents}\n", folder.display()),
+            true => format!("{} contains {contents}\n", folder.display()),
             false => format!("{} does not exist\n", folder.display()),
         };
         for copy in &status.set_aside {
@@ -83,7 +83,7 @@ fn status(folder: &Path, output: &Output, world: &World) -> Result<(), Problem> 
             text += &format!("set aside: {}: {contents}\n", copy.display());
         }
         if !status.other_files.is_empty() {
-            text += &format!("other files, which hsraft leaves alone: {:?}\n", status.other_files);
+            text += &format!("other files, which hsraft does not touch: {:?}\n", status.other_files);
         }
         text
     })
@@ -92,7 +92,7 @@ fn status(folder: &Path, output: &Output, world: &World) -> Result<(), Problem> 
 fn set_aside(folder: &Path, force: bool, output: &Output, world: &World) -> Result<(), Problem> {
     let (disk, shown) = (&*world.disk, folder.display());
     if !files::exists(folder) {
-        let text = format!("{shown} does not exist; name the data folder with --data-dir or --config");
+        let text = format!("{shown} does not exist; specify the data directory with --data-dir or --config");
         return Err(Problem::of(&codes::FILE_MISSING, text));
     }
     let mut aside = None;
@@ -105,9 +105,10 @@ fn set_aside(folder: &Path, force: bool, output: &Output, world: &World) -> Resu
         // Before the question: a running member and a read-only volume are refused whatever the answer.
         drop(disk.lock(folder).map_err(|error| unusable(folder, error))?);
         let contents = data_dir::contents(disk, folder).map_err(problem)?;
-        let question = format!("{shown} holds {contents}, which will not start any more. Set its data aside?");
+        let question =
+            format!("{shown} contains {contents}, which will no longer be able to start. Set its data aside?");
         if matches!(contents, Contents::Member(_)) && !force && output.answer(&question) != Some(true) {
-            let text = "the member stays: the question was not answered with yes; --force answers yes";
+            let text = "nothing was changed: the operation was not confirmed; pass --force to skip the confirmation";
             return Err(Problem::of(&codes::FLAG_MISSING, text));
         }
         aside = data_dir::set_aside(folder, world).map_err(problem)?;
@@ -119,7 +120,7 @@ fn set_aside(folder: &Path, force: bool, output: &Output, world: &World) -> Resu
              or hsraft snapshot restore",
             aside.display()
         ),
-        None => format!("{shown} holds no member; nothing was changed"),
+        None => format!("{shown} contains no member; nothing was changed"),
     })
 }
 
@@ -149,7 +150,8 @@ pub fn resume_restore(folder: &Path, output: &Output, world: &World) -> Result<b
         return Ok(false);
     }
     output.done(&format!(
-        "completed an interrupted restore or recovery, and did nothing else: {shown} holds {contents}{aside}\nnext: {}",
+        "completed an interrupted restore or recovery, and did nothing else: {shown} contains {contents}{aside}\nnext: \
+         {}",
         api::systemd::start_command()
     ))?;
     Ok(true)

@@ -114,7 +114,7 @@ async fn migrate(
         Some(true) => {}
         Some(false) => return output.done("Nothing was changed"),
         None => {
-            let text = "nothing was changed: nobody answered the question; --force answers yes";
+            let text = "nothing was changed: the migration was not confirmed; pass --force to skip the confirmation";
             return Err(Problem::of(&codes::FLAG_MISSING, text));
         }
     }
@@ -130,8 +130,8 @@ async fn migrate(
             for step in done.into_iter().rev() {
                 step.take_back(output, world).await;
             }
-            let served = if found.is_running { "Headscale serves as before" } else { "everything was restored" };
-            Err(failed(&format!("{problem}; {served}; when that is fixed, run this again")))
+            let served = if found.is_running { "Headscale is serving as before" } else { "everything was restored" };
+            Err(failed(&format!("{problem}; {served}; fix the problem, then run the same command again")))
         }
     }
 }
@@ -181,18 +181,21 @@ impl ServiceState {
     /// Checks everything that could fail later, while Headscale still serves.
     async fn look(world: &World) -> Result<ServiceState, Problem> {
         if !rustix::process::geteuid().is_root() {
-            return Err(Problem::of(&codes::FILE_UNREADABLE, "this needs access to keys and services; run it as root"));
+            return Err(Problem::of(
+                &codes::FILE_UNREADABLE,
+                "this command needs access to keys and services; run it as root",
+            ));
         }
         let contents = raft::data_dir::contents(&*world.disk, Path::new(DATA)).map_err(crate::data::problem)?;
         if !contents.has_no_member() {
             let text = format!(
-                "{DATA} already contains a member: {contents}; if it is not needed any more: systemctl stop hsraft, \
-                 hsraft data set-aside, and run this again"
+                "{DATA} already contains a member: {contents}; if it is no longer needed, run systemctl stop hsraft \
+                 and hsraft data set-aside, then run this command again"
             );
             return Err(Problem::of(&codes::START_FOREIGN, text));
         }
         if property(SERVICE, "LoadState").await.as_deref() != Some("loaded") || !is_done("id", &["-u", SERVICE]).await {
-            let text = "the service hsraft or its user does not exist here; install the hsraft package first";
+            let text = "the hsraft service or user does not exist on this host; install the hsraft package first";
             return Err(Problem::of(&codes::MOVE_UNPREPARED, text));
         }
         let has_service = property(HEADSCALE_SERVICE, "LoadState").await.as_deref() == Some("loaded");
@@ -209,7 +212,7 @@ fn page(plan: &MigrationPlan, found: &ServiceState, import: &ImportPlan) -> Stri
     let repaired = &import.converted;
     let rows = &repaired.rows;
     let mut page = format!(
-        "The Headscale of this machine becomes a cluster of one member, with {}, {}, {}, {}{}.\n",
+        "Headscale on this host will be migrated to a single-member cluster with {}, {}, {}, {}{}.\n",
         counted(rows.users.len(), "user"),
         counted(rows.nodes.len(), "node"),
         counted(rows.pre_auth_keys.len(), "pre-auth key"),
@@ -225,20 +228,21 @@ fn page(plan: &MigrationPlan, found: &ServiceState, import: &ImportPlan) -> Stri
     let mut steps = vec![format!("{FOLDER}/config.yaml is written")];
     steps.extend(plan.files.iter().map(|file| format!("{} is written", file.to.display())));
     steps.push(format!(
-        "the cluster uses the Noise key of {}, so no client has to log in again",
+        "the cluster uses the Noise key from {}, so no client has to log in again",
         plan.noise_key.display()
     ));
     steps.push(match found.has_service {
-        true => "the service headscale stops and is disabled; all its files stay as they are".to_owned(),
-        false => "Headscale does not run as a service here: make sure that it is stopped".to_owned(),
+        true => "the headscale service is stopped and disabled; its files are not modified".to_owned(),
+        false => "Headscale does not run as a service on this host: make sure that it is stopped".to_owned(),
     });
-    steps.push("the service hsraft is started and enabled".to_owned());
+    steps.push("the hsraft service is started and enabled".to_owned());
     part("Steps:", &steps);
     part("Changed settings:", &plan.changes);
-    part("Settings without effect here:", &plan.left_out);
+    part("Settings that have no effect in hsraft:", &plan.left_out);
     part("Corrected in the database:", &first_lines("", &repaired.repairs));
     part("Access:", &import.access.lines());
-    page + "\nThe server is down for some seconds. Clients stay connected to each other and reconnect by themselves.\n"
+    page + "\nThe server will be down for a few seconds. Clients stay connected to each other and reconnect \
+            automatically.\n"
 }
 
 /// The result of the migration.
@@ -258,13 +262,13 @@ fn next_steps(plan: &MigrationPlan, migrated: &MigrationResult) -> String {
         .map(|line| line + "\n")
         .collect();
     let copied: String =
-        plan.files.iter().map(|file| format!("  copy {} to the other machines\n", file.to.display())).collect();
+        plan.files.iter().map(|file| format!("  copy {} to the other hosts\n", file.to.display())).collect();
     let away = migrated
         .away_ms
         .map_or_else(String::new, |away_ms| format!("; the server was down for {:.1} s", away_ms as f64 / 1000.0));
     format!(
-        "{mended}{} and {} are served by hsraft at {}{away}\nnext:\n{copied}  hsraft recovery-key create   # the key \
-         that opens backups\n  hsraft token create          # prints the join command for the next machine\n",
+        "{mended}{} and {} are served by hsraft at {}{away}\nnext:\n{copied}  hsraft recovery-key create   # creates \
+         the key that decrypts backups\n  hsraft token create          # prints the join command for the next host\n",
         counted(migrated.users, "user"),
         counted(migrated.nodes, "node"),
         migrated.server_url,
@@ -338,7 +342,7 @@ async fn carry_out(
     for file in &plan.files {
         put(&file.to, &file.text, done).await?;
     }
-    output.notice("testing the migration while Headscale serves");
+    output.notice("testing the migration while Headscale is still running");
     done.push(UndoStep::Founded);
     crate::setup::check_machine(&node::options::Options::new(SERVICE, Path::new(DATA)), world).await?;
     let config = plan.config.clone();
@@ -384,7 +388,7 @@ async fn fill(
     if let Some((chain, key)) = &plan.certificate {
         let given = LocalMember::at(&private.socket).give_certificate(chain, key).await;
         given.map_err(|why| {
-            failed(&format!("the certificate of tls_cert_path and tls_key_path cannot be used: {why}"))
+            failed(&format!("the certificate in tls_cert_path and tls_key_path cannot be used: {why}"))
         })?;
     }
     let mut import = read_database(plan, access).await?;
@@ -480,7 +484,7 @@ impl TemporaryMember {
             Ok(Ok(status)) if status.success() => Ok(()),
             Ok(Ok(_)) => Err(failed(&files::tail(&self.log, 1))),
             Ok(Err(error)) => Err(failed(&error.to_string())),
-            Err(_) => Err(failed("the temporary member does not stop")),
+            Err(_) => Err(failed("the temporary member did not stop")),
         }
     }
 }
@@ -504,7 +508,7 @@ async fn last_log_line() -> String {
     let asked = Command::new("journalctl").args(words).output().await;
     let message = asked.map(|asked| String::from_utf8_lossy(&asked.stdout).trim().to_owned()).unwrap_or_default();
     let message = if message.is_empty() { "see: journalctl -u hsraft".into() } else { message };
-    format!("the service hsraft does not start: {}", message.trim_start_matches("hsraft: "))
+    format!("the hsraft service did not start: {}", message.trim_start_matches("hsraft: "))
 }
 
 async fn property(service: &str, name: &str) -> Option<String> {

@@ -88,8 +88,8 @@ pub async fn import(args: ImportArgs, global: &GlobalOptions, output: Output) ->
 }
 
 /// The end of a dry run that found wider access, or could not compare it.
-pub const WOULD_STOP: &str =
-    "the import would stop, because access widens or was not compared; correct the cause, or add --accept-wider-access";
+pub const WOULD_STOP: &str = "the import would stop because it widens access, or access could not be compared; fix the \
+                              cause, or pass --accept-wider-access";
 
 /// Everything a Headscale holds: from the named database, or from where its configuration says.
 pub async fn database(named: Option<&str>, file: &Value, folder: &Path) -> Result<HeadscaleDatabase, Problem> {
@@ -136,7 +136,7 @@ fn headscale_policy(
     };
     let wrong = |code, why: &dyn std::fmt::Display| {
         let path = path.display();
-        Problem::of(code, format!("cannot read Headscale's policy {path}: {why}; name the file with --policy FILE"))
+        Problem::of(code, format!("cannot read Headscale's policy {path}: {why}; specify the file with --policy FILE"))
     };
     match files::read(&path) {
         Ok(Some(text)) => Ok(HeadscalePolicy::File(Some(text))),
@@ -163,7 +163,7 @@ fn source(named: Option<&str>, file: &Value, folder: &Path) -> Result<Source, Pr
         Some(url) if url.starts_with("postgres://") || url.starts_with("postgresql://") => {
             // The parser's error could contain the password.
             let config = url.parse().map_err(|_| {
-                wrong("cannot parse the URL; write postgres://USER:PASSWORD@HOST:5432/NAME, percent-encoded".into())
+                wrong("cannot parse the URL; use postgres://USER:PASSWORD@HOST:5432/NAME, percent-encoded".into())
             })?;
             return Ok(Source::Postgres(Box::new(config)));
         }
@@ -189,7 +189,8 @@ fn source(named: Option<&str>, file: &Value, folder: &Path) -> Result<Source, Pr
     }
     let named = text(&["database", "sqlite", "path"]).map(|path| Source::Sqlite(folder.join(path)));
     named.ok_or_else(|| {
-        let how = "which database? --db FILE or --db postgres://…, or --config with a database section in it";
+        let how = "no database was specified; pass --db FILE, --db postgres://…, or --config with a file that has a \
+                   database section";
         Problem::of(&codes::WHICH, how)
     })
 }
@@ -238,10 +239,7 @@ fn check_noise_key(ctx: &CommandContext, file: &Path, place: &ImportTarget) -> R
     let digits = text.trim().strip_prefix("privkey:").and_then(|digits| hex::decode(digits).ok());
     let private = digits.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
     let private = private.ok_or_else(|| {
-        Problem::of(
-            &codes::NOISE_KEY_FILE,
-            format!("{} is not a private key in the format of Headscale", file.display()),
-        )
+        Problem::of(&codes::NOISE_KEY_FILE, format!("{} is not a private key in Headscale's format", file.display()))
     })?;
     let public = x25519_dalek::PublicKey::from(&x25519_dalek::StaticSecret::from(private));
     let public = format!("mkey:{}", hex::encode(public.as_bytes()));
@@ -251,9 +249,9 @@ fn check_noise_key(ctx: &CommandContext, file: &Path, place: &ImportTarget) -> R
     Err(Problem::of(
         &codes::NOISE_KEY_OTHER,
         format!(
-            "the Noise key of the cluster differs from {}, so no client would connect. Create the cluster with that \
-             key (noise.private_key_path in the configuration of the first member), or use --force and log in every \
-             client again",
+            "the cluster's Noise key differs from {}, so no client would connect. Create the cluster with that key \
+             (noise.private_key_path in the first member's configuration), or pass --force and log in again on every \
+             client",
             file.display()
         ),
     ))

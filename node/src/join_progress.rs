@@ -89,7 +89,7 @@ fn catch_up_line(seen: &raft::MemberHealth) -> String {
         _ => String::new(),
     };
     match seen.lag {
-        0 => "learner: caught up; becomes a voter once it has kept up for a while and reaches all voters".to_owned(),
+        0 => "learner: caught up; it becomes a voter once it has stayed up to date and can reach all voters".to_owned(),
         lag => format!("learner {percent} % ({} behind{pace})", counted(lag, "entry")),
     }
 }

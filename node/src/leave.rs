@@ -39,10 +39,10 @@ pub async fn leave(
         false => None,
     };
     let data = match &wiped {
-        Some(folder) => format!("its data in {} is deleted", folder.display()),
-        None => "its data folder cannot be used again".to_owned(),
+        Some(folder) => format!("its data in {} will be deleted", folder.display()),
+        None => "its data directory cannot be used again".to_owned(),
     };
-    if !ctx.require_confirmation(&format!("{name} leaves the cluster permanently, and {data}. Continue?"))? {
+    if !ctx.require_confirmation(&format!("{name} will leave the cluster permanently, and {data}. Continue?"))? {
         return cli::users::declined(ctx, "Nothing was changed");
     }
     set_draining(&name, true, ctx).await?;
@@ -59,21 +59,22 @@ pub async fn leave(
     }
     let Some(folder) = wiped else {
         return ctx.output.done(&format!(
-            "{name} was removed and its process exits (exit code 14); disable its service; before the machine joins again: hsraft data set-aside"
+            "{name} was removed and its process exits with code 14; disable its service; before the host joins again, \
+             run: hsraft data set-aside"
         ));
     };
     ctx.output.notice(&format!("{name} was removed; waiting for its process to exit"));
     let rest = wipe(&folder, world).await?;
     let mut rest = match rest.is_empty() {
         true => String::new(),
-        false => format!("; files of others were left there: {}", rest.join(", ")),
+        false => format!("; unrelated files were kept: {}", rest.join(", ")),
     };
     let aside = folder.join(raft::data_dir::SET_ASIDE);
     if api::files::exists(&aside) {
-        rest += &format!("; {} still has earlier data with its keys", aside.display());
+        rest += &format!("; {} still contains earlier data, including keys", aside.display());
     }
     ctx.output.done(&format!(
-        "{name} was removed, and the data in {} is deleted{rest}; disable its service",
+        "{name} was removed, and the data in {} was deleted{rest}; disable its service",
         folder.display()
     ))
 }
@@ -110,8 +111,9 @@ pub(super) async fn folder_of(
         Some((cluster, member)) => Err(Problem::of(
             &codes::START_FOREIGN,
             format!(
-                "{} is the data folder of member {member} of cluster {cluster}, but the member to remove, {}, is \
-                 member {} of {}; nothing was changed; give its own folder with --data-dir, on its own machine",
+                "{} is the data directory of member {member} of cluster {cluster}, but the member to remove, {}, is \
+                 member {} of {}; nothing was changed; run the command on that member's host and pass its directory \
+                 with --data-dir",
                 folder.display(),
                 mine.name,
                 mine.id,
@@ -121,7 +123,8 @@ pub(super) async fn folder_of(
         None => Err(Problem::of(
             &codes::START_NOTHING,
             format!(
-                "{} is not a member's data folder; nothing was changed; add --config FILE or --data-dir FOLDER, on the machine of {}",
+                "{} is not a member's data directory; nothing was changed; pass --config FILE or --data-dir DIR on the \
+                 host of {}",
                 folder.display(),
                 mine.name
             ),
@@ -143,7 +146,7 @@ async fn wipe(folder: &Path, world: &World) -> Result<Vec<String>, Problem> {
                     &codes::FILE_UNWRITABLE,
                     format!(
                         "the member was removed, but the data in {} was not deleted: {error}; stop its process, then \
-                         delete the files in the folder",
+                         delete the files in the directory",
                         folder.display()
                     ),
                 ));

@@ -70,7 +70,7 @@ pub async fn restart(
     match &way {
         Some(way) if is_only_voter => return turn.alone(way).await,
         None if is_only_voter => return turn.may_stop("it is the only voter"),
-        None if before.role != "voter" => return turn.may_stop("it has no vote"),
+        None if before.role != "voter" => return turn.may_stop("it is not a voter"),
         _ => {}
     }
     let folder = leave::folder_of(&before, args.data_dir, global, ctx, world).await?;
@@ -266,7 +266,9 @@ impl RollingRestart<'_> {
         }
         retry_without_quorum(|| set_draining(&self.before.name, false, self.ctx)).await?;
         if let Err(error) = restarting.forget() {
-            self.ctx.output.notice(&format!("hint: the restart marker stays in the data folder: {error}"));
+            self.ctx
+                .output
+                .notice(&format!("hint: the restart marker could not be removed from the data directory: {error}"));
         }
         Ok(())
     }
@@ -275,7 +277,7 @@ impl RollingRestart<'_> {
         if Instant::now() >= until {
             let name = &self.before.name;
             let text = match self.needs {
-                Needs::AllVoters => format!("{name} was not restarted: {why}; run it again: hsraft restart"),
+                Needs::AllVoters => format!("{name} was not restarted: {why}; to try again, run: hsraft restart"),
                 Needs::Quorum => format!("stopping {name} now would lose the quorum: {why}; see: hsraft members"),
             };
             return Err(Problem::of(&codes::RESTART_NOT_YET, text));
@@ -367,7 +369,7 @@ fn obstacle(all: &MemberList, needs: Needs) -> Option<String> {
     if let (Needs::Quorum, 2) = (needs, all.summary.voters)
         && let Some(learner) = all.members.iter().find(|member| member.role == "learner" && member.state == "follower")
     {
-        return Some(format!("{} has no vote yet", learner.name));
+        return Some(format!("{} is not a voter yet", learner.name));
     }
     let mut unavailable = others(all).filter_map(|member| {
         let name = &member.name;
@@ -378,7 +380,7 @@ fn obstacle(all: &MemberList, needs: Needs) -> Option<String> {
                 Some(format!("{name} does not reply"))
             }
             MemberInfo { draining: true, .. } => {
-                Some(format!("{name} is being restarted, or was drained by hand (to undo: hsraft undrain {name})"))
+                Some(format!("{name} is being restarted, or was drained manually (to undo: hsraft undrain {name})"))
             }
             MemberInfo { disk_full: true, .. } => Some(format!("the disk of {name} is full")),
             _ if member.lag.is_none_or(|lag| lag > LAG_MAX) => Some(format!("{name} has not caught up")),
@@ -399,9 +401,11 @@ fn restart_order(all: &MemberList) -> usize {
 fn missing(before: &MemberInfo, now: &MemberInfo, is_led: bool) -> Option<&'static str> {
     match now {
         // Older versions do not report the number of their starts.
-        _ if now.incarnation != 0 && now.incarnation == before.incarnation => Some("its old process still replies"),
+        _ if now.incarnation != 0 && now.incarnation == before.incarnation => {
+            Some("its old process is still responding")
+        }
         _ if !is_led => Some("there is no leader"),
-        _ if now.role != before.role => Some("it has no vote yet"),
+        _ if now.role != before.role => Some("it is not a voter yet"),
         _ if now.lag.is_none_or(|lag| lag > LAG_MAX) => Some("it is catching up"),
         _ => None,
     }
@@ -419,7 +423,7 @@ async fn lock<'a>(folder: &Path, name: &str, within: Duration, world: &'a World)
             }
             Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < until => sleep(LOOKS).await,
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                let text = format!("another hsraft restart is running for {name}; wait until it ends");
+                let text = format!("another hsraft restart is running for {name}; wait until it finishes");
                 return Err(Problem::of(&codes::RESTART_NOT_YET, text));
             }
             Err(error) => return Err(unwritable(folder, &error)),
@@ -444,7 +448,9 @@ impl RestartMethod {
         let no_service = |why: &str| {
             Problem::of(
                 &codes::RESTART_NO_SERVICE,
-                format!("{why}; give the command that restarts it: hsraft restart --command 'docker restart hsraft'"),
+                format!(
+                    "{why}; specify the command that restarts it: hsraft restart --command 'docker restart hsraft'"
+                ),
             )
         };
         if let Some(command) = command {
@@ -452,15 +458,15 @@ impl RestartMethod {
         }
         if global.socket.is_some() || global.address.is_some() {
             return Err(no_service(
-                "the member selected with --socket or --address may not be the service of this machine",
+                "the member selected with --socket or --address may not be the service on this host",
             ));
         }
         if !files::exists(Path::new("/run/systemd/system")) {
-            return Err(no_service("systemd is not running here"));
+            return Err(no_service("systemd is not running on this host"));
         }
         let asked = tokio::process::Command::new("systemctl").args(["is-active", "--quiet", SERVICE]).status().await;
         if !asked.is_ok_and(|status| status.success()) {
-            return Err(no_service(&format!("systemd has no active service {SERVICE} here")));
+            return Err(no_service(&format!("systemd has no active service {SERVICE} on this host")));
         }
         if !rustix::process::geteuid().is_root() {
             let text = "only root can restart services; run: sudo hsraft restart";
@@ -572,7 +578,7 @@ mod tests {
                 member.role = "learner".into();
             }
         });
-        assert_eq!(obstacle(&joining, Needs::Quorum).unwrap(), "hs3 has no vote yet");
+        assert_eq!(obstacle(&joining, Needs::Quorum).unwrap(), "hs3 is not a voter yet");
     }
 
     #[tokio::test(start_paused = true)]
@@ -599,11 +605,11 @@ mod tests {
         let before = MemberInfo { role: "voter".into(), incarnation: 4, lag: Some(0), ..MemberInfo::default() };
         let back = MemberInfo { incarnation: 5, ..before.clone() };
         assert_eq!(missing(&before, &back, true), None);
-        assert_eq!(missing(&before, &before, true), Some("its old process still replies"));
+        assert_eq!(missing(&before, &before, true), Some("its old process is still responding"));
         assert_eq!(missing(&before, &back, false), Some("there is no leader"));
         assert_eq!(
             missing(&before, &MemberInfo { role: "learner".into(), ..back.clone() }, true),
-            Some("it has no vote yet")
+            Some("it is not a voter yet")
         );
         assert_eq!(missing(&before, &MemberInfo { lag: None, ..back.clone() }, true), Some("it is catching up"));
         // An older program says nothing of its starts, before or after.

@@ -28,15 +28,14 @@ pub fn unlock(
         None => path(global)?.ok_or_else(|| {
             Problem::of(
                 &codes::FLAG_MISSING,
-                "the configuration has no cluster.sealing_key_path, so members read the key from their data folder; \
-                 set it first, or add --to FILE",
+                "the configuration has no cluster.sealing_key_path, so members read the key from their data directory; \
+                 set it first, or pass --to FILE",
             )
         })?,
     };
     let unreadable = |why: String| Problem::of(&codes::FILE_UNREADABLE, format!("{}: {why}", file.display()));
     let bytes = world.disk.read(file).map_err(|error| unreadable(error.to_string()))?;
-    let bytes =
-        bytes.ok_or_else(|| Problem::of(&codes::FILE_MISSING, format!("there is no file {}", file.display())))?;
+    let bytes = bytes.ok_or_else(|| Problem::of(&codes::FILE_MISSING, format!("{} does not exist", file.display())))?;
     let key = raft::backup::SealingKey::from_bytes(&bytes).ok_or_else(|| {
         Problem::of(
             &codes::RECOVERY_KEY_FILE,

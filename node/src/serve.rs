@@ -67,8 +67,8 @@ pub fn run_member(cli: Cli, join: Option<JoinArgs>, address: Option<(String, Add
     };
     if join.is_none() && !raft::has_identity(&*world::real::world().disk, &given.data_dir) {
         tracing::warn!(
-            "there is no member in {} yet: a new cluster is created; to join an existing one, stop this and run hsraft \
-             join",
+            "there is no member in {} yet, so a new cluster is being created; to join an existing cluster instead, \
+             stop this process and run hsraft join",
             given.data_dir.display()
         );
     }
@@ -165,7 +165,7 @@ async fn run(options: Options, shared: String, join: Option<&JoinArgs>, mut relo
     let in_time = match until_end(&server, &service, &mut signals, &mut reloader, arrival).await {
         Ok(in_time) => in_time,
         Err(why) => {
-            tracing::error!(%why, "this member stopped working; the process exits");
+            tracing::error!(%why, "this member has failed; the process is exiting");
             // 70: start again. Starting again would not help a member that was removed (14) or quarantined (40).
             return raft::StartError::from(why).exit_code();
         }
@@ -292,13 +292,15 @@ async fn first_recovery_key(cluster: raft::Cluster) {
     }
     if !std::io::stdout().is_terminal() {
         tracing::warn!(
-            "there is no recovery key yet, so only a member's file sealing.key opens a backup; make one: hsraft recovery-key create"
+            "there is no recovery key yet, so backups can be decrypted only with a member's sealing.key file; create \
+             one: hsraft recovery-key create"
         );
         return;
     }
     match cluster.create_recovery_key("founder").await {
         Ok(key) => println!(
-            "recovery key, shown this once: {}\nWrite it down and keep it away from the members; then: hsraft recovery-key confirm hsrk1-…",
+            "recovery key, shown only once: {}\nStore it somewhere other than the members, then run: hsraft \
+             recovery-key confirm hsrk1-…",
             *key
         ),
         Err(error) => tracing::warn!(%error, "no recovery key was created; create one: hsraft recovery-key create"),
@@ -330,7 +332,7 @@ impl LogState {
             return;
         }
         if rust_log().is_some_and(|text| config::log_filter(&text).is_ok()) {
-            report.refused.push("log.level (RUST_LOG is set and wins)".to_owned());
+            report.refused.push("log.level (RUST_LOG is set and takes precedence)".to_owned());
             return;
         }
         match self.filter.set(&new.filter()) {

@@ -109,7 +109,9 @@ pub async fn configtest_as_service(global: &GlobalOptions, is_joining: bool) -> 
 /// A file that is made for this machine leaves its name to it, when it has one that a member can have.
 fn check_host_name(configured: Option<&str>, world: &World) -> Result<(), Problem> {
     match (configured, LocalHost::look(&*world.disk).label()) {
-        (None, Err(why)) => Err(Problem::of(&codes::CONFIG_WRONG, format!("{why}; name the member: --name hs1"))),
+        (None, Err(why)) => {
+            Err(Problem::of(&codes::CONFIG_WRONG, format!("{why}; specify the member's name: --name hs1")))
+        }
         _ => Ok(()),
     }
 }
@@ -152,7 +154,7 @@ impl<'a> StartingService<'a> {
         let failed = |error: io::Error| {
             Problem::of(
                 &codes::START_SERVICE,
-                format!("cannot start the service: {error}; as root: systemctl start hsraft"),
+                format!("cannot start the service: {error}; as root, run: systemctl start hsraft"),
             )
         };
         service.give(&options.data_dir).await.map_err(failed)?;
@@ -181,8 +183,8 @@ impl<'a> StartingService<'a> {
                 if condition.has_failed {
                     let (code, words) = self.service.last_words().await;
                     let text = format!(
-                        "the service hsraft does not start: {words}; journalctl -u hsraft shows all; correct that, then the same \
-                         command again"
+                        "the hsraft service did not start: {words}; see journalctl -u hsraft for the full log; fix the \
+                         problem, then run the same command again"
                     );
                     return Err(Problem::of(code.unwrap_or(&codes::START_SERVICE), text));
                 }

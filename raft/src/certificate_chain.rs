@@ -43,7 +43,7 @@ impl CertificateInfo {
             }
             () if self.not_after <= now => Err(format!("the certificate expired at {}", self.not_after)),
             () if self.not_before > now => {
-                Err(format!("the certificate is not valid before {}; check the clock of this machine", self.not_before))
+                Err(format!("the certificate is not valid before {}; check this host's clock", self.not_before))
             }
             () => Ok(()),
         }
@@ -81,8 +81,9 @@ impl CertificateChain {
         let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(chain)
             .collect::<Result<_, _>>()
             .map_err(|error| CertificateError::Chain(error.to_string()))?;
-        let leaf =
-            chain.first().ok_or_else(|| CertificateError::Chain("holds no certificate; it must be PEM".to_owned()))?;
+        let leaf = chain
+            .first()
+            .ok_or_else(|| CertificateError::Chain("contains no certificate; it must be in PEM format".to_owned()))?;
         let facts = parse_certificate(leaf).map_err(CertificateError::Chain)?;
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| CertificateError::Key(error.to_string()))?;
         let key = CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())
@@ -131,6 +132,6 @@ mod tests {
         assert!(refused("a.hs.example.com", 1_500).contains("not for a.hs.example.com"));
         assert!(refused("example.com", 1_500).contains("is for *.example.com, hs.example.net"));
         assert!(refused("hs.example.com", 2_000).contains("expired at"));
-        assert!(refused("hs.example.com", 999).contains("check the clock"));
+        assert!(refused("hs.example.com", 999).contains("check this host's clock"));
     }
 }

@@ -91,7 +91,7 @@ impl Cluster {
         };
         match self.propose(by, command).await?.answer {
             Ok(Outcome::Changed(generation)) => Ok(Ok(generation)),
-            Ok(other) => Err(failed(format!("unexpected answer {other:?}"))),
+            Ok(other) => Err(failed(format!("unexpected response {other:?}"))),
             Err(refusal) => Ok(Err(refusal)),
         }
     }

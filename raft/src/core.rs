@@ -201,7 +201,7 @@ impl MemberCore {
         let disk_space = self.disk_space();
         disk_space.short.then(|| {
             let why = format!(
-                "the disk of the leader {} is full: {} MiB are free, {} MiB more are needed below {}",
+                "the disk of the leader {} is full: {} MiB are free, {} MiB more are needed in {}",
                 self.quarantine_report.name,
                 disk_space.free >> 20,
                 (disk_space.needed >> 20) + 1,

@@ -103,9 +103,9 @@ pub fn contents(disk: &dyn Disk, folder: &Path) -> Result<Contents, StartError> 
         Err(error @ StartError::Disk { .. }) => return Err(error),
         member if has(QUARANTINE_FILE) => Contents::Quarantined(member.ok().flatten()),
         Ok(Some(member)) => Contents::Member(member),
-        Err(_) => Contents::Unidentified("the file identity cannot be decoded".into()),
+        Err(_) => Contents::Unidentified("the identity file cannot be decoded".into()),
         Ok(None) if has(SYNC_MARK) || !list(&folder.join(SNAPSHOTS))?.is_empty() => {
-            Contents::Unidentified("the file identity is missing".into())
+            Contents::Unidentified("the identity file is missing".into())
         }
         Ok(None) if has(identity::JOINING_KEY_FILE) => Contents::Joining,
         Ok(None) if has(identity::LEFT_FILE) => Contents::Left,
@@ -118,7 +118,7 @@ pub fn require_no_member(disk: &dyn Disk, folder: &Path) -> Result<(), StartErro
     match contents(disk, folder)? {
         found if found.has_no_member() => Ok(()),
         Contents::Interrupted => Err(StartError::Interrupted(folder.display().to_string())),
-        found => Err(StartError::OtherMember(format!("{} holds {found}", folder.display()))),
+        found => Err(StartError::OtherMember(format!("{} contains {found}", folder.display()))),
     }
 }
 

@@ -61,11 +61,11 @@ impl Fault {
 /// Why a drill request was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DrillError {
-    #[error("this member takes no part in drills; set cluster.drills: true in its configuration and start it again")]
+    #[error("drills are disabled on this member; set cluster.drills: true in its configuration and restart it")]
     Forbidden,
-    #[error("drill {id} by {by} is running on this member; wait for it, or end it: hsraft drill stop")]
+    #[error("drill {id} by {by} is running on this member; wait for it to finish, or stop it: hsraft drill stop")]
     Busy { id: String, by: String },
-    #[error("drill {0} is not running on this member: it ended, or its driver was silent for too long")]
+    #[error("drill {0} is not running on this member: it has finished, or its session timed out")]
     NoSession(String),
     #[error("{0}")]
     Unfit(String),
@@ -112,7 +112,7 @@ impl Inner {
         let before = self.faults.len();
         if self.session.as_ref().is_some_and(|session| session.until <= now) {
             let id = self.session.take().map(|session| session.id);
-            tracing::warn!(drill = id, "driver of the drill timed out; ending all faults");
+            tracing::warn!(drill = id, "drill session timed out; removing all faults");
         }
         if self.session.is_none() {
             self.faults.clear();
@@ -149,7 +149,7 @@ impl DrillController {
     pub fn begin(&self, id: &str, by: &str, within: Duration) -> Result<(), DrillError> {
         if within.is_zero() || within > SESSION_MAX {
             return Err(DrillError::Unfit(format!(
-                "a session lasts {} s at most; renew it as long as the drill goes on",
+                "a session can last at most {} s; renew it while the drill is running",
                 SESSION_MAX.as_secs()
             )));
         }
@@ -170,10 +170,10 @@ impl DrillController {
     pub fn inject(&self, id: &str, fault: Fault, within: Duration, tasks: &TaskGroup) -> Result<(), DrillError> {
         let shared = self.shared()?;
         if within.is_zero() || within > FAULT_MAX {
-            return Err(DrillError::Unfit(format!("a fault lasts {} s at most", FAULT_MAX.as_secs())));
+            return Err(DrillError::Unfit(format!("a fault can last at most {} s", FAULT_MAX.as_secs())));
         }
         if matches!(fault, Fault::SlowDisk(by) if by > SLOW_MAX) {
-            return Err(DrillError::Unfit(format!("a sync is delayed by {} s at most", SLOW_MAX.as_secs())));
+            return Err(DrillError::Unfit(format!("a sync can be delayed by at most {} s", SLOW_MAX.as_secs())));
         }
         let mut inner = shared.now();
         inner.in_session(id)?;

@@ -19,12 +19,12 @@ fn at(path: &str, source: &io::Error) -> String {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(
-        "storage integrity: {0}; this member does not start; keep its data for analysis with hsraft data set-aside, \
-         then replace the member: hsraft join --replace"
+        "storage integrity: {0}; this member cannot start; keep its data for analysis with hsraft data set-aside, then \
+         replace the member: hsraft join --replace"
     )]
     Integrity(String),
     #[error(
-        "the folder belongs to another member or cluster: {0}; use another data_dir, or first run: hsraft data \
+        "the data directory belongs to another member or cluster: {0}; use another data_dir, or first run: hsraft data \
          set-aside"
     )]
     OtherMember(String),
@@ -43,9 +43,9 @@ pub enum StartError {
     #[error("version skew: {0}")]
     VersionSkew(String),
     /// Positive: this member's clock is behind.
-    #[error("this machine's clock is {0} ms behind the cluster's; set it (NTP) and join again")]
+    #[error("this host's clock is {0} ms behind the cluster's; synchronize it with NTP and join again")]
     Clock(i64),
-    #[error("admitted, but still catching up with the log; start again, it is safe")]
+    #[error("the member was admitted, but is still catching up with the log; it is safe to start it again")]
     CatchingUp,
     #[error("this member was removed from the cluster; run hsraft data set-aside, then join with a new token")]
     Removed,
@@ -53,13 +53,13 @@ pub enum StartError {
     #[error("{}", Fatal::Outdated { theirs: *.0, ours: *.1 })]
     Outdated(u64, u64),
     #[error(
-        "no cluster is founded in this folder: {why}; run hsraft join, as before or with a new token; to found a new cluster \
-         here on purpose, first run: hsraft data set-aside --data-dir {folder}"
+        "refusing to create a cluster in this directory: {why}; run hsraft join again, with the same token or a new \
+         one; to create a new cluster here anyway, first run: hsraft data set-aside --data-dir {folder}"
     )]
     FoundingForbidden { why: &'static str, folder: String },
     #[error("the sealing key is missing: expected in {file}, but {why}")]
     SealingKeyMissing { why: &'static str, file: String },
-    #[error("there is no member in {0}; found a cluster or join one")]
+    #[error("there is no member in {0}; create a cluster or join one")]
     NoMember(String),
     #[error("cannot listen on {address}: {source}")]
     Listen { address: String, source: io::Error },
@@ -150,16 +150,16 @@ impl From<Fatal> for StartError {
 pub enum ProposeError {
     /// Retries continued until the deadline, or until the leader lost its quorum. One of them may have been written and
     /// may still be applied: the result is unknown until there is a quorum.
-    #[error("no majority of members answered in time: {0}; check hsraft status")]
+    #[error("a majority of members did not respond in time: {0}; check hsraft status")]
     Deadline(String),
     /// No attempt reached a log: the command was not written and never will be.
-    #[error("no majority of members answers: {0}; nothing was written; check hsraft status")]
+    #[error("a majority of members is unreachable: {0}; nothing was written; check hsraft status")]
     NoQuorum(String),
     /// The command was not written.
-    #[error("the command is too large: {0} bytes, at most {1}")]
+    #[error("the command is too large: {0} bytes, but the limit is {1}")]
     TooLarge(usize, usize),
     /// The command was not written.
-    #[error("the leader cannot read the command: {0}; upgrade all members to one version")]
+    #[error("the leader cannot read the command: {0}; upgrade all members to the same version")]
     Malformed(String),
     /// Writes are refused now; the command was not written. The number is that of an error code.
     #[error("writes are refused: {why}")]
@@ -180,7 +180,7 @@ pub enum ProposeError {
 /// A read could not be confirmed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
-    #[error("no majority of members confirmed in time: {0}; check hsraft status")]
+    #[error("a majority of members did not confirm in time: {0}; check hsraft status")]
     Deadline(String),
     #[error("this member is shutting down")]
     Stopped,

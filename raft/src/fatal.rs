@@ -9,14 +9,15 @@ pub enum Fatal {
     Removed,
     /// CA generations: the other members', and the newest in this folder.
     #[error(
-        "left behind: the other members use CA generation {theirs}, this folder has {ours}: it was restored from an old copy, \
-         or this member was removed; run hsraft members on another member, and replace this one: hsraft join --replace"
+        "outdated CA: the other members use CA generation {theirs}, but this data directory has {ours}, so it was \
+         restored from an old copy or this member was removed; run hsraft members on another member, and replace this \
+         one: hsraft join --replace"
     )]
     Outdated { theirs: u64, ours: u64 },
     /// Damaged storage, or a State that differs from the majority's.
     #[error("storage integrity: {0}")]
     Quarantined(String),
-    #[error("the cluster's feature level {needs} is more than this program applies ({has}); run the newer program")]
+    #[error("the cluster is at feature level {needs}, but this version supports only level {has}; run a newer version")]
     ProgramTooOld { has: u32, needs: u32 },
     #[error("{0}")]
     Failed(String),

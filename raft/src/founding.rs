@@ -87,7 +87,7 @@ pub async fn finish(
         world::failpoint!("founding.found.after", |error| Err(StartError::engine(error)));
         match applied.answer {
             Ok(Outcome::Member(_)) | Err(Refusal::AlreadyFounded) => {}
-            Ok(other) => return Err(StartError::Engine(format!("unexpected answer {other:?}"))),
+            Ok(other) => return Err(StartError::Engine(format!("unexpected response {other:?}"))),
             Err(refusal) => return Err(StartError::Refused { why: refusal.to_string(), code: refusal.code() }),
         }
         tracing::info!(cluster = %core.cluster_id, "founded");

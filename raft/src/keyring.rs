@@ -141,13 +141,13 @@ impl KeyLocation {
                 if here.is_some() {
                     tracing::warn!(
                         file = %self.in_folder().display(),
-                        "there is also a sealing key in the data folder; delete it there"
+                        "the data directory also contains a sealing key; delete that copy"
                     );
                 }
                 Ok(held)
             }
             (None, Some(held)) => {
-                tracing::warn!(to = %path.display(), "the sealing key is still in the data folder; move it");
+                tracing::warn!(to = %path.display(), "the sealing key is still in the data directory; move it");
                 Ok(held)
             }
             (None, None) => Err(self.locked(match there {
@@ -165,7 +165,7 @@ impl KeyLocation {
             encode::decode(&bytes).map_err(|error| StartError::Integrity(format!("{}: {error}", path.display())))?;
         match next.key() {
             Some(_) => Ok(Some(next)),
-            None => Err(StartError::Integrity(format!("{} holds no sealing key", path.display()))),
+            None => Err(StartError::Integrity(format!("{} contains no sealing key", path.display()))),
         }
     }
 
@@ -186,9 +186,8 @@ impl KeyLocation {
         if let Some(given) = self.given(disk)? {
             return match given.bytes() == key.bytes() {
                 true => Ok(()),
-                false => {
-                    Err(self.locked("it belongs to another cluster; delete it, and this cluster's key is stored there"))
-                }
+                false => Err(self
+                    .locked("it belongs to another cluster; delete it so that this cluster's key can be stored there")),
             };
         }
         let file = self.file();

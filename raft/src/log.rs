@@ -180,7 +180,7 @@ impl Log {
         }
         let gap = entries.windows(2).any(|pair| pair[0].log_id.index + 1 != pair[1].log_id.index);
         if gap {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the log has a hole"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the log has a gap"));
         }
         Ok(entries)
     }
@@ -213,7 +213,7 @@ impl RaftLogReader<Types> for Log {
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let entries = self.read(start, end, MESSAGE_BYTES)?;
         if entries.first().is_some_and(|entry| entry.log_id.index != start) {
-            tracing::debug!(start, "the log was purged under a reader");
+            tracing::debug!(start, "the log was purged while it was being read");
             return Ok(Vec::new());
         }
         Ok(entries)

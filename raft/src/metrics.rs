@@ -67,7 +67,7 @@ fn keep<C: Collector + Clone + 'static>(all: &RefCell<Vec<Registration>>, made: 
 
 impl Default for Metrics {
     fn default() -> Metrics {
-        let sync = HistogramOpts::new("hsraft_raft_sync_seconds", "Time one sync of the write-ahead log takes")
+        let sync = HistogramOpts::new("hsraft_raft_sync_seconds", "Time taken to sync the write-ahead log to disk.")
             .buckets(prometheus::exponential_buckets(0.000_1, 2.0, 16).expect("valid buckets"));
         let all = RefCell::default();
         let gauge = |name: &str, help: &str| keep(&all, IntGauge::new(name, help));
@@ -76,76 +76,94 @@ impl Default for Metrics {
             collectors: Arc::default(),
             store: StoreMetrics { sync_seconds: keep(&all, Histogram::with_opts(sync)), pace: SyncLatency::default() },
             apply: ApplyMetrics {
-                entries: counter("hsraft_raft_applied_entries_total", "Log entries applied by this member"),
-                rows: counter("hsraft_raft_changed_rows_total", "Rows written because of applied entries"),
+                entries: counter("hsraft_raft_applied_entries_total", "Number of log entries applied by this member."),
+                rows: counter(
+                    "hsraft_raft_changed_rows_total",
+                    "Number of state rows written as a result of applying log entries.",
+                ),
             },
             election_timeout: keep(
                 &all,
                 Gauge::new(
                     "hsraft_raft_election_timeout_seconds",
-                    "The shortest election timeout; follows network and disks",
+                    "Minimum election timeout currently in use. It adapts to network and disk latency.",
                 ),
             ),
-            term: gauge("hsraft_raft_term", "Raft term"),
-            applied: gauge("hsraft_raft_applied_index", "Index of the last applied log entry"),
-            last_log: gauge("hsraft_raft_last_log_index", "Index of the last log entry"),
-            voters: gauge("hsraft_raft_voters", "Voting members"),
-            learners: gauge("hsraft_raft_learners", "Members that follow the log and do not vote"),
-            lag_max: gauge("hsraft_raft_lag_max", "Entries the slowest member is behind; on the leader only"),
+            term: gauge("hsraft_raft_term", "Current Raft term."),
+            applied: gauge("hsraft_raft_applied_index", "Index of the last applied log entry."),
+            last_log: gauge("hsraft_raft_last_log_index", "Index of the last log entry."),
+            voters: gauge("hsraft_raft_voters", "Number of voters in the cluster."),
+            learners: gauge("hsraft_raft_learners", "Number of learners, which replicate the log but do not vote."),
+            lag_max: gauge(
+                "hsraft_raft_lag_max",
+                "Number of log entries by which the slowest member lags. Reported by the leader.",
+            ),
             clock_behind: gauge(
                 "hsraft_clock_behind_milliseconds",
-                "How far this member's clock is behind the majority; negative: ahead; 0 while fewer than two others report theirs",
+                "How far this member's clock is behind the majority. Negative if it is ahead, and 0 if fewer than two \
+                 other members report their clocks.",
             ),
             changes_halted: gauge(
                 "hsraft_changes_halted",
-                "1 while writes are refused because the members' states differ",
+                "1 if writes are refused because the members' states differ, otherwise 0.",
             ),
             level_possible: gauge(
                 "hsraft_feature_level_possible",
-                "The feature level all members' programs can apply; on the leader only, 0 while one of them is silent",
+                "Highest feature level that all members support. Reported by the leader, and 0 while any member is \
+                 unreachable.",
             ),
-            authority_left: gauge(
-                "hsraft_authority_seconds_left",
-                "Time until the CA of the members' certificates expires",
-            ),
+            authority_left: gauge("hsraft_authority_seconds_left", "Time until the cluster's CA certificate expires."),
             certificate_left: gauge(
                 "hsraft_member_certificate_seconds_left",
-                "Time until this member's certificate for other members expires",
+                "Time until the certificate that this member presents to other members expires.",
             ),
             state_differs: gauge(
                 "hsraft_state_hash_mismatches",
-                "Members whose state is not the majority's, as last compared",
+                "Number of members whose state differed from the majority's at the last comparison.",
             ),
             quarantined: gauge(
                 "hsraft_quarantined",
-                "1 when this member is quarantined: its state differs or its disk is damaged",
+                "1 if this member is quarantined because its state differs or its disk is damaged, otherwise 0.",
             ),
-            disk_free: gauge("hsraft_disk_free_bytes", "Free bytes below the data folder"),
-            disk_short: gauge("hsraft_disk_short", "1 while the disk is almost full and writes are refused"),
-            scrubbed: gauge("hsraft_scrub_timestamp_seconds", "End of the last scrub without damage"),
-            backup_age: gauge("hsraft_backup_full_age_seconds", "Age of the newest full backup; -1: none is known"),
+            disk_free: gauge(
+                "hsraft_disk_free_bytes",
+                "Free space on the file system that contains the data directory.",
+            ),
+            disk_short: gauge("hsraft_disk_short", "1 if the disk is almost full and writes are refused, otherwise 0."),
+            scrubbed: gauge(
+                "hsraft_scrub_timestamp_seconds",
+                "Unix time at which the last successful integrity check (scrub) finished.",
+            ),
+            backup_age: gauge(
+                "hsraft_backup_full_age_seconds",
+                "Age of the newest full backup. -1 if no full backup is known.",
+            ),
             backup_rpo: gauge(
                 "hsraft_backup_rpo_seconds",
-                "Age of the oldest write that no backup holds; 0: all is archived; -1: no backup is known",
+                "Age of the oldest write that is not in any backup. 0 if all writes are archived, and -1 if no backup \
+                 is known.",
             ),
             backup_verified_age: gauge(
                 "hsraft_backup_verified_age_seconds",
-                "Time since the last successful test restore of a backup; -1: never",
+                "Time since the last successful test restore of a backup. -1 if there has been none.",
             ),
-            backup_failing: gauge("hsraft_backup_failing", "1 while the last attempt to archive failed"),
+            backup_failing: gauge("hsraft_backup_failing", "1 if the last backup attempt failed, otherwise 0."),
             backup_trial_failed: gauge(
                 "hsraft_backup_trial_failed",
-                "1 while the last test restore of a backup failed",
+                "1 if the last test restore of a backup failed, otherwise 0.",
             ),
-            proposals: counter("hsraft_raft_proposals_total", "Commands proposed at this member"),
+            proposals: counter("hsraft_raft_proposals_total", "Number of commands proposed on this member."),
             proposal_failures: counter(
                 "hsraft_raft_proposal_failures_total",
-                "Commands that were not answered in time",
+                "Number of proposed commands that timed out without a result.",
             ),
-            forwarded: counter("hsraft_raft_forwarded_total", "Commands this member took from others as leader"),
+            forwarded: counter(
+                "hsraft_raft_forwarded_total",
+                "Number of commands that other members forwarded to this member while it was the leader.",
+            ),
             stepped_aside: counter(
                 "hsraft_raft_stepped_aside_total",
-                "Times this member transferred its leadership because of a slow disk",
+                "Number of times this member transferred leadership because its disk was slow.",
             ),
         };
         metrics.collectors = Arc::new(all.into_inner());

@@ -44,12 +44,19 @@ impl QuarantineReport {
             return;
         }
         let text = format!(
-            "{why}\n\nmember name   {name}\nfolder        {}\nprogram       {version}\nunix time ms  {}\ncode          {}\n\n\
-             Nothing in this folder was changed. Keep it for analysis; do not start it again, here or elsewhere: as long as\n\
-             this file is here, hsraft refuses to.\n\
-             A healthy majority goes on without it. To replace this member, on a healthy one:\n\
-             \n  hsraft token create --name {name}\n\nand here:\n\
-             \n  hsraft data set-aside --data-dir {0}\n  hsraft join HOST:PORT --token hsr1.… --replace {name}\n",
+            "{why}\n\n\
+             member name   {name}\n\
+             directory     {}\n\
+             version       {version}\n\
+             unix time ms  {}\n\
+             code          {}\n\n\
+             Nothing in this directory was changed. Keep it for analysis, and do not start a member from it on any \
+             host.\n\
+             hsraft refuses to start while this file exists.\n\
+             The cluster keeps working if a majority is healthy. To replace this member, run on a healthy \
+             member:\n\n  hsraft token create --name {name}\n\n\
+             Then run on this host:\n\n  hsraft data set-aside --data-dir {0}\n  hsraft join HOST:PORT --token \
+             hsr1.… --replace {name}\n",
             folder.display(),
             world.clock.now_ms(),
             codes::START_INTEGRITY,
@@ -66,6 +73,6 @@ impl QuarantineReport {
         let report = String::from_utf8_lossy(&report).into_owned();
         let first = report.lines().next().unwrap_or_default();
         let first = first.strip_prefix("storage integrity: ").unwrap_or(first);
-        Err(StartError::Integrity(format!("it was quarantined before, see {}: {first}", path.display())))
+        Err(StartError::Integrity(format!("it was quarantined earlier, see {}: {first}", path.display())))
     }
 }

@@ -122,15 +122,15 @@ impl MemberCore {
         match taken {
             Ok(()) => Ok(Ok(member.id)),
             Err(SuccessorRejection::Changed) => Ok(Err(SuccessorRejection::Changed)),
-            Err(SuccessorRejection::Behind) => Err(rotation_blocked(format!(
-                "{name} lags behind; wait until it has caught up: hsraft members --watch"
-            ))),
+            Err(SuccessorRejection::Behind) => {
+                Err(rotation_blocked(format!("{name} is lagging; wait until it has caught up: hsraft members --watch")))
+            }
             Err(SuccessorRejection::Place(why)) => Err(rotation_blocked(format!(
                 "{name} cannot store the new key ({why}); make the location of its sealing key writable \
                  (cluster.sealing_key_path) for the rotation, and restart it"
             ))),
             Err(SuccessorRejection::Locked) => {
-                Err(rotation_blocked(format!("{name} cannot open the secrets with its sealing key; see its log")))
+                Err(rotation_blocked(format!("{name} cannot decrypt the secrets with its sealing key; see its log")))
             }
         }
     }
@@ -154,13 +154,13 @@ impl Cluster {
         let state = self.confirm().await.map_err(failed)?;
         if !state.secrets().contains_key(RECOVERY_SECRET) {
             return Err(rotation_blocked(
-                "there is no recovery key, and without one nothing would open the backups made until now; make one \
-                 first: hsraft recovery-key create",
+                "there is no recovery key, so existing backups could no longer be decrypted; create one first: hsraft \
+                 recovery-key create",
             ));
         }
         let sealing = core.sealing.of(&state);
         let (secrets, dropped) = sealing.reseal(&state, entropy).map_err(failed)?;
-        let (name, row) = secrets.first().cloned().ok_or_else(|| failed("no data key was made"))?;
+        let (name, row) = secrets.first().cloned().ok_or_else(|| failed("no data key was created"))?;
         let command = Command::ResealSecrets { seen: state.secrets_fingerprint(), secrets, dropped };
         if let Err(refusal) = self.propose(by, command).await?.answer {
             return Ok(Err(refusal));

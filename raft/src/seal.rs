@@ -29,7 +29,7 @@ impl std::fmt::Debug for SealingKey {
 
 /// A sealed secret does not open with this key.
 #[derive(Debug, thiserror::Error)]
-#[error("secret {name:?} does not open with this member's sealing key")]
+#[error("secret {name:?} cannot be decrypted with this member's sealing key")]
 pub struct UnsealError {
     name: String,
 }

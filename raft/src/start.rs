@@ -364,14 +364,16 @@ async fn check_for_rollback(dialer: &Dialer, state: &State, identity: &Identity,
         };
         if memory.incarnation >= identity.incarnation {
             return Err(StartError::Integrity(format!(
-                "the folder was restored from an old copy: {name} knows start {} of this member, the folder only {}",
+                "the data directory was restored from an old copy: {name} has seen start {} of this member, but the \
+                 directory records only {}",
                 memory.incarnation,
                 identity.incarnation - 1
             )));
         }
         if memory.has > last {
             return Err(StartError::Integrity(format!(
-                "the folder was restored from an old copy: {name} knows that this member had log entry {}, the folder ends at {last}",
+                "the data directory was restored from an old copy: {name} knows that this member had log entry {}, but \
+                 its log ends at {last}",
                 memory.has
             )));
         }

@@ -48,7 +48,7 @@ impl TaskGroup {
     /// Waits until all tasks have ended, with a timeout.
     pub async fn ended(&self, at_most: Duration) {
         if tokio::time::timeout(at_most, self.tracker.wait()).await.is_err() {
-            tracing::warn!(left = self.tracker.len(), "Raft tasks did not end in time");
+            tracing::warn!(left = self.tracker.len(), "Raft tasks did not stop in time");
         }
     }
 }
@@ -59,8 +59,7 @@ pub async fn vital(what: &str, fatal: &FatalSignal, task: impl Future<Output = (
     // Its data is only used for the shutdown afterwards.
     if AssertUnwindSafe(task).catch_unwind().await.is_err() {
         fatal.report(Fatal::Failed(format!(
-            "its task \"{what}\" panicked, which is a bug; the process restarts; please report the log lines \
-             before this one"
+            "its task \"{what}\" panicked, which is a bug; the process restarts; please report the preceding log lines"
         )));
     }
 }

@@ -61,8 +61,8 @@ impl MemberCore {
             let name = &member.name;
             let has = self.level_of(member.id).ok_or_else(|| {
                 not_now(format!(
-                    "no response from {name}, so its program version is unknown; start it, or remove it: \
-                     hsraft member remove {name}"
+                    "no response from {name}, so its version is unknown; start it, or remove it: hsraft member remove \
+                     {name}"
                 ))
             })?;
             if has < level {
@@ -75,8 +75,8 @@ impl MemberCore {
             able => {
                 let since = able.filter(|(common, _)| *common >= level).map_or(0, |(_, since)| since.as_secs());
                 Err(not_now(format!(
-                    "all programs have supported the level for {since} s, {} s are required; wait, or use \
-                     --now where an interruption is acceptable",
+                    "all members have supported the level for {since} s, but {} s are required; wait, or pass --now if \
+                     an interruption is acceptable",
                     ABLE_FOR.as_secs()
                 )))
             }

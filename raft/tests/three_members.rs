@@ -253,7 +253,11 @@ async fn replaced_member_cannot_return() {
     let hasty = |options: Options| Options { join_within: std::time::Duration::from_millis(2500), ..options };
     let begun = tokio::time::Instant::now();
     let error = new.try_replace_as(&one, &named().await.unwrap(), hasty).await.unwrap_err();
-    assert!(error.to_string().contains("not gone") && error.to_string().contains("after 5 s of silence"), "{error}");
+    assert!(
+        error.to_string().contains("may still be running")
+            && error.to_string().contains("after 5 s without a response"),
+        "{error}"
+    );
     assert_eq!((error.exit_code(), error.code().number), (2, 1108));
     assert!(begun.elapsed() > std::time::Duration::from_secs(1), "it was asked once only");
     // What join began is not where a cluster is founded by mistake.

@@ -28,19 +28,19 @@ const DEPTH_MAX: usize = 32;
 pub enum DecodeError {
     #[error("nothing to decode: the value is empty")]
     Empty,
-    #[error("{bytes} bytes are more than the {max} allowed here")]
+    #[error("{bytes} bytes exceed the limit of {max}")]
     TooLong { bytes: usize, max: usize },
-    #[error("format version {found} is not known to this program (it knows {FORMAT}); upgrade it")]
+    #[error("format version {found} is not supported by this version of hsraft (it supports {FORMAT}); upgrade it")]
     Version { found: u8 },
-    #[error("not decodable: {0}")]
+    #[error("cannot be decoded: {0}")]
     Malformed(String),
     #[error("{0} bytes are left over after the value")]
     Trailing(usize),
-    #[error("table {0} is not known to this program; upgrade it")]
+    #[error("table {0} is not supported by this version of hsraft; upgrade it")]
     UnknownTable(u8),
     #[error("malformed key in table {table}")]
     Key { table: &'static str },
-    #[error("the row of table {table} does not belong under its key")]
+    #[error("a row of table {table} does not match its key")]
     Misplaced { table: &'static str },
     #[error("not a snapshot: {0}")]
     Snapshot(&'static str),

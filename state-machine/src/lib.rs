@@ -19,6 +19,7 @@
 //! | `rows.rs`, `snapshot.rs`, `codec.rs` | storage formats, with versions |
 //! | `dns_names.rs` | what extra records and aliases mean |
 //! | `text.rs` | counts in messages |
+//! | `wording.rs` | how the texts that `apply` stores are shown |
 //! | `invariants.rs` | what must be true after every command |
 //! | `mutants.rs` | deliberate errors that the simulation must find; only in its own build |
 
@@ -45,6 +46,7 @@ mod subset;
 mod tables;
 mod text;
 mod upgrade_losses;
+pub mod wording;
 
 pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature, policy_edition_at};
 pub use codec::DecodeError;

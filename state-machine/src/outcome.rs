@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::*;
+use crate::{model::*, wording};
 
 /// The result of a command. Stored with the request id, so that a retry gets the same.
 pub type CommandResult = Result<Outcome, Refusal>;
@@ -185,13 +185,16 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Refusal::NotFound { what, name } => write!(f, "{what} {name:?} not found"),
-            Refusal::Taken { what, name } => write!(f, "{what} {name:?} exists already"),
-            Refusal::Invalid { what, why } => write!(f, "invalid {what}: {why}"),
+            Refusal::Taken { what, name } => write!(f, "{what} {name:?} already exists"),
+            Refusal::Invalid { what, why } => write!(f, "invalid {what}: {}", wording::shown(why)),
             Refusal::UserHasNodes { nodes } => {
                 write!(f, "the user still has {}; delete or move the nodes first", crate::counted(nodes, "node"))
             }
             Refusal::UserSuspended { name } => {
-                write!(f, "user {name} is suspended; an administrator can undo that: hsraft users restore {name}")
+                write!(
+                    f,
+                    "user {name} is suspended; an administrator can restore the user with: hsraft users restore {name}"
+                )
             }
             Refusal::KeyUnknown => f.write_str("invalid pre auth key"),
             Refusal::KeyExpired => f.write_str("AuthKey expired"),
@@ -200,49 +203,55 @@ impl fmt::Display for Refusal {
             Refusal::TagsNotPermitted { tags } => {
                 write!(
                     f,
-                    "requested tags [{}] are invalid or not permitted: an auth key must carry them, or the user own them \
-                     (tagOwners in the policy)",
+                    "requested tags [{}] are invalid or not permitted: they must be defined in tagOwners in the \
+                     policy, and be set on the auth key or owned by the user",
                     tags.join(", ")
                 )
             }
             Refusal::AddressesExhausted { prefix } => write!(f, "no address left in {prefix}; widen the prefix"),
             Refusal::AddressTaken { address, node } => write!(f, "{address} is the address of node {node}"),
-            Refusal::AddressUnfit { address, why } => write!(f, "{address} cannot be used: {why}"),
-            Refusal::NameNotOwn { own } => write!(f, "a node may set {own} and no other name"),
+            Refusal::AddressUnfit { address, why } => write!(f, "{address} cannot be used: {}", wording::shown(why)),
+            Refusal::NameNotOwn { own } => write!(f, "this node can set only the name {own}"),
             Refusal::TooManyRecords { most } => {
-                write!(f, "the node has {most} TXT records already; the oldest ends within ten minutes")
+                write!(f, "the node already has {most} TXT records; the oldest expires within ten minutes")
             }
-            Refusal::TokenUnknown => f.write_str("no such join token; make one with: hsraft token create"),
+            Refusal::TokenUnknown => f.write_str("no such join token; create one with: hsraft token create"),
             Refusal::TokenExpired => {
-                f.write_str("the join token has expired; make a new one with: hsraft token create")
+                f.write_str("the join token has expired; create a new one with: hsraft token create")
             }
             Refusal::TokenUsed => {
-                f.write_str("the join token was used already; make a new one with: hsraft token create")
+                f.write_str("the join token has already been used; create a new one with: hsraft token create")
             }
             Refusal::TokenOutdated => f.write_str(
-                "the join token names a certificate authority that was replaced since; make a new one with: hsraft token create",
+                "the join token was created before the CA was rotated; create a new one with: hsraft token create",
             ),
             Refusal::RotationUnderWay { waiting } => write!(
                 f,
-                "the certificate authority is being replaced and waits for {}; start members that are down, or remove them: hsraft member remove",
+                "a CA rotation is in progress and is waiting for {}; start members that are down, or remove them: \
+                 hsraft member remove",
                 waiting.join(", ")
             ),
-            Refusal::SecretsChanged => f.write_str("a secret changed meanwhile; nothing was changed, try again"),
-            Refusal::Changed { what } => {
-                write!(f, "the {what} changed since you read it, invalid old hash; read it again and ask again")
+            Refusal::SecretsChanged => {
+                f.write_str("a secret was modified concurrently; nothing was changed, try again")
             }
-            Refusal::AlreadyFounded => f.write_str("the cluster exists already"),
-            Refusal::NotFounded => f.write_str("the cluster has not been founded"),
-            Refusal::LoginOver => f.write_str("the login was finished, rejected or has expired"),
-            Refusal::PolicyRejected { why } => write!(f, "policy rejected: {why}"),
+            Refusal::Changed { what } => {
+                write!(f, "the {what} changed since you read it, invalid old hash; read it again and retry")
+            }
+            Refusal::AlreadyFounded => f.write_str("the cluster already exists"),
+            Refusal::NotFounded => f.write_str("the cluster has not been created yet"),
+            Refusal::LoginOver => f.write_str("the login is no longer valid"),
+            Refusal::PolicyRejected { why } => write!(f, "policy rejected: {}", policy::wording::shown(why)),
             Refusal::LevelTooLow { needs, at } => write!(
                 f,
-                "this needs feature level {needs}, the cluster is at {at}; when all members run the new program: \
-                 hsraft upgrade finalize"
+                "this requires feature level {needs}, but the cluster is at level {at}; after upgrading all members, \
+                 run: hsraft upgrade finalize"
             ),
-            Refusal::UpgradeNotYet { why } => write!(f, "the upgrade cannot be finished yet: {why}"),
+            Refusal::UpgradeNotYet { why } => write!(f, "the upgrade cannot be finalized yet: {why}"),
             Refusal::ProgramTooOld { has, needs } => {
-                write!(f, "a program applies feature level {has} at most, {needs} is needed; run a newer program")
+                write!(
+                    f,
+                    "a member supports only feature level {has}, but level {needs} is required; run a newer version"
+                )
             }
         }
     }

@@ -37,10 +37,11 @@ impl State {
     pub fn from_snapshot(bytes: &[u8]) -> Result<State, DecodeError> {
         let short = DecodeError::Snapshot("it is too short");
         let (body, checksum) = bytes.split_at_checked(bytes.len().wrapping_sub(CHECKSUM_BYTES)).ok_or(short.clone())?;
-        let mut rest = SnapshotReader(body.strip_prefix(MAGIC).ok_or(DecodeError::Snapshot("it starts differently"))?);
+        let mut rest =
+            SnapshotReader(body.strip_prefix(MAGIC).ok_or(DecodeError::Snapshot("its header is not recognized"))?);
         let format = u16::from_be_bytes(rest.take()?);
         if format != FORMAT {
-            return Err(DecodeError::Snapshot("its format is newer than this program; upgrade it"));
+            return Err(DecodeError::Snapshot("it was written by a newer version of hsraft; upgrade this member"));
         }
         if Sha256::digest(body).as_slice() != checksum {
             return Err(DecodeError::Checksum);
@@ -62,14 +63,14 @@ struct SnapshotReader<'a>(&'a [u8]);
 
 impl<'a> SnapshotReader<'a> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(DecodeError::Snapshot("it ends early"))?;
+        let (taken, rest) = self.0.split_first_chunk().ok_or(DecodeError::Snapshot("it is truncated"))?;
         self.0 = rest;
         Ok(*taken)
     }
 
     fn part(&mut self) -> Result<&'a [u8], DecodeError> {
         let length = u32::from_be_bytes(self.take()?) as usize;
-        let (part, rest) = self.0.split_at_checked(length).ok_or(DecodeError::Snapshot("it ends early"))?;
+        let (part, rest) = self.0.split_at_checked(length).ok_or(DecodeError::Snapshot("it is truncated"))?;
         self.0 = rest;
         Ok(part)
     }

@@ -1,7 +1,7 @@
-//! `deploy/runbooks/codes.md` must match the table. `UPDATE=1 cargo test -p state-machine --test codes` writes it.
+//! `docs/reference/error-codes.md` must match the table. `UPDATE=1 cargo test -p state-machine --test codes` writes it.
 #![allow(clippy::disallowed_methods, reason = "a test reads and writes its own page")]
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/runbooks/codes.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/error-codes.md");
 
 #[test]
 fn the_page_is_the_table() {
@@ -9,5 +9,5 @@ fn the_page_is_the_table() {
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(PAGE, &page).unwrap();
     }
-    assert_eq!(std::fs::read_to_string(PAGE).unwrap(), page, "UPDATE=1 writes the page anew");
+    assert_eq!(std::fs::read_to_string(PAGE).unwrap(), page, "UPDATE=1 rewrites the page");
 }

@@ -1,4 +1,4 @@
-"""A rolling upgrade and its rollback under a steady writer, as deploy/runbooks/upgrade.md has them."""
+"""A rolling upgrade and its rollback under a steady writer, as docs/cluster/upgrades.md describes."""
 
 import hashlib
 import time
@@ -36,7 +36,7 @@ def join_older_cluster(context: Context) -> None:
     last.wipe()
     last.install(context.lab.options.package)
     output = last.run(f"{cluster.new_join_line(first)} --advertise {last.host.address}")
-    require(output, "cannot check this machine's address")
+    require(output, "cannot check this host's address")
     cluster.wait_for_voters(members, 3)
     cluster.wait_until_healthy(members)
     context.results.say("the join warns and succeeds")

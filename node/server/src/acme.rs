@@ -49,11 +49,15 @@ pub use api::certificates::MANUAL_CERTIFICATE;
 pub enum AcmeError {
     #[error("ACME server: {0}")]
     Authority(#[from] instant_acme::Error),
-    #[error("the ACME server admits its customers only; set acme_eab_key_id and acme_eab_hmac_key on every member")]
+    #[error(
+        "the ACME server requires external account binding; set acme_eab_key_id and acme_eab_hmac_key on every member"
+    )]
     NoExternalAccount,
     #[error("the ACME server offers no {0} challenge for this name")]
     NoChallenge(&'static str),
-    #[error("{VALIDATION_FAILED} ({0}); does each of its addresses lead to a running member, and is the port open?")]
+    #[error(
+        "{VALIDATION_FAILED} ({0}); check that the name resolves only to running members and that the port is open"
+    )]
     ChallengeFailed(String),
     #[error("the ACME server sent an unusable certificate: {0}")]
     Unusable(String),
@@ -116,7 +120,7 @@ impl OrderAttempt<'_> {
             {
                 tracing::warn!(
                     name = row.request.name,
-                    "the ACME server does not know the account any more; creating a new one"
+                    "the ACME server no longer recognizes the account; creating a new one"
                 );
                 let account = Box::pin(self.account(row, true)).await?;
                 Box::pin(self.with_account(row, &account)).await
@@ -252,10 +256,10 @@ impl OrderAttempt<'_> {
         let facts = tls::parse_certificate(&leaf).map_err(unusable)?;
         let name = &row.request.name;
         if !facts.names.contains(name) {
-            return Err(unusable(format!("it is issued for {:?}", facts.names)));
+            return Err(unusable(format!("it was issued for {:?}", facts.names)));
         }
         if facts.not_after <= self.now() {
-            return Err(unusable("it has expired already; is this machine's clock right?".into()));
+            return Err(unusable("it has already expired; check this host's clock".into()));
         }
         let key = self.cluster.seal(&ManagedCertificate::key(name), pem.as_bytes());
         let (not_before, not_after) = (facts.not_before, facts.not_after);
@@ -302,7 +306,9 @@ async fn new_order(row: &ManagedCertificate, account: &Account) -> Result<Order,
                 return Err(instant_acme::Error::Other(error));
             }
             // The server has no renewal information, or an earlier order or another account has that certificate.
-            Err(error) => tracing::debug!(%error, "ordering without naming the old certificate"),
+            Err(error) => {
+                tracing::debug!(%error, "ordering the certificate without a reference to the one it replaces")
+            }
         }
     }
     account.new_order(&NewOrder::new(&names)).await
@@ -311,7 +317,7 @@ async fn new_order(row: &ManagedCertificate, account: &Account) -> Result<Order,
 /// The reason stands in the challenge (RFC 8555, 8.2), and names the address that the server tried.
 fn challenge_failure(challenges: &[instant_acme::Challenge]) -> AcmeError {
     let detail = challenges.iter().find_map(|challenge| challenge.error.as_ref()?.detail.as_deref());
-    AcmeError::ChallengeFailed(format!("{:.300}", detail.unwrap_or("it gives no reason")))
+    AcmeError::ChallengeFailed(format!("{:.300}", detail.unwrap_or("no reason was given")))
 }
 
 /// Some servers put the reason into the order too.

@@ -102,9 +102,9 @@ fn draw_guarded(metrics: &Metrics, state: &Arc<State>, ways: &[DrawFn]) -> Optio
     if drawn.is_none() {
         tracing::error!(
             revision = state.revision().0,
-            "cannot compute network maps from this state (a bug); clients keep their current maps; revert the last \
-             change (hsraft audit tail; a policy: hsraft policy rollback), and please report the lines before this \
-             one"
+            "cannot compute network maps from this state, which is a bug; clients keep their current maps; find the \
+             last change with hsraft audit tail and revert it (for a policy, run hsraft policy rollback), and please \
+             report the preceding log lines"
         );
     }
     drawn
@@ -115,15 +115,15 @@ fn log_policy_problem(known: Option<&Atlas>, next: &Atlas) {
     if let Some(problem) = next.policy_problem()
         && known.and_then(Atlas::policy_problem) != Some(problem)
     {
-        tracing::error!(%problem, "this version cannot parse the policy in force: all traffic is denied until the \
-            policy is fixed");
+        tracing::error!(%problem, "this version cannot parse the active policy: all traffic is denied until the policy \
+                                   is fixed");
     }
     fn outdated(atlas: &Atlas) -> &[policy::PolicyWarning] {
         atlas.state().policy_in_force().map_or(&[], policy::Policy::outdated)
     }
     if known.map(outdated) != Some(outdated(next)) {
         for why in outdated(next) {
-            tracing::warn!(%why, "the policy in force would be rejected by this version: fix it and set it again");
+            tracing::warn!(%why, "this version would reject the active policy: fix the policy and set it again");
         }
     }
 }

@@ -103,7 +103,7 @@ impl std::fmt::Display for FoundingProblem {
 pub enum ConfigError {
     #[error("cannot read {}", path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    #[error("no such file: {}; give one with --config", path.display())]
+    #[error("no such file: {}; specify the configuration file with --config", path.display())]
     Missing { path: PathBuf },
     #[error("{}", problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Problems { problems: Vec<ConfigProblem> },
@@ -198,7 +198,7 @@ fn read_text(
             _ => 0,
         });
         if left.is_some_and(|left| left < d.errors.len()) {
-            d.errors[0].text += "; the file mixes old and new keys, which this mends: hsraft config migrate";
+            d.errors[0].text += "; the file mixes old and new keys, so convert it first: hsraft config migrate";
         }
         return Err(ConfigError::Problems { problems: document.errors });
     }
@@ -206,8 +206,10 @@ fn read_text(
     let not_for_founding = match trial::refusal(d, &options, founds) {
         // The cluster has its settings and its policy, so the member starts.
         Some(FoundingProblem { problem, .. }) if !founds => {
-            d.warnings
-                .push(ConfigProblem { text: format!("{}; the cluster keeps what it has", problem.text), ..problem });
+            d.warnings.push(ConfigProblem {
+                text: format!("{}; the cluster keeps its current value", problem.text),
+                ..problem
+            });
             None
         }
         refused => noise_key.err().filter(|_| founds).or(refused),
@@ -233,7 +235,7 @@ fn member_options(
     let client_acme = acme(d, env, client_listen, client_tls.is_some()).or_else(|| cluster_certificate(d));
     let speaks_tls = client_tls.is_some() || client_acme.is_some();
     if !speaks_tls && server.as_ref().is_some_and(|url| url.scheme() == "https") {
-        d.odd("server_url", "is https, but this member speaks plain HTTP; something in front of it must terminate TLS");
+        d.odd("server_url", "uses https, but this member serves plain HTTP; a proxy in front of it must terminate TLS");
     }
     let grpc_insecure = d.flag("grpc_allow_insecure");
     let grpc_listen = match speaks_tls || grpc_insecure {
@@ -299,7 +301,7 @@ fn client_url(d: &mut Document) -> String {
     if url.is_none() {
         d.odd(
             KEY,
-            &format!("{} must start with https:// or http:// and name a host; left out", names::shown_url(&text)),
+            &format!("{} must start with https:// or http:// and include a host; ignored", names::shown_url(&text)),
         );
     }
     d.noted(KEY, url.unwrap_or_default())
@@ -317,7 +319,7 @@ fn origin(text: &str) -> Result<String, String> {
 fn trusted_proxy(text: &str) -> Result<IpNet, String> {
     match text.parse().ok().or_else(|| names::ip(text).map(IpNet::from)) {
         Some(network) if IpNet::prefix_len(&network) > 0 => Ok(network.trunc()),
-        Some(_) => Err("would let every client claim any address".to_owned()),
+        Some(_) => Err("would allow any client to spoof its address".to_owned()),
         None => Err("is neither an address nor a prefix".to_owned()),
     }
 }
@@ -343,7 +345,10 @@ fn backup_url(d: &mut Document, env: &BTreeMap<String, String>) -> Option<bucket
     way.allow_http |= d.flag("cluster.backup_s3.allow_http");
     url.as_ref()?;
     if !d.is_empty("cluster.backup_dir") {
-        d.wrong("cluster.backup_dir", "conflicts with cluster.backup_url; backups go to one place, remove one of them");
+        d.wrong(
+            "cluster.backup_dir",
+            "conflicts with cluster.backup_url; only one backup target is supported, so remove one of them",
+        );
     }
     if let Err(error) = bucket::open(&way) {
         d.wrong("cluster.backup_url", &error.to_string());
@@ -369,7 +374,7 @@ fn drills_freeze(d: &mut Document) -> Vec<(Timestamp, Timestamp)> {
             Some(span) => spans.push(span),
             None => d.wrong(
                 "cluster.drills_freeze",
-                &format!("cannot read {text:?}; write for example 2026-12-20T00:00:00Z/2027-01-04T00:00:00Z"),
+                &format!("cannot parse {text:?}; use a value such as 2026-12-20T00:00:00Z/2027-01-04T00:00:00Z"),
             ),
         }
     }
@@ -382,7 +387,10 @@ const AUTO_REMOVE_MIN: Duration = Duration::from_secs(60);
 fn auto_remove_after(d: &mut Document) -> Option<Duration> {
     let after = Some(d.duration("cluster.auto_remove_after")).filter(|after| !after.is_zero())?;
     if after < AUTO_REMOVE_MIN {
-        d.wrong("cluster.auto_remove_after", "is shorter than a restart takes; write at least 1m, 24h is a good start");
+        d.wrong(
+            "cluster.auto_remove_after",
+            "is shorter than a restart can take; use at least 1m (24h is a good starting point)",
+        );
     }
     Some(after)
 }
@@ -393,7 +401,9 @@ fn client_addresses(d: &mut Document) -> Vec<IpAddr> {
         match names::ip(&text) {
             Some(address) if !address.is_unspecified() && !address.is_multicast() => addresses.push(address),
             _ => {
-                let text = format!("{text:?} is not an address clients can dial; write for example [203.0.113.7]");
+                let text = format!(
+                    "{text:?} is not an address that clients can connect to; use a value such as [203.0.113.7]"
+                );
                 d.wrong("cluster.client_addresses", &text);
             }
         }
@@ -406,7 +416,10 @@ fn unix_socket_mode(d: &mut Document) -> u32 {
     let text = d.text(KEY).unwrap_or_default();
     let mode = u32::from_str_radix(text.trim_start_matches("0o"), 8).ok().filter(|mode| *mode <= 0o777);
     mode.unwrap_or_else(|| {
-        d.odd(KEY, &format!("{text:?} is not an octal mode such as \"0770\"; only the owner may use the socket"));
+        d.odd(
+            KEY,
+            &format!("{text:?} is not an octal mode such as \"0770\"; access to the socket is limited to its owner"),
+        );
         0o600
     })
 }
@@ -425,13 +438,14 @@ fn noise_key(d: &mut Document, read: ReadFile<'_>) -> Result<Option<NoisePrivate
             let mut key = [0; 32];
             match text.trim().strip_prefix("privkey:").map(|digits| hex::decode_to_slice(digits, &mut key)) {
                 Some(Ok(())) => return Ok(Some(NoisePrivateKey(key))),
-                _ => format!("{shown} holds no key such as privkey:…"),
+                _ => format!("{shown} does not contain a key of the form privkey:…"),
             }
         }
     };
     let text = format!(
-        "{why}; clients trust this key, so no cluster is founded without it: as root, install -m 0640 -g hsraft {shown} \
-         /etc/hsraft/noise_private.key, and name that file; or remove the line, for a cluster that no client knows yet"
+        "{why}; existing clients trust this key, so the cluster is not created without it: as root, run install -m \
+         0640 -g hsraft {shown} /etc/hsraft/noise_private.key and set this key to the new path, or remove the line if \
+         no client has used this server yet"
     );
     Err(FoundingProblem { code: &codes::CONFIG_WRONG, problem: d.places.problem(KEY, &text) })
 }
@@ -443,7 +457,7 @@ fn is_policy_in_database(d: &mut Document) -> bool {
     let is_database = matches!(mode.as_str(), "database" | "db");
     if !matches!(mode.as_str(), "database" | "file") {
         let read = if is_database { "database" } else { "file" };
-        d.odd(KEY, &format!("{mode:?} is neither file nor database; read as {read}"));
+        d.odd(KEY, &format!("{mode:?} is neither file nor database; treated as {read}"));
     }
     d.noted(KEY, is_database)
 }
@@ -452,14 +466,17 @@ fn policy(d: &mut Document, read: ReadFile<'_>) -> Option<String> {
     const KEY: &str = "policy.path";
     if is_policy_in_database(d) {
         if !d.is_empty(KEY) {
-            d.odd(KEY, "is not read, since policy.mode is database; apply it with: hsraft policy set --file FILE");
+            d.odd(
+                KEY,
+                "is ignored because policy.mode is database; to apply the file, run: hsraft policy set --file FILE",
+            );
         }
         return None;
     }
     let text = d.file(KEY, read)?;
     // Headscale starts with it. Elsewhere it is refused like any invalid policy: a template may have failed.
     if text.trim().is_empty() && d.names_database {
-        d.odd(KEY, "the file is empty and sets no policy; in a cluster without one, every node may reach all others");
+        d.odd(KEY, "the file is empty, so no policy is set; without a policy, every node can reach every other node");
         return None;
     }
     Some(text)

@@ -41,7 +41,7 @@ const CA_BUNDLES: [&str; 4] = [
 pub enum FetchError {
     #[error("no response within {} s", EXCHANGE_TIMEOUT.as_secs())]
     TooSlow,
-    #[error("the URL names no host")]
+    #[error("the URL does not include a host")]
     NoHost,
     #[error("cannot connect: {0}")]
     Connect(#[source] std::io::Error),
@@ -51,23 +51,23 @@ pub enum FetchError {
     Tls(#[source] std::io::Error),
     #[error("HTTP failed: {0}")]
     Http(#[source] hyper::Error),
-    #[error("the server answers {0}")]
+    #[error("the server returned {0}")]
     Status(StatusCode),
-    #[error("the server redirects to {0}; write that URL instead")]
+    #[error("the server redirects to {0}; use that URL instead")]
     Redirect(String),
-    #[error("the server redirects more than {REDIRECTS_MAX} times; write the final URL")]
+    #[error("the server redirects more than {REDIRECTS_MAX} times; use the final URL")]
     TooManyRedirects,
-    #[error("the server redirects to a URL that is not https; write that URL if you trust it")]
+    #[error("the server redirects to a URL that is not https; if you trust that URL, use it directly")]
     UnsafeRedirect,
     #[error("the file is longer than {0} bytes")]
     TooLong(usize),
     #[error("the response is incomplete: {0}")]
     Truncated(String),
-    #[error("the server answers {0} with a web page; check the URL and the proxy")]
+    #[error("the server returned {0} with a web page; check the URL and the proxy")]
     WebPage(StatusCode),
     #[error("the response is empty")]
     Empty,
-    #[error("the server answers {status} and asks to wait {} s{detail}", wait.as_secs())]
+    #[error("the server returned {status} and asked to retry after {} s{detail}", wait.as_secs())]
     Throttled { status: StatusCode, wait: Duration, detail: String },
 }
 
@@ -325,7 +325,10 @@ mod tests {
         let plain = exchange_slowly(get("http://hs.example.com/a?b=c"), 9, None, &proxies, &world).await.unwrap();
         assert_eq!(plain.into_body(), "hi");
         let refused = exchange_slowly(get("https://hs.example.com/"), 9, None, &proxies, &world).await.unwrap_err();
-        assert!(refused.to_string().contains("refuses a connection to hs.example.com:443: HTTP/1.1 403"), "{refused}");
+        assert!(
+            refused.to_string().contains("refused the connection to hs.example.com:443: HTTP/1.1 403"),
+            "{refused}"
+        );
         let heads = asked.await.unwrap();
         assert!(heads[0].starts_with("GET http://hs.example.com/a?b=c HTTP/1.1\r\n"), "{heads:?}");
         assert!(heads[1].starts_with("CONNECT hs.example.com:443 HTTP/1.1\r\n"), "{heads:?}");

@@ -31,7 +31,7 @@ pub fn read_private_key(path: &Path, disk: &dyn Disk) -> io::Result<Option<Zeroi
         Some(Ok(())) => Ok(Some(key)),
         _ => Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("{} does not hold privkey:<64 hex digits>; remove it to create a new key", path.display()),
+            format!("{} does not contain privkey:<64 hex digits>; remove the file to create a new key", path.display()),
         )),
     }
 }

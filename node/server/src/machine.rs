@@ -76,7 +76,7 @@ impl LocalHost {
         match is_label(&label) && label != "localhost" {
             true => Ok(label),
             false => Err(format!(
-                "the host name {:?} cannot be a member name: use letters, digits and hyphens",
+                "the host name {:?} is not a valid member name: use letters, digits and hyphens",
                 self.host_name
             )),
         }
@@ -107,7 +107,7 @@ impl LocalHost {
             several => {
                 let named: Vec<String> =
                     several.iter().map(|address| format!("{} ({})", address.ip(), address.interface)).collect();
-                Err(format!("this machine has several addresses: {}", named.join(", ")))
+                Err(format!("this host has several addresses: {}", named.join(", ")))
             }
         }
     }
@@ -243,7 +243,7 @@ mod tests {
         assert_eq!(machine("HS1.example.com", &[], None).label().unwrap(), "hs1");
         for name in ["", "my_host", "-a", "localhost", "böse", &"a".repeat(64)] {
             let why = machine(name, &[], None).label().unwrap_err();
-            assert!(why.contains("cannot be a member name"), "{why}");
+            assert!(why.contains("is not a valid member name"), "{why}");
         }
     }
 

@@ -84,7 +84,7 @@ impl MonitoringService {
     /// The whole port: `/metrics`, `/metrics/nodes`, `/livez`, `/readyz`, `/readyz/<check>`.
     pub async fn answer<B>(&self, request: &Request<B>) -> ControlResponse {
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
-            return text(StatusCode::METHOD_NOT_ALLOWED, "only GET here\n");
+            return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is supported\n");
         }
         match request.uri().path() {
             "/metrics" => {
@@ -122,7 +122,7 @@ impl MonitoringService {
         match only.as_ref().map(|(_, value)| value.as_ref()) {
             Some("leader") if !leads => return with_type(StatusCode::OK, METRICS_TYPE, "".into()),
             Some("leader") | None => {}
-            Some(_) => return text(StatusCode::BAD_REQUEST, "unknown value of only; write only=leader\n"),
+            Some(_) => return text(StatusCode::BAD_REQUEST, "invalid value for only; use only=leader\n"),
         }
         let atlas = self.atlas.borrow().clone();
         match node_metrics::render(&self.cluster.latest(), &atlas, quorum) {
@@ -193,7 +193,7 @@ impl MonitoringService {
                 Err("this member is shutting down; clients are moved to others".to_owned())
             }
             Some(member) if member.draining => {
-                Err(format!("drained by an operator; undo with: hsraft undrain {}", member.name))
+                Err(format!("drained by an operator; to undo this, run: hsraft undrain {}", member.name))
             }
             _ => Ok("not draining".to_owned()),
         }
@@ -202,7 +202,9 @@ impl MonitoringService {
     fn client_port(&self) -> Result<String, String> {
         match &*self.client_port.borrow() {
             PortState::Open(address) => Ok(format!("open at {address}")),
-            PortState::Closed(why) => Err(format!("closed: {why}; clients are refused at once and use other members")),
+            PortState::Closed(why) => {
+                Err(format!("closed: {why}; clients are refused immediately and use other members"))
+            }
         }
     }
 
@@ -216,9 +218,9 @@ impl MonitoringService {
     fn leader(&self) -> Result<String, String> {
         match self.cluster.leader() {
             Some(leader) if self.cluster.quorum().can_commit() => Ok(format!("member {leader} is the leader")),
-            Some(leader) => {
-                Err(format!("member {leader} was the leader, but cannot commit for this one; see hsraft status"))
-            }
+            Some(leader) => Err(format!(
+                "member {leader} was the leader, but cannot commit writes for this member; see hsraft status"
+            )),
             None => Err("no leader is known; maps are served, changes are refused".to_owned()),
         }
     }
@@ -238,7 +240,7 @@ impl MonitoringService {
         let lag = status.committed.unwrap_or(0).saturating_sub(status.applied.unwrap_or(0));
         match lag {
             0..=APPLY_LAG_MAX => Ok(format!("{lag} committed entries to apply")),
-            _ => Err(format!("{lag} committed entries are not applied yet, at most {APPLY_LAG_MAX} are fine")),
+            _ => Err(format!("{lag} committed entries are not applied yet; the limit is {APPLY_LAG_MAX}")),
         }
     }
 
@@ -246,7 +248,7 @@ impl MonitoringService {
         let status = self.cluster.status();
         match status.voters.contains(&status.me) {
             true => Ok("votes".to_owned()),
-            false => Err("a learner, not a voter yet; it is promoted when it has caught up".to_owned()),
+            false => Err("this member is a learner; it is promoted to voter when it has caught up".to_owned()),
         }
     }
 
@@ -259,10 +261,11 @@ impl MonitoringService {
 
     fn disk_space(&self) -> Result<String, String> {
         match self.cluster.disk_space() {
-            None => Ok("not measured here".to_owned()),
+            None => Ok("not measured on this member".to_owned()),
             Some(disk_space) if !disk_space.short => Ok(format!("{} MiB free", disk_space.free >> 20)),
             Some(disk_space) => Err(format!(
-                "{} MiB are free below {}, {} MiB more are needed; changes are refused here, reads continue [{}]",
+                "{} MiB are free in {}, {} MiB more are needed; this member refuses changes but still serves reads \
+                 [{}]",
                 disk_space.free >> 20,
                 self.data_dir.display(),
                 (disk_space.needed >> 20) + 1,
@@ -276,7 +279,8 @@ impl MonitoringService {
         match (scrubbing.error, self.cluster.scrubbed_ms()) {
             (Some(error), _) => Err(format!("the integrity check failed: {error}; see the log")),
             (None, 0) => {
-                Ok("checked at the start; no full integrity check yet (weekly, or: hsraft verify --deep)".to_owned())
+                Ok("checked at startup; no full integrity check yet (it runs weekly, or with hsraft verify --deep)"
+                    .to_owned())
             }
             (None, at) => Ok(format!("integrity check passed at {}", Timestamp(at))),
         }
@@ -290,7 +294,7 @@ impl MonitoringService {
             raft::StateAgreement::Same => Ok("same state as the other members".to_owned()),
             raft::StateAgreement::Unknown => Ok("not compared yet".to_owned()),
             raft::StateAgreement::Differs | raft::StateAgreement::NoMajority => {
-                Err("the state of this member differs from the others; hsraft verify --cluster".to_owned())
+                Err("the state of this member differs from the others; run hsraft verify --cluster".to_owned())
             }
         }
     }
@@ -299,10 +303,10 @@ impl MonitoringService {
         match self.cluster.clock_behind_ms() {
             None => Ok("fewer than two other members report their clock".to_owned()),
             Some(behind) if behind.unsigned_abs() <= raft::CLOCK_SKEW_LIMIT_MS => {
-                Ok(format!("{behind} ms behind most others"))
+                Ok(format!("{behind} ms behind the majority"))
             }
             Some(behind) => Err(format!(
-                "{behind} ms behind most others, at most {} are allowed; check NTP on this machine",
+                "{behind} ms behind the majority, but the limit is {}; check NTP on this host",
                 raft::CLOCK_SKEW_LIMIT_MS
             )),
         }
@@ -312,9 +316,7 @@ impl MonitoringService {
         let now = Timestamp(self.world.clock.now_ms());
         let left = self.cluster.member_certificate_left();
         if left.is_zero() {
-            return Err(
-                "the certificate shown to other members has expired; restart this member: it creates a new one".into(),
-            );
+            return Err("the member certificate has expired; restart this member to create a new one".into());
         }
         let members = format!("member certificate valid for {}", counted(left.as_secs() / 86_400, "more day"));
         let Some(certificate) = &self.certificate else {
@@ -328,13 +330,13 @@ impl MonitoringService {
                 let row = facts.names.first().and_then(|name| row.certificates().get(name).cloned());
                 let why = row.map(|row| row.error.clone()).filter(|error| !error.is_empty());
                 let why = why.unwrap_or_else(|| "it is being ordered".to_owned());
-                Err(format!("no certificate for clients yet: {why}; see: hsraft cert status"))
+                Err(format!("no server certificate yet: {why}; see: hsraft cert status"))
             }
             _ if facts.not_after <= now => {
                 Err(format!("expired at {}; renew the files, or see: hsraft cert status", facts.not_after))
             }
-            _ if facts.is_late(now) => Ok(format!("ALARM: client certificate valid for only {days}; {members}")),
-            _ => Ok(format!("client certificate valid for {days}; {members}")),
+            _ if facts.is_late(now) => Ok(format!("ALARM: server certificate valid for only {days}; {members}")),
+            _ => Ok(format!("server certificate valid for {days}; {members}")),
         }
     }
 
@@ -346,7 +348,7 @@ impl MonitoringService {
         });
         match public {
             Some(key) if key == self.noise_key => Ok("matches the cluster's key".to_owned()),
-            Some(_) => Err("this member uses another Noise key than the cluster; restart this member".to_owned()),
+            Some(_) => Err("this member's Noise key differs from the cluster's; restart this member".to_owned()),
             None => Err("cannot unseal the cluster's Noise key".to_owned()),
         }
     }

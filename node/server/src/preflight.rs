@@ -38,8 +38,8 @@ pub async fn check(options: &Options, world: &World) -> Result<(), StartError> {
 fn judge_disk(sync: Option<Duration>, options: &Options) -> Result<(), StartError> {
     let Some(sync) = sync.filter(|sync| *sync > SYNC_MAX) else { return Ok(()) };
     let why = format!(
-        "the disk is too slow: a sync takes {} ms at the 99th percentile, and at most {} ms are supported; use a faster \
-         disk, or set cluster.timing_check: warn; measure again with: hsraft check perf",
+        "the disk is too slow: the p99 sync latency is {} ms, and the limit is {} ms; use a faster disk, or set \
+         cluster.timing_check: warn; measure again with: hsraft check perf",
         sync.as_millis(),
         SYNC_MAX.as_millis()
     );
@@ -78,8 +78,7 @@ fn processor() -> Result<(), StartError> {
     if is_x86_feature_detected!("sse4.2") && is_x86_feature_detected!("pclmulqdq") {
         return Ok(());
     }
-    let why =
-        "this processor has no SSE 4.2 or no PCLMULQDQ; a virtual machine gets them with the processor type \"host\"";
+    let why = "this processor lacks SSE 4.2 or PCLMULQDQ; for a virtual machine, set the processor type to \"host\"";
     Err(StartError::UnsuitableMachine(why.to_owned()))
 }
 
@@ -96,7 +95,7 @@ pub fn files(options: &Options, world: &World) -> Vec<String> {
     let relay = options.relay.as_ref().and_then(|relay| relay.tls.as_ref());
     let mut wrong = Vec::new();
     match options.client_tls.as_ref().map(|files| (files, tls::ServedCertificate::load(files, &*world.disk))) {
-        Some((_, Err(error))) => wrong.push(format!("the client certificate is invalid: {error}")),
+        Some((_, Err(error))) => wrong.push(format!("the server certificate is invalid: {error}")),
         Some((files, Ok(certificate))) => {
             if let Err(why) = certificate.facts().refuse(&name, Timestamp(world.clock.now_ms())) {
                 wrong.push(format!("{}: {why}", files.cert.display()));

@@ -154,10 +154,10 @@ async fn clear_stale_sessions(cluster: &Cluster, by: &str, shared: &PresenceQueu
     let mut is_logged = false;
     while left_behind(&cluster.latest()) {
         match cluster.propose(by, Command::ForgetSessions { member }).await {
-            Ok(_) => return tracing::info!("cleared stale map streams of the previous run"),
+            Ok(_) => return tracing::info!("cleared stale map streams from the previous run"),
             Err(error) => {
                 if !std::mem::replace(&mut is_logged, true) {
-                    tracing::warn!(%error, "cannot clear stale map streams of the previous run, retrying");
+                    tracing::warn!(%error, "cannot clear stale map streams from the previous run, retrying");
                 }
                 drop_ended_streams(&mut shared.waiting.lock().expect("no panic while locked"));
                 tokio::time::sleep(RETRY).await;

@@ -46,8 +46,8 @@ impl ProxySettings {
             let url = Url::parse(&text).ok().filter(|url| url.host_str().is_some());
             if url.is_none() {
                 tracing::warn!(
-                    "{name} is ignored, because {:?} is not a URL; write http://host:port, and a / # or ? in a password \
-                     as %2F, %23 or %3F",
+                    "{name} is ignored because {:?} is not a URL; use http://host:port, and encode /, # and ? in a \
+                     password as %2F, %23 and %3F",
                     api::secrets::without_credentials(&text)
                 );
             }
@@ -114,7 +114,7 @@ pub fn credentials(url: &Url) -> Option<(String, String)> {
 /// A connection to the proxy.
 pub async fn connect(proxy: &Url, world: &World) -> io::Result<BoxStream> {
     if proxy.scheme() != "http" {
-        let why = format!("the proxy's URL begins with {}://, and only http:// is supported", proxy.scheme());
+        let why = format!("the proxy URL starts with {}://, but only http:// is supported", proxy.scheme());
         return Err(io::Error::new(io::ErrorKind::Unsupported, why));
     }
     let (host, port) = (proxy.host_str().unwrap_or_default(), proxy.port().unwrap_or(80));
@@ -131,14 +131,14 @@ pub async fn tunnel(proxy: &Url, to: &str, world: &World) -> io::Result<BoxStrea
     // Byte by byte: what follows belongs to the other end.
     while !head.ends_with(b"\r\n\r\n") {
         if head.len() == HEAD_BYTES_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the proxy's answer is too long"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the proxy's response is too long"));
         }
         head.push(stream.read_u8().await?);
     }
     let status = String::from_utf8_lossy(&head).lines().next().unwrap_or_default().to_owned();
     match status.split(' ').nth(1) {
         Some(code) if code.starts_with('2') => Ok(stream),
-        _ => Err(io::Error::other(format!("the proxy refuses a connection to {to}: {status}"))),
+        _ => Err(io::Error::other(format!("the proxy refused the connection to {to}: {status}"))),
     }
 }
 

@@ -66,11 +66,7 @@ fn learned(options: Options, address: String) -> Options {
     if address == options.peer_advertise {
         return options;
     }
-    tracing::info!(
-        address,
-        instead_of = options.peer_advertise,
-        "using the address at which others reach this machine"
-    );
+    tracing::info!(address, instead_of = options.peer_advertise, "using the address at which others reach this host");
     Options { peer_advertise: address, address_source: AddressSource::Learned, ..options }
 }
 

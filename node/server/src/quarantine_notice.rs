@@ -36,9 +36,10 @@ pub async fn serve(address: SocketAddr, data_dir: &Path, world: &World) {
         return;
     }
     let within_secs = WAIT_MAX.as_secs();
-    tracing::info!(%address, within_secs, "the process exits when Prometheus has fetched hsraft_quarantined");
+    tracing::info!(%address, within_secs, "the process will exit after Prometheus has scraped hsraft_quarantined");
     if timeout(WAIT_MAX, serve_until_scraped(address, world)).await.is_err() {
-        tracing::warn!(%address, "Prometheus has not fetched hsraft_quarantined; it only sees that this member is down");
+        tracing::warn!(%address, "Prometheus has not scraped hsraft_quarantined; it will only see that this member is \
+                                  down");
     }
 }
 

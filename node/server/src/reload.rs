@@ -60,7 +60,7 @@ impl Server {
         // What older members could not hold waits, and holds up nothing else.
         let level = state.feature_level();
         for key in new.oidc.iter().flat_map(|oidc| &oidc.misspelled) {
-            report.refused.push(format!("the rules below oidc ({key} is unknown; see: hsraft configtest)"));
+            report.refused.push(format!("the oidc rules ({key} is unknown; see: hsraft configtest)"));
         }
         let mut file = tasks::shared_settings(new);
         self.settings_file.replace(file.clone());
@@ -89,14 +89,14 @@ impl Server {
         let keys = tasks::differing_keys(state.settings(), &settings);
         if !keys.is_empty() {
             for difference in tasks::differences(state.settings(), &settings) {
-                tracing::info!(difference, "taking a setting from the file");
+                tracing::info!(difference, "applying a setting from the configuration file");
             }
             let command =
                 Command::ReplaceSettings { seen: Box::new((**state.settings()).clone()), settings: Box::new(settings) };
             report.heard(format_args!("settings: {}", keys.join(", ")), propose(command).await);
         }
         if !self.settings_file.settle(by).await {
-            report.refused.push("storing what the file says (no quorum; reload again)".to_owned());
+            report.refused.push("storing the file's settings (no quorum; reload again)".to_owned());
         }
         self.records_file.send_replace(new.extra_records_path.clone());
         drop(turn);

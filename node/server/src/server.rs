@@ -86,7 +86,7 @@ impl Server {
         let provider = login_provider(&options, &world).await?;
 
         let facts = relay.as_ref().and_then(relay::PreparedRelay::facts);
-        options.service_manager.set_status("reading the data folder");
+        options.service_manager.set_status("reading the data directory");
         let cluster = Cluster::start(raft_options(&options, facts, &world), &world).await?;
         options.service_manager.set_status("waiting for the cluster's state from another member");
         let noise_private = noise_key(&cluster).await?;
@@ -207,7 +207,7 @@ impl Server {
         self.closing.cut.cancel();
         self.tasks.close();
         if tokio::time::timeout(TASKS_END_TIMEOUT, self.tasks.wait()).await.is_err() {
-            tracing::debug!("some tasks did not end in time");
+            tracing::debug!("some tasks did not stop in time");
         }
         self.cluster.shutdown().await;
     }
@@ -357,7 +357,7 @@ pub fn raft_options(options: &Options, relay: Option<state_machine::RelayInfo>, 
 /// The provider people sign in at. Waited for only where the configuration says so.
 async fn login_provider(options: &Options, world: &World) -> Result<Option<Arc<Provider>>, StartError> {
     let Some(oidc) = &options.oidc else { return Ok(None) };
-    options.service_manager.set_status("contacting the login provider");
+    options.service_manager.set_status("contacting the identity provider");
     let provider = Arc::new(Provider::new(oidc.clone(), world.clone()));
     if oidc.only_start_if_available {
         provider.discover().await.map_err(StartError::LoginProvider)?;
@@ -400,7 +400,8 @@ fn warn_about_settings_drift(cluster: &Cluster, file: &Settings) {
         for difference in tasks::differences(state.settings(), &file) {
             tracing::warn!(
                 difference,
-                "the configuration file differs from the cluster's settings; send SIGHUP to apply edits of the file"
+                "the configuration file differs from the cluster's settings; send SIGHUP to apply changes made to the \
+                 file"
             );
         }
     }
@@ -413,6 +414,6 @@ fn warn_about_derp_drift(cluster: &Cluster, options: &Options) {
         && !state.derp_regions().is_empty()
         && !tasks::has_regions(&state, &tasks::regions_for(&state, &options.derp.fixed_regions()))
     {
-        tracing::warn!("the regions of derp.paths differ from the cluster's; send SIGHUP to apply them");
+        tracing::warn!("the regions in derp.paths differ from the cluster's; send SIGHUP to apply them");
     }
 }

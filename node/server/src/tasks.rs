@@ -138,7 +138,7 @@ async fn restart_on_panic(what: &'static str, panics: IntCounterVec, begin: Task
         tracing::error!(
             task = what,
             again_in_secs = pause.as_secs(),
-            "a background task panicked (a bug) and is restarted; please report the lines before this one"
+            "a background task panicked and is being restarted; this is a bug, please report the preceding log lines"
         );
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(RESTART_BACKOFF.1);

@@ -36,7 +36,10 @@ impl Location {
             return Location::named(name, world);
         }
         let missing = |why: String| {
-            Problem::of(&codes::FLAG_MISSING, format!("name a folder or s3://bucket/prefix with the backups: {why}"))
+            Problem::of(
+                &codes::FLAG_MISSING,
+                format!("specify the directory or s3://bucket/prefix that contains the backups: {why}"),
+            )
         };
         let config = crate::read_config(global).map_err(|error| missing(format!("{error:#}")))?;
         let storage = match &config.backup {

@@ -40,25 +40,28 @@ pub fn loss(found: &[&SurvivingMember], archived: Option<&BackupReach>) -> Strin
     let lost_voters = best.voters.len() - votes.min(best.voters.len());
     let tail = match best.applied < last {
         true => {
-            format!("; entries {} to {last} were not known to be committed here and are kept too", best.applied + 1)
+            format!(
+                "; entries {} to {last} were not known to be committed on this member and are also kept",
+                best.applied + 1
+            )
         }
         false => String::new(),
     };
     let kept = format!("kept: everything up to log index {last} (term {term}){tail}");
     if lost_voters < best.quorum() {
         return format!(
-            "{kept}\nlost: no acknowledged write. {lost_voters} of {} voters are missing, fewer than the {} that \
-             acknowledge a write, so each acknowledged write is in one of these folders, and this one has the newest \
-             log",
+            "{kept}\nlost: no acknowledged write. {lost_voters} of {} voters are missing, fewer than the {} needed to \
+             acknowledge a write, so every acknowledged write is in one of these directories, and this one has the \
+             newest log",
             best.voters.len(),
             best.quorum()
         );
     }
     let risk = match archived {
         Some(archive) if archive.index > last => format!(
-            "certainly lost, if you continue with this folder: entries {} to {} ({} of them), which the backup has. \
-             Restore the backup instead: hsraft snapshot restore. Possibly lost as well: writes acknowledged after \
-             log index {} ({})",
+            "certainly lost if you continue with this directory: entries {} to {} ({} of them), which are in the \
+             backup. Restore the backup instead: hsraft snapshot restore. Possibly also lost: writes acknowledged \
+             after log index {} ({})",
             last + 1,
             archive.index,
             archive.index - last,
@@ -66,16 +69,16 @@ pub fn loss(found: &[&SurvivingMember], archived: Option<&BackupReach>) -> Strin
             archive.at
         ),
         Some(archive) => format!(
-            "possibly lost: only writes acknowledged after log index {last} (last change here {}) without any of \
-             these members. The backup ends at {} ({}) and has nothing that is missing here",
+            "possibly lost: only writes acknowledged after log index {last} (last change here {}) without any of these \
+             members. The backup ends at {} ({}) and contains nothing newer",
             best.state.now(),
             archive.index,
             archive.at
         ),
         None => format!(
             "possibly lost: writes that the other {lost_voters} voters acknowledged after log index {last} (last \
-             change here {}) without these members; further folders (--survivor) or the backups (--backup) show how \
-             many",
+             change here {}) without these members; to find out how many, add more data directories (--survivor) or \
+             the backups (--backup)",
             best.state.now()
         ),
     };
@@ -124,11 +127,11 @@ pub async fn plan(folders: &[PathBuf], backup: Option<&str>, output: &Output, wo
     let Some(best) = best(&found) else {
         return Err(Problem::of(
             &codes::RECOVER_FOLDERS,
-            "none of the folders can be used; restore a backup: hsraft snapshot restore",
+            "none of the directories can be used; restore a backup: hsraft snapshot restore",
         ));
     };
     if found.iter().any(|left| left.cluster_id != best.cluster_id) {
-        return Err(Problem::of(&codes::RECOVER_FOLDERS, "the folders belong to different clusters"));
+        return Err(Problem::of(&codes::RECOVER_FOLDERS, "the directories belong to different clusters"));
     }
     let archived = match backup {
         Some(target) => look_at_backups(target, &best.cluster_id, output, world).await?,
@@ -147,7 +150,7 @@ pub async fn plan(folders: &[PathBuf], backup: Option<&str>, output: &Output, wo
     if here >= best.quorum() {
         text += &format!(
             "\n{here} of {of} voters are here: that is a majority, and nothing is lost. Do not force a new cluster; \
-             start these members on machines that reach each other.\n"
+             start these members on hosts that can reach each other.\n"
         );
     } else {
         text += &format!(
@@ -177,7 +180,7 @@ pub async fn plan(folders: &[PathBuf], backup: Option<&str>, output: &Output, wo
 
 fn table(found: &[&SurvivingMember], world: &World) -> String {
     let age = |left: &SurvivingMember| span(world.clock.now_ms().saturating_sub(left.state.now().0));
-    let mut table = Table::new(["Member", "Folder", "Last log", "Term", "Applied", "Last change", "Users", "Nodes"]);
+    let mut table = Table::new(["Member", "Directory", "Last log", "Term", "Applied", "Last change", "Users", "Nodes"]);
     for left in found {
         table.row([
             format!("{} ({})", left.name, left.member),

@@ -25,7 +25,7 @@ pub async fn recover(
         return plan::plan(&survivor, backup.as_deref(), output, world).await;
     }
     let (true, Some(folder)) = (args.force_new_cluster, args.data_dir) else {
-        return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, "where to start: hsraft recover plan --survivor FOLDER"));
+        return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, "start with: hsraft recover plan --survivor DIR"));
     };
     if data::resume_restore(&folder, output, world)? {
         return Ok(exit::OK);
@@ -49,8 +49,9 @@ pub async fn recover(
         if answering.len() + 1 >= left.quorum() && left.voters.len() > 1 {
             let names: Vec<String> = answering.into_iter().map(|(_, name)| name).collect();
             let text = format!(
-                "{} replies: with this member that is a majority of {} voters, so start this member instead of \
-                 forcing a new cluster. If something else replies there: --offline-peers-confirmed",
+                "{} is reachable, and together with this member that is a majority of {} voters; start this member \
+                 instead of forcing a new cluster. If another service is responding at that address, pass \
+                 --offline-peers-confirmed",
                 names.join(", "),
                 left.voters.len()
             );
@@ -59,7 +60,7 @@ pub async fn recover(
     }
     if !args.acknowledge_data_loss {
         let loss = plan::loss(&[&left], None);
-        let text = format!("{loss}\nto accept that: --acknowledge-data-loss");
+        let text = format!("{loss}\nto accept this loss, pass --acknowledge-data-loss");
         return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, text));
     }
     output.notice(&plan::loss(&[&left], None));

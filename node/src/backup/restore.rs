@@ -37,12 +37,12 @@ pub async fn restore(
     let settled = raft::backup::restore_folder(data_dir, name, state, term, &sealing, world).await.map_err(failed)?;
     data::give_to_owner(data_dir, world)?;
     if let Some(aside) = &settled.set_aside {
-        output.notice(&format!("files of an earlier start were moved to {}", aside.display()));
+        output.notice(&format!("files from an earlier start were moved to {}", aside.display()));
     }
     output.done(&format!(
         "restored from {source}: log index {upto}, last change {changed_at}; {}\nnew cluster {}, member {}, same Noise \
-         key; members of the old cluster cannot connect to it\nnext: {next}; then hsraft token create for each further \
-         member",
+         key; members of the old cluster cannot connect to it\nnext: {next}; then hsraft token create for each \
+         additional member",
         users_and_nodes(settled.users, settled.nodes),
         settled.cluster_id,
         settled.member,
@@ -62,7 +62,8 @@ async fn read_backups(
         let full = read_file(file, world)?;
         if let Some(at) = at.filter(|at| *at < full.state.now()) {
             let text = format!(
-                "{} has one state, changed last at {}, which is after {at}; --at needs a folder or bucket of backups",
+                "{} contains a single state, last changed at {}, which is after {at}; --at requires a backup directory \
+                 or bucket",
                 location.name,
                 full.state.now()
             );
@@ -107,8 +108,8 @@ async fn read_backups(
         // An older cluster has keys and access that were revoked since.
         Some((newest, problem)) if newest > newest_read => {
             let text = format!(
-                "the newest backups cannot be restored: {problem}; an older cluster is restored only when its folder is \
-                 named: hsraft snapshot restore {} …",
+                "the newest backups cannot be restored: {problem}; to restore an older cluster, specify its directory: \
+                 hsraft snapshot restore {} …",
                 found.0[0].source
             );
             Err(Problem::of(problem.code(), text).exiting(problem.exit))
@@ -143,7 +144,8 @@ impl RestoreKey {
             }
             _ => Err(Problem::of(
                 &codes::FLAG_MISSING,
-                "which key? --recovery-key-file FILE, or --sealing-key-file FILE with the file `sealing.key` of a member",
+                "a key is required; pass --recovery-key-file FILE, or --sealing-key-file FILE with a member's \
+                 `sealing.key` file",
             )),
         }
     }
@@ -158,12 +160,14 @@ impl RestoreKey {
     fn mismatch(&self) -> String {
         match self {
             RestoreKey::Recovery(_) => {
-                "this recovery key does not open this backup: it belongs to another cluster, or was replaced".into()
+                "this recovery key does not decrypt this backup: it belongs to another cluster, or was replaced".into()
             }
-            RestoreKey::Sealing(_, file) => format!(
-                "the sealing key in {file} does not open this backup: it belongs to another cluster, or was replaced \
-                 after the backup was made; use the recovery key of that time"
-            ),
+            RestoreKey::Sealing(_, file) => {
+                format!(
+                    "the sealing key in {file} does not decrypt this backup: it belongs to another cluster, or was \
+                     replaced after the backup was made; use the recovery key that was valid at that time"
+                )
+            }
         }
     }
 }
@@ -212,8 +216,8 @@ impl RestorableStates {
         }
         let text = match self.0.iter().find(|backup| key.open(&backup.state).is_some()) {
             Some(older) => format!(
-                "the key does not open the newest backup, {}, but it opens the older {1}; nothing was changed; to \
-                 restore that one: hsraft snapshot restore {1} …",
+                "the key does not decrypt the newest backup, {}, but it decrypts the older {1}; nothing was changed; \
+                 to restore that one, run: hsraft snapshot restore {1} …",
                 newest.source, older.source
             ),
             None => key.mismatch(),
@@ -279,7 +283,10 @@ mod tests {
         let name = BackupObject::Full { index: 1, taken_ms: 1_900_000_000_000 }.file_name();
         world.disk.write(&damaged.join(name), b"damaged").unwrap();
         let refused = read_backups(&location, None, &output, &world).await.err().unwrap();
-        assert!(refused.exit == 41 && refused.to_string().contains("only when its folder is named"), "{refused}");
+        assert!(
+            refused.exit == 41 && refused.to_string().contains("to restore an older cluster, specify its directory"),
+            "{refused}"
+        );
         assert!(read_backups(&location, Some(Timestamp(1_850_000_000_000)), &output, &world).await.is_ok());
     }
 }

@@ -23,7 +23,7 @@ impl fmt::Debug for BackupTarget {
     }
 }
 
-const WHY: &str = "a backup that cannot be written, read and listed does not help";
+const WHY: &str = "backups require a target that can be written, read and listed";
 
 impl BackupTarget {
     pub async fn check(&self, world: &World) -> CheckResult {
@@ -35,8 +35,8 @@ impl BackupTarget {
             return line("backup", CheckVerdict::Fail, format!("{folder} does not exist"), WHY, next);
         }
         let next = match self.folder {
-            Some(_) => "give the folder to the user that hsraft runs as, and run this as that user",
-            None => "correct cluster.backup_url or cluster.backup_s3, or give the access key the right that is named",
+            Some(_) => "make the user that hsraft runs as the owner of the directory, and run this check as that user",
+            None => "correct cluster.backup_url or cluster.backup_s3, or grant the access key the missing permission",
         };
         judge(name, &probe_storage(&*self.storage, &*world.clock).await, next)
     }
@@ -52,8 +52,14 @@ fn judge(name: &str, probe: &StorageProbe, next: &str) -> CheckResult {
     match delete {
         Some(error) => {
             let what = format!("nothing can be deleted in {name}: {error}");
-            let next = "allow it, or let the storage delete backups that are older than 35 days";
-            line("backup", CheckVerdict::Warn, what, "old backups stay, and the storage grows without end", next)
+            let next = "allow deletion, or configure the storage to delete backups that are older than 35 days";
+            line(
+                "backup",
+                CheckVerdict::Warn,
+                what,
+                "old backups are never deleted, so storage use grows without limit",
+                next,
+            )
         }
         None => {
             let what = format!("an object was written to {name}, read, listed and deleted");

@@ -70,7 +70,7 @@ fn millis(span: Duration) -> String {
 
 /// The verdict of `hsraft status`.
 pub fn cluster(status: &ClusterStatus) -> CheckResult {
-    let why = "writes need a majority of voters that reach each other and store entries";
+    let why = "writes require a majority of voters that can reach each other and store entries";
     let spare = status
         .summary
         .can_lose
@@ -93,7 +93,7 @@ pub fn perf(folder: &Path, measured: io::Result<Option<LatencyStats>>, live: Opt
     );
     let spans = match measured {
         Ok(Some(spans)) => spans,
-        Ok(None) => return line("perf", CheckVerdict::Skipped, "there is no real disk here", &why, ""),
+        Ok(None) => return line("perf", CheckVerdict::Skipped, "the disk cannot be measured here", &why, ""),
         Err(error) => {
             let what = format!("{} cannot be written: {error}", folder.display());
             return line(
@@ -101,13 +101,13 @@ pub fn perf(folder: &Path, measured: io::Result<Option<LatencyStats>>, live: Opt
                 CheckVerdict::Fail,
                 what,
                 &why,
-                "create the folder, and run this as the user that hsraft runs as",
+                "create the directory, and run this check as the user that hsraft runs as",
             );
         }
     };
     let LatencyStats { count, p50, p99, max } = spans;
     let mut what = format!(
-        "an append is synced within {} (99th percentile; median {}, maximum {}; {count} measured)",
+        "an append is synced within {} (p99; median {}, maximum {}; {count} samples)",
         millis(p99),
         millis(p50),
         millis(max)
@@ -149,7 +149,7 @@ pub fn net(name: &str, address: &str, trips: io::Result<LatencyStats>, bits_per_
                     CheckVerdict::Warn,
                     what,
                     &why,
-                    format!("use a nearer member, or: hsraft member demote {name}"),
+                    format!("use a closer member, or run: hsraft member demote {name}"),
                 ),
             }
         }
@@ -159,7 +159,7 @@ pub fn net(name: &str, address: &str, trips: io::Result<LatencyStats>, bits_per_
 /// Whether a member lets clients in; nothing where it does not say.
 pub fn client_port(member: &MemberInfo) -> Option<CheckResult> {
     let closed = member.client_port_closed.as_ref()?;
-    let why = "a member that cannot serve refuses clients at once, so that they try the next address";
+    let why = "a member that cannot serve refuses clients immediately, so that they try the next address";
     let name = &member.name;
     Some(match closed.as_str() {
         "" => line("net", CheckVerdict::Ok, format!("{name} accepts clients"), why, ""),
@@ -177,8 +177,8 @@ pub fn nobody_to_measure(status: &Result<ClusterStatus, Problem>) -> CheckResult
     match status {
         Ok(_) => line("net", CheckVerdict::Ok, "there is no other member", why, ""),
         Err(problem) => {
-            let next = "name members: hsraft check net --members HOST:PORT,HOST:PORT";
-            line("net", CheckVerdict::Skipped, format!("the local member does not reply ({problem})"), why, next)
+            let next = "specify the members: hsraft check net --members HOST:PORT,HOST:PORT";
+            line("net", CheckVerdict::Skipped, format!("the local member does not respond ({problem})"), why, next)
         }
     }
 }
@@ -192,13 +192,13 @@ pub fn disk(folder: &Path, free: io::Result<Option<u64>>) -> CheckResult {
     let place = folder.display();
     match free {
         Err(error) => {
-            let next = "create the folder, and run this as the user that hsraft runs as";
+            let next = "create the directory, and run this check as the user that hsraft runs as";
             line("disk", CheckVerdict::Fail, format!("cannot read the free space of {place}: {error}"), why, next)
         }
-        Ok(None) => line("disk", CheckVerdict::Skipped, "free space is not measured here", why, ""),
+        Ok(None) => line("disk", CheckVerdict::Skipped, "free space is not measured on this disk", why, ""),
         Ok(Some(free)) => {
             let what = format!("{} MiB free in {place}", free >> 20);
-            let next = format!("free at least {} MiB, better {} GiB", FREE_BYTES_MIN >> 20, FREE_BYTES_GOOD >> 30);
+            let next = format!("free at least {} MiB, preferably {} GiB", FREE_BYTES_MIN >> 20, FREE_BYTES_GOOD >> 30);
             match free {
                 0..FREE_BYTES_MIN => line("disk", CheckVerdict::Fail, what, why, next),
                 FREE_BYTES_MIN..FREE_BYTES_GOOD => line("disk", CheckVerdict::Warn, what, why, next),
@@ -220,14 +220,14 @@ pub fn dns(
     found: Result<BTreeSet<IpAddr>, String>,
     members: &[(String, BTreeSet<IpAddr>)],
 ) -> Vec<CheckResult> {
-    let why = "new clients find the members by this name; they try each address, and one that does not reply costs \
-               0.3 s";
+    let why = "new clients find the members by this name; they try each address, and each unreachable address adds 0.3 \
+               s";
     let found = match found {
         Ok(found) if !found.is_empty() => found,
         other => {
             let reason = other.err().unwrap_or_else(|| "it has no addresses".to_owned());
             let next =
-                format!("add A or AAAA records for {host}, one for each member (deploy/proxies/dns-round-robin.md)");
+                format!("add A or AAAA records for {host}, one for each member (see docs/cluster/load-balancers.md)");
             return vec![line("dns", CheckVerdict::Fail, format!("{host} cannot be resolved: {reason}"), why, next)];
         }
     };
@@ -237,7 +237,7 @@ pub fn dns(
         if addresses.is_disjoint(&found) {
             let what = format!("{host} does not resolve to {name} ({})", list(addresses));
             let next =
-                format!("add {} to the records of {host}; ignore this if a proxy has that name", list(addresses));
+                format!("add {} to the records of {host}; ignore this if the name points to a proxy", list(addresses));
             lines.push(line("dns", CheckVerdict::Warn, what, why, next));
         }
     }
@@ -245,7 +245,7 @@ pub fn dns(
     let unauthenticated: BTreeSet<IpAddr> = found.difference(&known).copied().collect();
     if !known.is_empty() && !unauthenticated.is_empty() && known.intersection(&found).next().is_some() {
         let what = format!("{host} resolves to {}, where no member runs", list(&unauthenticated));
-        let next = "remove the record, or start the member that belongs there";
+        let next = "remove the record, or start the member at that address";
         lines.push(line("dns", CheckVerdict::Warn, what, why, next));
     }
     if lines.is_empty() {
@@ -260,9 +260,9 @@ const DAYS_WARN: u64 = 7;
 /// A warning for a `server_url` whose clients cannot be moved to another member.
 pub fn plain_server_url(server_url: &str) -> Option<CheckResult> {
     (server_url.starts_with("http:") && !node::control::redial::url_allows_redial(server_url)).then(|| {
-        let why = "a client that dials twice within two minutes tries only HTTPS from then on, so it may not fail over";
+        let why = "a client that connects twice within two minutes uses only HTTPS afterward, so it may not fail over";
         let next = "use https in server_url, with a certificate on the members or on a proxy in front of them";
-        line("certs", CheckVerdict::Warn, "server_url is plain HTTP at a name or a public address", why, next)
+        line("certs", CheckVerdict::Warn, "server_url uses plain HTTP with a host name or a public address", why, next)
     })
 }
 
@@ -287,10 +287,14 @@ pub fn certs(
     let mut lines = Vec::new();
     match client {
         Some(Ok(ends)) => {
-            lines.push(judged("the client port".to_owned(), *ends, "renew the files of tls_cert_path and send SIGHUP"));
+            lines.push(judged(
+                "the client port".to_owned(),
+                *ends,
+                "renew the certificate in tls_cert_path and send SIGHUP",
+            ));
         }
         Some(Err(error)) => {
-            let what = format!("the certificate of tls_cert_path cannot be used: {error}");
+            let what = format!("the certificate in tls_cert_path cannot be used: {error}");
             lines.push(line("certs", CheckVerdict::Fail, what, why, "provide a certificate chain and its key as PEM"));
         }
         None if has_cluster_certificate => lines.push(line(
@@ -304,7 +308,7 @@ pub fn certs(
             "certs",
             CheckVerdict::Ok,
             "the client port serves plain HTTP",
-            "a proxy in front of it has to terminate TLS",
+            "a proxy in front of it must terminate TLS",
             "",
         )),
     }
@@ -316,7 +320,8 @@ pub fn certs(
                 judged(
                     format!("member {name}"),
                     ends,
-                    "it renews its certificate by itself: see its log for the reason it did not, then restart it",
+                    "members renew their certificates automatically; check its log to see why renewal failed, then \
+                     restart it",
                 )
             }));
         }
@@ -328,7 +333,7 @@ const CLOCK_WARN_MS: u64 = 250;
 const CLOCK_FAIL_MS: u64 = 2_000;
 
 pub fn clock(status: &Result<ClusterStatus, Problem>) -> Vec<CheckResult> {
-    let why = "expiry times and certificates depend on the clock; the leader's clock stamps the log";
+    let why = "expiry times and certificates depend on the clock, and log entries use the leader's time";
     let status = match status {
         Ok(status) => status,
         Err(problem) => return vec![unasked("clock", why, problem)],
@@ -361,27 +366,35 @@ pub fn clock(status: &Result<ClusterStatus, Problem>) -> Vec<CheckResult> {
 const BACKUP_OLD: Duration = Duration::from_secs(60);
 
 pub fn backup(keeps: bool, status: &Result<ClusterStatus, Problem>, now: Timestamp) -> Vec<CheckResult> {
-    let why = "only a backup helps when every member is lost";
-    let set = "set cluster.backup_dir or cluster.backup_url, preferably on another machine's disk";
+    let why = "if every member is lost, the cluster can be restored only from a backup";
+    let set = "set cluster.backup_dir or cluster.backup_url, preferably to storage on another host";
     let status = match status {
         Ok(status) => status,
         Err(_) if keeps => {
-            return vec![line("backup", CheckVerdict::Ok, "this member is configured to write a backup", why, "")];
+            return vec![line("backup", CheckVerdict::Ok, "this member is configured to write backups", why, "")];
         }
-        Err(_) => return vec![line("backup", CheckVerdict::Warn, "this member writes no backup", why, set)],
+        Err(_) => {
+            return vec![line(
+                "backup",
+                CheckVerdict::Warn,
+                "this member is not configured to write backups",
+                why,
+                set,
+            )];
+        }
     };
     let Some(at) = status.summary.backup_at else {
-        return vec![line("backup", CheckVerdict::Warn, "no member writes a backup", why, set)];
+        return vec![line("backup", CheckVerdict::Warn, "no member writes backups", why, set)];
     };
     let mut lines = Vec::new();
     if at.0 == 0 {
-        let what = "no backup was written since the members started";
+        let what = "no backup has been written since the members started";
         return vec![line(
             "backup",
             CheckVerdict::Warn,
             what,
             why,
-            "wait a minute, then: hsraft snapshot agent status",
+            "wait a minute, then run: hsraft snapshot agent status",
         )];
     }
     let age = Duration::from_millis(now.0.saturating_sub(at.0));
@@ -394,13 +407,17 @@ pub fn backup(keeps: bool, status: &Result<ClusterStatus, Problem>, now: Timesta
     }
     let about =
         status.summary.warnings.iter().filter(|warning| warning.contains("backup") || warning.contains("recovery key"));
-    lines.extend(about.map(|warning| line("backup", CheckVerdict::Warn, warning.as_str(), why, "as it says")));
+    lines.extend(
+        about.map(|warning| {
+            line("backup", CheckVerdict::Warn, warning.as_str(), why, "follow the advice in the warning")
+        }),
+    );
     lines
 }
 
 fn unasked(check: &'static str, why: &str, problem: &Problem) -> CheckResult {
     let next = "start the member, or select one with --socket or --address";
-    line(check, CheckVerdict::Skipped, format!("the local member does not reply ({problem})"), why, next)
+    line(check, CheckVerdict::Skipped, format!("the local member does not respond ({problem})"), why, next)
 }
 
 #[cfg(test)]
@@ -469,7 +486,7 @@ mod tests {
         assert_eq!(verdicts(&backup(false, &kept, now)), [CheckVerdict::Ok]);
         let summary = ClusterSummary { backup_at: Some(Timestamp(0)), ..ClusterSummary::default() };
         let fresh = backup(true, &Ok(ClusterStatus { summary, ..ClusterStatus::default() }), now);
-        assert!(fresh[0].what.starts_with("no backup was written"), "{fresh:?}");
+        assert!(fresh[0].what.starts_with("no backup has been written"), "{fresh:?}");
         let nobody = Err(Problem::of(&state_machine::codes::CALL_UNREACHABLE, "no socket"));
         assert_eq!(verdicts(&clock(&nobody)), [CheckVerdict::Skipped]);
         assert!(page(&clock(&nobody)).contains("next: start the member"));

@@ -20,7 +20,7 @@ use super::{
 };
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
-const WHY: &str = "clients without a direct connection meet at a relay, and both must reach the same one";
+const WHY: &str = "clients without a direct connection communicate through a relay, and both must reach the same one";
 
 /// An address that a client may dial for a relay, and the key of what answered there.
 type Answer = (String, Result<String, String>);
@@ -30,7 +30,7 @@ pub async fn check(global: &GlobalOptions, world: &World) -> Vec<CheckResult> {
         Ok(list) => list.relays,
         Err(problem) => {
             let what = format!("the member does not list its relays ({problem})");
-            return vec![line("relay", CheckVerdict::Skipped, what, WHY, "run this version on the member")];
+            return vec![line("relay", CheckVerdict::Skipped, what, WHY, "upgrade the member to this version")];
         }
     };
     let answers = join_all(relays.iter().map(|relay| dial(relay, world))).await;
@@ -57,7 +57,7 @@ async fn dial(relay: &RelayNode, world: &World) -> Vec<Answer> {
     let asked = addresses.into_iter().map(|ip| async move {
         let address = SocketAddr::new(ip, relay.port).to_string();
         let key = timeout(ANSWER_WITHIN, key_at(&address, &relay.host_name, world)).await;
-        (address, key.unwrap_or_else(|_| Err(format!("no answer within {} s", ANSWER_WITHIN.as_secs()))))
+        (address, key.unwrap_or_else(|_| Err(format!("no response within {} s", ANSWER_WITHIN.as_secs()))))
     });
     join_all(asked).await
 }
@@ -77,8 +77,8 @@ fn judge_member(relay: &RelayNode, answers: &[Answer], all: &[RelayNode]) -> Che
     for (address, answer) in answers {
         let Ok(key) = answer else { continue };
         if *key != relay.key && (!relay.key.is_empty() || owner(key).is_some()) {
-            let what = format!("{region}: {address} is {}", owner(key).unwrap_or("the relay of no member"));
-            let next = format!("give {name} an address of its own: set derp.server.ipv4 there, and restart it");
+            let what = format!("{region}: {address} is {}", owner(key).unwrap_or("not the relay of any member"));
+            let next = format!("give {name} its own address: set derp.server.ipv4 on that member, and restart it");
             return line("relay", CheckVerdict::Fail, what, WHY, next);
         }
     }
@@ -86,15 +86,16 @@ fn judge_member(relay: &RelayNode, answers: &[Answer], all: &[RelayNode]) -> Che
         // Some NAT gateways do not let a machine reach its own public address, and this one may have no IPv6.
         let is_doubtful = relay.me || answers.iter().any(|(_, answer)| answer.is_ok());
         let verdict = if is_doubtful { CheckVerdict::Warn } else { CheckVerdict::Fail };
-        let next =
-            format!("check that {name} runs and that the port is open; compare with this check on another member");
+        let next = format!(
+            "check that {name} is running and that the port is open; run this check on another member to compare"
+        );
         return line("relay", verdict, format!("{region}: {address} cannot be reached: {error}"), WHY, next);
     }
     let addresses = answers.iter().map(|(address, _)| address.as_str()).collect::<Vec<_>>().join(", ");
     match relay.key.is_empty() {
         false => line("relay", CheckVerdict::Ok, format!("{region}: {addresses} is {name}"), WHY, ""),
         true => {
-            let what = format!("{region}: a relay answers at {addresses}, but {name} has not reported its key");
+            let what = format!("{region}: a relay responds at {addresses}, but {name} has not reported its key");
             line("relay", CheckVerdict::Warn, what, WHY, format!("check that {name} runs this version"))
         }
     }
@@ -104,11 +105,11 @@ fn judge_member(relay: &RelayNode, answers: &[Answer], all: &[RelayNode]) -> Che
 fn judge_external(relays: &[(&RelayNode, &Vec<Answer>)]) -> Option<CheckResult> {
     let silent = relays.iter().filter(|(_, answers)| answers.iter().all(|(_, answer)| answer.is_err()));
     let silent: Vec<&str> = silent.map(|(relay, _)| relay.host_name.as_str()).collect();
-    let what = format!("{} of {} external relays answer", relays.len() - silent.len(), relays.len());
+    let what = format!("{} of {} external relays respond", relays.len() - silent.len(), relays.len());
     (!relays.is_empty()).then(|| match silent.is_empty() {
         true => line("relay", CheckVerdict::Ok, what, WHY, ""),
         false => {
-            let next = format!("repair these, or remove them from derp.urls and derp.paths: {}", silent.join(", "));
+            let next = format!("fix these relays, or remove them from derp.urls and derp.paths: {}", silent.join(", "));
             line("relay", CheckVerdict::Warn, what, WHY, next)
         }
     })
@@ -132,7 +133,7 @@ mod tests {
         for (nth, keys, verdict, text) in [
             (1, vec![Ok("two")], CheckVerdict::Ok, "is hs2"),
             (1, vec![Ok("two"), Ok("one")], CheckVerdict::Fail, "is hs1"),
-            (1, vec![Ok("other")], CheckVerdict::Fail, "the relay of no member"),
+            (1, vec![Ok("other")], CheckVerdict::Fail, "not the relay of any member"),
             (1, vec![Err("refused")], CheckVerdict::Fail, "refused"),
             (0, vec![Err("refused")], CheckVerdict::Warn, "refused"),
             (2, vec![Ok("other")], CheckVerdict::Warn, "has not reported its key"),

@@ -15,7 +15,7 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
     let parsed = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let host = parsed.as_ref().and_then(Url::host).map(|host| host.to_owned());
     let (Some(parsed), Some(host)) = (parsed, host) else {
-        return Err(format!("{url:?} is not a URL clients can log in at; write for example https://hs.example.com"));
+        return Err(format!("{url:?} is not a valid server URL; use a value such as https://hs.example.com"));
     };
     let (is_https, name) = (parsed.scheme() == "https", host.to_string());
     let speaks_tls = is_https && !args.plain_http;
@@ -26,12 +26,13 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
         None => format!("0.0.0.0:{port}"),
     };
     if !is_https && args.cert.is_some() {
-        return Err(format!("a certificate is for https, and {url} is not; write https://{name}"));
+        return Err(format!("a certificate requires an https URL, but {url} is not one; use https://{name}"));
     }
 
     let mut lines = vec![
-        "# The same on every member: name and address come from the machine itself.".to_owned(),
-        "# Every key: /usr/share/doc/hsraft/config.yaml. After a change: hsraft configtest && systemctl reload hsraft"
+        "# Use the same file on every member. Each member detects its own name and address.".to_owned(),
+        "# More settings: /usr/share/doc/hsraft/config.yaml. After a change: hsraft configtest && systemctl reload \
+         hsraft"
             .to_owned(),
         format!("server_url: {url}"),
         format!("listen_addr: {listen}"),
@@ -44,13 +45,13 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
     }
     let mut cluster = Vec::new();
     if speaks_tls && args.cert.is_some() {
-        cluster.push("  # Kept by the cluster for all members; another one: hsraft cert set".into());
+        cluster.push("  # The cluster stores this certificate for all members. To replace it: hsraft cert set".into());
         cluster.push(format!("  certificate_name: {name}"));
     } else if speaks_tls {
         if !is_public(&host) {
             return Err(format!(
-                "no public CA issues certificates for {name}; bring one: --cert FILE --key FILE; or use --plain-http \
-                 when something in front of the members terminates TLS"
+                "no public CA issues certificates for {name}; provide your own with --cert FILE --key FILE, or pass \
+                 --plain-http if a proxy in front of the members terminates TLS"
             ));
         }
         lines.push(format!("tls_letsencrypt_hostname: {name}"));
@@ -160,9 +161,9 @@ mod tests {
         assert!(message(&InitArgs::default(), "hs.example.com").contains("https://hs.example.com"));
         assert!(message(&InitArgs::default(), "https://10.0.0.1").contains("--cert FILE --key FILE"));
         let cert = InitArgs { cert: Some("c".into()), ..InitArgs::default() };
-        assert!(message(&cert, "http://hs.example.com").contains("write https://hs.example.com"));
+        assert!(message(&cert, "http://hs.example.com").contains("use https://hs.example.com"));
         let name = InitArgs { name: Some("My Host".into()), ..InitArgs::default() };
-        assert!(message(&name, "https://hs.example.com").contains("not a member name"));
+        assert!(message(&name, "https://hs.example.com").contains("not a valid member name"));
     }
 
     #[test]

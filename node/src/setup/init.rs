@@ -68,14 +68,14 @@ async fn create_cluster(
         Some(service) => {
             let (name, line) = begin(service, config, given, world).await?;
             let url = &config.options.settings.server_url;
-            print_notice(&format!("{name} serves {url}, the first member of cluster {}", founded.cluster_id));
+            print_notice(&format!("{name} is serving {url} as the first member of cluster {}", founded.cluster_id));
             print_notice(&format!(
-                "Console: {}/console/; to sign in: hsraft apikeys create",
+                "Console: {}/console/; to sign in, create an API key: hsraft apikeys create",
                 url.trim_end_matches('/')
             ));
             print_certificate_hint(config, given.is_some());
             print_address_hint(config);
-            print_notice("On the two other machines, as root, within an hour:");
+            print_notice("Within an hour, run this command as root on the two other hosts:");
             println!("{line}");
         }
         None => print_next_steps(place, config, given.is_some(), &founded),
@@ -96,7 +96,8 @@ fn choose_config(args: &InitArgs, place: &SetupTarget, world: &World) -> Result<
         }
         (None, None) => {
             let text = format!(
-                "there is no {shown} yet; give the URL where clients will log in: hsraft init https://hs.example.com"
+                "{shown} does not exist yet; specify the URL that clients will use to log in: hsraft init \
+                 https://hs.example.com"
             );
             return Err(Problem::of(&codes::CONFIG_MISSING, text));
         }
@@ -115,8 +116,8 @@ fn choose_config(args: &InitArgs, place: &SetupTarget, world: &World) -> Result<
     }
     if wanted.is_some_and(|wanted| wanted != text) {
         let text = format!(
-            "{shown} exists already and differs; to create the cluster from that file: hsraft init, without a URL; \
-             to start over: remove it first"
+            "{shown} already exists with different settings; to create the cluster from that file, run hsraft init \
+             without a URL; to start over, remove the file first"
         );
         return Err(Problem::of(&codes::CONFIG_WRONG, text));
     }
@@ -126,9 +127,8 @@ fn choose_config(args: &InitArgs, place: &SetupTarget, world: &World) -> Result<
 fn already(resident: &MemberDirInfo, folder: &Path, is_service: bool) -> Problem {
     let run = if is_service { "systemctl enable --now hsraft" } else { "hsraft serve" };
     let text = format!(
-        "this machine has a member already: {} of cluster {}, in {}; if it does not run: {run}; to bring other machines in: \
-         hsraft token create; to give this one up: hsraft leave --wipe, or, if its cluster is gone: hsraft data \
-         set-aside",
+        "this host already has a member: {} of cluster {}, in {}; to start it: {run}; to add other hosts: hsraft token \
+         create; to remove it: hsraft leave --wipe, or, if its cluster no longer exists: hsraft data set-aside",
         resident.name,
         resident.cluster_id,
         folder.display()
@@ -144,7 +144,7 @@ async fn check(args: &InitArgs, config: &Config, world: &World) -> Result<Option
     if config.options.address_source == AddressSource::Guessed {
         let why = LocalHost::look(&*world.disk).certain_address(None).err();
         if let Some(why) = why {
-            let text = format!("{why}; give the one the other members dial: --advertise ADDRESS");
+            let text = format!("{why}; specify the one that other members should connect to: --advertise ADDRESS");
             return Err(Problem::of(&codes::START_ADDRESS, text));
         }
     }
@@ -162,14 +162,14 @@ fn given(args: &InitArgs, config: &Config, world: &World) -> Result<Option<PemPa
     let (Some(cert), Some(key)) = (&args.cert, &args.key) else { return Ok(None) };
     let wrong = |why: String| {
         let text = format!(
-            "{} and {}: {why}; nothing was changed; name the right files, then again",
+            "{} and {}: {why}; nothing was changed; specify the correct files and try again",
             cert.display(),
             key.display()
         );
         Problem::of(&codes::START_CERTIFICATE, text)
     };
     if config.options.client_acme.as_ref().is_none_or(|acme| acme.request.directory != MANUAL_CERTIFICATE) {
-        return Err(wrong("the configuration does not ask for it: it has no cluster.certificate_name".into()));
+        return Err(wrong("the configuration does not use it, because cluster.certificate_name is not set".into()));
     }
     let given = PemPair { chain: pem(cert)?, key: pem(key)? };
     let chain = CertificateChain::from_pem(given.chain.as_bytes(), given.key.as_bytes())
@@ -191,7 +191,7 @@ async fn begin(
     let leads = async |member: &LocalMember| member.status().await.filter(|status| status.votes);
     let Some(LocalMemberStatus { name, .. }) = starting.until(SERVES_WITHIN, leads).await? else {
         let secs = SERVES_WITHIN.as_secs();
-        return Err(late(format!("the member did not answer within {secs} s; journalctl -u hsraft says why")));
+        return Err(late(format!("the member did not respond within {secs} s; see journalctl -u hsraft")));
     };
     if let Some(given) = given {
         starting.member.give_certificate(&given.chain, &given.key).await?;
@@ -204,8 +204,8 @@ fn print_address_hint(config: &Config) {
     let is_private = address.parse::<SocketAddr>().is_ok_and(|address| public_address::is_private(address.ip()));
     if is_private && config.options.address_source == AddressSource::Guessed {
         print_notice(&format!(
-            "Other members will dial the private address {address}; for members in other networks, set \
-             cluster.peer_advertise_addr to the public one and restart hsraft"
+            "Other members will connect to the private address {address}; for members in other networks, set \
+             cluster.peer_advertise_addr to the public address and restart hsraft"
         ));
     }
 }
@@ -213,12 +213,12 @@ fn print_address_hint(config: &Config) {
 fn print_certificate_hint(config: &Config, is_given: bool) {
     match &config.options.client_acme {
         Some(acme) if acme.request.directory != MANUAL_CERTIFICATE => print_notice(&format!(
-            "Its certificate is being fetched for {}, and comes when each address of that name in DNS leads to a running \
-             member; see: hsraft cert status",
+            "A certificate is being ordered for {}. It is issued once that name resolves only to running members; see: \
+             hsraft cert status",
             acme.request.name
         )),
         Some(_) if !is_given => {
-            print_notice("Clients trust it once it has its certificate: hsraft cert set --cert FILE --key FILE")
+            print_notice("Clients can connect once you upload the certificate: hsraft cert set --cert FILE --key FILE")
         }
         _ => {}
     }
@@ -227,7 +227,7 @@ fn print_certificate_hint(config: &Config, is_given: bool) {
 /// Nobody runs the member yet.
 fn print_next_steps(place: &SetupTarget, config: &Config, has_certificate: bool, founded: &MemberDirInfo) {
     print_notice(&format!(
-        "{} was written and cluster {} begun; run its first member, {}:",
+        "Wrote {} and created cluster {}. Start its first member, {}:",
         place.file.display(),
         founded.cluster_id,
         founded.name
@@ -235,13 +235,11 @@ fn print_next_steps(place: &SetupTarget, config: &Config, has_certificate: bool,
     println!("hsraft serve --config {}", place.file.display());
     let socket = config.options.unix_socket.as_ref().map(|socket| socket.display().to_string()).unwrap_or_default();
     if has_certificate {
-        print_notice(&format!(
-            "then give it the certificate: hsraft cert set --cert FILE --key FILE --socket {socket}"
-        ));
+        print_notice(&format!("then upload the certificate: hsraft cert set --cert FILE --key FILE --socket {socket}"));
     }
     let url = config.options.settings.server_url.trim_end_matches('/');
-    print_notice(&format!("then open {url}/console/; for a key to sign in: hsraft apikeys create --socket {socket}"));
     print_notice(&format!(
-        "and ask it for the line that brings the next machine in: hsraft token create --socket {socket}"
+        "then open {url}/console/; to sign in, create an API key: hsraft apikeys create --socket {socket}"
     ));
+    print_notice(&format!("and print the join command for the next host: hsraft token create --socket {socket}"));
 }

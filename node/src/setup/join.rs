@@ -77,17 +77,17 @@ pub async fn join(
             let text = format!("{why}; copy it from the first member; the token was not used");
             return Err(Problem::of(&codes::START_CERTIFICATE, text));
         }
-        print_notice("checking that this machine and the members reach each other");
+        print_notice("checking that this host and the members can reach each other");
         let warning = format!(
-            "warning: that member runs an older version and cannot check this machine's address; if the members do not \
-             reach {}, this one will not become a voter",
+            "warning: that member runs an older version and cannot check this host's address; if the members cannot \
+             reach {}, this member will not become a voter",
             options.peer_advertise
         );
         options = public_address::confirm_before_join(options, world, || print_notice(&warning))
             .await
             .map_err(|error| problem(&error))?;
         if options.address_source == AddressSource::Learned {
-            print_notice(&format!("the members reach this machine at {}", options.peer_advertise));
+            print_notice(&format!("the members reach this host at {}", options.peer_advertise));
         }
         check_machine(&options, world).await?;
     }
@@ -112,7 +112,8 @@ pub async fn join(
         // It may have been removed since.
         Some(_) => problem,
         None => {
-            let text = format!("{problem}; the machine is admitted: correct that, then the same command again");
+            let text =
+                format!("{problem}; the host was already admitted, so fix the problem and run the same command again");
             Problem::of(problem.code(), text).exiting(problem.exit)
         }
     })?;
@@ -130,8 +131,8 @@ fn resident(folder: &Path, token: &str, world: &World) -> Result<Option<raft::Me
         return Ok(Some(resident));
     }
     let text = format!(
-        "this machine is {} of cluster {} ({}), and the token is for cluster {wanted}; nothing was changed; to move it: hsraft \
-         leave --wipe, or, if that cluster is gone: hsraft data set-aside; then join again",
+        "this host is {} of cluster {} ({}), but the token is for cluster {wanted}; nothing was changed; to move it, \
+         run hsraft leave --wipe (or hsraft data set-aside if its cluster no longer exists), then join again",
         resident.name,
         resident.cluster_id,
         folder.display()
@@ -180,8 +181,8 @@ async fn options(args: &JoinArgs, config: Config, world: &World) -> Result<Optio
     if let Some(address) = args.advertise.as_ref().filter(|address| **address != options.peer_advertise) {
         // The service reads only the file.
         let text = format!(
-            "--advertise {address} differs from {}, the address by the existing configuration file; set \
-             cluster.peer_advertise_addr there; the token was not used",
+            "--advertise {address} differs from {}, the address in the existing configuration file; set \
+             cluster.peer_advertise_addr in that file; the token was not used",
             options.peer_advertise
         );
         return Err(Problem::of(&codes::CONFIG_WRONG, text));
@@ -190,8 +191,10 @@ async fn options(args: &JoinArgs, config: Config, world: &World) -> Result<Optio
         let toward = first_member_address(&args.addresses, world).await;
         let machine = LocalHost::look(&*world.disk);
         let ip = machine.certain_address(toward).map_err(|why| {
-            let text =
-                format!("{why}; give the one the other members dial: --advertise ADDRESS; the token was not used");
+            let text = format!(
+                "{why}; specify the one that other members should connect to: --advertise ADDRESS; the token was not \
+                 used"
+            );
             Problem::of(&codes::START_ADDRESS, text)
         })?;
         options.peer_advertise = std::net::SocketAddr::new(ip, options.peer_listen.port()).to_string();
@@ -221,9 +224,9 @@ async fn first_member_address(addresses: &[String], world: &World) -> Option<IpA
 
 fn taken_name(name: &str) -> Problem {
     let text = format!(
-        "the cluster has a member {name} already; the token was not used; choose another name: --name NAME; or, if \
-         that machine is gone, replace it: hsraft token create --name {name}, there, then here with that token: \
-         --replace {name}"
+        "the cluster already has a member named {name}; the token was not used; choose another name with --name NAME, \
+         or, if that host is permanently down, run hsraft token create --name {name} on a member and join with that \
+         token and --replace {name}"
     );
     Problem::of(&codes::TAKEN, text).exiting(exit::USAGE)
 }
@@ -234,7 +237,7 @@ async fn wait_for_vote(mut starting: StartingService<'_>, within: Duration) -> R
     let arrived = async |member: &LocalMember| {
         let LocalMemberStatus { name, votes, has_caught_up } = member.status().await?;
         if votes {
-            return Some(format!("{name} is a voter; hsraft members lists all"));
+            return Some(format!("{name} is a voter; to list all members, run: hsraft members"));
         }
         if !has_caught_up {
             followed_since = None;
@@ -243,13 +246,15 @@ async fn wait_for_vote(mut starting: StartingService<'_>, within: Duration) -> R
         let since = *followed_since.get_or_insert_with(Instant::now);
         (since.elapsed() > VOTE_TIMEOUT).then(|| {
             format!(
-                "{name} is a learner without a vote: one more voter would make their number even, or the token was \
-                 for a learner; hsraft members lists all"
+                "{name} is a learner, because another voter would make the number of voters even or the token was for \
+                 a learner; to list all members, run: hsraft members"
             )
         })
     };
     let line = starting.until(within, arrived).await?.ok_or_else(|| {
-        late("the member has joined and still receives the state; run the same command again to keep waiting".into())
+        late(
+            "the member has joined and is still receiving the state; run the same command again to keep waiting".into(),
+        )
     })?;
     print_notice(&line);
     Ok(())

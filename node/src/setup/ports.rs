@@ -20,15 +20,15 @@ pub async fn check(options: &Options, world: &World) -> Result<(), Problem> {
             let (name, flag) = if is_udp { ("UDP", 'u') } else { ("TCP", 't') };
             let next = match error.kind() {
                 std::io::ErrorKind::AddrInUse => {
-                    format!("ss -l{flag}np 'sport = :{port}' shows the process that uses it")
+                    format!("find the process that uses it with ss -l{flag}np 'sport = :{port}'")
                 }
                 _ => "correct the address in the configuration".to_owned(),
             };
             return Err(Problem::of(
                 &codes::START_PLACE,
                 format!(
-                    "cannot open {name} port {port} for {what}: {error}; nothing was changed; {next}, then the same \
-                     command again"
+                    "cannot open {name} port {port} for {what}: {error}; nothing was changed; {next}, then run the \
+                     same command again"
                 ),
             ));
         }

@@ -154,7 +154,7 @@ async fn who_leaves_takes_its_data_along_and_may_come_back() {
     fs::write(one.file("data/backups/full"), "theirs").unwrap();
     let file = one.file("config.yaml");
     let output = one.word(&["leave", "--wipe", "--force", "--config", file.to_str().unwrap()]).await.unwrap();
-    assert!(output.contains("is deleted") && output.contains("left there: backups"), "{output}");
+    assert!(output.contains("was deleted") && output.contains("kept: backups"), "{output}");
     assert_eq!(ended(&mut one).await, Some(14));
     assert_eq!(names(&one.file("data")), ["LOCK.hsraft", "backups", "db", "left", "snapshots"]);
     assert!(names(&one.file("data/db")).is_empty() && names(&one.file("data/snapshots")).is_empty());
@@ -163,7 +163,7 @@ async fn who_leaves_takes_its_data_along_and_may_come_back() {
     two.word(&["users", "create", "alice"]).await.unwrap();
     let Process { folder, .. } = one;
     let mut again = Process::start(folder, &config("hs1", ""), serve).await;
-    again.wait_for_log(&["no cluster is founded", "its member left", "HSR-3021"]).await;
+    again.wait_for_log(&["refusing to create a cluster", "its member left", "HSR-3021"]).await;
     assert_eq!(ended(&mut again).await, Some(14));
     let Process { folder, .. } = again;
     let mut back = joins(folder, "hs1", "", &three).await;

@@ -108,7 +108,7 @@ async fn two_machines_become_a_cluster_without_an_editor() {
         unreachable.env("HSRAFT_CLUSTER_PEER_LISTEN_ADDR", format!("127.0.0.77:{port}")).output().await.unwrap();
     let output = String::from_utf8_lossy(&refused.stderr);
     assert_eq!(refused.status.code(), Some(12), "{output}");
-    for part in ["HSR-3027", &format!("this machine at {wrong}"), &format!("sees it at 127.0.0.1:{port}")] {
+    for part in ["HSR-3027", &format!("this host at {wrong}"), &format!("connects from 127.0.0.1:{port}")] {
         assert!(output.contains(part), "{part}: {output}");
     }
     assert!(fs::read_dir(two.path()).unwrap().next().is_none());

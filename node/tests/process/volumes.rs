@@ -189,7 +189,7 @@ async fn restart_replace_recover_and_restore(user: u32) {
     hs1.assert_serves_the_tailnet("bob").await;
     assert_ne!(hs1.status().await["cluster_id"], status["cluster_id"]);
 
-    let foreign = format!("data holds member hs2 of cluster {}", status["cluster_id"].as_str().unwrap());
+    let foreign = format!("data contains member hs2 of cluster {}", status["cluster_id"].as_str().unwrap());
     hs2.refuses(&restore, 14, &foreign).await;
     hs2.run("data set-aside --force").await;
     hs2.run(&restore).await;
@@ -224,7 +224,7 @@ async fn a_read_only_or_full_volume_is_named_and_stays_as_it_is() {
     let commands = [(&hs1, recover.as_str()), (&hs2, &restore), (&hs2, "serve")];
     for (machine, line) in commands.into_iter().chain([(&hs1, "data set-aside --force")]) {
         machine.shell("mount -o remount,ro data").await;
-        machine.refuses(line, 16, "mounted read-only").await;
+        machine.refuses(line, 16, "read-only file system").await;
         machine.status().await;
         machine.shell("mount -o remount,rw data").await;
     }
@@ -282,7 +282,7 @@ async fn a_newer_cluster_in_the_backup_location_is_not_restored_in_place_of_the_
     }
     let restore = "--data-dir data --name hs1 --recovery-key-file right.key";
     let (code, _, printed) = run(&format!("snapshot restore {restore}")).await;
-    let advice = format!("to restore that one: hsraft snapshot restore {}", path("backups/right"));
+    let advice = format!("to restore that one, run: hsraft snapshot restore {}", path("backups/right"));
     assert!(code == 41 && printed.contains(&advice) && !shared.path().join("data").exists(), "{code}: {printed}");
     let (code, done, printed) = run(&format!("snapshot restore backups/right {restore}")).await;
     assert!(code == 0 && done.contains("restored from"), "{done}{printed}");

@@ -89,7 +89,7 @@ impl RoleCredentials {
         let body = reply.into_body().bytes().await.map_err(|error| error.to_string())?;
         match status.is_success() {
             true => String::from_utf8(body.into()).map_err(|error| error.to_string()),
-            false => Err(format!("the metadata service answers {status} to {path}")),
+            false => Err(format!("the metadata service returned {status} for {path}")),
         }
     }
 
@@ -101,11 +101,11 @@ impl RoleCredentials {
         let header = token.as_ref().map(|(name, token)| (*name, token.trim()));
         let role = self.ask("GET", self.service.credentials, header).await?;
         let role = role.lines().next().map(str::trim).filter(|role| !role.is_empty());
-        let role = role.ok_or("this machine has no role; attach one that may use the bucket")?;
+        let role = role.ok_or("this host has no instance role; attach one that has access to the bucket")?;
         let reply = self.ask("GET", &format!("{}{role}", self.service.credentials), header).await?;
         // The reply holds secrets, so an error does not quote it.
-        let Reply { key_id, secret_key, token } =
-            serde_json::from_str(&reply).map_err(|_| format!("no credentials in the answer for the role {role}"))?;
+        let Reply { key_id, secret_key, token } = serde_json::from_str(&reply)
+            .map_err(|_| format!("the response for the role {role} contains no credentials"))?;
         Ok(AwsCredential { key_id, secret_key, token: Some(token) })
     }
 
@@ -125,7 +125,7 @@ impl RoleCredentials {
             // They are still valid for a while.
             (Err(_), Some((_, credential))) => Ok(credential.clone()),
             (Err(why), None) => {
-                let source = format!("no credentials for this machine's role: {why}").into();
+                let source = format!("no credentials for this host's instance role: {why}").into();
                 Err(object_store::Error::Generic { store: "S3", source })
             }
         }

@@ -103,14 +103,15 @@ pub enum BucketError {
         "there are no credentials for {0}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or cluster.backup_s3.instance_role"
     )]
     NoCredentials(String),
-    #[error("cluster.backup_s3.{key}: {value:?} is none of {choices}")]
+    #[error("cluster.backup_s3.{key}: {value:?} is not one of {choices}")]
     Setting { key: &'static str, value: String, choices: &'static str },
-    #[error("{endpoint} is plain HTTP, which others can read and change; use https, or allow HTTP explicitly")]
+    #[error("{endpoint} uses plain HTTP, which others can read and modify; use https, or allow HTTP explicitly")]
     PlainHttp { endpoint: String },
     #[error("{0}")]
     Client(String),
     #[error(
-        "this program was built without the feature s3, so it cannot keep backups in the bucket {0}; use a released program"
+        "this binary was built without the s3 feature, so it cannot store backups in the bucket {0}; use a release \
+         binary"
     )]
     NotBuiltIn(String),
 }

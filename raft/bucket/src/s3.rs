@@ -153,7 +153,7 @@ fn plain_cause(text: &str, root: &str) -> String {
     if let Some((_, answer)) = text.split_once("status code: ") {
         // The body that follows may be a whole page.
         return format!(
-            "the server answers {:.200}",
+            "the server returned {:.200}",
             answer.split(['<', '\n']).next().unwrap_or_default().trim_end_matches([' ', ':'])
         );
     }

@@ -148,9 +148,9 @@ mod tests {
     fn settings_are_checked_before_a_request_is_sent() {
         let refused = |config| BucketSettings::parse(&config).unwrap_err().to_string();
         let config = BucketConfig { addressing: "virtaul".into(), ..BucketConfig::default() };
-        assert_eq!(refused(config), "cluster.backup_s3.addressing: \"virtaul\" is none of auto, path, virtual");
+        assert_eq!(refused(config), "cluster.backup_s3.addressing: \"virtaul\" is not one of auto, path, virtual");
         let config = BucketConfig { instance_role: "gcp".into(), ..BucketConfig::default() };
-        assert!(refused(config).ends_with("is none of aws, alibaba, tencent"));
+        assert!(refused(config).ends_with("is not one of aws, alibaba, tencent"));
         let config = BucketConfig { checksum: "SHA256".into(), instance_role: "AWS".into(), ..BucketConfig::default() };
         let settings = BucketSettings::parse(&config).unwrap();
         assert_eq!((settings.checksum, settings.instance_role), (SendChecksum::Always, Some(InstanceRole::Aws)));

@@ -165,7 +165,7 @@ impl BackupAgent {
         let leader = self.core.leadership.borrow().leader;
         if !is_responsible(self.core.me, leader, &reported, self.newest_ms, now) {
             if self.report.acting {
-                tracing::info!("another member makes the backups now");
+                tracing::info!("another member is now writing the backups");
             }
             // It would outlive its cause: only the member that makes the backups tries again.
             self.report.prune_error.clear();
@@ -193,7 +193,7 @@ impl BackupAgent {
         match result {
             Ok(()) => {
                 if self.failure_logged.take().is_some() {
-                    tracing::info!(place = self.report.place, "backups succeed again");
+                    tracing::info!(place = self.report.place, "backups are succeeding again");
                 }
                 self.report.error.clear();
                 self.pause = None;
@@ -224,7 +224,7 @@ impl BackupAgent {
         tracing::info!(
             repository = self.repository.name(),
             index = self.report.index,
-            "this member makes the backups now"
+            "this member is now writing the backups"
         );
         Ok(())
     }
@@ -294,7 +294,7 @@ impl BackupAgent {
         // Verify it at once: read it and compare the State.
         self.repository.full(&item).await?;
         (self.report.full_at_ms, self.report.index) = (now, self.report.index.max(index));
-        tracing::debug!(index, "a full backup was written and read back");
+        tracing::debug!(index, "a full backup was written and verified");
         Ok(())
     }
 

@@ -70,7 +70,7 @@ fn read<H: DeserializeOwned>(magic: &[u8; 8], file: &Bytes) -> Result<(H, Bytes)
     if crc32c::crc32c(body) != u32::from_le_bytes(*sum) {
         return Err("the checksum does not match".into());
     }
-    let rest = body.strip_prefix(magic).ok_or("unknown file type, perhaps of a newer program")?;
+    let rest = body.strip_prefix(magic).ok_or("unknown file type, possibly written by a newer version")?;
     let (length, rest) = rest.split_first_chunk::<4>().ok_or("it is too short")?;
     let length = u32::from_le_bytes(*length) as usize;
     let head = rest.get(..length).ok_or("it is too short")?;
@@ -119,7 +119,7 @@ pub fn segment_from_file(file: &Bytes) -> Result<(LogSegmentHeader, Vec<Entry>),
         let entry = encode::entry_from_row(row).map_err(|error| error.to_string())?;
         if entry.log_id.index != head.first + entries.len() as u64 {
             return Err(format!(
-                "entry {} is where {} should be",
+                "found entry {} where entry {} was expected",
                 entry.log_id.index,
                 head.first + entries.len() as u64
             ));

@@ -59,7 +59,7 @@ pub enum BackupError {
     /// No suitable backup.
     #[error("{0}")]
     Unusable(String),
-    #[error("{0} is no sealing key; it is the file sealing.key of a member's folder")]
+    #[error("{0} is not a sealing key; use the sealing.key file from a member's data directory")]
     NoKey(String),
     #[error(transparent)]
     Start(#[from] crate::error::StartError),

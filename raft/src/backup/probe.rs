@@ -25,12 +25,12 @@ pub async fn probe_storage(storage: &dyn ObjectStorage, clock: &dyn Clock) -> St
     }
     let read = match storage.get(&name).await {
         Ok(Some(bytes)) if bytes == CONTENT => None,
-        Ok(_) => Some(io::Error::new(io::ErrorKind::InvalidData, "read back different data than written")),
+        Ok(_) => Some(io::Error::new(io::ErrorKind::InvalidData, "the data read back differs from the data written")),
         Err(error) => Some(error),
     };
     let list = match storage.list("").await {
         Ok(names) if names.contains(&name) => None,
-        Ok(_) => Some(io::Error::new(io::ErrorKind::InvalidData, "a new object is not in the list")),
+        Ok(_) => Some(io::Error::new(io::ErrorKind::InvalidData, "a newly written object is missing from the listing")),
         Err(error) => Some(error),
     };
     StorageProbe { write: None, read, list, delete: storage.remove(&name).await.err() }

@@ -78,7 +78,7 @@ pub async fn inspect_folder(
         .map_err(failed)?;
     store.close().await;
     if let Some(why) = problem {
-        return Err(BackupError::Unusable(format!("{why}; use a newer program")));
+        return Err(BackupError::Unusable(format!("{why}; use a newer version of hsraft")));
     }
     let sealing = keys.find(&*world.disk, &state);
     Ok(SurvivingMember {

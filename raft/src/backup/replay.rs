@@ -189,7 +189,7 @@ async fn replay_from(
                 if other.state.hash() != done.state.hash() {
                     return Err(BackupError::Damaged {
                         path: repository.path(item),
-                        why: "the replayed log leads to a different state".into(),
+                        why: "replaying the log produces a different state".into(),
                     });
                 }
                 done.compared += 1;
@@ -216,7 +216,7 @@ async fn replay_from(
                 };
                 for entry in entries.iter().filter(|entry| entry.log_id.index > at) {
                     let applied = format::apply(&mut done.state, entry, until_ms)
-                        .map_err(|why| BackupError::Unusable(format!("{why}; use a newer program")))?;
+                        .map_err(|why| BackupError::Unusable(format!("{why}; use a newer version of hsraft")))?;
                     if !applied {
                         return Ok(done);
                     }

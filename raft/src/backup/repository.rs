@@ -189,7 +189,8 @@ impl BackupRepository {
                 }
                 Err(self.damaged(
                     item,
-                    "read back different data than written; the object was deleted and will be written again",
+                    "the data read back differs from the data written; the object was deleted and will be written \
+                     again",
                 ))
             }
         }

@@ -115,7 +115,7 @@ async fn write_member(
     let sealed: SealedSecret = sealing.seal_in(&state, CA_SECRET, &authority_key, &world.entropy);
     let member = Member { id: me, name: name.into(), feature_level: state_machine::FEATURE_LEVEL, ..Member::default() };
     if state.feature_level() > state_machine::FEATURE_LEVEL {
-        return Err(unusable("the state is of a newer program; use that one"));
+        return Err(unusable("the state was written by a newer version of hsraft; use that version"));
     }
     let command =
         Command::Refound { cluster_id: cluster_id.clone(), member, secrets: vec![(CA_SECRET.to_owned(), sealed)] };

@@ -51,9 +51,9 @@ fn only_files_of_a_member_count() {
         (&["db/CURRENT", "sealing.key"], true, "no member"),
         (&["db/CURRENT", "joining.key"], true, "a join was started"),
         (&["left"], true, "it left its cluster"),
-        (&["db/CURRENT", "synced"], false, "identity is missing"),
-        (&["snapshots/1"], false, "identity is missing"),
-        (&["identity"], false, "identity cannot be decoded"),
+        (&["db/CURRENT", "synced"], false, "identity file is missing"),
+        (&["snapshots/1"], false, "identity file is missing"),
+        (&["identity"], false, "identity file cannot be decoded"),
         (&["quarantine.txt"], false, "a quarantined member"),
         (&["hsraft.moving"], false, "interrupted"),
     ] {

@@ -168,13 +168,13 @@ async fn dial(net: &dyn Net, address: &str, nonce: Nonce) -> Result<(), String> 
     let mut received = Nonce::default();
     match timeout(DIAL_WITHIN.saturating_sub(begun.elapsed()).max(PAUSE), stream.read_exact(&mut received)).await {
         Ok(Ok(_)) if received == nonce => Ok(()),
-        _ => Err("another machine or program answers there".into()),
+        _ => Err("another host or process responds at that address".into()),
     }
 }
 
 async fn connect(net: &dyn Net, address: &str) -> Result<world::BoxStream, String> {
     let connected = timeout(DIAL_WITHIN, net.connect(address)).await;
-    let timed_out = || io::Error::other(format!("no answer within {} s", DIAL_WITHIN.as_secs()));
+    let timed_out = || io::Error::other(format!("no response within {} s", DIAL_WITHIN.as_secs()));
     connected.unwrap_or_else(|_| Err(timed_out())).map_err(|error| error.to_string())
 }
 
@@ -185,13 +185,13 @@ async fn ask_any<'a>(
     nonce: Nonce,
     world: &World,
 ) -> Result<Option<(&'a str, AddressResponse)>, JoinError> {
-    let mut why = "no address to join at".to_owned();
+    let mut why = "no member address to join".to_owned();
     for member in check.members {
         match timeout(ASK_WITHIN, ask(member, check.advertise, token, nonce, world)).await {
             Ok(Ok(response)) => return Ok(response.map(|response| (member.as_str(), response))),
             Ok(Err(JoinError::Retry(error) | JoinError::StillAlive(error))) => why = format!("{member}: {error}"),
             Ok(Err(error)) => return Err(error),
-            Err(_) => why = format!("{member}: no answer in {} s", ASK_WITHIN.as_secs()),
+            Err(_) => why = format!("{member}: no response within {} s", ASK_WITHIN.as_secs()),
         }
     }
     Err(JoinError::Retry(why))
@@ -213,7 +213,12 @@ async fn ask(
     match decode::<Result<AddressResponse, JoinRefusal>>(&answer).map_err(JoinError::again)? {
         Ok(response) => Ok(Some(response)),
         Err(JoinRefusal::Member(why)) => {
-            tracing::warn!(member, address, why, "that member cannot check this machine's address; joining unchecked");
+            tracing::warn!(
+                member,
+                address,
+                why,
+                "that member cannot check this host's address; joining without the check"
+            );
             Ok(None)
         }
         Err(refusal) => Err(refusal.into()),
@@ -232,12 +237,15 @@ async fn judge(
     for (place, ((name, advertised), connection)) in response.members.iter().zip(connections).enumerate() {
         let Err(error) = connection else { continue };
         let next = match place == 0 && advertised != dialled {
-            true => format!(
-                "it was reached at {dialled}: on {name}, set cluster.peer_advertise_addr: {dialled} and restart hsraft"
-            ),
-            false => format!("open that TCP port for this machine, or correct cluster.peer_advertise_addr on {name}"),
+            true => {
+                format!(
+                    "it is reachable at {dialled}: on {name}, set cluster.peer_advertise_addr: {dialled} and restart \
+                     hsraft"
+                )
+            }
+            false => format!("open that TCP port for this host, or correct cluster.peer_advertise_addr on {name}"),
         };
-        return Err(format!("this machine cannot reach {name} at its address {advertised} ({error}); {next}"));
+        return Err(format!("this host cannot reach {name} at its address {advertised} ({error}); {next}"));
     }
     Ok(address)
 }
@@ -252,16 +260,18 @@ fn choose(AddressResponse { named, seen, .. }: &AddressResponse, is_guessed: boo
     };
     let (tried, from) = (&named.address, &seen.address);
     let next = match seen.failures.first() {
-        None => format!("the cluster sees it at {from}, and reaches it there: use --advertise {from}"),
+        None => format!("it connects from {from} and is reachable there: use --advertise {from}"),
         Some(_) if from == tried => {
-            format!("the cluster sees it at the same address, {from}: open that TCP port for the members")
+            format!("it connects from the same address, {from}: open that TCP port for the members")
         }
-        Some((member, error)) => format!(
-            "the cluster sees it at {from}, where {member} does not reach it either ({error}): open that TCP port for \
-             the members, or name an address that works with --advertise"
-        ),
+        Some((member, error)) => {
+            format!(
+                "it connects from {from}, where {member} cannot reach it either ({error}): open that TCP port for the \
+                 members, or specify a reachable address with --advertise"
+            )
+        }
     };
-    Err(format!("{member} cannot reach this machine at {tried} ({error}); {next}"))
+    Err(format!("{member} cannot reach this host at {tried} ({error}); {next}"))
 }
 
 /// Answers a machine that wants to join. A spent token still counts: its joiner may be repeating an interrupted join.

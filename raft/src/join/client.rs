@@ -51,7 +51,7 @@ pub async fn fetch_shared_config(
                 Ok(Ok(shared_config)) => return Ok(shared_config),
                 Ok(Err(JoinError::Final(error))) => return Err(error),
                 Ok(Err(JoinError::Retry(error) | JoinError::StillAlive(error))) => why = format!("{address}: {error}"),
-                Err(_) => why = format!("{address}: no answer in {} s", FETCH_TIMEOUT.as_secs()),
+                Err(_) => why = format!("{address}: no response within {} s", FETCH_TIMEOUT.as_secs()),
             }
             on_retry(&why);
         }
@@ -76,8 +76,8 @@ async fn fetch_from(address: &str, token: &JoinCredential, world: &World) -> Res
         Ok(shared_config) => Ok(shared_config),
         Err(JoinRefusal::Member(_)) => Err(JoinError::Final(StartError::Refused {
             why: format!(
-                "the member at {address} runs an earlier program, which does not tell joiners the configuration; copy its \
-                 configuration file to this machine, then: hsraft join … --config FILE"
+                "the member at {address} runs an older version that does not send its configuration to joining \
+                 members; copy its configuration file to this host, then run: hsraft join … --config FILE"
             ),
             code: &codes::START_REFUSED,
         })),
@@ -114,7 +114,7 @@ pub async fn ask(
     world: &World,
 ) -> Result<(JoinResponse, Vec<u8>), StartError> {
     if addresses.is_empty() {
-        return Err(StartError::InvalidOption("no address to join at".into()));
+        return Err(StartError::InvalidOption("no member address to join".into()));
     }
     let deadline = Instant::now() + within;
     let mut pause = Duration::from_millis(200);
@@ -132,7 +132,7 @@ pub async fn ask(
                     answers = Some(error);
                     break;
                 }
-                Err(_) => why = format!("{address}: no answer in {ATTEMPT:?}"),
+                Err(_) => why = format!("{address}: no response within {ATTEMPT:?}"),
             }
             tracing::info!(why, "join failed; retrying");
         }
@@ -143,7 +143,12 @@ pub async fn ask(
                 return Err(StartError::Refused { why, code: &codes::REPLACES_LIVING });
             }
             let waited_secs = since.elapsed().as_secs();
-            tracing::info!(why, waited_secs, left_secs = left.as_secs(), "waiting for {replaces} to fall silent");
+            tracing::info!(
+                why,
+                waited_secs,
+                left_secs = left.as_secs(),
+                "waiting until {replaces} is confirmed to be down"
+            );
             sleep(SILENCE_ASKED_EVERY).await;
             continue;
         }

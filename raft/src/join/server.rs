@@ -88,7 +88,7 @@ async fn admit(core: &Arc<MemberCore>, caller: &Caller, bytes: &[u8]) -> Result<
     world::failpoint!("token.consume.after", |error: std::io::Error| Err(JoinRefusal::Later(error.to_string())));
     let id = match applied.answer {
         Ok(Outcome::Member(id)) => id,
-        Ok(other) => return Err(JoinRefusal::Later(format!("unexpected answer {other:?}"))),
+        Ok(other) => return Err(JoinRefusal::Later(format!("unexpected response {other:?}"))),
         Err(
             refusal @ (Refusal::TokenUnknown | Refusal::TokenExpired | Refusal::TokenUsed | Refusal::TokenOutdated),
         ) => return Err(JoinRefusal::Token(refusal_with_code(&refusal))),
@@ -112,7 +112,7 @@ pub async fn find_token(core: &Arc<MemberCore>, caller: &Caller, id: &str) -> Re
     let from = caller.from.ip().to_canonical();
     if !token.from.is_empty() && !token.from.iter().any(|network| network.contains(&from)) {
         let networks: Vec<String> = token.from.iter().map(ToString::to_string).collect();
-        let why = format!("the token is for joiners from {}, this one calls from {from}", networks.join(", "));
+        let why = format!("the token is valid only from {}, but this host connects from {from}", networks.join(", "));
         return Err(JoinRefusal::Token(with_code(&why, &codes::TOKEN_FROM)));
     }
     Ok(token)
@@ -135,7 +135,7 @@ pub fn compare_clocks(core: &MemberCore, clock_ms: u64) -> Result<(), JoinRefusa
         return Err(JoinRefusal::Clock { behind_ms });
     }
     if behind_ms.unsigned_abs() > SKEW_WARN_MS {
-        tracing::warn!(behind_ms, "clock of the joining member differs");
+        tracing::warn!(behind_ms, "the joining member's clock differs from this member's");
     }
     Ok(())
 }
@@ -169,15 +169,17 @@ async fn check_replaced_is_silent(core: &Arc<MemberCore>, name: &str) -> Result<
     let reaching = cluster_health.reaching(known.id, GONE_AFTER);
     if let (None, Some(other)) = (silence, reaching.first().and_then(|other| state.member(*other))) {
         return Err(JoinRefusal::Member(format!(
-            "{name} is not gone: the leader does not reach it, but {} does; repair the network, or stop {name} first [{}]",
+            "{name} is still running: the leader cannot reach it, but {} can; fix the network, or stop {name} first \
+             [{}]",
             other.name,
             codes::REPLACES_LIVING
         )));
     }
     match silence {
         Some(silence) => Err(JoinRefusal::Member(format!(
-            "{name} is not gone: it answered {} ms ago, and is taken for gone after {} s of silence; if it is dead, ask \
-             again in {} s; if it runs, stop it first, or take it out: hsraft member remove {name} [{}]",
+            "{name} may still be running: it responded {} ms ago, and counts as down only after {} s without a \
+             response; if it is down, try again in {} s; if it is running, stop it first, or remove it: hsraft member \
+             remove {name} [{}]",
             silence.as_millis(),
             GONE_AFTER.as_secs(),
             (GONE_AFTER - silence).as_secs() + 1,

@@ -140,7 +140,7 @@ impl PeerConnection {
             false => (dialer.control(to), dialer.timeout(to)),
         };
         let frame = Frame::new(call as u32, request.to_wire());
-        let answer = timeout(within, client.call(frame)).await.map_err(|_| unreachable("no answer in time"))?;
+        let answer = timeout(within, client.call(frame)).await.map_err(|_| unreachable("no response in time"))?;
         let frame = answer.map_err(|status| unreachable(status.message()))?.into_inner();
         A::from_wire(&frame.data).map_err(unreachable)
     }

@@ -112,14 +112,14 @@ impl Dialer {
                 () = sleep(ATTEMPT_EVERY) => {}
             }
         }
-        Err(io::Error::new(io::ErrorKind::TimedOut, format!("member {to} did not answer")))
+        Err(io::Error::new(io::ErrorKind::TimedOut, format!("member {to} did not respond")))
     }
 
     async fn attempt(&self, to: MemberId, lane: Lane) -> io::Result<TlsStream<BoxStream>> {
         let address = self
             .book
             .address(to)
-            .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no address of member {to} is known")))?;
+            .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("the address of member {to} is unknown")))?;
         let begun = Instant::now();
         let (stream, meter) =
             metered(stallable(self.net.connect(&address).await?, &self.drills, StreamPeer::known(to)));

@@ -112,15 +112,15 @@ fn check_owner(identity: Option<&Identity>, recovered: &RecoveredStore) -> Resul
             Ok(())
         }
         (Some(identity), Some(marker)) => Err(StartError::OtherMember(format!(
-            "the identity is member {} of {}, the database member {} of {}",
+            "the identity file belongs to member {} of {}, but the database belongs to member {} of {}",
             identity.member, identity.cluster_id, marker.member, marker.cluster_id
         ))),
         (Some(identity), None) => Err(StartError::Integrity(format!(
-            "this folder is member {} of {}, but its database is gone",
+            "this directory belongs to member {} of {}, but its database is missing",
             identity.member, identity.cluster_id
         ))),
         (None, _) if !recovered.is_empty() => {
-            Err(StartError::OtherMember("the folder has a database but no identity".into()))
+            Err(StartError::OtherMember("the directory has a database but no identity file".into()))
         }
         // An empty folder, or a founding or join that was interrupted.
         (None, _) => Ok(()),
@@ -161,7 +161,7 @@ async fn create_identity(
 fn refuse_another_cluster(identity: &Identity, token: &str) -> Result<(), StartError> {
     match JoinCredential::parse(token) {
         Some(token) if token.cluster_id != identity.cluster_id => Err(StartError::OtherMember(format!(
-            "it is member {} ({}) of cluster {}, and the token is for cluster {}",
+            "it contains member {} ({}) of cluster {}, but the token is for cluster {}",
             identity.member, identity.name, identity.cluster_id, token.cluster_id
         ))),
         _ => Ok(()),

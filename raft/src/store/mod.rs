@@ -303,7 +303,7 @@ fn open_database(path: &Path, disk: &dyn Disk) -> Result<DB, OpenError> {
         rocksdb::ErrorKind::Corruption => OpenError::Integrity(format!("the database is damaged: {error}")),
         // It names the file. An empty folder is made a database, so nothing can be missing from one that is new.
         rocksdb::ErrorKind::IOError if error.to_string().contains("No such file or directory") => {
-            OpenError::Integrity(format!("a file of the database is missing: {error}"))
+            OpenError::Integrity(format!("a database file is missing: {error}"))
         }
         _ => OpenError::Io(rocksdb_error(error)),
     })

@@ -144,5 +144,5 @@ impl Scrubber {
 }
 
 fn gone(table: Table) -> OpenError {
-    OpenError::Io(std::io::Error::other(format!("the table {} is gone", table.name())))
+    OpenError::Io(std::io::Error::other(format!("the table {} is missing", table.name())))
 }

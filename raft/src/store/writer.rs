@@ -195,7 +195,7 @@ impl Writer {
         if let Err(error) = &result
             && self.broken.get().is_none()
         {
-            tracing::error!(%error, "disk write failed; this member stops");
+            tracing::error!(%error, "disk write failed; stopping this member");
             let full = is_disk_full(error);
             if full && let Err(error) = disk_space::free_reserve(&*self.disk, &self.folder) {
                 tracing::warn!(%error, "cannot free the disk reserve");

@@ -332,7 +332,7 @@ async fn execute(core: &Arc<MemberCore>, step: MembershipStep) {
         MembershipStep::FinishChange => {
             timeout(CHANGE_WITHIN, change_membership(ChangeMembers::AddVoterIds(BTreeSet::new()), true)).await
         }
-        MembershipStep::RemoveNeverStarted(id) => return propose_removal(core, id, "never came up").await,
+        MembershipStep::RemoveNeverStarted(id) => return propose_removal(core, id, "never started").await,
         MembershipStep::RemoveSilent(id) => return propose_removal(core, id, "auto_remove_after").await,
         MembershipStep::Demote(member) => {
             let change = ChangeMembers::RemoveVoters(BTreeSet::from([member.0]));
@@ -393,7 +393,7 @@ impl MemberCore {
             Some(to) if !status.voters.contains(&to) => return Err(format!("member {to} is not a voter")),
             // The leader would refuse writes until another member is elected.
             Some(to) if self.dialer.links.get(to, |link| link.silent_for() >= fresh) == Some(true) => {
-                return Err(format!("{} does not answer; leadership was not transferred", name(to)));
+                return Err(format!("{} does not respond; leadership was not transferred", name(to)));
             }
             Some(to) => to,
             None => {
@@ -500,8 +500,8 @@ impl MemberCore {
         let (healthy, left) = self.other_voters(id)?;
         (healthy <= left / 2).then(|| {
             format!(
-                "without it only {healthy} of {left} voters would answer, and writes would stop; \
-                 start the silent members first (hsraft members names them), or say --risk-quorum"
+                "without it, only {healthy} of {left} voters would be reachable, and writes would stop; start the \
+                 unreachable members first (see hsraft members), or pass --risk-quorum"
             )
         })
     }
@@ -533,7 +533,7 @@ impl MemberCore {
         match self.await_membership(|membership| membership.get_node(&id.0).is_none()).await {
             true => Ok(()),
             false => Err(ProposeError::Impossible(format!(
-                "member {id} is removed, but counts for the quorum until a majority of the others is healthy"
+                "member {id} was removed, but counts toward the quorum until a majority of the other members is healthy"
             ))),
         }
     }

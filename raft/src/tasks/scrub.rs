@@ -69,7 +69,7 @@ impl MemberCore {
                     entries = done.entries,
                     rows = done.rows,
                     seconds = done.took_ms / 1000,
-                    "scrub finished without damage"
+                    "scrub finished and found no damage"
                 );
                 if let Err(error) = self.world.disk.write(&folder.join(NOTE), &encode(&done)) {
                     tracing::warn!(%error, "cannot record the time of the scrub");

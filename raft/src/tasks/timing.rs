@@ -73,7 +73,12 @@ pub async fn follow_network(core: Arc<MemberCore>, fastest: Timing) {
             logged = timing;
             let (round_trip_ms, sync_ms) = (round_trip.as_millis() as u64, sync.as_millis() as u64);
             let election_timeout_ms = timing.election_min_ms;
-            tracing::info!(election_timeout_ms, round_trip_ms, sync_ms, "Raft timing adjusted to network and disks");
+            tracing::info!(
+                election_timeout_ms,
+                round_trip_ms,
+                sync_ms,
+                "Raft timing adjusted to network and disk latency"
+            );
         }
         sleep(if voters.len() > 1 { PROBE_EVERY / 2 } else { PROBE_EVERY * 2 }).await;
     }

@@ -248,7 +248,7 @@ async fn scrub_quarantines_a_damaged_member() {
     assert!(report.contains("storage integrity") && report.contains("--replace hs1"), "{report}");
     drop(member);
     match place.again_if_let().await {
-        Err(StartError::Integrity(why)) => assert!(why.contains("quarantined before"), "{why}"),
+        Err(StartError::Integrity(why)) => assert!(why.contains("quarantined earlier"), "{why}"),
         other => panic!("{other:?}"),
     }
     let offline = raft::verify_folder(&place.data_dir(), &place.world).await;

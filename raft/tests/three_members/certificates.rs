@@ -231,7 +231,7 @@ async fn ca_rotation_waits_for_absent_members() {
     // A ticket of before is refused by a cluster it recognises, and says what to do.
     match Place::new("hs4").try_join(&two, &outdated).await {
         Err(StartError::Token { why, .. }) => {
-            assert!(why.contains("replaced") && why.contains("token create"), "{why}")
+            assert!(why.contains("rotated") && why.contains("token create"), "{why}")
         }
         other => panic!("{other:?}"),
     }

@@ -306,7 +306,7 @@ async fn interrupted_sealing_key_rotation_leaves_usable_keys() {
     assert!(opens_all(&four, &four.latest()));
     // Before it has settled nobody begins another.
     let why = refused(&members[1]).await;
-    assert!(why.starts_with("hs1 cannot open the secrets"), "{why}");
+    assert!(why.starts_with("hs1 cannot decrypt the secrets"), "{why}");
 
     // A stop at that moment, and a start on a disk that is well.
     let [first, second, third] = members;

@@ -76,7 +76,7 @@ pub fn arm(text: &str) -> Result<(), String> {
                 fail::remove(name);
                 Ok(())
             }
-            other => return Err(format!("{other:?} is none of abort, panic, pause, return, off")),
+            other => return Err(format!("{other:?} is not one of abort, panic, pause, return, off")),
         }?;
         ARMED.store(true, Ordering::Relaxed);
     }

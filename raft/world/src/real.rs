@@ -203,7 +203,7 @@ fn bind(addr: SocketAddr, kind: socket2::Type) -> io::Result<(socket2::Socket, S
     }
     let bound = bind_exactly((Ipv4Addr::UNSPECIFIED, addr.port()).into(), kind)?;
     if is_taken {
-        tracing::warn!(port = addr.port(), "another socket has this port for IPv6; listening on IPv4 only");
+        tracing::warn!(port = addr.port(), "another socket uses this port for IPv6; listening on IPv4 only");
     }
     Ok(bound)
 }
@@ -425,7 +425,7 @@ impl Disk for RealDisk {
             Ok(()) => Ok(Box::new(file)),
             Err(fs::TryLockError::WouldBlock) => Err(io::Error::new(
                 io::ErrorKind::AddrInUse,
-                format!("another process uses {}; stop it first", folder.display()),
+                format!("another process is using {}; stop it first", folder.display()),
             )),
             Err(fs::TryLockError::Error(error)) => Err(error),
         }

@@ -73,9 +73,9 @@ fn messages(atlas: &Atlas, viewer: &RenderedNode) -> Messages {
     let node = &viewer.row;
     if atlas.policy_problem().is_some() {
         let message = DisplayMessage {
-            title: "The policy of this network cannot be read".to_owned(),
-            text: "Until it is corrected no machine can reach another. This shows an administrator what is wrong: \
-                   hsraft policy check"
+            title: "This network's policy cannot be read".to_owned(),
+            text: "Machines cannot reach each other until the policy is fixed. An administrator can see the error \
+                   with: hsraft policy check"
                 .to_owned(),
             severity: Severity::High,
             impacts_connectivity: true,
@@ -94,8 +94,11 @@ fn messages(atlas: &Atlas, viewer: &RenderedNode) -> Messages {
     }
     if node.unapproved {
         let message = DisplayMessage {
-            title: "This machine waits for approval".to_owned(),
-            text: format!("It has no peers until it is approved: hsraft nodes approve --identifier {}", node.id),
+            title: "This machine is waiting for approval".to_owned(),
+            text: format!(
+                "It has no peers until an administrator approves it with: hsraft nodes approve --identifier {}",
+                node.id
+            ),
             severity: Severity::High,
             impacts_connectivity: true,
         };
@@ -105,9 +108,9 @@ fn messages(atlas: &Atlas, viewer: &RenderedNode) -> Messages {
     let omitted = Omission::all_in(&node.hostinfo.raw);
     if !omitted.is_empty() {
         let message = DisplayMessage {
-            title: "This machine reports more than the server stores".to_owned(),
+            title: "This machine reports more data than the server stores".to_owned(),
             text: format!(
-                "The rest is in use, but {}.",
+                "The rest of the report is used, but {}.",
                 omitted.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
             ),
             severity: if omitted.iter().any(Omission::is_routes) { Severity::Medium } else { Severity::Low },
@@ -122,11 +125,11 @@ fn messages(atlas: &Atlas, viewer: &RenderedNode) -> Messages {
     // `tailscale up --advertise-tags` starts a login if the user may assign the tags; otherwise nothing changes.
     if !node.is_tagged() && !node.hostinfo.request_tags.is_empty() {
         let message = DisplayMessage {
-            title: "This machine has none of the tags it asks for".to_owned(),
+            title: "This machine did not receive the tags it requested".to_owned(),
             text: format!(
-                "Its user could not assign them when it asked (tagOwners in the policy). If that has changed, add \
-                 --force-reauth to the same tailscale up. An administrator assigns them with: hsraft nodes tag \
-                 --identifier {} --tags …",
+                "Its user was not allowed to assign them at the time (see tagOwners in the policy). If that has \
+                 changed, run the same tailscale up command with --force-reauth. An administrator can assign them \
+                 with: hsraft nodes tag --identifier {} --tags …",
                 node.id
             ),
             severity: Severity::Low,
@@ -153,9 +156,10 @@ fn unapproved_routes_message(node: &Node, waiting: impl Fn(&&IpNet) -> bool) -> 
         false => format!("hsraft nodes approve-routes --identifier {}", node.id),
     };
     DisplayMessage {
-        title: "Advertised routes wait for approval".to_owned(),
+        title: "Advertised routes are waiting for approval".to_owned(),
         text: format!(
-            "Nobody can use {}{more} through this machine yet. They are approved with: {command}",
+            "Other machines cannot use {}{more} through this machine yet. An administrator can approve the routes \
+             with: {command}",
             waiting[..waiting.len().min(NAMED_MAX)].join(", ")
         ),
         severity: Severity::Low,

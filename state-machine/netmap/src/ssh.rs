@@ -9,7 +9,7 @@ use crate::wire::{SharedBytes, to_bytes};
 /// clients replace the names with `$`.
 const CHECK: &str = "https://unused/machine/ssh/action/$SRC_NODE_ID/to/$DST_NODE_ID?local_user=$LOCAL_USER";
 
-const NO_RECORDER: &str = "# the policy demands that this session is recorded, and no session recorder exists\r\n";
+const NO_RECORDER: &str = "# the policy requires this session to be recorded, but no session recorder exists\r\n";
 
 /// The first matching rule decides. Without rules SSH is denied.
 pub(crate) fn page(rules: &[SshRule]) -> SharedBytes {
@@ -50,8 +50,10 @@ fn action(rule: &SshRule) -> SshAction {
     };
     action.recorders = rule.recorders.clone();
     action.on_recording_failure = rule.enforce_recorder.then(|| SshRecordingFailure {
-        reject_session_with_message: "# no session recorder can be reached, and the policy demands one".to_owned(),
-        terminate_session_with_message: "# the session recorder was lost, and the policy demands one".to_owned(),
+        reject_session_with_message: "# the policy requires session recording, but no session recorder can be reached"
+            .to_owned(),
+        terminate_session_with_message:
+            "# the policy requires session recording, but the connection to the recorder was lost".to_owned(),
     });
     action
 }

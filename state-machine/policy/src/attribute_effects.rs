@@ -170,7 +170,7 @@ pub(crate) fn effect_of(name: &str) -> Option<AttributeEffect> {
     if name.starts_with(NEXT_DNS_PREFIX) {
         return Some(match NextDns::profile_in(name) {
             Some(_) => Needs(Requirement::NextDnsResolver),
-            None => Nothing("the id of a profile must follow, as in nextdns:abc123"),
+            None => Nothing("a profile ID must follow, as in nextdns:abc123"),
         });
     }
     if name.starts_with("https://tailscale.com/cap/funnel-ports?") {
@@ -270,14 +270,14 @@ impl Requirement {
         let (is_met, why) = match self {
             Requirement::NextDnsResolver => (
                 settings.resolvers.iter().any(|address| NextDns::is_resolver(address)),
-                "no name server is NextDNS; add https://dns.nextdns.io/PROFILE to dns.nameservers.global",
+                "no NextDNS resolver is configured; add https://dns.nextdns.io/PROFILE to dns.nameservers.global",
             ),
             Requirement::Ipv6Addresses => (
                 settings.prefixes.iter().any(|prefix| prefix.addr().is_ipv6()),
                 "nodes have no other address; set prefixes.v6",
             ),
             Requirement::NodeCertificates => {
-                (settings.node_certificates, "nodes get no certificates; set cluster.cert_dns.mode")
+                (settings.node_certificates, "certificates for nodes are not enabled; set cluster.cert_dns.mode")
             }
             Requirement::Prefix(pool) => (
                 settings.prefixes.iter().any(|prefix| crate::ranges::overlap(prefix, &pool)),

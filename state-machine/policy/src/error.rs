@@ -41,13 +41,18 @@ pub struct PolicyError {
     pub hint: Option<String>,
 }
 
+impl PolicyError {
+    /// The text that the state machine stores. It is the same in every version, unlike the one that is displayed.
+    pub fn stored_text(&self) -> String {
+        let place = self.place.map(|place| format!("{place}: ")).unwrap_or_default();
+        let hint = self.hint.as_ref().map(|hint| format!(" ({hint})")).unwrap_or_default();
+        format!("{place}{}{hint}", self.message)
+    }
+}
+
 impl fmt::Display for PolicyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(place) = self.place {
-            write!(f, "{place}: ")?;
-        }
-        f.write_str(&self.message)?;
-        self.hint.iter().try_for_each(|hint| write!(f, " ({hint})"))
+        f.write_str(&crate::wording::shown(&self.stored_text()))
     }
 }
 

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `hujson.rs`, `hujson/` | the text format: JSON with comments and trailing commas; its standard layout |
 //! | `saved_text.rs` | files as editors save them |
+//! | `wording.rs` | how the stored texts of errors are shown |
 //! | `edition.rs` | [`PolicyEdition`]: which texts are valid |
 //! | `language/` | text → document: all sections, aliases and errors |
 //! | `policy.rs` | [`Policy`]: what follows from the document alone: owners of tags, approvers of routes |
@@ -19,6 +20,7 @@
 
 pub mod hujson;
 pub mod saved_text;
+pub mod wording;
 
 mod attribute_effects;
 mod checks;

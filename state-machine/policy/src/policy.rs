@@ -70,7 +70,7 @@ impl Policy {
         };
         let closed = policy.document.ssh.iter().filter(|rule| rule.targets.iter().any(is_several_people));
         let closed = closed.map(|rule| PolicyWarning {
-            message: "this SSH rule lets nobody in on other people's machines any more".to_owned(),
+            message: "this SSH rule no longer grants access to other users' nodes".to_owned(),
             place: Some(TextPosition::of(text, rule.at)),
         });
         let withheld = policy.document.withheld.first().map(|(at, name)| PolicyWarning {
@@ -166,7 +166,8 @@ impl Policy {
             let is_public = |alias: &&Alias| matches!(alias, Alias::Nets(named) if named.nets.iter().any(is_unrouted));
             let alias = rule.targets.iter().map(|target| &target.alias).find(is_public)?;
             let message = format!(
-                "no subnet route leads to dst {:?}, and this rule offers no exit node: for that, allow autogroup:internet",
+                "no subnet route covers dst {:?}, and this rule does not allow exit nodes: to allow them, use \
+                 autogroup:internet",
                 alias.to_string()
             );
             Some(PolicyWarning { message, place: Some(TextPosition::of(&self.text, rule.at)) })

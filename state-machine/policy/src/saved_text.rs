@@ -15,8 +15,8 @@ pub struct NotText {
 impl fmt::Display for NotText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
-            Some(line) => write!(f, "line {line} is not in UTF-8; save the file again with the encoding UTF-8"),
-            None => f.write_str("the file is damaged UTF-16; save it again with the encoding UTF-8"),
+            Some(line) => write!(f, "line {line} is not valid UTF-8; save the file with UTF-8 encoding"),
+            None => f.write_str("the file is not valid UTF-16; save it with UTF-8 encoding"),
         }
     }
 }

@@ -63,7 +63,7 @@ fn the_third_edition_accepts_what_headscale_accepts() {
         r#""src": "10.0.0.0/8", "accept": ["*:22"]"#,
     ] {
         let refused = check(PolicyEdition::Third, &format!(r#"{}, "tests": [{{{test}}}]"#, acl("bob@:22")));
-        assert!(refused.unwrap_err().contains("wanted"), "{test}");
+        assert!(refused.unwrap_err().contains("expected"), "{test}");
     }
 }
 
@@ -98,26 +98,29 @@ fn errors_that_convert_corrects_name_it() {
 #[test]
 fn every_entry_without_effect_gets_a_warning() {
     let table = [
-        (attributes(r#""attr": ["funnel"]"#), "\"funnel\" has no effect here"),
+        (attributes(r#""attr": ["funnel"]"#), "\"funnel\" has no effect in hsraft"),
         (attributes(r#""attr": ["service-host"]"#), "Services are not supported"),
         (attributes(r#""attr": ["drive:shar"]"#), "did you mean \"drive:share\"?"),
         (attributes(r#""attr": ["Disable-IPv4 "]"#), "did you mean \"disable-ipv4\"?"),
         (attributes(r#""attr": ["file-sharing"]"#), "did you mean \"https://tailscale.com/cap/file-sharing\"?"),
         (attributes(r#""attr": ["tailscale.com/cap/something"]"#), "is unknown: it is sent"),
-        (attributes(r#""attr": ["nextdns:a/b"]"#), "the id of a profile must follow"),
-        (attributes(r#""attr": ["nextdns:kids"]"#), "names no profile"),
-        (attributes(r#""attr": ["nextdns:bb22", "nextdns:aa11"]"#), "one profile, here aa11"),
+        (attributes(r#""attr": ["nextdns:a/b"]"#), "a profile ID must follow"),
+        (attributes(r#""attr": ["nextdns:kids"]"#), "is not a valid NextDNS profile"),
+        (attributes(r#""attr": ["nextdns:bb22", "nextdns:aa11"]"#), "one profile, and aa11"),
         (
             attributes(r#""app": {"tailscale.com/app-connectors": [{"routes": ["10.0.0.1/8"]}]}"#),
             "app connectors are not",
         ),
-        (attributes(r#""app": {"tailscale.com/cap/drive": []}"#), "write it in a grant"),
+        (attributes(r#""app": {"tailscale.com/cap/drive": []}"#), "move it to a grant"),
         (r#""nodeAttrs": [{"attr": ["drive:share"]}]"#.into(), "it has no target"),
         (r#""nodeAttrs": [{"target": ["ann@"], "attr": ["suggest-exit-node"]}]"#.into(), "every approved exit node"),
-        (attributes(r#""ipPool": ["100.65.11.0/23"]"#), "100.65.11.0/23 has host bits and means 100.65.10.0/23"),
-        (acl("10.0.1.0/23:22"), "means 10.0.0.0/23"),
-        (r#""ipsets": {"ipset:a": ["add 10.0.1.0/23"]}"#.into(), "means 10.0.0.0/23"),
-        (r#""autoApprovers": {"routes": {"10.0.1.0/23": ["ann@"]}}"#.into(), "means 10.0.0.0/23"),
+        (
+            attributes(r#""ipPool": ["100.65.11.0/23"]"#),
+            "100.65.11.0/23 has host bits set and is treated as 100.65.10.0/23",
+        ),
+        (acl("10.0.1.0/23:22"), "treated as 10.0.0.0/23"),
+        (r#""ipsets": {"ipset:a": ["add 10.0.1.0/23"]}"#.into(), "treated as 10.0.0.0/23"),
+        (r#""autoApprovers": {"routes": {"10.0.1.0/23": ["ann@"]}}"#.into(), "treated as 10.0.0.0/23"),
     ];
     for (sections, expected) in table {
         let warnings = warnings(&sections);
@@ -148,7 +151,7 @@ fn some_entries_depend_on_the_settings() {
 fn the_flow_log_attribute_is_refused_and_never_sent() {
     let text =
         format!("{{{}}}", attributes(r#""attr": ["https://tailscale.com/cap/data-plane-audit-logs", "drive:share"]"#));
-    assert!(Policy::parse(&text).unwrap_err().message.contains("switches clients off"));
+    assert!(Policy::parse(&text).unwrap_err().to_string().contains("disconnects clients"));
     let stored = Policy::parse_stored(&text).unwrap();
     assert!(stored.outdated().iter().any(|warning| warning.message.ends_with("is not sent to any node")));
     assert_eq!(CompiledPolicy::compile(&stored, tailnet()).attributes(1).keys().collect::<Vec<_>>(), ["drive:share"]);
@@ -210,7 +213,7 @@ fn tests_that_take_too_long_are_refused() {
     let acls: String = (0..6_000).map(rule).collect();
     let text = format!(r#"{{"acls": [{acls}], "tests": [{{"src": "*", "deny": ["*:22"]}}]}}"#);
     let refused = Policy::parse(&text).unwrap().policy.check(&crowd(6_000, 6_000)).unwrap_err();
-    assert!(refused.message.contains("tests[0]: the tests up to this one take too long"), "{refused}");
+    assert!(refused.to_string().contains("tests[0]: the tests take too long"), "{refused}");
 }
 
 /// The second edition tries every pair of nodes.

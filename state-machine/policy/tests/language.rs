@@ -98,7 +98,7 @@ fn complaints_say_what_is_wrong() {
             "SSH tests dst contains disallowed element \"autogroup:internet\"",
         ),
         (r#"{"derpMap":{}}"#, "use derp.paths in the configuration"),
-        (r#"{"acls":[],"acl":[]}"#, "unknown field \"acl\" (known here: groups"),
+        (r#"{"acls":[],"acl":[]}"#, "unknown field \"acl\" (valid fields: groups"),
         (r#"{"acls":{}}"#, "acls must be a list, not an object"),
         ("acls:\n  - action: accept\n", "hsraft policy convert"),
     ];
@@ -145,7 +145,7 @@ fn older_spellings_are_taken_with_a_warning() {
     let parsed = Policy::parse(text).unwrap();
     let warnings: Vec<String> = parsed.warnings.iter().map(ToString::to_string).collect();
     assert_eq!(warnings.len(), 4, "{warnings:#?}");
-    assert_eq!(warnings[0], "line 1, column 27: \"user:ann\" is an older spelling of a user: write \"ann@\"");
+    assert_eq!(warnings[0], "line 1, column 27: \"user:ann\" is an old syntax for a user: use \"ann@\"");
     parsed.policy.check(&tailnet()).unwrap();
     // Tests work before anybody has joined.
     parsed.policy.check(&Tailnet::default()).unwrap();
@@ -163,13 +163,13 @@ fn tests_of_the_policy_are_judged() {
     };
     assert!(
         with(r#"{"src":"bob@","accept":["tag:web:22"]}"#)
-            .contains("test(s) failed: tests[0]: bob@ to tag:web:22 is not allowed, wanted accept")
+            .contains("test(s) failed: tests[0]: bob@ to tag:web:22 is not allowed, expected accept")
     );
-    assert!(with(r#"{"src":"ann@","deny":["tag:web:22"]}"#).contains("is allowed, wanted deny"));
+    assert!(with(r#"{"src":"ann@","deny":["tag:web:22"]}"#).contains("is allowed, expected deny"));
     assert!(with(r#"{"src":"ann@","proto":"udp","accept":["tag:web:22"]}"#).contains("test(s) failed"));
     assert!(with(r#"{"src":"ann@","accept":["net:22"]}"#).contains("must be a single address"));
     assert!(with(r#"{"src":"ann@","accept":["tag:web:22-23"]}"#).contains("one number"));
-    assert!(with(r#"{"src":"ghost@","accept":["tag:web:22"]}"#).contains("is nobody"));
+    assert!(with(r#"{"src":"ghost@","accept":["tag:web:22"]}"#).contains("matches no user or node"));
     assert!(with(r#"{"src":"ann@"}"#).contains("neither accept nor deny"));
 }
 
@@ -246,10 +246,10 @@ fn names_that_mean_nobody_are_known_with_their_lines() {
     assert_eq!(
         absent,
         [
-            "lines 2, 5: gone@example.com means nobody: no user has this name or mail address",
-            "line 4: oidc@ means nobody: no user has this name or mail address",
-            "line 5: tag:new means nobody: no node has this tag",
-            "line 6: db means nobody: no node has this address",
+            "lines 2, 5: gone@example.com matches nothing: no user has this name or email address",
+            "line 4: oidc@ matches nothing: no user has this name or email address",
+            "line 5: tag:new matches nothing: no node has this tag",
+            "line 6: db matches nothing: no node has this address",
         ]
     );
 }
@@ -265,7 +265,7 @@ fn without_a_tailnet_tests_are_judged_as_far_as_the_text_goes() {
     };
     let holds = r#"{"src": "ann@", "accept": ["tag:web:22"], "deny": ["tag:web:23"]}"#;
     assert_eq!(judge("tag:web:22", holds), Ok(vec![]));
-    assert!(judge("tag:web:*", holds).unwrap_err().contains("ann@ to tag:web:23 is allowed, wanted deny"));
+    assert!(judge("tag:web:*", holds).unwrap_err().contains("ann@ to tag:web:23 is allowed, expected deny"));
     assert!(judge("autogroup:self:22", holds).unwrap_err().contains("ann@ to tag:web:22 is not allowed"));
     // The node db may have the tag, and a node with the tag may be db.
     let by_address = r#"{"src": "ann@", "accept": ["db:22"]}"#;
@@ -364,7 +364,7 @@ fn sessions_that_cannot_be_recorded_get_a_warning() {
     ] {
         assert_eq!(
             warnings(&rules, enforced),
-            "no rule lets tag:web reach the recorder tag:rec, so its SSH sessions are rejected: add the grant \
+            "no rule allows tag:web to reach the recorder tag:rec, so its SSH sessions are rejected: add the grant \
              {\"src\": [\"tag:web\"], \"dst\": [\"tag:rec\"], \"ip\": [\"tcp:80\"]}",
             "{rules}"
         );
@@ -372,7 +372,7 @@ fn sessions_that_cannot_be_recorded_get_a_warning() {
     let own = r#""dst": ["autogroup:self"], "recorder": ["tag:rec"]"#;
     assert!(
         warnings(&acl("tag:rec:80"), own)
-            .contains("lets ann@ reach the recorder tag:rec, so its SSH sessions are not recorded")
+            .contains("allows ann@ to reach the recorder tag:rec, so its SSH sessions are not recorded")
     );
     assert_eq!(warnings(&grant("autogroup:member", "tag:rec", "80"), own), "");
 }

@@ -53,8 +53,8 @@ impl State {
         // The released program checks the syntax first, and its text of the error has no hint.
         ::policy::hujson::standardize(&text).map_err(|error| rejected(error.to_string()))?;
         let parsed =
-            ::policy::Policy::parse_as(self.policy_edition(), &text).map_err(|error| rejected(error.to_string()))?;
-        parsed.policy.check(&self.inventory_to_check(&parsed.policy)).map_err(|error| rejected(error.to_string()))?;
+            ::policy::Policy::parse_as(self.policy_edition(), &text).map_err(|error| rejected(error.stored_text()))?;
+        parsed.policy.check(&self.inventory_to_check(&parsed.policy)).map_err(|error| rejected(error.stored_text()))?;
         if self.policy().is_some_and(|policy| policy.text == text) {
             return Ok(Outcome::Unchanged);
         }

@@ -15,17 +15,17 @@ use super::{
 #[schemars(rename = "StoredApiKey")]
 pub struct ApiKey {
     pub id: ApiKeyId,
-    /// The public 12 characters; unique.
+    /// The key's unique public prefix of 12 characters.
     pub prefix: String,
     /// SHA-256 of the secret part.
     pub secret_sha256: [u8; 32],
     /// The bcrypt hash of an imported key (`$2b$10$…`). Until its first use `secret_sha256` is zero.
     pub bcrypt: Option<String>,
     pub role: ApiKeyRole,
-    /// The user for whom the key acts, if its role [has one](ApiKeyRole::has_user).
+    /// The user for whom the key acts, if its role requires one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<UserId>,
-    /// The scopes of an OAuth client, such as `devices:core:read`; empty: everything that its role allows.
+    /// The scopes of an OAuth client, such as `devices:core:read`. Empty means all that its role allows.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub scopes: BTreeSet<String>,
     /// The tags of the auth keys that an OAuth client creates.

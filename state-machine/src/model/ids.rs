@@ -21,11 +21,11 @@ macro_rules! id {
 }
 
 id!(
-    /// A person or a service that owns nodes. Below 2^53, so that every JSON reader keeps it.
+    /// The id of a user. It is less than 2^53, so that every JSON parser preserves it.
     UserId
 );
 id!(
-    /// A machine of the tailnet (`tailcfg.NodeID`). Below 2^53.
+    /// The id of a node (`tailcfg.NodeID`). It is less than 2^53.
     NodeId
 );
 id!(PreAuthKeyId);

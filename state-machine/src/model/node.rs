@@ -39,7 +39,7 @@ pub struct Node {
     pub given_name: String,
     /// Whether an administrator has set `given_name` (then a new host name does not change it).
     pub renamed: bool,
-    /// The owner. Tagged nodes keep the user who registered them; [`Node::is_tagged`] decides about ownership.
+    /// The owner. A tagged node keeps the user who registered it, but is owned by its tags.
     pub user: Option<UserId>,
     /// `tag:name`, sorted. A tagged node belongs to its tags, not to a user.
     pub tags: BTreeSet<String>,
@@ -47,36 +47,36 @@ pub struct Node {
     pub pre_auth_key: Option<PreAuthKeyId>,
     pub ephemeral: bool,
     pub created_at: Timestamp,
-    /// When the node key expires; absent = never.
+    /// When the node key expires. Absent means never.
     pub expiry: Option<Timestamp>,
     pub hostinfo: Hostinfo,
     pub endpoints: Vec<Endpoint>,
-    /// The region id of `NetInfo.PreferredDERP`; 0 = none yet.
+    /// The id of the home DERP region (`NetInfo.PreferredDERP`), or 0 if there is none yet.
     pub home_derp: u32,
-    /// `MapRequest.Version`.
+    /// The client's capability version (`MapRequest.Version`).
     pub capability_version: u16,
     /// Routes an administrator or the policy approved (exit routes included).
     pub approved_routes: BTreeSet<IpNet>,
-    /// Whether it waits for approval: then it has no peers and serves no routes.
+    /// Whether the node is awaiting approval. Until then, it has no peers and serves no routes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unapproved: bool,
-    /// Whether it belongs to a suspended user; kept up to date by `tables.rs`.
+    /// Whether the node belongs to a suspended user. The state machine keeps this up to date.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub suspended: bool,
-    /// Those of its tags that it got because its user owned them. An administrator or a key gave the others.
+    /// The tags that the node has because its user owns them. An administrator or a key assigned the others.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub claimed_tags: BTreeSet<String>,
     /// Routes that an administrator withdrew although the policy approves them. They stay withdrawn.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub withdrawn_routes: BTreeSet<IpNet>,
-    /// Problems that the client finds on its machine, in its spelling: `warn-ip-forwarding-off`
+    /// Problems that the client reports about its machine, such as `warn-ip-forwarding-off`
     /// (`MapRequest.DebugFlags`).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub debug_flags: BTreeSet<String>,
-    /// Health warnings of the client when it was last asked: a short name and a sentence.
+    /// The health warnings that the client last reported, each with a short name and a message.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub health: BTreeMap<String, String>,
-    /// Free text from administrators; neither maps nor the owner get it.
+    /// An administrator's note. It is not sent to clients or shown to the node's owner.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub note: String,
 }
@@ -131,11 +131,11 @@ pub enum RegisterMethod {
 #[serde(default)]
 #[schemars(rename = "StoredHostinfo")]
 pub struct Hostinfo {
-    /// The JSON object in the spelling of `tailcfg.Hostinfo`, without `NetInfo`; at most 64 KiB. Empty at first.
+    /// The JSON object in the format of `tailcfg.Hostinfo`, without `NetInfo`; at most 64 KiB. Empty at first.
     pub raw: Arc<str>,
-    /// `RoutableIPs`: sorted, masked.
+    /// The advertised routes (`RoutableIPs`), sorted and without host bits.
     pub routable_ips: BTreeSet<IpNet>,
-    /// `RequestTags`.
+    /// The tags that the client requests (`RequestTags`).
     pub request_tags: BTreeSet<String>,
     pub os: String,
     pub ipn_version: String,

@@ -9,13 +9,13 @@ use super::{
     time::Timestamp,
 };
 
-/// A key with which nodes join without a login: `hskey-auth-<prefix:12>-<secret:64>`.
+/// A key that registers nodes without a login: `hskey-auth-<prefix:12>-<secret:64>`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "StoredPreAuthKey")]
 pub struct PreAuthKey {
     pub id: PreAuthKeyId,
-    /// The public 12 characters; unique.
+    /// The key's unique public prefix of 12 characters.
     pub prefix: String,
     /// SHA-256 of the secret part. The secret has at least 256 random bits, so a slow hash would not make it safer.
     pub secret_sha256: [u8; 32],
@@ -31,7 +31,7 @@ pub struct PreAuthKey {
     /// The description.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// It was requested over API v2 without `preauthorized`; see [`PreAuthKey::approves`].
+    /// Whether the key was created through API v2 without `preauthorized`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub not_preauthorized: bool,
     pub expiration: Option<Timestamp>,
@@ -39,7 +39,7 @@ pub struct PreAuthKey {
     /// Absent for imported keys, and keys from before feature level 7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub creator: Option<Creator>,
-    /// Its user created it without an administrator's rights.
+    /// Whether its user created it without administrator permissions.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub self_service: bool,
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ids::UserId;
 
-/// The role of a user. `admin/src/access/rights.rs` says what each may do.
+/// The role of a user, which determines the user's permissions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -69,7 +69,7 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Role, String> {
         let found = Role::ALL.into_iter().find(|role| role.name() == text.replace('_', "-"));
-        found.ok_or_else(|| format!("role is {text:?}; it can be {}", Role::ALL.map(Role::name).join(", ")))
+        found.ok_or_else(|| format!("invalid role {text:?}; valid roles are {}", Role::ALL.map(Role::name).join(", ")))
     }
 }
 
@@ -95,6 +95,6 @@ impl Delegation {
 pub struct Creator {
     /// The caller, as in the audit log: `cli`, `api key <prefix>`, `oidc <person>`.
     pub name: String,
-    /// The person behind it, also through other keys that the person created.
+    /// The user who created the key, directly or through other keys.
     pub user: Option<UserId>,
 }

@@ -16,35 +16,35 @@ use super::{
 #[schemars(rename = "StoredUser")]
 pub struct User {
     pub id: UserId,
-    /// Unique; used in commands.
+    /// The unique name, as used in commands.
     pub name: String,
     pub display_name: String,
     pub email: String,
-    /// `oidc` or `cli`; with [`User::provider_id`] the identity at a login provider.
+    /// `oidc` or `cli`; together with `provider_id`, it identifies the user at an identity provider.
     pub provider: String,
-    /// `iss/sub` of an OIDC identity; empty for users created by hand.
+    /// `iss/sub` of an OIDC identity; empty for users that were created manually.
     pub provider_id: String,
     /// A valid URL or empty (`tailcfg.UserProfile.ProfilePicURL`).
     pub profile_pic_url: String,
-    /// The user's groups at the login provider; policies refer to them as `oidc:GROUP`.
+    /// The user's groups at the identity provider; policies refer to them as `oidc:GROUP`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub groups: BTreeSet<String>,
     pub created_at: Timestamp,
-    /// Ranges for addresses of the user's new nodes, without host bits; empty: the whole prefix.
+    /// The address ranges for the user's new nodes, without host bits. Empty means the whole prefix.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub ranges: BTreeSet<IpNet>,
     #[serde(skip_serializing_if = "Role::is_member")]
     pub role: Role,
-    /// The role follows `oidc.console` at each sign-in. One that was set by hand stays.
+    /// Whether the role is assigned from `oidc.console` at each sign-in. A manually set role is kept.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub role_from_provider: bool,
-    /// Empty unless the role is [`Role::DelegatedAdmin`].
+    /// The managed users and tags. Empty unless the user is a delegated administrator.
     #[serde(skip_serializing_if = "Delegation::is_empty")]
     pub delegation: Delegation,
-    /// The user's nodes are in no map, and the user's keys and sign-ins are refused.
+    /// Whether the user is suspended: the user's nodes have no access, and keys and sign-ins are rejected.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub suspended: bool,
-    /// An administrator has set the name, so a sign-in does not change it.
+    /// Whether an administrator has set the name, so a sign-in does not change it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub renamed: bool,
 }

@@ -72,7 +72,7 @@ impl Webhook {
     }
 }
 
-/// What the requests of a webhook look like: signed JSON in Tailscale's form, or a text message for a chat service.
+/// The format of a webhook's requests: signed JSON in Tailscale's format, or a text message for a chat service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum WebhookFormat {

@@ -80,7 +80,7 @@ impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DecodeError::TooLong { bytes } => {
-                write!(f, "message of {bytes} bytes, at most {MESSAGE_BYTES_MAX} are read")
+                write!(f, "the message has {bytes} bytes, but the limit is {MESSAGE_BYTES_MAX}")
             }
             DecodeError::Syntax(_) => f.write_str("message is not JSON"),
             DecodeError::TooDeep => write!(f, "message nests deeper than {DEPTH_MAX} levels"),
@@ -161,13 +161,13 @@ fn normal_value(value: Value, kind: FieldKind, at: &str, depth: usize) -> Result
 
 fn expected(kind: FieldKind) -> &'static str {
     match kind {
-        FieldKind::Text => "a text",
+        FieldKind::Text => "a string",
         FieldKind::Bool => "true or false",
         FieldKind::Integer => "a whole number",
-        FieldKind::Unsigned => "a whole number, not negative",
+        FieldKind::Unsigned => "a non-negative whole number",
         FieldKind::Port => "a number from 0 to 65535",
         FieldKind::Number => "a number",
-        FieldKind::Texts => "a list of texts",
+        FieldKind::Texts => "a list of strings",
         FieldKind::Integers => "a list of whole numbers",
         FieldKind::Prefixes => "a list of network prefixes",
         FieldKind::NumberMap => "an object of numbers",

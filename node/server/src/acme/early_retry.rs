@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn other_failures_wait_for_their_time() {
-        let row = ManagedCertificate { error: "ACME server: the server answers 429".into(), ..failed(1) };
+        let row = ManagedCertificate { error: "ACME server: the server returned 429".into(), ..failed(1) };
         assert!(!after_one_failure(1).calls_for_retry(&row, &members(2), minute(1)));
     }
 

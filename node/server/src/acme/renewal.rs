@@ -41,7 +41,8 @@ pub async fn ask(row: &ManagedCertificate, http: &AcmeHttp) -> Result<Option<Ren
     let (directory, _) = get(&row.request.directory, http).await?;
     let Some(base) = directory["renewalInfo"].as_str() else { return Ok(None) };
     let (answer, wait) = get(&format!("{}/{id}", base.trim_end_matches('/')), http).await?;
-    let renew_at = moment_in(&answer["suggestedWindow"], &id.serial).ok_or("the response names no valid window")?;
+    let renew_at =
+        moment_in(&answer["suggestedWindow"], &id.serial).ok_or("the response contains no valid renewal window")?;
     Ok(Some(RenewalAdvice { renew_at, ask_again: wait.unwrap_or(ASK_EVERY).max(ASK_EVERY_MIN) }))
 }
 

@@ -30,7 +30,7 @@ struct NameServer {
 /// The error names the servers that were not seen to have the record in time.
 pub async fn wait(primary: &DnsUpdate, name: &str, value: &str, world: &World) -> Result<(), String> {
     let answer = query(&primary.server, &primary.zone, RecordType::NS, world).await;
-    let answer = answer.map_err(|why| format!("cannot ask {} for the zone's name servers: {why}", primary.server))?;
+    let answer = answer.map_err(|why| format!("cannot query {} for the zone's name servers: {why}", primary.server))?;
     let servers = name_servers(&answer);
     let waits = servers.iter().map(|server| wait_for(server, name, value, PROPAGATION_TIMEOUT, world));
     let late: Vec<String> = join_all(waits).await.into_iter().filter_map(Result::err).collect();
@@ -60,7 +60,7 @@ async fn wait_for(server: &NameServer, name: &str, value: &str, within: Duration
                 server.addresses.iter().map(|at| Box::pin(query(at, name, RecordType::TXT, world))).collect();
             why = match select_ok(queries).await {
                 Ok((answer, _)) if answer.answers.iter().any(is_it) => return,
-                Ok(_) => "it lacks the record; does the primary notify it?".to_owned(),
+                Ok(_) => "it does not have the record; check that the primary server notifies it".to_owned(),
                 Err(why) => why,
             };
             sleep(ASK_EVERY).await;
@@ -77,7 +77,7 @@ async fn query(server: &str, name: &str, kind: RecordType, world: &World) -> Res
     let answer = timeout(QUERY_TIMEOUT, exchange(server, &asked, world)).await.map_err(|_| "no response over TCP")?;
     let answer = answer.map_err(|error| error.to_string())?;
     let answer = catch_panic(|| Message::from_vec(&answer).ok()).flatten().filter(|answer| answer.id == message.id);
-    let answer = answer.ok_or("a malformed response")?;
+    let answer = answer.ok_or("malformed response")?;
     match answer.response_code {
         ResponseCode::NoError | ResponseCode::NXDomain => Ok(answer),
         code => Err(code.to_string()),

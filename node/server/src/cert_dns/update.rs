@@ -33,11 +33,11 @@ pub enum UpdateError {
     Unreachable { server: String, source: io::Error },
     #[error("{server} did not answer within {} s", UPDATE_TIMEOUT.as_secs())]
     Silent { server: String },
-    #[error("{server} refused the update: {reason}; may this key change the zone?")]
+    #[error("{server} refused the update: {reason}; check that the TSIG key is allowed to update the zone")]
     Refused { server: String, reason: ResponseCode },
     #[error(
-        "{server} rejects the TSIG key, or its response is not signed with it (response code {reason}); are \
-         cluster.cert_dns.tsig_key_name, tsig_secret and both clocks right?"
+        "{server} rejected the TSIG key, or did not sign its response with it (response code {reason}); check \
+         cluster.cert_dns.tsig_key_name, tsig_secret and the clocks of both hosts"
     )]
     Unproved { server: String, reason: String },
     #[error("{server} sent a malformed DNS response")]

@@ -28,7 +28,7 @@ pub fn mode(d: &mut Document, base_domain: &str) -> NodeCertificateMode {
         return mode;
     }
     if base_domain.is_empty() {
-        d.wrong(MODE, "needs dns.base_domain: certificates are for names in it");
+        d.wrong(MODE, "requires dns.base_domain, because certificates are issued for names in that domain");
         return NodeCertificateMode::Off;
     }
     let last = base_domain.rsplit('.').next().unwrap_or_default();
@@ -65,7 +65,11 @@ pub fn read(
         NodeCertificateMode::Answered => {
             let listen = d.address(LISTEN);
             if !d.has(LISTEN) {
-                d.odd(LISTEN, "missing: this member answers no DNS, others must; write for example 0.0.0.0:53");
+                d.odd(
+                    LISTEN,
+                    "missing, so this member does not answer DNS queries and other members must; use a value such as \
+                     0.0.0.0:53",
+                );
             }
             let name_servers = name_servers(d, settings);
             CertDnsOptions { listen, name_servers: d.noted(SERVERS, name_servers), update: None }
@@ -80,7 +84,7 @@ pub fn read(
 fn name_servers(d: &mut Document, settings: &Settings) -> Vec<String> {
     let named: Vec<String> = d.list(SERVERS).iter().map(|name| undotted(name)).collect();
     for name in named.iter().filter(|name| !is_name(name)) {
-        d.wrong(SERVERS, &format!("{name:?} is not a name in DNS, such as hs1.example.com"));
+        d.wrong(SERVERS, &format!("{name:?} is not a valid DNS name, such as hs1.example.com"));
     }
     if !named.is_empty() {
         return named;
@@ -88,7 +92,7 @@ fn name_servers(d: &mut Document, settings: &Settings) -> Vec<String> {
     let url = Url::parse(&settings.server_url).ok();
     let host = url.and_then(|url| url.domain().map(str::to_lowercase));
     if host.is_none() {
-        d.odd(SERVERS, "missing: the server names that the zone is delegated to");
+        d.odd(SERVERS, "missing: list the name servers that the zone is delegated to");
     }
     host.into_iter().collect()
 }
@@ -101,13 +105,13 @@ fn update(
 ) -> Option<DnsUpdate> {
     let server = match d.text(SERVER) {
         None => {
-            d.wrong(SERVER, &format!("missing, and {MODE} is update; write for example 192.0.2.53:53"));
+            d.wrong(SERVER, &format!("missing, but required when {MODE} is update; use a value such as 192.0.2.53:53"));
             return None;
         }
         Some(text) => match with_port(&text) {
             Some(server) => server,
             None => {
-                d.wrong(SERVER, &format!("{text:?} is not host:port; write for example 192.0.2.53:53"));
+                d.wrong(SERVER, &format!("{text:?} is not host:port; use a value such as 192.0.2.53:53"));
                 return None;
             }
         },
@@ -115,13 +119,16 @@ fn update(
     let zone = d.text(ZONE).map_or_else(|| settings.base_domain.clone(), |zone| undotted(&zone));
     if !is_name(&zone) || !format!(".{}", settings.base_domain).ends_with(&format!(".{zone}")) {
         let domain = &settings.base_domain;
-        d.wrong(ZONE, &format!("{zone:?} is not the zone that dns.base_domain ({domain}) lies in"));
+        d.wrong(ZONE, &format!("{zone:?} is not a zone that contains dns.base_domain ({domain})"));
         return None;
     }
     let zone = d.noted(ZONE, zone);
     let key_name = undotted(&d.text(KEY_NAME).unwrap_or_default());
     if !is_name(&key_name) {
-        d.wrong(KEY_NAME, "missing, or not the name of a key: updates are signed (tsig-keygen -a hmac-sha256 NAME)");
+        d.wrong(
+            KEY_NAME,
+            "missing or not a valid key name; updates must be signed, so create a key: tsig-keygen -a hmac-sha256 NAME",
+        );
         return None;
     }
     let secret = secret(d, env, open)?;
@@ -130,11 +137,11 @@ fn update(
 
 fn secret(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>) -> Option<TsigSecret> {
     if d.is_empty(SECRET) && d.is_empty(SECRET_PATH) {
-        d.wrong(SECRET_PATH, "missing: a file with the key's secret in base64, as tsig-keygen prints it");
+        d.wrong(SECRET_PATH, "missing: specify a file that contains the base64 secret printed by tsig-keygen");
     }
     let (key, text) = d.secret(SECRET, SECRET_PATH, env, open)?;
     if statement(&text, "algorithm").is_some_and(|name| !name.eq_ignore_ascii_case("hmac-sha256")) {
-        d.wrong(key, "only hmac-sha256 is supported; make such a key: tsig-keygen -a hmac-sha256 NAME");
+        d.wrong(key, "only hmac-sha256 is supported; create a key: tsig-keygen -a hmac-sha256 NAME");
         return None;
     }
     match BASE64_STANDARD.decode(statement(&text, "secret").unwrap_or(text.trim())) {
@@ -142,13 +149,16 @@ fn secret(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>) 
         Ok(_) => {
             d.wrong(
                 key,
-                &format!("is shorter than {SECRET_BYTES_MIN} bytes; make one: tsig-keygen -a hmac-sha256 NAME"),
+                &format!("is shorter than {SECRET_BYTES_MIN} bytes; create a key: tsig-keygen -a hmac-sha256 NAME"),
             );
             None
         }
         Err(_) => {
             let mistake = super::spelling::check(&text).err();
-            d.wrong(key, mistake.as_deref().unwrap_or("is not base64, as tsig-keygen prints it"));
+            d.wrong(
+                key,
+                mistake.as_deref().unwrap_or("is not base64; use the secret exactly as tsig-keygen prints it"),
+            );
             None
         }
     }

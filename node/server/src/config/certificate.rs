@@ -49,27 +49,30 @@ pub fn acme(
     let name = names::domain(&written).unwrap_or_default();
     if names::web_url(&directory).is_none() {
         let shown = names::shown_url(&directory);
-        d.wrong("acme_url", &format!("{shown} is not the URL of an ACME directory; leave it out for Let's Encrypt"));
+        d.wrong(
+            "acme_url",
+            &format!("{shown} is not the URL of an ACME directory; omit this key to use Let's Encrypt"),
+        );
     }
     if has_files {
         d.wrong(host, "conflicts with tls_cert_path and tls_key_path; keep one of them");
     }
     if !name.contains('.') || name.parse::<IpAddr>().is_ok() {
-        d.wrong(host, &format!("{written:?} is not a name in DNS, such as hs.example.com"));
+        d.wrong(host, &format!("{written:?} is not a valid DNS name, such as hs.example.com"));
     }
     let plain_listen = if has_plain && challenge == AcmeChallengeKind::Http01 { d.address(PLAIN) } else { None };
     if challenge == AcmeChallengeKind::TlsAlpn01 && client_listen.port() != 443 {
         d.odd(
             kind,
-            "the ACME server connects to port 443, and listen_addr has another port; something in front of this \
-             member must forward TLS to it",
+            "the ACME server connects to port 443, but listen_addr uses another port; forward TLS connections from \
+             port 443 to this member",
         );
     }
     if challenge == AcmeChallengeKind::Http01 && plain_listen.is_none_or(|addr| addr.port() != 80) {
         d.odd(
             kind,
-            "the ACME server connects to port 80, and tls_letsencrypt_listen has another port; something in front of \
-             this member must forward it",
+            "the ACME server connects to port 80, but tls_letsencrypt_listen uses another port; forward port 80 to \
+             this member",
         );
     }
     let request = CertificateRequest { name, directory, email, challenge };
@@ -97,7 +100,7 @@ fn external_account(d: &mut Document) -> Option<ExternalAccount> {
     match URL_SAFE_NO_PAD.decode(plain) {
         Ok(key) if !key.is_empty() => Some(ExternalAccount { key_id, key }),
         _ => {
-            d.wrong(KEY, "is not base64, as the certificate authority shows it");
+            d.wrong(KEY, "is not base64; use the key exactly as the CA provides it");
             None
         }
     }
@@ -109,7 +112,7 @@ pub fn cluster_certificate(d: &mut Document) -> Option<AcmeOptions> {
     let written = d.text(KEY)?;
     let name = names::host(&written).unwrap_or_else(|| written.to_lowercase());
     if !name.is_ascii() {
-        d.wrong(KEY, &format!("{written:?} is not a name in DNS, such as hs.example.com"));
+        d.wrong(KEY, &format!("{written:?} is not a valid DNS name, such as hs.example.com"));
     }
     if let Some(other) = ["tls_cert_path", "tls_letsencrypt_hostname"].into_iter().find(|other| !d.is_empty(other)) {
         d.wrong(KEY, &format!("conflicts with {other}; keep one of them"));

@@ -45,8 +45,8 @@ pub fn relay_address(text: &str, is_family: fn(&IpAddr) -> bool) -> Result<Strin
         Some(ip) => Ok(ip.to_string()),
         None if text.is_empty() || text.eq_ignore_ascii_case("none") => Ok(text.to_ascii_lowercase()),
         None => Err(format!(
-            "{text:?} is no usable address of this family, so it is left out and clients ask DNS; correct it, or \
-             write none"
+            "{text:?} is not a usable address of this family, so it is ignored and clients use DNS; correct it, or set \
+             it to none"
         )),
     }
 }
@@ -57,7 +57,7 @@ fn find_capitals(node: &Node, warnings: &mut Vec<Finding>) {
         let name = key.to_ascii_lowercase();
         if name != *key && [REGION_KEYS, RELAY_KEYS].iter().flat_map(|keys| keys.split(' ')).any(|known| known == name)
         {
-            warnings.push(Finding::new(child.line, format!("{key} is used, but Headscale ignores it; write {name}")));
+            warnings.push(Finding::new(child.line, format!("{key} is accepted, but Headscale ignores it; use {name}")));
         }
         find_capitals(child, warnings);
     }
@@ -69,16 +69,19 @@ fn map(root: &Node, warnings: &mut Vec<Finding>) -> Result<DerpRegionMap, Findin
     let mut regions = DerpRegionMap::new();
     for (key, node) in listed {
         let Some(id) = values::integer(key) else {
-            return Err(Finding::new(node.line, format!("regions.{key}: the key of a region is its id, such as 900")));
+            return Err(Finding::new(
+                node.line,
+                format!("regions.{key}: the key of a region must be its ID, such as 900"),
+            ));
         };
         // Clients use the id as a port (`tailcfg.DerpMagicIP`).
         let Some(id) = u16::try_from(id).ok().filter(|id| *id > 0).map(u32::from) else {
-            warnings.push(Finding::new(node.line, format!("region id {id} must lie between 1 and 65535; left out")));
+            warnings.push(Finding::new(node.line, format!("region ID {id} must be between 1 and 65535; ignored")));
             continue;
         };
         let region = if matches!(node.value, tree::Value::Null) { None } else { Some(region(id, node, warnings)?) };
         if regions.insert(id, region).is_some() {
-            warnings.push(Finding::new(node.line, format!("regions.{id}: replaces an earlier region with this id")));
+            warnings.push(Finding::new(node.line, format!("regions.{id}: replaces an earlier region with this ID")));
         }
     }
     if let Some(node) = root.get("homeparams") {
@@ -89,7 +92,7 @@ fn map(root: &Node, warnings: &mut Vec<Finding>) -> Result<DerpRegionMap, Findin
             match region.zip(score) {
                 Some((region, score)) => region.home_score = Some((score * 1000.0).round().max(1.0) as u32),
                 None => {
-                    let why = "ignored; it needs a region of this file and a number above 0";
+                    let why = "ignored; it must refer to a region in this file and be a number greater than 0";
                     warnings.push(Finding::new(node.line, format!("homeparams.regionscore.{key}: {why}")));
                 }
             }
@@ -117,7 +120,7 @@ fn region(id: u32, node: &Node, warnings: &mut Vec<Finding>) -> Result<DerpRegio
         region.nodes.push(relay(&mut section)?);
     }
     if region.nodes.is_empty() {
-        section.warn("nodes", "there is no relay, so clients cannot use the region");
+        section.warn("nodes", "the region has no relay, so clients cannot use it");
     }
     Ok(region)
 }
@@ -152,25 +155,26 @@ fn relay(section: &mut Section<'_, '_>) -> Result<DerpNode, Finding> {
                 None => {}
             }
             let with_port = used.map(|port| format!(" with {key}: {port}")).unwrap_or_default();
-            section.warn("hostname", &format!("{written:?} is more than a host; read as {host}{with_port}"));
+            section
+                .warn("hostname", &format!("{written:?} contains more than a host name; treated as {host}{with_port}"));
             relay.host_name = host;
         }
         (None, None) if !written.is_empty() => {
-            section.warn("hostname", &format!("{written:?} is neither a name in DNS nor an address"));
+            section.warn("hostname", &format!("{written:?} is neither a DNS name nor an IP address"));
             written.clone_into(&mut relay.host_name);
         }
-        (None, None) if !has_address => section.warn("hostname", "missing, so clients cannot dial this relay"),
+        (None, None) if !has_address => section.warn("hostname", "missing, so clients cannot connect to this relay"),
         (None, None) if relay.stun_only || relay.insecure_for_tests || !relay.cert_name.is_empty() => {}
         (None, None) => section.warn("hostname", "missing, so clients cannot verify the certificate of this relay"),
     }
     if relay.ipv4 == "none" && relay.ipv6 == "none" {
-        section.warn("ipv4", "neither address family is in use, so clients cannot dial this relay");
+        section.warn("ipv4", "both address families are disabled, so clients cannot connect to this relay");
     }
     if relay.stun_only && relay.stun_port < 0 {
-        section.warn("stunonly", "with stunport: -1 the relay serves nothing");
+        section.warn("stunonly", "with stunport: -1, this relay provides no service");
     }
     if section.node.get("stuntestip").is_some() {
-        section.warn("stuntestip", "is not sent to clients; write ipv4 or ipv6");
+        section.warn("stuntestip", "is not sent to clients; use ipv4 or ipv6");
     }
     Ok(relay)
 }
@@ -217,20 +221,20 @@ impl<'a, 'w> Section<'a, 'w> {
 
     fn entries(&mut self, key: &str) -> Result<&'a [(String, Node)], Finding> {
         let entries = self.node.get(key).map_or(Some(&[][..]), Node::entries);
-        entries.ok_or_else(|| self.finding(key, "must be a section whose keys are the ids of regions"))
+        entries.ok_or_else(|| self.finding(key, "must be a section whose keys are region IDs"))
     }
 
     /// Empty where the key is not set.
     fn text(&self, key: &str) -> Result<&'a str, Finding> {
         let text = self.node.get(key).map_or(Some(""), Node::text);
-        text.ok_or_else(|| self.finding(key, "must be one value, not a list or a section"))
+        text.ok_or_else(|| self.finding(key, "must be a single value, not a list or a section"))
     }
 
     /// A text that is stored. With a control character the cluster would refuse the whole map.
     fn label(&mut self, key: &str) -> Result<String, Finding> {
         let text = self.text(key)?;
         if text.contains(char::is_control) {
-            self.warn(key, "has control characters, which are read as spaces");
+            self.warn(key, "contains control characters, which are treated as spaces");
         }
         Ok(text.replace(char::is_control, " ").trim().to_owned())
     }
@@ -254,7 +258,7 @@ impl<'a, 'w> Section<'a, 'w> {
     fn port(&mut self, key: &str) -> Result<u16, Finding> {
         let number = self.integer(key)?;
         Ok(u16::try_from(number).unwrap_or_else(|_| {
-            self.warn(key, &format!("{number} is no port; the default is used"));
+            self.warn(key, &format!("{number} is not a valid port; the default is used"));
             0
         }))
     }
@@ -271,7 +275,7 @@ impl<'a, 'w> Section<'a, 'w> {
         let degrees: f64 = self.parsed(key, "a number", |text| text.parse().ok())?;
         let is_on_earth = degrees.abs() <= most;
         if !is_on_earth {
-            self.warn(key, &format!("must lie between -{most} and {most}; left out"));
+            self.warn(key, &format!("must be between -{most} and {most}; ignored"));
         }
         Ok((is_on_earth && degrees != 0.0).then(|| (degrees * 1e6).round() as i32))
     }
@@ -279,7 +283,7 @@ impl<'a, 'w> Section<'a, 'w> {
     fn check_id(&mut self, id: u32) -> Result<(), Finding> {
         let written = self.integer("regionid")?;
         if written != 0 && written != i64::from(id) {
-            self.warn("regionid", &format!("{written} differs from the key of the region; {id} is used"));
+            self.warn("regionid", &format!("{written} differs from the region's key; {id} is used"));
         }
         Ok(())
     }
@@ -312,12 +316,15 @@ mod tests {
         for (line, warning) in [
             ("host_name: r.example", "m:5: unknown key regions.900.nodes.host_name, ignored; did you mean hostname?"),
             ("stunport: 3478", "m:4: regions.900.nodes.hostname: missing"),
-            ("hostname: r.example:8443", "m:5: regions.900.nodes.hostname: \"r.example:8443\" is more than a host"),
-            ("ipv4: r.example", "m:5: regions.900.nodes.ipv4: \"r.example\" is no usable address"),
-            ("HostName: r.example", "m:5: HostName is used, but Headscale ignores it"),
-            ("certname: \"a\\tb\"", "m:5: regions.900.nodes.certname: has control characters"),
+            (
+                "hostname: r.example:8443",
+                "m:5: regions.900.nodes.hostname: \"r.example:8443\" contains more than a host",
+            ),
+            ("ipv4: r.example", "m:5: regions.900.nodes.ipv4: \"r.example\" is not a usable address"),
+            ("HostName: r.example", "m:5: HostName is accepted, but Headscale ignores it"),
+            ("certname: \"a\\tb\"", "m:5: regions.900.nodes.certname: contains control characters"),
             ("regionid: 901", "m:5: regions.900.nodes.regionid: 901 differs"),
-            ("derpport: 70000", "m:5: regions.900.nodes.derpport: 70000 is no port"),
+            ("derpport: 70000", "m:5: regions.900.nodes.derpport: 70000 is not a valid port"),
         ] {
             let (_, warnings) = read_derp_map(&with(line), "m").unwrap();
             assert!(warnings[0].to_string().starts_with(warning), "{line}: {warnings:?}");

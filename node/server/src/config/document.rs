@@ -129,7 +129,7 @@ impl Document {
         let node = &self.entries.get(key).filter(|entry| !entry.node.is_empty())?.node;
         let text = node.text().map(str::to_owned);
         if text.is_none() {
-            self.wrong(key, "must be one value, not a list or a section");
+            self.wrong(key, "must be a single value, not a list or a section");
         }
         text
     }
@@ -156,7 +156,10 @@ impl Document {
     pub fn flag(&mut self, key: &str) -> bool {
         let flag = self.flag_if_set(key).unwrap_or_default();
         if flag && self.has(key) && self.is_empty(key) {
-            self.odd(key, "is empty and has its default, true, where Headscale reads false; write true or false");
+            self.odd(
+                key,
+                "is empty, so the default (true) is used, whereas Headscale uses false; set it to true or false",
+            );
         }
         flag
     }
@@ -169,7 +172,12 @@ impl Document {
         let flag = values::flag(bare);
         match flag {
             Some(true) if values::is_true_only_here(bare) || bare != text => {
-                self.odd(key, &format!("{text:?} is read as true, where Headscale reads false; write true or false"));
+                self.odd(
+                    key,
+                    &format!(
+                        "{text:?} is treated as true, whereas Headscale treats it as false; set it to true or false"
+                    ),
+                );
             }
             Some(_) => {}
             None => self.wrong(key, &format!("must be true or false, not {text:?}")),
@@ -184,7 +192,7 @@ impl Document {
             Ok(value) => Some(self.noted(key, value)),
             Err(_) => {
                 let example = keys::key(key).example();
-                self.wrong(key, &format!("cannot read {text:?}; write for example {key}: {example}"));
+                self.wrong(key, &format!("cannot parse {text:?}; for example, use {key}: {example}"));
                 None
             }
         }
@@ -201,7 +209,7 @@ impl Document {
         let nth = names.iter().position(is_it).unwrap_or_else(|| {
             let message = match names {
                 [one, other] => format!("{text:?} is neither {one} nor {other}"),
-                _ => format!("{text:?} is none of {}", names.join(", ")),
+                _ => format!("{text:?} is not one of {}", names.join(", ")),
             };
             self.wrong(key, &message);
             0
@@ -225,7 +233,7 @@ impl Document {
         // Go counts a bare number in nanoseconds. A small one was meant as something else.
         let of_number = || text.parse().ok().map(Duration::from_nanos).filter(|span| span.as_secs() > 0);
         let span = values::parse_duration(&text).or_else(of_number).unwrap_or_else(|| {
-            report(self, &format!("invalid duration {text:?}; write for example 90s, 1h30m or 180d"));
+            report(self, &format!("invalid duration {text:?}; use a value such as 90s, 1h30m or 180d"));
             values::parse_duration(keys::key(key).default).unwrap_or_default()
         });
         self.noted(key, span)
@@ -238,7 +246,7 @@ impl Document {
             Ok(address) => Some(self.noted(key, address)),
             Err(why) => {
                 let key = keys::key(key);
-                self.wrong(key.path, &format!("{text:?} {why}; write for example {}", key.example()));
+                self.wrong(key.path, &format!("{text:?} {why}; use a value such as {}", key.example()));
                 values::listen_address(key.default, |_| Vec::new()).ok()
             }
         }
@@ -313,7 +321,7 @@ impl Document {
         for (line, text) in self.items(key) {
             match parse(&text) {
                 Ok(item) => usable.push(item),
-                Err(why) => warnings.push(Finding::new(line, format!("{text:?} {why}; left out"))),
+                Err(why) => warnings.push(Finding::new(line, format!("{text:?} {why}; ignored"))),
             }
         }
         self.odd_within(key, warnings);
@@ -333,7 +341,11 @@ impl Document {
         if section.text().is_none() {
             return section;
         }
-        self.odd(key, "is ignored: it must be a section, in a variable as JSON such as {\"name\": \"value\"}");
+        self.odd(
+            key,
+            "is ignored: it must be a section, or in an environment variable a JSON object such as {\"name\": \
+             \"value\"}",
+        );
         Node::default()
     }
 
@@ -373,10 +385,10 @@ mod tests {
         let document = Document::read(text, "c.yaml", &BTreeMap::new()).unwrap();
         let warnings: Vec<String> = document.warnings.iter().map(ToString::to_string).collect();
         assert_eq!(warnings[0], "c.yaml:3: unknown key dns.magic_dsn, ignored; did you mean dns.magic_dns?");
-        assert!(warnings[1].starts_with("c.yaml:4: database has no effect here: "), "{}", warnings[1]);
+        assert!(warnings[1].starts_with("c.yaml:4: database has no effect in hsraft: "), "{}", warnings[1]);
         assert_eq!(
             warnings[2],
-            "c.yaml:6: acl_policy_path is an old key, and its value is used: write policy.path (hsraft config migrate \
+            "c.yaml:6: acl_policy_path is deprecated, but still honored: use policy.path (hsraft config migrate \
              rewrites the file)"
         );
     }

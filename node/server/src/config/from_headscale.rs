@@ -135,11 +135,12 @@ fn translated(
     migrate::migrate_value(&mut source, &mut plan.changes);
 
     let noise_key = text_at(&source, "noise.private_key_path").ok_or(
-        "noise.private_key_path is not set: clients know their server by that key; is this Headscale's own file?",
+        "noise.private_key_path is not set, but clients identify the server by that key; check that this is \
+         Headscale's configuration file",
     )?;
     let key = read(Path::new(&noise_key)).map_err(|why| format!("noise.private_key_path: {why}"))?;
     if !key.trim().starts_with("privkey:") {
-        return Err(format!("noise.private_key_path: {noise_key} holds no key such as privkey:…"));
+        return Err(format!("noise.private_key_path: {noise_key} does not contain a key of the form privkey:…"));
     }
     plan.noise_key = folder.join(noise_key);
 
@@ -147,7 +148,7 @@ fn translated(
     keep(&source, "", &mut config, &mut plan.left_out);
     inline_files(&mut config, read, &mut plan)?;
     if let Some(socket) = text_at(&config, "unix_socket") {
-        plan.changes.push(format!("the command line's socket is {SOCKET}, no longer {socket}"));
+        plan.changes.push(format!("the admin socket is now {SOCKET} instead of {socket}"));
     }
     // What reads the log was written for Headscale.
     if text_at(&config, "log.format").is_some_and(|format| format.eq_ignore_ascii_case("json")) {
@@ -156,8 +157,8 @@ fn translated(
     put(&mut config, "unix_socket", SOCKET.into());
     put(&mut config, "cluster.data_dir", DATA.into());
     plan.config = format!(
-        "# Made from Headscale's configuration; the same for all members. What else can be set:\n\
-         # /usr/share/doc/hsraft/config.yaml\n{}",
+        "# Generated from Headscale's configuration. Use the same file on every member. For more settings, see\n# \
+         /usr/share/doc/hsraft/config.yaml\n{}",
         write(&config)?
     );
 
@@ -185,7 +186,7 @@ fn overlay(source: &mut Value, env: &BTreeMap<String, String>, left_out: &mut Ve
             (None, Variable::Key { path, text }) if !text.is_empty() && !keys::is_section(path) => {
                 put(source, path, text.into());
             }
-            (None, _) => left_out.push(format!("{name}: this variable has no effect here")),
+            (None, _) => left_out.push(format!("{name}: this variable has no effect in hsraft")),
         }
     }
 }
@@ -205,7 +206,7 @@ fn keep(from: &Value, above: &str, to: &mut Value, left_out: &mut Vec<String>) {
             Some(KnownKey::Retired(Retired::Ignored(_))) if value.as_bool() == Some(false) => {}
             Some(KnownKey::Retired(retired)) => left_out.push(format!("{path}: {}", retired.advice())),
             None if keys::is_section(&path) => keep(value, &path, to, left_out),
-            None => left_out.push(format!("{path}: unknown key, also to Headscale")),
+            None => left_out.push(format!("{path}: unknown to both hsraft and Headscale")),
         }
     }
 }
@@ -216,7 +217,7 @@ fn inline_files(config: &mut Value, read: Read<'_>, plan: &mut MigrationPlan) ->
         let Some(path) = text_at(config, key) else { return Ok(None) };
         if path.contains('$') {
             return Err(format!(
-                "{key}: {path} is only known to Headscale's service; write the absolute path of the file"
+                "{key}: {path} can be resolved only by Headscale's service; use the absolute path of the file"
             ));
         }
         let text = read(Path::new(&path)).map_err(|why| format!("{key}: {why}"))?;
@@ -224,10 +225,11 @@ fn inline_files(config: &mut Value, read: Read<'_>, plan: &mut MigrationPlan) ->
     };
     if let (Some((path, chain)), Some((_, key))) = (named(config, "tls_cert_path")?, named(config, "tls_key_path")?) {
         let url = text_at(config, "server_url").and_then(|url| url::Url::parse(&url).ok());
-        let name = url.and_then(|url| url.host_str().map(str::to_owned)).ok_or("server_url names no host")?;
+        let name = url.and_then(|url| url.host_str().map(str::to_owned)).ok_or("server_url does not include a host")?;
         put(config, "cluster.certificate_name", name.into());
         plan.changes.push(format!(
-            "all members serve the certificate of {path}; after each renewal: hsraft cert set --cert FILE --key FILE"
+            "all members serve the certificate from {path}; after each renewal, run: hsraft cert set --cert FILE --key \
+             FILE"
         ));
         plan.certificate = Some((chain, key));
     }
@@ -235,8 +237,7 @@ fn inline_files(config: &mut Value, read: Read<'_>, plan: &mut MigrationPlan) ->
     take(config, "tls_key_path");
     match text_at(config, "tls_letsencrypt_hostname") {
         Some(name) => plan.changes.push(format!(
-            "the cluster orders its own certificate for {name} as soon as it serves; clients cannot connect until it \
-             is issued"
+            "the cluster orders a new certificate for {name} when it starts; clients cannot connect until it is issued"
         )),
         None => {
             let idle = ["acme_url", "acme_email", "tls_letsencrypt_challenge_type", "tls_letsencrypt_listen"];
@@ -251,8 +252,9 @@ fn inline_files(config: &mut Value, read: Read<'_>, plan: &mut MigrationPlan) ->
     plan.policy = match is_file {
         true => PolicySource::File(named(config, "policy.path")?.filter(|(_, text)| !text.trim().is_empty()).map(
             |(path, text)| {
-                plan.changes
-                    .push(format!("the policy of {path} is stored in the cluster; change it with: hsraft policy set"));
+                plan.changes.push(format!(
+                    "the policy from {path} is stored in the cluster; change it with: hsraft policy set"
+                ));
                 text
             },
         )),
@@ -266,7 +268,7 @@ fn inline_files(config: &mut Value, read: Read<'_>, plan: &mut MigrationPlan) ->
         take(config, "dns.extra_records_path");
         put(config, "dns.extra_records", records);
         plan.changes.push(format!(
-            "the records of {path} are now part of the configuration file, which is read again on reload"
+            "the records from {path} are now part of the configuration file, which is read again on reload"
         ));
     }
     if let Some((_, secret)) = named(config, "oidc.client_secret_path")? {
@@ -423,7 +425,7 @@ tuning: {batcher_workers: 4}
         for (from, to, output) in [
             ("private_key_path: /var/lib/headscale/noise_private.key", "x: y", "noise.private_key_path is not set"),
             ("/var/lib/headscale/noise_private.key", "/x/absent", "noise.private_key_path: absent does not exist"),
-            ("/var/lib/headscale/noise_private.key", "/x/other", "holds no key"),
+            ("/var/lib/headscale/noise_private.key", "/x/other", "does not contain a key"),
             ("/etc/headscale/oidc-secret", "${CREDENTIALS_DIRECTORY}/oidc", "oidc.client_secret_path"),
             ("/etc/headscale/acl.hujson", "absent", "policy.path: absent does not exist"),
             ("server_url:", "server_url: [", "YAML"),

@@ -50,9 +50,9 @@ pub fn log_filter(text: &str) -> Result<String, String> {
     match (is_filter, has_level) {
         (true, true) => Ok(filter),
         (true, false) => Ok(format!("warn,{filter}")),
-        (false, _) => {
-            Err(format!("{text:?} is none of error, warn, info, debug, trace, and no filter such as info,raft=debug"))
-        }
+        (false, _) => Err(format!(
+            "{text:?} is neither a level (error, warn, info, debug, trace) nor a filter such as info,raft=debug"
+        )),
     }
 }
 
@@ -82,8 +82,8 @@ fn format(d: &mut Document) -> LogFormat {
         true if d.has_old_timeout => d.noted(STYLE, LogFormat::HeadscaleJson),
         true => {
             if d.names_database && format == "json" {
-                let why = "levels are written in upper case; for Headscale's lower case set log.json_style: headscale, \
-                           or else log.json_style: hsraft";
+                let why = "log levels are written in uppercase; set log.json_style: headscale for Headscale's \
+                           lowercase levels, or log.json_style: hsraft to silence this warning";
                 d.odd(KEY, why);
             }
             d.noted(STYLE, LogFormat::Json)

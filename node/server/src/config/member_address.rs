@@ -77,7 +77,7 @@ fn name(d: &mut Document, host_name: Option<&str>, around: &MachineContext) -> S
     match around.machine.as_ref().map(LocalHost::label) {
         Some(Ok(label)) => label,
         Some(Err(why)) => {
-            d.wrong(KEY, &format!("missing, and {why}; write for example {KEY}: hs1"));
+            d.wrong(KEY, &format!("missing, and {why}; for example, use {KEY}: hs1"));
             String::new()
         }
         None => LEGACY_NAME.to_owned(),
@@ -126,7 +126,7 @@ fn address(d: &mut Document, listen: SocketAddr, around: &MachineContext) -> (St
     let Some(machine) = &around.machine else {
         d.wrong(
             "cluster.peer_listen_addr",
-            "listens on all addresses, so the address that other members dial is needed: set \
+            "listens on all addresses, so the address that other members connect to is unknown; set \
              cluster.peer_advertise_addr: host:port",
         );
         return (listen.to_string(), AddressSource::Configured);
@@ -143,7 +143,9 @@ fn address(d: &mut Document, listen: SocketAddr, around: &MachineContext) -> (St
 pub fn check_name(name: &str) -> Result<(), String> {
     match machine::is_label(name) {
         true => Ok(()),
-        false => Err(format!("{name:?} is not a member name: use lower-case letters, digits and hyphens, such as hs2")),
+        false => {
+            Err(format!("{name:?} is not a valid member name: use lowercase letters, digits and hyphens, such as hs2"))
+        }
     }
 }
 

@@ -38,7 +38,7 @@ pub fn migrate(text: &str) -> Result<MigratedConfig, String> {
         Some(text) => text,
         None => {
             changes
-                .push("the file was written anew, without its comments: it cannot be edited line by line".to_owned());
+                .push("the file could not be edited line by line, so it was rewritten without its comments".to_owned());
             serde_yaml_ng::to_string(&value).map_err(|error| error.to_string())?
         }
     };
@@ -61,7 +61,7 @@ pub(super) fn migrate_value(value: &mut Value, changes: &mut Vec<String>) -> Vec
         let is_prefixes = matches!(retired, Retired::Prefixes);
         let rivals = keys::rivals(old).iter().filter(|_| is_prefixes);
         if let Some(winner) = rivals.chain([&new]).find(|key| is_set(value, key)) {
-            changes.push(format!("{old} was removed: {winner} is set already and takes precedence"));
+            changes.push(format!("{old} was removed: {winner} is already set and takes precedence"));
             continue;
         }
         if yaml::is_empty(found) {
@@ -94,7 +94,7 @@ pub(super) fn migrate_value(value: &mut Value, changes: &mut Vec<String>) -> Vec
     if is_json && at(&before, OLD_TIMEOUT).is_some() && at(value, STYLE).is_none() {
         yaml::put(value, STYLE, "headscale".into());
         edits.push((STYLE, Some("headscale".into())));
-        changes.push(format!("{STYLE} was set to headscale, which keeps the levels in lower case"));
+        changes.push(format!("{STYLE} was set to headscale, which keeps log levels in lowercase"));
     }
     edits
 }

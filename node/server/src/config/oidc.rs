@@ -18,7 +18,10 @@ pub fn read(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>
     let issuer = issuer(d)?;
     let client_id = d.text("oidc.client_id").unwrap_or_default();
     if client_id.is_empty() {
-        d.odd("oidc.issuer", "has no effect without oidc.client_id, the id of this server at the login provider");
+        d.odd(
+            "oidc.issuer",
+            "has no effect without oidc.client_id, the client ID registered with the identity provider",
+        );
         return None;
     }
     let secret = d.secret(api::secrets::OIDC_CLIENT_SECRET, "oidc.client_secret_path", env, open);
@@ -57,23 +60,25 @@ fn issuer(d: &mut Document) -> Option<String> {
     let issuer = d.text(KEY)?;
     let Some(url) = Url::parse(&issuer).ok().filter(|url| matches!(url.scheme(), "http" | "https")) else {
         let shown = names::shown_url(&issuer);
-        let why = format!("{shown} is not a URL; write for example https://idp.example.com");
+        let why = format!("{shown} is not a URL; use a value such as https://idp.example.com");
         // Only then does Headscale start with it.
         match !d.is_empty(MUST_ANSWER) && !d.flag(MUST_ANSWER) {
-            true => d.odd(KEY, &format!("{why}; until then nobody signs in with a provider")),
+            true => {
+                d.odd(KEY, &format!("{why}; until this is fixed, sign-in through the identity provider is disabled"))
+            }
             false => d.wrong(KEY, &why),
         }
         return None;
     };
     if url.scheme() == "http" {
-        d.odd(KEY, "is http: anyone on the path can sign in as anybody; use it for tests only");
+        d.odd(KEY, "uses http, so anyone on the network path can sign in as any user; use it for tests only");
     }
     if url.username().is_empty() && url.password().is_none() {
         return Some(issuer);
     }
     d.odd(
         KEY,
-        "has a user name or password, which is not used: the provider knows this server by oidc.client_id and \
+        "contains a user name or password, which is ignored: the server authenticates with oidc.client_id and \
          oidc.client_secret",
     );
     let rest = &url[url::Position::BeforeHost..];
@@ -92,7 +97,10 @@ fn people(d: &mut Document, key: &'static str) -> Vec<String> {
             None => entry.split_once('@').is_some_and(|(name, host)| !matches!(name, "" | "*") && !host.is_empty()),
         };
         if !is_valid {
-            d.wrong(key, &format!("{entry:?} is neither a mail address nor oidc:GROUP; only {CONSOLE_USER} takes *"));
+            d.wrong(
+                key,
+                &format!("{entry:?} is neither an email address nor oidc:GROUP; only {CONSOLE_USER} accepts *"),
+            );
         }
     }
     entries
@@ -120,7 +128,7 @@ fn extra_params(d: &mut Document) -> BTreeMap<String, String> {
     }
     for (name, node) in entries.unwrap_or_default() {
         if RESERVED_PARAMS.contains(&name.as_str()) {
-            d.odd_within(KEY, vec![Finding::new(node.line, format!("{name} is set by the server itself; left out"))]);
+            d.odd_within(KEY, vec![Finding::new(node.line, format!("{name} is set by the server itself; ignored"))]);
         } else {
             params.insert(name.clone(), node.text().unwrap_or_default().to_owned());
         }

@@ -23,7 +23,7 @@ fn span(d: &mut Document, key: &str, may_be_zero: bool) -> Duration {
     let is_valid = |span: &Duration| (SHORTEST..=LONGEST).contains(span) || (may_be_zero && span.is_zero());
     let span = parse_duration(&text).filter(is_valid).unwrap_or_else(|| {
         let default = keys::key(key).default;
-        d.odd(key, &format!("{text:?} is no duration between 1s and 24h; {default} is used"));
+        d.odd(key, &format!("{text:?} is not a duration between 1s and 24h; {default} is used"));
         parse_duration(default).unwrap_or_default()
     });
     d.noted(key, span)

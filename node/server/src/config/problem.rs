@@ -49,7 +49,7 @@ pub fn bounded(mut findings: Vec<Finding>) -> Vec<Finding> {
     if findings.len() > FINDINGS_MAX {
         let (line, more) = (findings[FINDINGS_MAX].line, findings.len() - FINDINGS_MAX);
         findings.truncate(FINDINGS_MAX);
-        findings.push(Finding::new(line, format!("{more} more warnings from here on are not shown")));
+        findings.push(Finding::new(line, format!("{more} more warnings are not shown")));
     }
     findings
 }

@@ -53,7 +53,7 @@ pub fn read(list: &Node, base_domain: &str, warnings: &mut Vec<Finding>) -> Resu
                 records.extend(seen.insert((record.name.clone(), record.value)).then_some(record))
             }
             Ok(Entry::Alias { name, target }) => aliases.push((item.line, name, target)),
-            Err(why) => warnings.push(Finding::new(item.line, format!("{why}; left out"))),
+            Err(why) => warnings.push(Finding::new(item.line, format!("{why}; ignored"))),
         }
     }
     let aliases = usable_aliases(&aliases, &records, base_domain, warnings);
@@ -68,11 +68,11 @@ enum Entry {
 fn entry(item: &Node, warnings: &mut Vec<Finding>) -> Result<Entry, String> {
     let field = |name: &str| item.get(name).and_then(Node::text);
     let (Some(written), Some(text)) = (field("name"), field("value")) else {
-        return Err("a record needs name and value".to_owned());
+        return Err("a record requires a name and a value".to_owned());
     };
     let name = names::domain(written).ok_or_else(|| match written.contains('*') {
-        true => format!("{written:?}: clients know no wildcards, so list each name"),
-        false => format!("{written:?} is not a name in DNS"),
+        true => format!("{written:?}: clients do not support wildcards, so list each name"),
+        false => format!("{written:?} is not a valid DNS name"),
     })?;
     let written_kind = field("type").unwrap_or_default().to_ascii_uppercase();
     match (written_kind.as_str(), names::ip(text)) {
@@ -86,14 +86,14 @@ fn entry(item: &Node, warnings: &mut Vec<Finding>) -> Result<Entry, String> {
             Ok(Entry::Address(DnsRecord { name, kind: kind.to_owned(), value }))
         }
         ("" | "A" | "AAAA", None) => {
-            Err(format!("{name}: {text:?} is not an IP address, and the name of a node needs type: CNAME"))
+            Err(format!("{name}: {text:?} is not an IP address; to point to a node's name, use type: CNAME"))
         }
-        ("CNAME", Some(_)) => Err(format!("{name}: an address needs type: A or AAAA, not CNAME")),
+        ("CNAME", Some(_)) => Err(format!("{name}: an IP address requires type: A or AAAA, not CNAME")),
         ("CNAME", None) => match names::domain(text) {
             Some(target) => Ok(Entry::Alias { name, target }),
-            None => Err(format!("{name}: {text:?} is not a name in DNS")),
+            None => Err(format!("{name}: {text:?} is not a valid DNS name")),
         },
-        (kind, _) => Err(format!("{name} ({kind}): clients only answer A and AAAA")),
+        (kind, _) => Err(format!("{name} ({kind}): clients serve only A and AAAA records")),
     }
 }
 
@@ -109,13 +109,13 @@ fn usable_aliases(
     let with_address: BTreeSet<String> = records.iter().map(|record| short(&record.name)).collect();
     let mut aliases = BTreeMap::new();
     let mut leave_out = |line: &Option<usize>, name: &str, why: &str| {
-        warnings.push(Finding::new(*line, format!("{name} (CNAME): {why}; left out")));
+        warnings.push(Finding::new(*line, format!("{name} (CNAME): {why}; ignored")));
     };
     for (line, name, target) in written {
         if with_address.contains(&short(name))
             || aliases.entry(name.clone()).or_insert_with(|| target.clone()) != target
         {
-            leave_out(line, name, "the name has another record, and an alias must be its only one");
+            leave_out(line, name, "the name has another record, but a CNAME must be the only record for its name");
         }
     }
     let (base_domain, extra_records) = (base_domain.to_owned(), records.to_vec());
@@ -124,7 +124,7 @@ fn usable_aliases(
     for (line, name, target) in written {
         if unresolved.contains(name) && aliases.remove(name).is_some() {
             let why = format!(
-                "{target} leads to no node and no other record, and clients follow no CNAME; write its address"
+                "{target} is neither a node nor another record, and clients do not follow CNAMEs; use its IP address"
             );
             leave_out(line, name, &why);
         }

@@ -5,12 +5,13 @@ use std::fmt::Write;
 use super::keys::{Change, KEYS, Key, Kind, RETIRED, Sample, Scope};
 
 const SAMPLE_HEAD: &str = "\
-# Every key that people set, with a value to copy. `hsraft init` writes a file of some fifteen lines, the same for all members.
-# Check a file without starting anything: hsraft configtest --config /etc/hsraft/config.yaml
+# Sample hsraft configuration with the commonly used settings. `hsraft init` writes a much shorter file, which is the
+# same on every member. To check a file without starting a member, run:
+#   hsraft configtest --config /etc/hsraft/config.yaml
 #
-# (shared): the value is part of the cluster. The file counts when the cluster is created, and after a reload:
-# systemctl reload hsraft. The log then names the keys that need a restart.
-# Types and defaults: runbook configuration.
+# Settings marked (shared) are stored in the cluster. They are taken from this file when the cluster is created and on
+# reload (systemctl reload hsraft). After a reload, the log lists the changed settings that require a restart.
+# For all settings, with their types and defaults, see docs/reference/configuration.md.
 
 ";
 
@@ -61,76 +62,90 @@ fn comment(text: &str, width: usize) -> Vec<String> {
 }
 
 const PAGE_HEAD: &str = "\
-# Configuration
+# Configuration reference
 
-A member reads `/etc/hsraft/config.yaml`, or the file named with `--config`. `hsraft init` writes it, and `hsraft join` copies it
-from the cluster. The keys are Headscale's; the section `cluster` is hsraft's own. [config.yaml](../config/config.yaml) shows them
-with values to copy.
+This page lists every configuration key and environment variable. To change a setting on a running cluster, see
+[Configure a cluster](../cluster/configuration.md).
 
-| to | command |
+A member reads `/etc/hsraft/config.yaml`, or the file passed with `--config`. `hsraft init` writes this file, and
+`hsraft join` copies it from the cluster. The keys are the same as Headscale's, except for the `cluster` section, which
+is specific to hsraft. The [sample configuration](../../deploy/config/config.yaml) has values that you can copy. To
+convert a file written for Headscale 0.22 to 0.28, run `hsraft config migrate FILE`.
+
+## Validation
+
+`hsraft configtest --config FILE` performs the same checks as `hsraft serve` and exits with the same code. It resolves
+host names in listen addresses, but it does not open the configured ports, write files or contact other servers. It
+therefore does not detect a port that is in use, a missing write permission, or an identity provider that is down.
+
+A value that a running cluster would reject on reload, such as an invalid policy file, is an error for a new cluster and
+a warning otherwise. An empty data directory counts as a new cluster unless you pass `--joining`.
+
+An unknown key causes a warning. An unknown key in the `oidc` section may be a misspelled restriction, so
+`hsraft configtest` reports it as an error. A member still starts with such a key, but it refuses sign-ins through the
+identity provider and reports the key in `hsraft status` until you remove the key and restart the member.
+
+## File format
+
+The following rules also apply to DERP map files and to the extra records file. Problems are reported with the file,
+line and key.
+
+| Subject | Rule |
 |---|---|
-| check a file without starting | `hsraft configtest --config FILE` |
-| apply a changed file | `systemctl reload hsraft` on each member; the log names the keys that need a restart |
-| convert a file of Headscale 0.22 to 0.28 | `hsraft config migrate FILE` |
+| Format | YAML or JSON, in UTF-8 or UTF-16, up to 8 MiB. Anchors and `<<` merges are supported. Only the first document is read. |
+| Keys | Keys are case-insensitive. In the configuration file, `dns.magic_dns: false` is equivalent to the nested form. |
+| Booleans | `true`, `yes`, `on` and `1` are true; `false`, `no`, `off` and `0` are false. `yes` and `on` cause a warning, because Headscale treats them as false. |
+| Durations | A number with a unit, such as `90s`, `1h30m` or `180d`. |
+| Empty values | Null, `\"\"`, `[]` and `{}` select the default. |
+| Lists | A list can also be a single string that contains JSON, or items separated by spaces or commas. |
+| Listen addresses | `:port`, `0.0.0.0:port` and `[::]:port` listen on IPv4 and IPv6, or only on IPv4 if the host has no IPv6. A host name is resolved at startup. |
+| Names and URLs | They are sent to clients in lowercase ASCII (IDNA), without a trailing dot or default port. If `oidc.issuer` is set, `server_url` is kept as written, because identity providers compare the callback URL exactly. |
+| Values that clients cannot use | These cause a warning: DNS over TLS, DNS over HTTPS with a provider that clients do not know, wildcards, unsupported record types, a relay without a host name, and no relay at all. A prefix outside the range that clients accept is replaced by that range. |
+| Relay names | A missing or duplicate name is replaced. |
+| `derp.urls` | Up to 10 redirects are followed, but never from HTTPS to HTTP. Credentials in a URL are sent only to that URL's server. |
 
-`hsraft configtest` makes the checks of `hsraft serve` and exits with the same code. It opens no configured port, writes nothing
-and contacts nobody, so it does not notice a port in use, a missing permission to write, or a login provider that is down. What a
-running cluster would refuse at a reload, such as a broken policy file, is an error for a new cluster and a warning otherwise.
-An empty data folder counts as a new cluster, unless you pass `--joining`.
+Each member checks the file in `dns.extra_records_path` twice a second, so you can edit it, rename another file over it,
+or update it as a Kubernetes volume. An edit replaces the cluster's records, even if it was made while the member was
+down. A file that merely differs from another member's file changes nothing. If the file is missing, empty or invalid,
+the cluster keeps its records and `hsraft status` reports the problem. To remove all records, write `[]` to the file.
 
-An unknown key is a warning. Below `oidc` it may be a misspelled restriction, so it is an error for `hsraft configtest`. A member
-still starts with it, refuses sign-in with the login provider, and names the key in `hsraft status` until it is restarted without it.
+## Environment variables
 
-## How files are read
+Every key, including a deprecated one, can be set in the environment, which takes precedence over the file. The name of
+the variable is `HSRAFT_` or `HEADSCALE_` followed by the key in uppercase, with underscores instead of dots, such as
+`HSRAFT_CLUSTER_NAME`. Write a section as JSON:
+`HEADSCALE_DNS_NAMESERVERS_SPLIT='{\"corp.example.com\": [\"10.0.0.53\"]}'`.
 
-These rules also hold for DERP maps and the file of extra records. Problems are reported with file, line and key.
+An empty `HEADSCALE_` variable is treated as unset, whereas an empty `HSRAFT_` variable clears the key. If `server_url`
+is set in the environment, no file is required. An unknown variable with either prefix causes a warning, except for the
+variables of the CLI and those that Kubernetes sets for a Service.
 
-| subject | rule |
+A member also reads these variables:
+
+| Variable | Description |
 |---|---|
-| format | YAML or JSON, in UTF-8 or UTF-16, up to 8 MiB. Anchors and `<<` work. Only the first document is read. |
-| keys | In any case. In the configuration, `dns.magic_dns: false` is the same as the nested form. |
-| flags | `true`, `yes`, `on`, `1`; `false`, `no`, `off`, `0`. Headscale's configuration reads `yes` and `on` as false, so these get a warning. |
-| empty values | Null, `\"\"`, `[]` and `{}` mean the default. |
-| lists | Also one text: words separated by blanks or commas, or JSON. |
-| listen addresses | `:port`, `0.0.0.0:port` and `[::]:port` listen on IPv4 and IPv6, or on IPv4 where the machine has no IPv6. A host name is resolved at the start. |
-| names and URLs | Sent in lower case and ASCII (IDNA), without final dot or default port. With `oidc.issuer`, `server_url` stays as written, because providers compare the callback URL exactly. |
-| what clients cannot use | A warning: DNS over TLS, DNS over HTTPS of a provider that clients do not know, wildcards, other record types, a relay without a host name, no relay at all. A prefix outside the clients' range is replaced by that range. |
-| relay names | A missing or repeated name is replaced. |
-| `derp.urls` | Up to 10 redirects, but none from https to http. Credentials in a URL go only to its own server. |
+| `HSRAFT_CONFIG`, `HEADSCALE_CONFIG` | Path of the configuration file, if `--config` is not passed. |
+| `HOSTNAME` | Default for `cluster.name`. |
+| `RUST_LOG` | Log filter. It takes precedence over `log.level`. |
+| `SSL_CERT_FILE` | CA bundle for ACME, OIDC, `derp.urls` and webhooks. |
+| `AWS_…` | Defaults for the keys in `cluster.backup_s3`. |
 
-Each member looks at the file of `dns.extra_records_path` twice a second, so it may be edited, renamed into place or swapped as a
-Kubernetes volume. An edit, also one made while the member was down, replaces the cluster's records. A file that only differs
-from another member's changes nothing. While the file is missing, empty or invalid the records stay, and `hsraft status` says
-why; write `[]` to remove them all.
+## How to read the tables
 
-## Variables
+The Scope column shows where a value is kept:
 
-Every key, also an old one, can come from the environment, which wins over the file: `HSRAFT_` or `HEADSCALE_`, then the key in
-capitals with underscores for dots, such as `HSRAFT_CLUSTER_NAME`. A section is JSON:
-`HEADSCALE_DNS_NAMESERVERS_SPLIT='{\"corp.example.com\": [\"10.0.0.53\"]}'`. An empty `HEADSCALE_` variable is not set; an empty
-`HSRAFT_` variable empties the key. With `server_url` in the environment no file is needed. An unknown variable is a warning,
-except those of the command line and those that Kubernetes sets for a Service.
+* **cluster**: The value is stored in the cluster. It is taken from the file when the cluster is created and on reload.
+* **member**: Each member reads the value from its own file. Use the same value on every member.
+* **host**: The value differs between hosts, and `hsraft join` does not copy it.
 
-| variable | meaning |
-|---|---|
-| `HSRAFT_CONFIG`, `HEADSCALE_CONFIG` | the file, without `--config` |
-| `HOSTNAME` | `cluster.name`, where the file has none |
-| `RUST_LOG` | wins over `log.level` |
-| `SSL_CERT_FILE` | CA bundle for ACME, OIDC, `derp.urls` and webhooks |
-| `AWS_…` | what `cluster.backup_s3` leaves out |
+The Applied on column shows when a changed value takes effect:
 
-The tables use these words:
-
-| word | meaning |
-|---|---|
-| cluster | Part of the cluster: the file counts when the cluster is created and after a reload. |
-| member | Each member reads its own file; write the same everywhere. |
-| machine | Differs between machines; `hsraft join` does not copy it. |
-| reload, restart | What applies a changed value. |
-| creation | Read only when a member or a cluster is created. |
+* **reload**: After you run `systemctl reload hsraft` on each member.
+* **restart**: After you restart the member. A reload logs the changed keys that require a restart.
+* **creation**: Only when a member or a cluster is created.
 ";
 
-/// `deploy/runbooks/configuration.md`.
+/// `docs/reference/configuration.md`.
 pub fn page() -> String {
     let section = |key: &Key| key.path.split_once('.').map_or("General", |(section, _)| section);
     let mut names: Vec<&str> = Vec::new();
@@ -142,12 +157,13 @@ pub fn page() -> String {
     let mut page = PAGE_HEAD.to_owned();
     for name in names {
         page += &format!(
-            "\n## {name}\n\n| key | value | default | for | applied by | meaning |\n|---|---|---|---|---|---|\n"
+            "\n## {name}\n\n| Key | Type | Default | Scope | Applied on | Description |\n|---|---|---|---|---|---|\n"
         );
         KEYS.iter().filter(|key| section(key) == name).for_each(|key| page += &row(key));
     }
-    page += "\n## Old keys\n\nEach causes a warning. A new key wins over its old one, and `dns_config` is not read beside \
-             `dns.base_domain` or `dns.magic_dns`.\n\n| key | its value is | advice |\n|---|---|---|\n";
+    page += "\n## Deprecated and ignored keys\n\nEach of these keys causes a warning. A current key takes precedence over \
+             the key that it replaced, and\n`dns_config` is ignored if `dns.base_domain` or `dns.magic_dns` is set.\n\n\
+             | Key | Value is | Advice |\n|---|---|---|\n";
     for (key, retired) in RETIRED {
         let start = if retired.successor().is_some() { "used" } else { "ignored" };
         writeln!(page, "| `{key}` | {start} | {} |", retired.advice()).expect("a string grows");
@@ -157,14 +173,14 @@ pub fn page() -> String {
 
 fn row(key: &Key) -> String {
     let value = match key.kind {
-        Kind::Text => "text".to_owned(),
+        Kind::Text => "string".to_owned(),
         Kind::Url => "URL".to_owned(),
-        Kind::Flag => "true, false".to_owned(),
+        Kind::Flag => "boolean".to_owned(),
         Kind::Number => "number".to_owned(),
-        Kind::Duration => "duration: `90s`, `1h30m`, `180d`".to_owned(),
+        Kind::Duration => "duration".to_owned(),
         Kind::Address => "`host:port`, `:port`".to_owned(),
         Kind::Path => "path".to_owned(),
-        Kind::File => "path of a file".to_owned(),
+        Kind::File => "file path".to_owned(),
         Kind::Prefix => "prefix".to_owned(),
         Kind::Mode => "octal mode".to_owned(),
         Kind::List => "list".to_owned(),
@@ -178,13 +194,26 @@ fn row(key: &Key) -> String {
     let scope = match key.scope {
         Scope::Cluster => "cluster",
         Scope::Member => "member",
-        Scope::Machine => "machine",
+        Scope::Machine => "host",
     };
     let change = match key.change {
         Change::Reload => "reload",
         Change::Restart => "restart",
-        Change::RestartWhenAddedOrRemoved => "reload; restart when added or removed",
+        Change::RestartWhenAddedOrRemoved => "reload (restart to add or remove)",
         Change::OnlyWhenCreated => "creation",
     };
-    format!("| `{}` | {value} | {default} | {scope} | {change} | {} |\n", key.path, key.help)
+    format!("| `{}` | {value} | {default} | {scope} | {change} | {} |\n", key.path, described(key.help))
+}
+
+/// A description with its keys as code, and the page of the manual that it names as a link.
+fn described(help: &str) -> String {
+    let word = |word: &str| {
+        let (name, end) = word.split_at(word.trim_end_matches(['.', ',']).len());
+        match name.strip_prefix("docs/") {
+            Some(path) => format!("[{path}](../{path}){end}"),
+            None if KEYS.iter().any(|key| key.path == name) => format!("`{name}`{end}"),
+            None => word.replace('*', "\\*"),
+        }
+    };
+    help.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }

@@ -52,8 +52,8 @@ pub fn relay(
     if unreachable {
         d.odd(
             "derp.server.enabled",
-            "clients reach relays over TLS only, and server_url is http: this relay is left out of the DERP map; use \
-             https, or set cluster.derp_listen_addr",
+            "clients connect to relays only over TLS, but server_url uses http, so this relay is omitted from the DERP \
+             map; use https, or set cluster.derp_listen_addr",
         );
     }
     let bound = listen.unwrap_or(client_listen);
@@ -101,9 +101,14 @@ fn host_name(d: &mut Document) -> Option<(String, Option<u16>)> {
     match &read {
         _ if names::host(&text).is_some() => {}
         Some((host, _)) => {
-            d.odd(KEY, &format!("{text:?} is more than a host; read as {host}, and a port as cluster.derp_port"));
+            d.odd(
+                KEY,
+                &format!(
+                    "{text:?} contains more than a host name; treated as {host}, and any port as cluster.derp_port"
+                ),
+            );
         }
-        None => d.odd(KEY, &format!("{text:?} is neither a name in DNS nor an address; left out")),
+        None => d.odd(KEY, &format!("{text:?} is neither a DNS name nor an IP address; ignored")),
     }
     read
 }
@@ -117,7 +122,13 @@ fn address(d: &mut Document, key: &str, is_family: fn(&IpAddr) -> bool) -> Optio
         String::new()
     });
     if SAMPLE_ADDRESSES.contains(&address.as_str()) {
-        d.odd(key, &format!("{address} is an example, and clients dial it; write this member's address, or remove it"));
+        d.odd(
+            key,
+            &format!(
+                "{address} is an example address, but clients would connect to it; use this member's address, or \
+                 remove the key"
+            ),
+        );
     }
     Some(d.noted(key, address))
 }
@@ -134,7 +145,7 @@ pub fn derp_maps(d: &mut Document, env: &BTreeMap<String, String>, read: ReadFil
         match Url::parse(&text) {
             Ok(url) if matches!(url.scheme(), "http" | "https") => urls.push(url),
             _ => {
-                let why = format!("{} must start with https:// or http:// and name a host", names::shown_url(&text));
+                let why = format!("{} must start with https:// or http:// and include a host", names::shown_url(&text));
                 d.wrong_within("derp.urls", &Finding::new(line, why));
             }
         }
@@ -144,7 +155,7 @@ pub fn derp_maps(d: &mut Document, env: &BTreeMap<String, String>, read: ReadFil
         false => NEVER,
     };
     if every < DERP_EVERY_MIN && !urls.is_empty() {
-        d.odd("derp.update_frequency", "is shorter than 1m, which is used instead");
+        d.odd("derp.update_frequency", "is shorter than the minimum; 1m is used");
     }
     let every = every.clamp(DERP_EVERY_MIN, NEVER);
     let authorities = env.get("SSL_CERT_FILE").map(PathBuf::from);
@@ -160,7 +171,7 @@ fn derp_regions(d: &mut Document, read: ReadFile<'_>) -> DerpRegionMap {
         match read_derp_map(&text, &d.folder.join(&path).display().to_string()) {
             Ok((map, warnings)) => {
                 if map.is_empty() {
-                    d.odd("derp.paths", &format!("{path} holds no regions"));
+                    d.odd("derp.paths", &format!("{path} contains no regions"));
                 }
                 d.warnings.extend(warnings);
                 regions.extend(map);

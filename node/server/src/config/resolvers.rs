@@ -44,7 +44,7 @@ pub fn read(list: &Node, warnings: &mut Vec<Finding>) -> Result<Vec<Resolver>, F
                 |why: &str| warnings.push(Finding::new(item.line, format!("{} {why}", names::shown_url(word))));
             match address(word, &mut warn) {
                 Ok(address) => resolvers.push(Resolver { address, use_with_exit_node }),
-                Err(why) => warn(&format!("{why}; left out")),
+                Err(why) => warn(&format!("{why}; ignored")),
             }
         }
     }
@@ -62,24 +62,26 @@ fn address(text: &str, warn: &mut dyn FnMut(&str)) -> Result<String, &'static st
     if let Some(socket) = names::ip(text).map(|ip| SocketAddr::new(ip, 53)).or_else(|| text.parse().ok()) {
         let (ip, port) = (socket.ip().to_canonical(), socket.port());
         if ip.is_unspecified() || ip.is_multicast() || port == 0 {
-            return Err("is not an address that clients can ask");
+            return Err("is not an address that clients can query");
         }
         if ip == IpAddr::V4(MAGIC_DNS) {
-            warn("is the client's own resolver, which cannot forward queries to itself; name another one");
+            warn("is the client's own resolver, which cannot forward queries to itself; use another resolver");
         }
         return Ok(if port == 53 { ip.to_string() } else { SocketAddr::new(ip, port).to_string() });
     }
     match names::web_url(text) {
         Some(url) if url.scheme() == "https" => Ok(known_provider(&url).unwrap_or_else(|| {
             warn(
-                "fails every query: clients speak DNS over HTTPS only to Cloudflare, Google, Quad9, NextDNS, Control D, \
-                 Mullvad, Wikimedia and CIRA, at their usual URLs; write the resolver's IP address",
+                "would fail every query: clients support DNS over HTTPS only for Cloudflare, Google, Quad9, NextDNS, \
+                 Control D, Mullvad, Wikimedia and CIRA, at their standard URLs; use the resolver's IP address",
             );
             url.into()
         })),
         // Dialled through the tailnet, by address only.
         Some(url) if url.domain().is_none() => Ok(url.into()),
-        _ if text.starts_with("tls://") => Err("is DNS over TLS, which clients do not speak; write its IP address"),
+        _ if text.starts_with("tls://") => {
+            Err("is DNS over TLS, which clients do not support; use the resolver's IP address")
+        }
         _ => Err("is neither an IP address nor an https:// URL"),
     }
 }
@@ -122,12 +124,12 @@ mod tests {
             ("HTTPS://DNS.Google.:443/dns-query/", Some("https://dns.google/dns-query"), ""),
             ("https://dns.nextdns.io/abc123/laptop", Some("https://dns.nextdns.io/abc123/laptop"), ""),
             ("http://100.64.0.2:8053/q", Some("http://100.64.0.2:8053/q"), ""),
-            ("https://dns.nextdns.io/my-id", Some("https://dns.nextdns.io/my-id"), "fails every query"),
-            ("https://doh.example/dns-query", Some("https://doh.example/dns-query"), "fails every query"),
+            ("https://dns.nextdns.io/my-id", Some("https://dns.nextdns.io/my-id"), "would fail every query"),
+            ("https://doh.example/dns-query", Some("https://doh.example/dns-query"), "would fail every query"),
             ("100.100.100.100", Some("100.100.100.100"), "own resolver"),
             ("tls://1.1.1.1", None, "DNS over TLS"),
-            ("ns.example", None, "left out"),
-            ("10.0.0.1:0", None, "left out"),
+            ("ns.example", None, "ignored"),
+            ("10.0.0.1:0", None, "ignored"),
         ] {
             let (resolvers, warnings) = read_text(&format!("['{text}']")).unwrap();
             assert_eq!(resolvers.first().map(|one| one.address.as_str()), sent, "{text}");

@@ -49,7 +49,7 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         nameservers,
         split_dns,
         search_domains: document.usable_items("dns.search_domains", |text| {
-            names::domain(text).ok_or_else(|| "is not a name in DNS".to_owned())
+            names::domain(text).ok_or_else(|| "is not a valid DNS name".to_owned())
         }),
         extra_records,
         dns_aliases,
@@ -78,7 +78,7 @@ fn client_version(document: &mut Document, key: &str) -> String {
     let text = document.text(key).unwrap_or_default();
     let is_version = text.split('.').count() == 3 && text.split('.').all(|number| number.parse::<u32>().is_ok());
     if !text.is_empty() && !is_version {
-        document.wrong(key, &format!("{text:?} is not a version of Tailscale, such as 1.102.1"));
+        document.wrong(key, &format!("{text:?} is not a Tailscale version such as 1.102.1"));
     }
     text
 }
@@ -86,14 +86,14 @@ fn client_version(document: &mut Document, key: &str) -> String {
 fn server_url(document: &mut Document) -> String {
     const KEY: &str = "server_url";
     let Some(text) = document.text(KEY) else {
-        document.wrong(KEY, "missing: clients need a URL to log in at, for example https://hs.example.com");
+        document.wrong(KEY, "missing: set the URL that clients use to log in, for example https://hs.example.com");
         return String::new();
     };
     // Headscale starts with a host that is no name, and so did earlier versions.
     let odd_host = || Url::parse(&text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let Some(url) = names::web_url(&text).or_else(odd_host) else {
         document
-            .wrong(KEY, &format!("{} must start with https:// or http:// and name a host", names::shown_url(&text)));
+            .wrong(KEY, &format!("{} must start with https:// or http:// and include a host", names::shown_url(&text)));
         return String::new();
     };
     let is_dialable = match url.host() {
@@ -101,15 +101,18 @@ fn server_url(document: &mut Document) -> String {
         _ => url.host_str().and_then(names::ip).is_some_and(|ip| !ip.is_unspecified()),
     };
     if !is_dialable {
-        document.odd(KEY, "clients cannot dial this host; write the name or address at which they reach the server");
+        document
+            .odd(KEY, "clients cannot connect to this host; use the name or address at which they reach the server");
     }
     if !url.path().trim_matches('/').is_empty() {
-        document
-            .odd(KEY, "has a path, but clients ask for /ts2021 and /derp at the root; a proxy must forward these too");
+        document.odd(
+            KEY,
+            "has a path, but clients request /ts2021 and /derp at the root; a proxy must also forward those paths",
+        );
     }
     let has_more = !url.username().is_empty() || url.password().is_some() || text.contains(['?', '#']);
     if has_more {
-        document.odd(KEY, "credentials, query and fragment are left out: clients append paths to this URL");
+        document.odd(KEY, "credentials, query and fragment are ignored, because clients append paths to this URL");
     }
     // A login provider compares the callback URL letter by letter with the one that is registered there.
     match text.split_once("://").filter(|_| !has_more && !document.is_empty("oidc.issuer")) {
@@ -121,27 +124,29 @@ fn server_url(document: &mut Document) -> String {
 fn base_domain(document: &mut Document, server_url: &str) -> String {
     let text = document.text("dns.base_domain").unwrap_or_default();
     if !text.is_empty() && names::domain(&text).is_none() && !document.flag("dns.magic_dns") {
-        document.odd("dns.base_domain", &format!("{text:?} is not a name in DNS; left out"));
+        document.odd("dns.base_domain", &format!("{text:?} is not a valid DNS name; ignored"));
         return String::new();
     }
     // What is no name is refused by the state machine, which says why.
     let domain = names::domain(&text).unwrap_or_else(|| text.trim_matches('.').to_lowercase());
     if domain.is_empty() {
         if document.flag("dns.magic_dns") {
-            document.wrong(
-                "dns.base_domain",
-                "missing: MagicDNS names need a domain; set one or write dns.magic_dns: false",
-            );
+            document
+                .wrong("dns.base_domain", "missing: MagicDNS requires a domain; set one, or set dns.magic_dns: false");
         }
         return domain;
     }
     let host = Url::parse(server_url).ok().and_then(|url| url.host_str().map(str::to_owned)).unwrap_or_default();
     if host == domain {
-        document
-            .wrong("dns.base_domain", "is the host of server_url; choose another, or clients cannot find the server");
+        document.wrong(
+            "dns.base_domain",
+            "is the host of server_url; choose another domain, or clients cannot resolve the server",
+        );
     } else if host.ends_with(&format!(".{domain}")) {
-        document
-            .wrong("dns.base_domain", "contains the host of server_url; choose a domain the server does not lie in");
+        document.wrong(
+            "dns.base_domain",
+            "contains the host of server_url; choose a domain that does not contain the server's name",
+        );
     }
     domain
 }
@@ -155,7 +160,7 @@ fn prefix(document: &mut Document, key: &str) -> Option<IpNet> {
     let written = document.parsed::<IpNet>(key)?;
     let net = written.trunc();
     if net.addr().is_ipv4() != range.addr().is_ipv4() {
-        document.wrong(key, &format!("{net} is of the other address family; write for example {range}"));
+        document.wrong(key, &format!("{net} belongs to the other address family; use a value such as {range}"));
         return None;
     }
     if !range.contains(&net) {
@@ -164,7 +169,7 @@ fn prefix(document: &mut Document, key: &str) -> Option<IpNet> {
         return Some(range);
     }
     if net != written {
-        document.odd(key, &format!("{written} does not begin its network; {net} is used"));
+        document.odd(key, &format!("{written} is not the first address of its network; {net} is used"));
     }
     Some(net)
 }
@@ -174,9 +179,9 @@ fn override_local_dns(document: &mut Document, has_resolvers: bool) -> bool {
     let wanted = document.flag_if_set(KEY);
     if wanted == Some(true) && !has_resolvers {
         match document.node(GLOBAL) {
-            Some(_) => document.odd(KEY, &format!("has no effect: clients can use none of {GLOBAL}")),
+            Some(_) => document.odd(KEY, &format!("has no effect: clients cannot use any resolver in {GLOBAL}")),
             None => document
-                .wrong(KEY, &format!("clients would have no resolver at all; list some in {GLOBAL} or set false")),
+                .wrong(KEY, &format!("clients would have no resolver; add one to {GLOBAL}, or set this key to false")),
         }
     }
     has_resolvers && wanted != Some(false)
@@ -227,11 +232,13 @@ fn routes(section: &Node, warnings: &mut Vec<Finding>) -> Result<BTreeMap<String
         // As other resolvers write "and everything below".
         let bare = written.trim().trim_start_matches(['*', '~']);
         let Some(suffix) = names::domain(bare) else {
-            warn(&format!("is not a name in DNS; left out (resolvers for all names are {GLOBAL})"));
+            warn(&format!("is not a valid DNS name; ignored (resolvers for all names belong in {GLOBAL})"));
             continue;
         };
         if bare != written.trim() {
-            warn(&format!("is read as {suffix}: clients know no wildcards, and a domain includes all names below it"));
+            warn(&format!(
+                "is treated as {suffix}: clients do not support wildcards, and a domain includes all of its subdomains"
+            ));
         }
         let of_domain =
             |finding: Finding| Finding::new(finding.line.or(list.line), format!("{suffix}: {}", finding.text));
@@ -298,7 +305,8 @@ fn audit_rows(document: &mut Document) -> u64 {
     const KEY: &str = "cluster.audit_rows";
     let rows = document.parsed(KEY).unwrap_or(state_machine::AUDIT_ROWS_DEFAULT);
     if !(100..=1_000_000).contains(&rows) {
-        document.wrong(KEY, "must be between 100 and 1000000; export older rows with hsraft audit export");
+        document
+            .wrong(KEY, "must be between 100 and 1000000; to keep older entries, export them with hsraft audit export");
     }
     rows
 }
@@ -322,7 +330,7 @@ mod tests {
         assert!(beside("", "10.0.0.1") && beside("corp.example", "10.0.0.2") && !beside("", "1.1.1.1"));
 
         for (line, why) in [
-            ("auto_update: {latest_version: newest}", "is not a version of Tailscale"),
+            ("auto_update: {latest_version: newest}", "is not a Tailscale version "),
             ("dns: {magic_dns: false, nameservers: {global: [{addr: 10.0.0.1}]}}", "use_with_exit_node: true"),
         ] {
             let mut document =

@@ -87,7 +87,7 @@ impl Sources {
                     Some(old) => self.set(old, entry(node.clone())),
                     None => {
                         let advice = self.with_hint(retired.advice(), place, retired.is_migrated());
-                        self.warn(place, node.line, format!("{path} has no effect here: {advice}"));
+                        self.warn(place, node.line, format!("{path} has no effect in hsraft: {advice}"));
                     }
                 }
             }
@@ -121,7 +121,7 @@ impl Sources {
         let place = format!("environment variable {name}");
         match variable {
             Variable::Key { path, text } => self.take(path, &Node::of_text(&text), &place, 0),
-            Variable::WithoutEffect(why) => self.warn(&place, None, format!("has no effect here: {why}")),
+            Variable::WithoutEffect(why) => self.warn(&place, None, format!("has no effect in hsraft: {why}")),
             Variable::Unknown { nearest, may_restrict: true } => {
                 self.note_misspelled(name.to_owned(), misspelled("variable", nearest.as_deref()), &place, None);
             }
@@ -155,8 +155,8 @@ impl Sources {
             let Some(entry) = self.entries.remove(old) else { continue };
             let advice = self.with_hint(retired.advice(), &entry.place, true);
             let text = match winner {
-                Some(winner) => format!("{old} has no effect here, since {winner} is set: remove it, or {advice}"),
-                None => format!("{old} is an old key, and its value is used: {advice}"),
+                Some(winner) => format!("{old} has no effect because {winner} is set: remove it, or {advice}"),
+                None => format!("{old} is deprecated, but still honored: {advice}"),
             };
             self.warn(&entry.place, entry.node.line, text);
             match retired {
@@ -203,5 +203,8 @@ impl Sources {
 
 fn misspelled(what: &str, nearest: Option<&str>) -> String {
     let advice = nearest.map_or("remove it".to_owned(), |key| format!("did you mean {key}?"));
-    format!("unknown {what}: it may be meant as a restriction, so sign-in with the login provider is refused; {advice}")
+    format!(
+        "unknown {what}: it may be a misspelled restriction, so sign-in through the identity provider is disabled; \
+         {advice}"
+    )
 }

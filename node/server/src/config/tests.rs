@@ -50,13 +50,13 @@ fn a_certificate_is_fetched_as_headscale_would() {
         ("tls_letsencrypt_challenge_type: DNS-01", "neither HTTP-01 nor TLS-ALPN-01"),
         ("tls_cert_path: a\ntls_key_path: b", "conflicts with tls_cert_path"),
         ("acme_url: nonsense", "not the URL of an ACME directory"),
-        ("tls_letsencrypt_listen: nonsense", "write for example :80"),
+        ("tls_letsencrypt_listen: nonsense", "use a value such as :80"),
     ] {
         assert!(problems(&format!("{ACME}{line}\n")).contains(why), "{line}");
     }
     for name in ["hs", "10.0.0.1", "*.example.com", "https://hs.example.com"] {
         let text = ACME.replace("HS.example.com", &format!("{name:?}"));
-        assert!(problems(&text).contains("is not a name in DNS"), "{name}");
+        assert!(problems(&text).contains("is not a valid DNS name"), "{name}");
     }
 }
 
@@ -119,16 +119,16 @@ fn contradictions_stop_with_line_and_fix() {
         ("server_url: ftp://x\n", "c.yaml:1: server_url: \"ftp://x\" must start with https://"),
         ("listen_addr: 8080\n", "c.yaml:1: listen_addr: \"8080\" is not an address with a port"),
         ("tls_cert_path: x\n", "c.yaml:1: tls_cert_path: requires tls_key_path"),
-        ("prefixes:\n  v4: fd00::/8\n", "c.yaml:2: prefixes.v4: fd00::/8 is of the other address family"),
+        ("prefixes:\n  v4: fd00::/8\n", "c.yaml:2: prefixes.v4: fd00::/8 belongs to the other address family"),
         ("dns:\n  override_local_dns: true\n", "c.yaml:2: dns.override_local_dns: clients would have no resolver"),
         ("server_url: http://a.b.c\ndns:\n  base_domain: b.c\n", "c.yaml:3: dns.base_domain: contains the host"),
-        ("cluster:\n  timing: fast\n", "c.yaml:2: cluster.timing: \"fast\" is none of"),
+        ("cluster:\n  timing: fast\n", "c.yaml:2: cluster.timing: \"fast\" is not one of"),
         ("cluster:\n  peer_listen_addr: 0.0.0.0:1\n", "c.yaml:2: cluster.peer_listen_addr: listens on all addresses"),
         (
             "node:\n  ephemeral:\n    inactivity_timeout: 60s\n",
             "c.yaml:3: node.ephemeral.inactivity_timeout: must be longer",
         ),
-        ("ip_prefixes: [x]\n", "c.yaml:1: ip_prefixes: cannot read \"x\""),
+        ("ip_prefixes: [x]\n", "c.yaml:1: ip_prefixes: cannot parse \"x\""),
         ("policy:\n  path: p.json\n", "c.yaml:2: policy.path: cannot read p.json"),
         ("", "c.yaml: server_url: missing"),
     ];
@@ -165,10 +165,13 @@ fn certificates_of_nodes_have_two_ways_out() {
     assert!(!format!("{server:?}").contains("65"), "secrets are not shown");
 
     let cases = [
-        ("    mode: maybe\n", "c.yaml:5: cluster.cert_dns.mode: \"maybe\" is none of off, answer, update"),
+        ("    mode: maybe\n", "c.yaml:5: cluster.cert_dns.mode: \"maybe\" is not one of off, answer, update"),
         ("    mode: update\n", "cluster.cert_dns.update_server: missing"),
         ("    mode: answer\n    listen_addr: here\n", "cluster.cert_dns.listen_addr: \"here\" is not an address"),
-        ("    mode: answer\n    name_servers: [a b]\n", "cluster.cert_dns.name_servers: \"a b\" is not a name"),
+        (
+            "    mode: answer\n    name_servers: [a b]\n",
+            "cluster.cert_dns.name_servers: \"a b\" is not a valid DNS name",
+        ),
     ];
     for (section, expected) in cases {
         let message = config(section).expect_err("refused").to_string();
@@ -176,7 +179,7 @@ fn certificates_of_nodes_have_two_ways_out() {
     }
     let changed = [
         ("ns1.example.com\n", "http://x\n", "cluster.cert_dns.update_server: \"http://x\" is not host:port"),
-        ("example.com.\n", "other.example\n", "cluster.cert_dns.update_zone: \"other.example\" is not the zone"),
+        ("example.com.\n", "other.example\n", "cluster.cert_dns.update_zone: \"other.example\" is not a zone"),
         ("hsraft.\n", "\"\"\n", "cluster.cert_dns.tsig_key_name: missing"),
         ("tsig_secret_path: tsig", "tsig_secret_path: t", "cluster.cert_dns.tsig_secret_path: cannot read t"),
         ("tsig_secret_path: tsig", "tsig_secret: \"?\"", "cluster.cert_dns.tsig_secret: is not base64"),
@@ -188,7 +191,7 @@ fn certificates_of_nodes_have_two_ways_out() {
         assert!(message.contains(expected), "{to:?} told:\n{message}");
     }
     let message = problems("server_url: http://x\ndns: {magic_dns: false}\ncluster:\n  cert_dns: {mode: answer}\n");
-    assert!(message.contains("cluster.cert_dns.mode: needs dns.base_domain"), "{message}");
+    assert!(message.contains("cluster.cert_dns.mode: requires dns.base_domain"), "{message}");
     let odd = config("    mode: off\n    listen_addr: 0.0.0.0:53\n").unwrap().warnings;
     let message = |text: &str| odd.iter().any(|one| one.to_string().contains(text));
     assert!(message("has no effect while cluster.cert_dns.mode is off"), "{odd:?}");
@@ -264,7 +267,7 @@ fn a_file_is_read_as_editors_save_it() {
     disk.write(&path, b"server_url: https://hs.example.com\n# b\xf6se\n").unwrap();
     let refused = load(&path, &BTreeMap::new(), &*disk).unwrap_err();
     let ConfigError::Unreadable { source, .. } = &refused else { panic!("{refused}") };
-    assert!(source.to_string().starts_with("line 2 is not in UTF-8"), "{source}");
+    assert!(source.to_string().starts_with("line 2 is not valid UTF-8"), "{source}");
     assert_eq!(problems("```\nserver_url: x\n").lines().count(), 1, "nothing but the cause");
 }
 
@@ -272,10 +275,11 @@ fn a_file_is_read_as_editors_save_it() {
 #[test]
 #[expect(clippy::disallowed_methods, reason = "a test reads and writes its own pages")]
 fn the_sample_and_the_page_are_the_table() {
-    let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy");
-    for (name, text) in [("config/config.yaml", reference::sample()), ("runbooks/configuration.md", reference::page())]
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    for (name, text) in
+        [("deploy/config/config.yaml", reference::sample()), ("docs/reference/configuration.md", reference::page())]
     {
-        let path = deploy.join(name);
+        let path = root.join(name);
         if std::env::var_os("UPDATE").is_some() {
             std::fs::write(&path, &text).unwrap();
         }
@@ -378,7 +382,7 @@ fn named_files_are_read_as_saved_or_refused_with_cause_and_line() {
     let wide: Vec<u8> = format!("\u{feff}{key}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(with(tsig, &wide).unwrap().options.cert_dns.update.unwrap().secret.0, b"ABC".repeat(8));
     for (keys, bytes, message) in [
-        (map, &b"regions:\n  1: {regionname: \xb1\xb1}\n"[..], "cannot read named: line 2 is not in UTF-8"),
+        (map, &b"regions:\n  1: {regionname: \xb1\xb1}\n"[..], "cannot read named: line 2 is not valid UTF-8"),
         (map, "regions:\n\u{a0} 1: {}\n".as_bytes(), "named:2: this is a no-break space"),
         (map, b"regions:\n\t1: {}\n", "named:2: is indented with a tab"),
         (map, b"```yaml\nregions: {}\n```\n", "named:1: ``` is Markdown"),

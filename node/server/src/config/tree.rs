@@ -94,7 +94,7 @@ impl Node {
 pub fn parse(whole: &str, warnings: &mut Vec<Finding>) -> Result<Node, Finding> {
     let (text, second) = api::yaml::first_document(whole);
     if second.is_some() {
-        warnings.push(Finding::new(second, "a second document begins here and is not read; remove the line ---"));
+        warnings.push(Finding::new(second, "a second document begins here and is ignored; remove the --- line"));
     }
     if let Some((line, why)) = spelling::mistake(text) {
         return Err(Finding::new(Some(line), why));
@@ -150,7 +150,7 @@ fn merge(node: &mut Node, path: &str) -> Result<(), Finding> {
     let Some(at) = entries.iter().position(|(key, _)| key == "<<") else { return Ok(()) };
     let (_, merged) = entries.remove(at);
     for source in merged.items() {
-        let why = || Finding::new(merged.line, "<< merges sections only; write for example <<: *defaults");
+        let why = || Finding::new(merged.line, "<< can merge only sections; for example, use <<: *defaults");
         for (key, child) in source.entries().ok_or_else(why)? {
             if seen.insert(key.clone(), None).is_none() {
                 entries.push((key.clone(), child.clone()));
@@ -329,7 +329,7 @@ mod tests {
         for (text, line, why) in [
             ("a:\n  - b: 1\n    c: 1\n    b: 2\n", 4, "a.b is already set in line 2"),
             ("a: 1\nb: {{ name }}\n", 2, "fill in placeholders"),
-            ("a: 1\n<<: 7\n", 2, "merges sections only"),
+            ("a: 1\n<<: 7\n", 2, "can merge only sections"),
             ("a: 1\nb: c: d\n", 2, "not valid YAML"),
         ] {
             let error = parse(text, &mut Vec::new()).unwrap_err();

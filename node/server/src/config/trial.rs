@@ -35,7 +35,7 @@ pub fn refusal(d: &mut Document, options: &Options, founds: bool) -> Option<Foun
     };
     let regions = tasks::regions_for(&state, &options.derp.fixed_regions());
     if let Err(refusal) = apply(&mut state, Command::SetDerpRegions { regions }) {
-        d.odd("derp.paths", &format!("{refusal}; clients get none of these regions until that is corrected"));
+        d.odd("derp.paths", &format!("{refusal}; clients receive none of these regions until this is fixed"));
     }
     policy(d, options.policy.as_ref()?, founds.then_some(&mut state))
 }
@@ -73,9 +73,9 @@ fn policy(d: &mut Document, text: &str, state: Option<&mut State>) -> Option<Fou
     let next = match why.contains("hsraft policy convert") {
         true => String::new(),
         false if policy::Policy::parse(text).is_err() && is_old() => {
-            format!("; this mends it: hsraft policy convert --file {file}")
+            format!("; to fix this, run: hsraft policy convert --file {file}")
         }
-        false => format!("; try with: hsraft policy check --file {file}"),
+        false => format!("; to test the file, run: hsraft policy check --file {file}"),
     };
     let problem = d.places.problem(KEY, &format!("{file}: {why}{next}"));
     Some(FoundingProblem { code: &codes::POLICY_REJECTED, problem })

@@ -53,9 +53,10 @@ pub fn listen_address(text: &str, resolve: fn(&str) -> Vec<IpAddr>) -> Result<So
         // Without brackets the port could be a part of an IPv6 address.
         (Some(ip), _) if ip.is_ipv4() || host.starts_with('[') => ip,
         (None, Some(name)) if name == "localhost" => Ipv4Addr::LOCALHOST.into(),
-        (None, Some(name)) if name.contains(|c: char| c.is_ascii_alphabetic()) => {
-            resolve(&name).into_iter().min_by_key(IpAddr::is_ipv6).ok_or("names a host that cannot be resolved")?
-        }
+        (None, Some(name)) if name.contains(|c: char| c.is_ascii_alphabetic()) => resolve(&name)
+            .into_iter()
+            .min_by_key(IpAddr::is_ipv6)
+            .ok_or("contains a host name that cannot be resolved")?,
         _ => return Err(NO_ADDRESS),
     };
     Ok(SocketAddr::new(ip, port))

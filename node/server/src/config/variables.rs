@@ -65,7 +65,7 @@ fn classify(prefix: &str, name: &str, text: &str) -> Variable {
         return Variable::WithoutEffect(format!("set all of {prefix}{} as JSON", name_of(key.path)));
     }
     if is_within(name, "DEBUG") {
-        return Variable::WithoutEffect("it is for debugging Headscale; log.level: debug tells more".to_owned());
+        return Variable::WithoutEffect("it is a Headscale debugging option; use log.level: debug instead".to_owned());
     }
     let nearest = KEYS.iter().map(|key| name_of(key.path)).map(|known| (keys::distance(name, &known), known)).min();
     let nearest = nearest.filter(|(distance, known)| *distance <= 2.max(known.len() / 4));

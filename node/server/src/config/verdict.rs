@@ -43,7 +43,7 @@ pub fn ports(options: &Options) -> Vec<Port> {
     let all = [
         ("listen_addr", "clients", Some(options.client_listen), false),
         ("cluster.peer_listen_addr", "other members", Some(options.peer_listen), false),
-        ("tls_letsencrypt_listen", "certificate authorities", challenges, false),
+        ("tls_letsencrypt_listen", "ACME challenges", challenges, false),
         ("grpc_listen_addr", "gRPC", options.grpc_listen, false),
         ("metrics_listen_addr", "metrics", options.metrics_listen, false),
         ("cluster.derp_listen_addr", "the relay", relay.and_then(|relay| relay.listen), false),
@@ -90,13 +90,17 @@ async fn check_ports(options: &Options, world: &World) -> Result<(), Refusal> {
             number != 0 && other.address.port() == number && other.is_udp == port.is_udp && overlaps
         };
         if let Some(other) = ports[..nth].iter().find(collides) {
-            return Err((port.key, format!("port {number} is also that of {}; give each its own", other.key)));
+            return Err((
+                port.key,
+                format!("port {number} is also used for {}; use a separate port for each", other.key),
+            ));
         }
         let mut any_port = port.address;
         any_port.set_port(0);
         if let Err(error) = world.net.listen(any_port).await {
             let why = format!(
-                "cannot listen on {ip} for {}: {error}; write an address of this machine, or 0.0.0.0:{number} for all",
+                "cannot listen on {ip} for {}: {error}; use an address of this host, or 0.0.0.0:{number} for all \
+                 addresses",
                 port.what
             );
             return Err((port.key, why));
@@ -110,15 +114,17 @@ fn check_folders(options: &Options, disk: &dyn Disk) -> Result<(), Refusal> {
     let Some(socket) = &options.unix_socket else { return Ok(()) };
     let refuse = |why: &str| Err(("unix_socket", format!("{} {why}", socket.display())));
     if socket.as_os_str().len() > SOCKET_PATH_BYTES_MAX {
-        return refuse(&format!("is longer than a socket's {SOCKET_PATH_BYTES_MAX} bytes; choose a shorter path"));
+        return refuse(&format!(
+            "exceeds the limit of {SOCKET_PATH_BYTES_MAX} bytes for a socket path; choose a shorter path"
+        ));
     }
     let is_folder = disk.list(socket).is_ok() && matches!(disk.size(socket), Ok(Some(_)));
     if is_folder || options.data_dir.starts_with(socket) {
-        return refuse("is a folder; name a file in it, such as hsraft.sock");
+        return refuse("is a directory; specify a file in it, such as hsraft.sock");
     }
     // A start replaces what it finds at this path.
     if matches!(disk.size(socket), Ok(Some(1..))) {
-        return refuse("is a file with data, not a socket; choose another path");
+        return refuse("is a regular file with data, not a socket; choose another path");
     }
     check_folder("unix_socket", &parent(socket), disk)
 }
@@ -127,7 +133,7 @@ fn check_folders(options: &Options, disk: &dyn Disk) -> Result<(), Refusal> {
 fn check_folder(key: &'static str, folder: &Path, disk: &dyn Disk) -> Result<(), Refusal> {
     match disk.list(folder) {
         Err(error) if error.kind() != io::ErrorKind::PermissionDenied => {
-            Err((key, format!("{} cannot be a folder: {error}; choose another path", folder.display())))
+            Err((key, format!("{} cannot be used as a directory: {error}; choose another path", folder.display())))
         }
         _ => Ok(()),
     }
@@ -173,7 +179,7 @@ fn no_relay(options: &Options) -> Option<Refusal> {
     let has_relay = options.relay.as_ref().is_some_and(|relay| relay.advertise)
         || !options.derp.urls.is_empty()
         || external.any(|node| !node.stun_only);
-    let why = "this file gives clients no relay, and without one tailscale up does not finish; unless another member \
-               runs one, enable it (with an https server_url), or name a DERP map in derp.urls or derp.paths";
+    let why = "this file configures no DERP relay, and tailscale up does not finish without one; unless another member \
+               runs a relay, enable it (with an https server_url), or add a DERP map to derp.urls or derp.paths";
     (!has_relay).then(|| ("derp.server.enabled", why.to_owned()))
 }

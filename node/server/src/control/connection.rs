@@ -127,7 +127,7 @@ impl ClientLink {
 /// Why a connection ended by itself.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
-    #[error("the client does not answer")]
+    #[error("the client does not respond")]
     Silent,
     #[error(transparent)]
     Http2(#[from] h2::Error),

@@ -178,7 +178,7 @@ async fn run_round(control: &Control, streams: Vec<tokio_util::sync::Cancellatio
     if !streams.is_empty() {
         tracing::warn!(
             clients = streams.len(),
-            "no quorum; clients try the other members, and are served if they return"
+            "no quorum; sending clients to the other members, and serving those that return"
         );
     }
     control.metrics.clients_sent_away.inc();

@@ -61,7 +61,7 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
                 };
             }
             Err(_) => {
-                let message = "this member does not know the node, and cannot ask the others now; try again";
+                let message = "this member does not know the node and cannot reach the other members; try again";
                 return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, message);
             }
         },
@@ -199,5 +199,6 @@ fn coding(request: &MapRequest) -> FrameEncoding {
 }
 
 fn leaving() -> ControlResponse {
-    error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member is leaving; another one will answer")
+    let why = "this member is shutting down; try another member";
+    error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, why)
 }

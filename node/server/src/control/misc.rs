@@ -22,25 +22,28 @@ use super::{
 const UNSUPPORTED: [(&str, &str); 6] = [
     (
         "/machine/id-token",
-        "this server issues no identity tokens; let the machine prove itself to the other service with credentials of \
-         that service",
+        "this server does not issue identity tokens; authenticate to the other service with that service's own \
+         credentials",
     ),
     (
         "/machine/tka/",
-        "this server has no tailnet lock; to let no machine in unseen, set node.approval: true and use \
-         `hsraft nodes approve`",
+        "this server does not support tailnet lock; to review every new node, set node.approval: true and use `hsraft \
+         nodes approve`",
     ),
     (
         "/machine/webclient/",
-        "this server confirms no sign-ins to a machine's web page, which stays read-only; use `tailscale set` on the \
-         machine",
+        "this server does not support sign-in to a node's web interface, which stays read-only; use `tailscale set` on \
+         the node",
     ),
     (
         "/machine/set-device-attr",
-        "this server keeps no device attributes; give the machine a tag and name the tag in the policy",
+        "this server does not store device attributes; tag the node and use the tag in the policy",
     ),
-    ("/machine/audit-log", "this server keeps no audit log of clients; `hsraft audit` shows what was changed here"),
-    ("/machine/c2n", "responses go to the address the request came from"),
+    (
+        "/machine/audit-log",
+        "this server does not store client audit logs; `hsraft audit` shows changes made on the server",
+    ),
+    ("/machine/c2n", "responses must be sent to the address that the request came from"),
 ];
 
 /// Answers what is neither a registration nor a map request.
@@ -115,15 +118,15 @@ fn feature(name: &str, settings: &Settings) -> QueryFeatureResponse {
             return QueryFeatureResponse { complete: true, ..QueryFeatureResponse::default() };
         }
         "serve" => {
-            "HTTPS needs a certificate, and machines of this network are given none yet. An administrator turns them on \
-             with cluster.cert_dns in the server's configuration. Without one, serve over HTTP: tailscale serve \
-             --http=80 TARGET"
+            "HTTPS requires a certificate, but certificates are not enabled for this tailnet. An administrator can \
+             enable them with cluster.cert_dns in the server's configuration. Until then, serve over HTTP: tailscale \
+             serve --http=80 TARGET"
         }
         "funnel" => {
-            "This network has no Funnel: its server cannot lead the internet to a machine. To publish a service, run a \
-             reverse proxy on a machine with a public address, and let it reach this one by its Tailscale name."
+            "This server does not support Funnel. To publish a service on the internet, run a reverse proxy on a \
+             machine with a public address, and point it to this machine's Tailscale name."
         }
-        _ => "This server does not know the feature. If the client is newer than the server, update the server.",
+        _ => "This server does not support the feature. If the client is newer than the server, upgrade the server.",
     };
     QueryFeatureResponse { text: text.to_owned(), ..QueryFeatureResponse::default() }
 }

@@ -38,7 +38,7 @@ pub enum NoiseError {
     Handshake(#[from] HandshakeError),
     #[error(transparent)]
     Record(#[from] RecordError),
-    #[error("the server answered {0:?} instead of upgrading")]
+    #[error("the server responded with {0:?} instead of upgrading the connection")]
     Refused(String),
 }
 
@@ -106,7 +106,7 @@ pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
             break at + 4;
         }
         if reply.len() >= UPGRADE_REPLY_BYTES_MAX {
-            return Err(NoiseError::Refused("an endless header".to_owned()));
+            return Err(NoiseError::Refused("the response header is too long".to_owned()));
         }
         read_some(&mut stream, &mut reply).await?;
     };

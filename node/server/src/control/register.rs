@@ -78,7 +78,7 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
         return registration_error(&codes::CLIENT_TOO_OLD, too_old_text(version));
     }
     if request.node_key.is_zero() {
-        return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "a registration needs a NodeKey");
+        return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "a registration requires a NodeKey");
     }
     let decide =
         |state: &State| plan(state, control.now(), peer.machine_key, &request, followed_login(&request.followup));
@@ -99,12 +99,13 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
         }
         RegistrationPlan::Expired => respond(&key_expired()),
         RegistrationPlan::WrongMachine => {
-            let message = "node exists with a different machine key; to make a new one: tailscale up --force-reauth";
+            let message =
+                "node exists with a different machine key; to register a new node, run: tailscale up --force-reauth";
             registration_error(&codes::WRONG_MACHINE, message)
         }
         RegistrationPlan::InvalidKey if request.auth_key().is_some_and(is_client_secret) => {
-            let message = "this is the secret of an OAuth client; as an auth key it is written \
-                        tskey-client-…?baseURL=https://SERVER, and --advertise-tags says what for";
+            let message = "this is an OAuth client secret; to use it as an auth key, write it as \
+                           tskey-client-…?baseURL=https://SERVER and pass --advertise-tags";
             registration_error(&codes::KEY_UNKNOWN, message)
         }
         RegistrationPlan::InvalidKey => key_refused(&Refusal::KeyUnknown),
@@ -265,7 +266,7 @@ async fn propose(
             return error_response(
                 StatusCode::SERVICE_UNAVAILABLE,
                 &codes::NO_QUORUM,
-                "the cluster cannot take registrations now; try again",
+                "the cluster cannot accept registrations right now; try again",
             );
         }
     };
@@ -308,14 +309,16 @@ async fn wait(
             LoginProgress::Waiting => {}
             LoginProgress::Registered(node) => return registered(&state, node),
             LoginProgress::Rejected(reason) => {
-                return respond(&RegisterResponse { error: reason, ..RegisterResponse::default() });
+                let error = state_machine::wording::shown(&reason);
+                return respond(&RegisterResponse { error, ..RegisterResponse::default() });
             }
             // Unknown, run out, or somebody else's: start over.
             LoginProgress::Over => return begin(control, peer, request, version).await,
         }
         tokio::select! { biased;
             () = peer.leaving.cancelled() => {
-                return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member is leaving; another one will answer");
+                let why = "this member is shutting down; try another member";
+                return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, why);
             }
             moved = states.changed() => if moved.is_err() {
                 return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member has stopped");
@@ -354,7 +357,7 @@ fn registered(state: &State, node: NodeId) -> ControlResponse {
         return error_response(
             StatusCode::SERVICE_UNAVAILABLE,
             &codes::NOT_FOUND,
-            "the node was deleted meanwhile; try again",
+            "the node was deleted during the request; try again",
         );
     };
     let owner = netmap::profile(state, node);

@@ -28,7 +28,7 @@ const GAP: Duration = Duration::from_millis(5);
 
 /// The report was not committed; the client will retry.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
-#[error("the cluster cannot take reports now; try again")]
+#[error("the cluster cannot accept reports right now; try again")]
 pub struct ReportNotCommitted;
 
 /// Where reports are handed in. Cheap to clone.
@@ -84,7 +84,8 @@ async fn batch(cluster: Cluster, by: String, metrics: Metrics, mut waiting: mpsc
                 Ok(_) => Ok(()),
                 Err(error) => {
                     if !is_failing {
-                        tracing::warn!(%error, reports = done.len(), "cannot record client reports; clients repeat them");
+                        tracing::warn!(%error, reports = done.len(), "cannot record client reports; clients will send \
+                                                                      them again");
                     }
                     Err(ReportNotCommitted)
                 }

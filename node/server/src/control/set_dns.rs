@@ -37,7 +37,8 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
     // What is refused is not written to the log. It may be this member that does not know of a renaming yet.
     let state = control.state_with(|state| check(state).is_ok()).await;
     if state.settings().node_certificates.is_off() {
-        let message = "this server gives nodes no certificates; see cluster.cert_dns in its configuration";
+        let message = "certificates for nodes are not enabled on this server; see cluster.cert_dns in its \
+                       configuration";
         return error_response(StatusCode::NOT_IMPLEMENTED, &codes::NOT_SERVED, message);
     }
     if state.node_by_key(&asked.node_key).is_some_and(|node| node.machine_key == peer.machine_key) {
@@ -62,7 +63,7 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
         },
         Err(error) => {
             tracing::debug!(%error, "cannot set a TXT record");
-            let message = "the cluster takes no changes at the moment";
+            let message = "the cluster cannot accept changes right now";
             return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, message);
         }
     };
@@ -74,7 +75,8 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
     };
     tokio::select! { biased;
         () = peer.leaving.cancelled() => {
-            error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member is leaving; another one will answer")
+            let why = "this member is shutting down; try another member";
+            error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, why)
         }
         seen = seen => match seen {
             true => json_answer(&json!({})),
@@ -94,7 +96,7 @@ async fn spread(control: &Control, revision: Revision) -> bool {
         }
     };
     if tokio::time::timeout(SPREAD, spread).await.is_err() {
-        tracing::warn!("some members do not have the TXT record yet; answering the node anyway");
+        tracing::warn!("some members do not have the TXT record yet; responding to the node anyway");
     }
     true
 }

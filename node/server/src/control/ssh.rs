@@ -63,7 +63,8 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
         }
         tokio::select! { biased;
             () = peer.leaving.cancelled() => {
-                return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member is leaving; another one will answer");
+                let why = "this member is shutting down; try another member";
+                return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, why);
             }
             moved = atlases.changed() => if moved.is_err() {
                 return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member has stopped");
@@ -102,7 +103,7 @@ enum SshCheckDecision {
 fn judge(atlas: &Atlas, now: Timestamp, asked: &SshCheckRequest) -> SshCheckDecision {
     let state = atlas.state();
     let Some((period, rule)) = rule(atlas, asked) else {
-        return SshCheckDecision::Action(reject("# the policy does not let this connection in any more\r\n"));
+        return SshCheckDecision::Action(reject("# the policy no longer allows this connection\r\n"));
     };
     let check = asked.check.as_ref().and_then(|id| state.ssh_check(id)).filter(|check| is_of(check, asked));
     match check.map(|check| &check.result) {
@@ -170,13 +171,13 @@ async fn begin(control: &Arc<Control>, state: &State, asked: &SshCheckRequest) -
             return error_response(
                 StatusCode::SERVICE_UNAVAILABLE,
                 &codes::NO_QUORUM,
-                "the cluster takes no changes at the moment",
+                "the cluster cannot accept changes right now",
             );
         }
     };
     let url = format!("{}/auth/{id}", state.settings().server_url);
     let message = format!(
-        "# This connection needs to be approved.\r\n# Open {url}\r\n# or run on a server: hsraft ssh approve {id}\r\n"
+        "# This connection needs to be approved.\r\n# Open {url}\r\n# or run on a member: hsraft ssh approve {id}\r\n"
     );
     json(&delegate(asked, &id, message))
 }

@@ -45,7 +45,7 @@ pub fn upgrade(
         return error_response(
             StatusCode::SERVICE_UNAVAILABLE,
             &codes::STOPPED,
-            "this member is leaving; another one will answer",
+            "this member is shutting down; try another member",
         );
     }
     // A page in a browser can send no headers of its own, so its first message stands in the URL.

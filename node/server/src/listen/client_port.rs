@@ -76,7 +76,7 @@ fn decide(was: ClosedReason, look: PortConditions) -> ClosedReason {
         return Some("the engine has stopped");
     }
     if look.key_differs {
-        return Some("the cluster has another Noise key");
+        return Some("the cluster uses a different Noise key");
     }
     if look.vanished {
         return Some("a drill");

@@ -153,7 +153,7 @@ fn load(files: &TlsFiles, disk: &dyn Disk) -> io::Result<CertificateChain> {
         let text = match error {
             CertificateError::Chain(why) => format!("{cert}: {why}"),
             CertificateError::Key(why) => format!("{key}: {why}"),
-            CertificateError::Pair(why) => format!("{key}: does not go with {cert}: {why}"),
+            CertificateError::Pair(why) => format!("{key}: does not match {cert}: {why}"),
         };
         io::Error::new(io::ErrorKind::InvalidData, text)
     })
@@ -197,14 +197,14 @@ mod tests {
 
         world.disk.write(&files.cert, b"nothing").unwrap();
         let error = certificate.reload(&files, &*world.disk).unwrap_err().to_string();
-        assert!(error.contains("cert.pem: holds no certificate"), "{error}");
+        assert!(error.contains("cert.pem: contains no certificate"), "{error}");
         // A chain beside a key that is not its own.
         put(folder.path(), &world, "c.example.com");
         world.disk.write(&files.cert, other.certificate_pem.as_bytes()).unwrap();
         let error = certificate.reload(&files, &*world.disk).unwrap_err().to_string();
-        assert!(error.contains("does not go with"), "{error}");
+        assert!(error.contains("does not match"), "{error}");
         let report = certificate.report();
-        assert!(report.error.contains("does not go with") && report.source == "files", "{report:?}");
+        assert!(report.error.contains("does not match") && report.source == "files", "{report:?}");
         assert_eq!(report.names, ["b.example.com"]);
         assert_eq!(certificate.shown.read().unwrap().chain.key().cert[0], shown, "the old one stays");
     }

@@ -34,7 +34,7 @@ impl AppleApp {
         let settings = payload(self.bundle_id, &format!("{identifier}.server")) + &text("ControlURL", &url);
         let profile = payload("Configuration", &identifier)
             + &text("PayloadDisplayName", "Tailscale server (hsraft)")
-            + &text("PayloadDescription", &format!("Tailscale logs in at {url}"));
+            + &text("PayloadDescription", &format!("Sets the Tailscale login server to {url}"));
         format!(
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
              <!DOCTYPE plist PUBLIC \"-//Apple//DTD PLIST 1.0//EN\" \"http://www.apple.com/DTDs/PropertyList-1.0.dtd\">\n\

@@ -156,7 +156,7 @@ impl SignInFailure {
     }
 
     fn unavailable(trouble: &ProviderError) -> SignInFailure {
-        tracing::warn!(%trouble, "the login provider is unavailable for a sign-in");
+        tracing::warn!(%trouble, "sign-in failed because the identity provider is unavailable");
         let code = match trouble {
             ProviderError::Busy => &codes::SIGN_IN_TOO_MANY,
             _ => &codes::SIGN_IN_UNAVAILABLE,
@@ -169,8 +169,8 @@ impl SignInFailure {
             return pages::error_page(self.status, language, self.code, &self.detail);
         }
         let detail = match subject {
-            SignInSubject::Login(_) => language.choose("The machine keeps waiting", "设备仍在等待"),
-            SignInSubject::SshCheck(_) => language.choose("The connection keeps waiting", "连接仍在等待"),
+            SignInSubject::Login(_) => language.choose("The device is still waiting", "设备仍在等待"),
+            SignInSubject::SshCheck(_) => language.choose("The connection is still waiting", "连接仍在等待"),
         };
         let mut answer = pages::error_page(self.status, language, self.code, detail);
         answer.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("30"));
@@ -196,19 +196,19 @@ pub fn router(handler: Arc<SignInHandler>) -> Router {
 /// tailnet: anybody may ask.
 async fn admin(request: Request) -> Response {
     let language = Language::of(request.headers());
-    let heading = language.choose("Is your machine waiting for an approval?", "您的设备正在等待批准？");
+    let heading = language.choose("Is your device waiting for approval?", "您的设备正在等待批准？");
     let inner = format!(
         "<p>{}</p><h2>{}</h2><p><a href=\"/console/#/add?show=waiting\">{}</a></p><p>{}</p>{}<p>{}</p>",
         language.choose(
-            "Whoever runs this network lets it in. Tell them the name of your machine; it connects by itself as soon as they \
-             have said yes, and you need not log in again.",
+            "An administrator must approve it. Send them the name of your device. It connects automatically once it is \
+             approved, and you do not need to log in again.",
             "请联系网络管理员，并告知设备名称。批准后设备会自动连接，无需重新登录。"
         ),
         language.choose("For administrators", "管理员操作"),
-        language.choose("Approve machines in the console", "在控制台批准设备"),
-        language.choose("Or run this on a server:", "或在服务器上运行："),
+        language.choose("Approve devices in the console", "在控制台批准设备"),
+        language.choose("Or run these commands on a member:", "或在服务器上运行："),
         pages::command("hsraft nodes waiting\nhsraft nodes approve --identifier NAME"),
-        language.choose("The first lists the machines that wait.", "第一条命令列出等待批准的设备。"),
+        language.choose("The first command lists the devices that are waiting.", "第一条命令列出等待批准的设备。"),
     );
     pages::page(StatusCode::OK, language, heading, &inner)
 }
@@ -216,14 +216,14 @@ async fn admin(request: Request) -> Response {
 async fn register(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<String>, request: Request) -> Response {
     let (language, from) = (Language::of(request.headers()), address(&request));
     if !is_id(&id) {
-        return plain(StatusCode::BAD_REQUEST, &codes::SIGN_IN_OVER, "not a login id");
+        return plain(StatusCode::BAD_REQUEST, &codes::SIGN_IN_OVER, "invalid login ID");
     }
     let login = LoginId(id.clone());
     let state = handler.state_with(|state| state.login(&login).is_some()).await;
     match state.login(&login).map(|login| &login.result) {
         Some(LoginResult::Registered(_)) => success_page(language),
         Some(LoginResult::Rejected(_)) => {
-            let heading = language.choose("This login was refused", "此登录已被拒绝");
+            let heading = language.choose("This login was rejected", "此登录已被拒绝");
             pages::page(StatusCode::OK, language, heading, "")
         }
         found => match &handler.provider {
@@ -239,25 +239,23 @@ async fn register(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<St
 async fn check(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<String>, request: Request) -> Response {
     let (language, from) = (Language::of(request.headers()), address(&request));
     if !is_id(&id) {
-        return plain(StatusCode::BAD_REQUEST, &codes::NOT_A_CHECK_ID, "not the id of a connection");
+        return plain(StatusCode::BAD_REQUEST, &codes::NOT_A_CHECK_ID, "invalid connection ID");
     }
     let state = handler.state_with(|state| state.ssh_check(&id).is_some()).await;
     let done = |heading| pages::page(StatusCode::OK, language, heading, "");
     match state.ssh_check(&id).map(|check| &check.result) {
         Some(SshCheckResult::Approved { .. }) => done(language.choose("The connection was approved", "连接已获批准")),
-        Some(SshCheckResult::Rejected { .. }) => {
-            done(language.choose("The connection was turned away", "连接已被拒绝"))
-        }
+        Some(SshCheckResult::Rejected { .. }) => done(language.choose("The connection was denied", "连接已被拒绝")),
         found => match &handler.provider {
             Some(provider) if found.is_some() => {
                 begin(&handler, provider, SignInSubject::SshCheck(id), from, language).await
             }
             Some(_) => over(language),
             None => {
-                let heading = language.choose("A connection by SSH asks to be let in", "有一个 SSH 连接请求接入");
+                let heading = language.choose("An SSH connection needs approval", "有一个 SSH 连接请求接入");
                 let inner = format!(
                     "<p>{}</p>{}",
-                    language.choose("On a server, run:", "请在服务器上运行："),
+                    language.choose("On a member, run:", "请在服务器上运行："),
                     pages::command(&format!("hsraft ssh approve {id}"))
                 );
                 pages::page(StatusCode::OK, language, heading, &inner)
@@ -339,7 +337,7 @@ impl<'a> SignInSecrets<'a> {
         let (status, detail) = match cookie(headers, &cookie_name(self.state)) {
             Some(value) if same(&value, &self.browser) => return Ok(()),
             Some(_) => (StatusCode::FORBIDDEN, "the cookie belongs to another sign-in"),
-            None => (StatusCode::BAD_REQUEST, "the cookie of this sign-in is missing"),
+            None => (StatusCode::BAD_REQUEST, "the cookie for this sign-in is missing"),
         };
         Err(SignInFailure::new(&codes::SIGN_IN_BROWSER, status, detail))
     }
@@ -355,12 +353,20 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
     let message =
         |code: &'static ErrorCode, status: StatusCode, detail: &str| pages::error_page(status, language, code, detail);
     let Some(provider) = &handler.provider else {
-        return message(&codes::SIGN_IN_SETUP, StatusCode::NOT_FOUND, "this member has no login provider configured");
+        return message(
+            &codes::SIGN_IN_SETUP,
+            StatusCode::NOT_FOUND,
+            "this member has no identity provider configured",
+        );
     };
     let query = request.uri().query().unwrap_or_default();
     let (headers, from) = (request.headers(), address(&request));
     let Some(state_text) = param(query, "state").filter(|text| is_text(text) || console::end_of(text).is_some()) else {
-        return message(&codes::SIGN_IN_BROWSER, StatusCode::BAD_REQUEST, "the provider sent no usable state");
+        return message(
+            &codes::SIGN_IN_BROWSER,
+            StatusCode::BAD_REQUEST,
+            "the identity provider did not return a valid state parameter",
+        );
     };
     let texts = SignInSecrets::of(&handler, &state_text);
     if console::end_of(&state_text).is_some() {
@@ -397,15 +403,15 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
 async fn claims(provider: &Arc<Provider>, texts: &SignInSecrets<'_>, query: &str) -> Result<Claims, SignInFailure> {
     if let Some(error) = param(query, "error") {
         let more = param(query, "error_description").unwrap_or_default();
-        tracing::info!(error, more, "the login provider denied the sign-in");
-        let detail = format!("the provider says: {error} {more}");
+        tracing::info!(error, more, "the identity provider denied the sign-in");
+        let detail = format!("the identity provider returned: {error} {more}");
         return Err(SignInFailure::new(&codes::SIGN_IN_NOT_PROVED, StatusCode::FORBIDDEN, detail.trim()));
     }
     let Some(code) = param(query, "code").filter(|code| !code.is_empty()) else {
         return Err(SignInFailure::new(
             &codes::SIGN_IN_NOT_PROVED,
             StatusCode::BAD_REQUEST,
-            "the provider sent no usable code",
+            "the identity provider did not return a valid authorization code",
         ));
     };
     let claims = match provider.ask(&texts.question(), &code).await {
@@ -414,7 +420,7 @@ async fn claims(provider: &Arc<Provider>, texts: &SignInSecrets<'_>, query: &str
             return Err(SignInFailure::unavailable(&trouble));
         }
         Err(ProviderError::NotProved(why)) => {
-            tracing::warn!(why, "the login provider's response was rejected");
+            tracing::warn!(why, "the identity provider's response was rejected");
             return Err(SignInFailure::new(&codes::SIGN_IN_NOT_PROVED, StatusCode::FORBIDDEN, &why));
         }
     };
@@ -433,7 +439,7 @@ fn ask_page(
 ) -> Response {
     let person = [&identity.email, &identity.name, &identity.display_name].into_iter().find(|text| !text.is_empty());
     let person = person.map_or("–", String::as_str).to_owned();
-    let you = (language.choose("You are", "您是"), person);
+    let you = (language.choose("Signed in as", "您是"), person);
     let (heading, rows, id) = match &row.subject {
         SignInSubject::Login(id) => {
             let login = state.login(id);
@@ -443,12 +449,12 @@ fn ask_page(
             let key = login.map(|login| login.machine_key.to_string().chars().take(17).collect::<String>());
             let rows = vec![
                 you,
-                (language.choose("Machine", "设备"), host),
-                (language.choose("System", "系统"), os),
-                (language.choose("Tags it asks for", "请求的标签"), tags.unwrap_or_default()),
-                (language.choose("Its key begins", "设备密钥开头"), key.unwrap_or_default()),
+                (language.choose("Device", "设备"), host),
+                (language.choose("Operating system", "系统"), os),
+                (language.choose("Requested tags", "请求的标签"), tags.unwrap_or_default()),
+                (language.choose("Key prefix", "设备密钥开头"), key.unwrap_or_default()),
             ];
-            (language.choose("Let this machine into the network?", "允许此设备加入网络吗？"), rows, id.0.clone())
+            (language.choose("Add this device to the network?", "允许此设备加入网络吗？"), rows, id.0.clone())
         }
         SignInSubject::SshCheck(id) => {
             let check = state.ssh_check(id);
@@ -457,9 +463,12 @@ fn ask_page(
                 you,
                 (language.choose("From", "来自"), check.map(|check| name(check.source)).unwrap_or_default()),
                 (language.choose("To", "目标"), check.map(|check| name(check.target)).unwrap_or_default()),
-                (language.choose("As", "登录用户"), check.map(|check| check.local_user.clone()).unwrap_or_default()),
+                (
+                    language.choose("Local user", "登录用户"),
+                    check.map(|check| check.local_user.clone()).unwrap_or_default(),
+                ),
             ];
-            (language.choose("Let this SSH connection in?", "允许此 SSH 连接吗？"), rows, id.clone())
+            (language.choose("Allow this SSH connection?", "允许此 SSH 连接吗？"), rows, id.clone())
         }
     };
     let inner = format!(
@@ -468,14 +477,12 @@ fn ask_page(
          <button class=\"yes\" name=\"answer\" value=\"yes\">{}</button>\
          <button name=\"answer\" value=\"no\">{}</button></form>",
         pages::facts(&rows),
-        language.choose(
-            "Say yes only if you started this yourself a moment ago.",
-            "仅当这是您本人刚刚发起的操作时才选择允许。"
-        ),
+        language
+            .choose("Approve only if you just started this yourself.", "仅当这是您本人刚刚发起的操作时才选择允许。"),
         pages::escaped(&id),
         pages::escaped(&row.id),
-        language.choose("Yes, let it in", "允许"),
-        language.choose("No", "拒绝"),
+        language.choose("Approve", "允许"),
+        language.choose("Deny", "拒绝"),
     );
     let mut answer = pages::page(StatusCode::OK, language, heading, &inner);
     let headers = answer.headers_mut();
@@ -495,14 +502,14 @@ async fn confirm(
     let message =
         |code: &'static ErrorCode, status: StatusCode, detail: &str| pages::error_page(status, language, code, detail);
     if !is_id(&subject) {
-        return plain(StatusCode::BAD_REQUEST, &codes::SIGN_IN_OVER, "not a login id");
+        return plain(StatusCode::BAD_REQUEST, &codes::SIGN_IN_OVER, "invalid login ID");
     }
     let from = address(&request);
     let Some(word) = cookie(request.headers(), CONFIRM_COOKIE).filter(|word| is_text(word)) else {
         return message(
             &codes::SIGN_IN_BROWSER,
             StatusCode::FORBIDDEN,
-            "the cookie of the confirmation page is missing",
+            "the cookie for the confirmation page is missing",
         );
     };
     let body = Limited::new(request.into_body(), FORM_BYTES_MAX).collect();
@@ -519,7 +526,7 @@ async fn confirm(
     let accept = match field("answer").as_deref() {
         Some("yes") => true,
         Some("no") => false,
-        _ => return plain(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "the form says neither yes nor no"),
+        _ => return plain(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "the form contains no valid answer"),
     };
     let id = field("sign_in").unwrap_or_default();
     let proved = |state: &State| state.sign_in(&id).is_some_and(|row| row.progress != SignInProgress::Away);
@@ -545,9 +552,10 @@ async fn confirm(
     let mut answer = match finished {
         Err(failure) => return failure.page(language),
         Ok(_) if !accept => {
-            let heading = language.choose("Turned away", "已拒绝");
+            let heading = language.choose("Request denied", "已拒绝");
             let inner = language.choose(
-                "<p>Nothing was let in. If you did not start this, somebody else did: tell whoever runs the network.</p>",
+                "<p>No access was granted. If you did not start this request, someone else did: notify your network \
+                 administrator.</p>",
                 "<p>未允许任何接入。如果这不是您发起的，请告知网络管理员。</p>",
             );
             pages::page(StatusCode::OK, language, heading, inner)
@@ -567,25 +575,25 @@ async fn confirm(
 }
 
 fn success_page(language: Language) -> Response {
-    let heading = language.choose("The machine is in", "设备已加入");
+    let heading = language.choose("The device was added", "设备已加入");
     let inner = language.choose("<p>You can close this page.</p>", "<p>可以关闭此页面。</p>");
     pages::page(StatusCode::OK, language, heading, inner)
 }
 
 /// What to run to let the node in. Tells nothing about the node: whoever guesses ids shall not learn names.
 fn manual_approval_page(language: Language, id: &str) -> Response {
-    let heading = language.choose("A machine asks to be let in", "有一台设备请求加入");
+    let heading = language.choose("A device is requesting access", "有一台设备请求加入");
     let inner = format!(
         "<p>{}</p><h2>{}</h2><p><a class=\"yes\" href=\"/console/#/login/{}\">{}</a></p><p>{}</p>{}",
         language.choose(
-            "Send the address of this page to your administrator. The machine connects as soon as it is approved.",
+            "Send the address of this page to your administrator. The device connects as soon as it is approved.",
             "请把本页的地址发给管理员。批准后设备会自动连接。"
         ),
         language.choose("For administrators", "管理员操作"),
         pages::escaped(id),
         language.choose("Review in the console", "在控制台中审核"),
         language.choose(
-            "Or run this on a server, with the name of the user it shall belong to:",
+            "Or run this command on a member, replacing USERNAME with the device's owner:",
             "或在服务器上运行以下命令，并填写所属用户名："
         ),
         pages::command(&format!("hsraft nodes register --key {id} --user USERNAME"))

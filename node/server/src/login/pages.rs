@@ -68,7 +68,7 @@ pub fn error_page(status: StatusCode, language: Language, code: &ErrorCode, deta
     inner += &format!(
         "<p>{}</p><h2>{}</h2><p>{}</p><p class=\"code\">{code}</p>",
         escaped(&capital(code.why)),
-        language.choose("What now", "怎么办"),
+        language.choose("What to do", "怎么办"),
         escaped(&capital(code.next)),
     );
     page(status, language, &heading, &inner)

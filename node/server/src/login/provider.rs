@@ -61,21 +61,21 @@ const AGAIN_FIRST: Duration = Duration::from_secs(1);
 const AGAIN_LAST: Duration = Duration::from_secs(60);
 
 /// Lines of `hsraft status`. They are separate because a provider that can be discovered may still fail every sign-in.
-const DISCOVERY: &str = "the login provider (oidc.issuer)";
-const CONFIGURATION: &str = "the section oidc";
-const SIGN_IN: &str = "sign-in at the login provider";
+const DISCOVERY: &str = "the identity provider (oidc.issuer)";
+const CONFIGURATION: &str = "the oidc section";
+const SIGN_IN: &str = "sign-in through the identity provider";
 
 /// Why a sign-in failed at the provider.
 #[derive(Debug, Error)]
 pub enum ProviderError {
     /// Unreachable, too slow, or a malformed or incomplete response.
-    #[error("cannot reach the login provider: {0}")]
+    #[error("cannot reach the identity provider: {0}")]
     Unreachable(String),
     /// Access was denied, or the response is invalid.
     #[error("{0}")]
     NotProved(String),
     /// Too many at once.
-    #[error("too many people are signing in at this moment")]
+    #[error("too many sign-ins are in progress")]
     Busy,
 }
 
@@ -200,7 +200,7 @@ impl Provider {
                     DISCOVER_EVERY
                 }
                 Err(DiscoveryFailure { why, wait }) => {
-                    tracing::warn!(issuer = self.options.issuer, why, "cannot reach the login provider");
+                    tracing::warn!(issuer = self.options.issuer, why, "cannot reach the identity provider");
                     self.report(DISCOVERY, Some(&why));
                     tokio::time::sleep(wait.min(DISCOVER_EVERY)).await;
                     pause = (pause * 2).min(AGAIN_LAST);
@@ -231,8 +231,8 @@ impl Provider {
         let keys = &self.options.misspelled;
         (!keys.is_empty()).then(|| {
             format!(
-                "sign-in is switched off because the configuration has an unknown key that may be meant as a restriction \
-                 ({}); correct it (hsraft configtest) and restart the member",
+                "sign-in is disabled because the configuration has an unknown key that may be a misspelled restriction \
+                 ({}); correct it, check with hsraft configtest, and restart the member",
                 keys.join(", ")
             )
         })
@@ -268,7 +268,7 @@ impl Provider {
         match found {
             Ok(metadata) => {
                 if self.known.borrow().is_err() {
-                    tracing::info!(issuer = self.options.issuer, "login provider discovered");
+                    tracing::info!(issuer = self.options.issuer, "identity provider discovered");
                 }
                 drop(self.known.send_replace(Ok(Arc::new(metadata))));
                 Ok(())
@@ -305,7 +305,11 @@ impl Provider {
             return Ok(latest);
         }
         if let Err(why) = self.discover().await {
-            tracing::warn!(issuer = self.options.issuer, why, "cannot ask the login provider for new keys");
+            tracing::warn!(
+                issuer = self.options.issuer,
+                why,
+                "cannot fetch new signing keys from the identity provider"
+            );
         }
         self.metadata().await
     }
@@ -354,7 +358,7 @@ impl Provider {
         let mut client = self.client(&metadata, question.redirect)?;
         let tokens = self.tokens(&client, &metadata, question, code).await?;
         let signed = tokens.extra_fields().extra_fields().signed_id_token.as_deref();
-        let signed = signed.ok_or_else(|| ProviderError::NotProved("the response holds no ID token".to_owned()))?;
+        let signed = signed.ok_or_else(|| ProviderError::NotProved("the response contains no ID token".to_owned()))?;
         let token: ProviderToken = dialects::id_token(signed)
             .and_then(|token| token.parse().ok())
             .ok_or_else(|| ProviderError::NotProved("the provider's token response is malformed".to_owned()))?;
@@ -404,8 +408,8 @@ impl Provider {
             Some(groups) => groups,
             None if sources.iter().any(|claims| claims.leaves_out(groups_claim)) => {
                 return Err(self.failed(format!(
-                    "it leaves out the claim {groups_claim} of a person who has too many groups; let it send only the \
-                     groups that are assigned to this application"
+                    "it omits the claim {groups_claim} for users who are in too many groups; configure it to send only \
+                     the groups that are assigned to this application"
                 )));
             }
             None => Vec::new(),
@@ -446,13 +450,14 @@ impl Provider {
         }
         result.map_err(|failure| match failure {
             TokenFailure::Client(why) => {
-                let why =
-                    format!("the provider rejects oidc.client_id or oidc.client_secret, which may have expired: {why}");
+                let why = format!(
+                    "the provider rejected oidc.client_id or oidc.client_secret, which may have expired: {why}"
+                );
                 self.report(SIGN_IN, Some(&why));
                 ProviderError::NotProved(why)
             }
             TokenFailure::Code(why) => {
-                ProviderError::NotProved(format!("the provider rejects the authorization code: {why}"))
+                ProviderError::NotProved(format!("the provider rejected the authorization code: {why}"))
             }
             TokenFailure::Service(why) => self.failed(format!("its token endpoint: {why}")),
         })
@@ -466,7 +471,7 @@ impl Provider {
     ) -> Result<Tokens, TokenFailure> {
         let mut request = client
             .exchange_code(AuthorizationCode::new(code.to_owned()))
-            .map_err(|_| TokenFailure::Service("the metadata names none".to_owned()))?;
+            .map_err(|_| TokenFailure::Service("the provider's metadata does not list one".to_owned()))?;
         if self.options.pkce != Pkce::Off {
             request = request.set_pkce_verifier(PkceCodeVerifier::new(question.verifier.to_owned()));
         }
@@ -529,7 +534,7 @@ impl Provider {
                 let (is_unusable, why) = match &error {
                     UserInfoError::Request(error) => (false, error.to_string()),
                     UserInfoError::Response(status, ..) if !status.is_success() => {
-                        (false, format!("the server answers {status}"))
+                        (false, format!("the server returned {status}"))
                     }
                     // Another subject, or a signature that the library does not know.
                     UserInfoError::ClaimsVerification(_) => (true, chain(&error)),
@@ -636,11 +641,13 @@ fn is_signed(signed: &str, token: &ProviderToken, client: &OidcClient, metadata:
 /// Explains an error to the user, without details that would help an attacker.
 fn plainly(error: &ClaimsVerificationError) -> String {
     match error {
-        ClaimsVerificationError::Expired(_) => "the token has expired already; is a clock wrong?",
+        ClaimsVerificationError::Expired(_) => {
+            "the token has already expired; check the clocks of the member and the identity provider"
+        }
         ClaimsVerificationError::InvalidAudience(_) => "the token was issued for another application",
         ClaimsVerificationError::InvalidIssuer(_) => "the token was issued by another provider",
         ClaimsVerificationError::InvalidNonce(_) => "the token belongs to another sign-in",
-        ClaimsVerificationError::InvalidSubject(_) => "the token belongs to another person",
+        ClaimsVerificationError::InvalidSubject(_) => "the token belongs to another user",
         _ => "the token is malformed",
     }
     .to_owned()

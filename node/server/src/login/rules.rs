@@ -18,12 +18,12 @@ impl SignInDenied {
     /// What the person is told.
     pub fn text(self) -> &'static str {
         match self {
-            SignInDenied::Group => "unauthorised group: none of your groups may join this network",
-            SignInDenied::UnverifiedEmail => "unverified email: your login provider has not verified your mail address",
-            SignInDenied::Domain => "unauthorised domain: mail addresses of your domain may not join this network",
-            SignInDenied::User => {
-                "unauthorised user: your mail address is not on the list of those who may join this network"
+            SignInDenied::Group => "unauthorised group: none of your groups is allowed to join this network",
+            SignInDenied::UnverifiedEmail => {
+                "unverified email: your identity provider has not verified your email address"
             }
+            SignInDenied::Domain => "unauthorised domain: your email domain is not allowed to join this network",
+            SignInDenied::User => "unauthorised user: your email address is not allowed to join this network",
         }
     }
 }

@@ -39,8 +39,8 @@ async fn windows(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Respon
         "<h2>{}</h2><p>{}</p>{}",
         language.choose("Servers and shared computers", "服务器和共用电脑"),
         language.choose(
-            "With a pre-auth key from your administrator no browser is needed, and this stays connected after you sign out \
-             of Windows:",
+            "With a pre-auth key from your administrator, you do not need a browser, and the computer stays connected \
+             after you sign out of Windows:",
             "使用管理员提供的预认证密钥时无需浏览器，注销 Windows 后也保持连接："
         ),
         pages::command(&format!("tailscale up --login-server {url} --auth-key KEY --unattended")),
@@ -78,8 +78,8 @@ async fn apple(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Response
         ),
         language
             .choose(
-                "Open the app and scan its QR code, or ask your administrator, who finds the login with \
-                 <code>hsraft auth list</code>.",
+                "Open the app and scan its QR code, or ask your administrator to find the login with <code>hsraft auth \
+                 list</code> and approve it.",
                 "打开应用并扫描二维码；也可以请管理员用 <code>hsraft auth list</code> 找到此登录并批准。",
             )
             .to_owned(),
@@ -92,13 +92,13 @@ async fn apple(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Response
         language.choose("iPhone and iPad", "iPhone 和 iPad"),
         language.choose("Configuration profiles", "配置描述文件"),
         language.choose(
-            "A profile sets the server for you. Download it, install it in Settings, then restart Tailscale and log in. It \
-             is not signed, and changes nothing else.",
+            "A profile configures the server address for you. Download it, install it in Settings, then restart \
+             Tailscale and log in. The profile is not signed and changes no other settings.",
             "描述文件可以代为设置服务器地址。下载后在“设置”中安装，然后重启 Tailscale 并登录。文件未签名，不会更改其他设置。"
         ),
         link(apple_profile::IOS, "iPhone and iPad", "iPhone 和 iPad"),
-        link(apple_profile::MACOS_APP_STORE, "Mac, app from the App Store", "Mac（App Store 版）"),
-        link(apple_profile::MACOS_STANDALONE, "Mac, app from tailscale.com", "Mac（tailscale.com 独立版）"),
+        link(apple_profile::MACOS_APP_STORE, "Mac (App Store version)", "Mac（App Store 版）"),
+        link(apple_profile::MACOS_STANDALONE, "Mac (standalone version from tailscale.com)", "Mac（tailscale.com 独立版）"),
     );
     pages::page(StatusCode::OK, language, language.choose("Connect an Apple device", "连接 Apple 设备"), &inner)
 }
@@ -106,7 +106,7 @@ async fn apple(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Response
 async fn profile(Shared(cluster): Shared<Cluster>, Path(name): Path<String>) -> Response {
     let Some(app) = APPS.iter().find(|app| app.name == name) else {
         let names = APPS.map(|app| app.name).join(", ");
-        let text = format!("no such profile; after /apple/ write one of: {names} [{}]\n", codes::NOT_FOUND);
+        let text = format!("no such profile; the path after /apple/ must be one of: {names} [{}]\n", codes::NOT_FOUND);
         // 400, as Headscale answers.
         return (StatusCode::BAD_REQUEST, text).into_response();
     };

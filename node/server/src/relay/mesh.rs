@@ -52,7 +52,7 @@ async fn deliver(mut packets: Receiver<Bytes>, relay: &Relay) {
     while let Some(bytes) = receive(&mut packets).await {
         match ForwardedPacket::from_wire(bytes) {
             Some(packet) => relay.deliver(&packet),
-            None => tracing::debug!("dropping a malformed relay packet of another member"),
+            None => tracing::debug!("dropping a malformed relay packet from another member"),
         }
     }
 }

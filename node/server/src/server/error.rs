@@ -18,13 +18,14 @@ pub enum StartError {
     Certificate(#[source] io::Error),
     #[error("cannot register the metrics")]
     Metrics(#[from] prometheus::Error),
-    #[error("cannot reach the login provider, and oidc.only_start_if_oidc_is_available is set: {0}")]
+    #[error("cannot reach the identity provider, and oidc.only_start_if_oidc_is_available is set: {0}")]
     LoginProvider(String),
     #[error("the cluster's Noise key is missing from this member's state; see: hsraft status")]
     NoNoiseKey,
     #[error(
-        "the policy of the configuration file cannot be applied, and without a policy this member does not serve: {0}; correct \
-         it, then start again; a test that fails only because its nodes do not exist yet can be added later"
+        "the policy in the configuration file cannot be applied, and this member does not serve without it: {0}; \
+         correct the policy and start again; if a test fails only because its nodes do not exist yet, add that test \
+         later"
     )]
     Policy(String),
 }

@@ -138,7 +138,7 @@ impl ServerParts {
             name: self.options.name.clone(),
         };
         follow.once();
-        self.run("client certificate", follow.run());
+        self.run("server certificate", follow.run());
         sender
     }
 

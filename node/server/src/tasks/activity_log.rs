@@ -144,14 +144,14 @@ fn describe_change(state: &State, change: &Value) -> Option<String> {
     };
     let waits = |facts: &Value| facts["waits_for_approval"] == true;
     let says = match object {
-        "node" if came && waits(after) => "logged in and waits for approval".to_owned(),
+        "node" if came && waits(after) => "logged in and is waiting for approval".to_owned(),
         "node" if came => match fact("registered_by") {
             Some(method) => format!("logged in by {method}"),
             None => "logged in".to_owned(),
         },
         "node" if !went && waits(before) && !waits(after) => "was approved".to_owned(),
         "node" if !went && after["node_key"].is_string() => "logged in again".to_owned(),
-        "policy" if came => "is in force".to_owned(),
+        "policy" if came => "is now active".to_owned(),
         "cluster" if after["feature_level"].is_number() => format!("is at feature level {}", after["feature_level"]),
         "member" if came => "was admitted".to_owned(),
         "member" if after["state"] == "removed" => "was removed".to_owned(),
@@ -243,7 +243,7 @@ mod tests {
                 "cli: pre-auth key 1 of ann was created",
                 "cli: node laptop of ann logged in by auth key",
                 "cli: node laptop of ann logged in again",
-                "cli: policy 1 is in force",
+                "cli: policy 1 is now active",
                 "cli: node laptop of ann was deleted",
             ]
         );

@@ -100,7 +100,7 @@ fn due(
         row.retry_at <= now || history_of(histories, row, now).calls_for_retry(row, &serving(cluster, row), now)
     })?;
     if row.retry_at > now {
-        tracing::info!(name = row.request.name, "one more member serves the name; ordering the certificate again");
+        tracing::info!(name = row.request.name, "another member now serves the name; ordering the certificate again");
     }
     Some(row.clone())
 }
@@ -127,7 +127,9 @@ async fn ask_for_advice(state: &State, suggestions: &mut Suggestions, outside: &
     match Box::pin(renewal::ask(row, outside)).await {
         Ok(Some(advice)) => (known.renew_at, known.ask_at) = (Some(advice.renew_at), now.after(advice.ask_again)),
         Ok(None) => {}
-        Err(why) => known.error = Some(format!("{why}; {} is renewed by {} anyway", row.request.name, row.renew_at())),
+        Err(why) => {
+            known.error = Some(format!("{why}; {} will be renewed by {} regardless", row.request.name, row.renew_at()))
+        }
     }
     true
 }

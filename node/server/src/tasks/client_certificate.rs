@@ -94,10 +94,10 @@ impl CertificateFollower {
             (None, None) => Ok(false),
         };
         match taken {
-            Ok(true) => tracing::info!(until = %certificate.expires_at(), "client certificate replaced"),
+            Ok(true) => tracing::info!(until = %certificate.expires_at(), "server certificate replaced"),
             Ok(false) => {}
             Err(error) if logged.error != error => {
-                tracing::warn!(error, "the new client certificate is invalid; the previous one is still served");
+                tracing::warn!(error, "the new server certificate is invalid; the previous one is still served");
                 logged.error = error;
             }
             Err(_) => {}
@@ -208,6 +208,6 @@ impl LoggedProblems {
         }
         self.alarm_at = Some(now);
         let days = facts.not_after.since(now).as_secs() / 86_400;
-        tracing::error!(days, until = %facts.not_after, "the client certificate expires soon and was not renewed");
+        tracing::error!(days, until = %facts.not_after, "the server certificate expires soon and has not been renewed");
     }
 }

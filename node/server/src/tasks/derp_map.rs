@@ -90,7 +90,7 @@ pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
         while !ids.insert(new) {
             new += RENUMBER_BY;
         }
-        tracing::info!(old, new, "a DERP region gets another id, since members use its own");
+        tracing::info!(old, new, "DERP region renumbered: its ID is reserved for members");
         region.id = new;
         // Names are unique in the whole map, and by custom begin with the id.
         for node in &mut region.nodes {
@@ -156,7 +156,9 @@ async fn fetch_map(url: &url::Url, maps: &DerpMapOptions, world: &World) -> Resu
     let (regions, warnings) = config::read_derp_map(&text, place).map_err(|error| error.to_string())?;
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     match regions.is_empty() {
-        true => Err(format!("{place}: the file holds no regions; a DERP map is {{\"Regions\": {{…}}}}").into()),
+        true => {
+            Err(format!("{place}: the file contains no regions; a DERP map has the form {{\"Regions\": {{…}}}}").into())
+        }
         false => Ok(regions),
     }
 }
@@ -257,15 +259,15 @@ mod tests {
     async fn what_cannot_be_used_says_why() {
         let ok = |body: &str| format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         let cases = [
-            (ok("{\"Regions\": {}}"), "the file holds no regions"),
+            (ok("{\"Regions\": {}}"), "the file contains no regions"),
             (ok("{\"Regions\": 7}"), "/map:1: regions: must be a section"),
             (ok(&" ".repeat(2 << 20)), "the file is longer than 1048576 bytes"),
             ("HTTP/1.1 302 Found\r\nLocation: ftp://b/c\r\n\r\n".to_owned(), "redirects to a URL that is not https"),
-            ("HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n".to_owned(), "the server answers 500"),
+            ("HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n".to_owned(), "the server returned 500"),
             ("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nshort".to_owned(), "the response is incomplete"),
             (ok(""), "the response is empty; again in 60s"),
             (ok("\n<!doctype html>"), "200 OK with a web page"),
-            ("HTTP/1.1 429 No\r\nRetry-After: 900\r\n\r\n".to_owned(), "asks to wait 900 s; again in 900s"),
+            ("HTTP/1.1 429 No\r\nRetry-After: 900\r\n\r\n".to_owned(), "asked to retry after 900 s; again in 900s"),
             ("nonsense\r\n\r\n".to_owned(), "HTTP failed"),
         ];
         for (answer, expected) in cases {

@@ -27,7 +27,7 @@ pub async fn run(cluster: Cluster, clock: Arc<dyn Clock>, by: String) {
                     tokio::time::sleep(GAP).await;
                 }
                 Err(error) => {
-                    tracing::debug!(why, %error, "cannot propose expiries that are due");
+                    tracing::debug!(why, %error, "cannot propose pending expirations");
                     tokio::time::sleep(RETRY).await;
                 }
             },

@@ -83,9 +83,9 @@ impl RecordsWatcher {
             },
             Err(why) => Some(why),
         };
-        let failure = failure.map(|why| format!("{why}; the cluster keeps its records"));
+        let failure = failure.map(|why| format!("{why}; the cluster keeps its current records"));
         if let Some(why) = &failure {
-            tracing::warn!(why, "cannot apply the file of extra records");
+            tracing::warn!(why, "cannot apply the extra records file");
         }
         self.cluster.report_service(SERVICE, failure.as_deref());
         true
@@ -104,7 +104,7 @@ impl RecordsWatcher {
         if records == ExtraRecords::default() && warnings.is_empty() && !text.contains('[') {
             return match settings.extra_records.is_empty() && settings.dns_aliases.is_empty() {
                 true => Ok(None),
-                false => Err(format!("{place} is empty, and only [] removes all records")),
+                false => Err(format!("{place} is empty; to remove all records, write [] to it")),
             };
         }
         Ok(Some(records))

@@ -31,8 +31,8 @@ pub async fn run(cluster: Cluster, mut file: watch::Receiver<Option<Arc<str>>>, 
             tracing::warn!(
                 number,
                 author,
-                "the policy file differs from the policy in force; edit the file and send SIGHUP, or replace it \
-                 with the output of: hsraft policy get"
+                "the policy file differs from the active policy; edit the file and send SIGHUP, or replace it with the \
+                 output of: hsraft policy get"
             );
         }
         logged = Some(seen);

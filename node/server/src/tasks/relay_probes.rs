@@ -53,9 +53,11 @@ pub async fn run(cluster: Cluster, interval: Duration, world: World, metrics: Me
             }
             if is_news && cluster.quorum().can_commit() {
                 match cluster.propose(&by, Command::RegionHealth { region: region.id, responds }).await {
-                    Ok(_) if responds => tracing::info!(region = region.id, "an external DERP region answers again"),
-                    Ok(_) => tracing::warn!(region = region.id, "an external DERP region does not answer"),
-                    Err(error) => tracing::debug!(%error, "cannot record the result of a relay's probe"),
+                    Ok(_) if responds => {
+                        tracing::info!(region = region.id, "an external DERP region is responding again")
+                    }
+                    Ok(_) => tracing::warn!(region = region.id, "an external DERP region does not respond"),
+                    Err(error) => tracing::debug!(%error, "cannot record the result of a relay probe"),
                 }
             }
         }
@@ -70,7 +72,7 @@ async fn restore_regions(cluster: &Cluster, by: &str) {
         if let Some(region) = down(&cluster.latest()).filter(|_| cluster.is_leader())
             && let Err(error) = cluster.propose(by, Command::RegionHealth { region, responds: true }).await
         {
-            tracing::debug!(%error, "cannot put an external DERP region back");
+            tracing::debug!(%error, "cannot restore an external DERP region to the DERP map");
         }
     }
 }

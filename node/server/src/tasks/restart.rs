@@ -46,6 +46,6 @@ async fn go_back_to_work(cluster: &Cluster, world: &World, data_dir: &std::path:
     let forgotten =
         restart::abandoned(&*world.disk, data_dir).and_then(|left| left.map_or(Ok(()), |left| left.forget()));
     if let Err(error) = forgotten {
-        tracing::warn!(%error, "cannot remove the restart marker from the data folder");
+        tracing::warn!(%error, "cannot remove the restart marker from the data directory");
     }
 }

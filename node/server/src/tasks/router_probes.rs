@@ -104,9 +104,9 @@ fn report(control: &Control, node: NodeId, session: Option<SessionId>, responds:
     let (cluster, by) = (control.cluster.clone(), control.name.clone());
     control.tasks.spawn(control.drain.clone().run_until_cancelled_owned(async move {
         match cluster.propose(&by, Command::RouterHealth { node, session, responds }).await {
-            Ok(_) if responds => tracing::info!(%node, "a subnet router responds again"),
-            Ok(_) => tracing::warn!(%node, "a subnet router does not respond; a standby that does takes its routes"),
-            Err(error) => tracing::debug!(%node, %error, "cannot record the result of a router's probe"),
+            Ok(_) if responds => tracing::info!(%node, "a subnet router is responding again"),
+            Ok(_) => tracing::warn!(%node, "a subnet router does not respond; its routes move to a healthy standby"),
+            Err(error) => tracing::debug!(%node, %error, "cannot record the result of a subnet router probe"),
         }
     }));
 }

@@ -102,7 +102,7 @@ impl SettingsFile {
         let wanted = Settings { extra_records: merged.extra_records, dns_aliases: merged.dns_aliases, ..seen.clone() };
         let settings = wanted.as_of(state.feature_level());
         if settings.dns_aliases != wanted.dns_aliases {
-            tracing::warn!("CNAME entries of extra records wait for: hsraft upgrade finalize, and a reload");
+            tracing::warn!("CNAME extra records are not applied yet; run hsraft upgrade finalize, then reload");
         }
         if settings != seen {
             let records = settings.extra_records.len() + settings.dns_aliases.len();
@@ -180,9 +180,13 @@ impl SettingsFile {
         let keys = differing_keys(&seen, &settings).join(", ");
         let command = Command::ReplaceSettings { seen: Box::new(seen), settings: Box::new(settings) };
         match self.cluster.propose(by, command).await.map(|applied| applied.answer) {
-            Ok(Ok(_)) => tracing::info!(keys, "the cluster has taken the rules for sign-ins from this member's file"),
+            Ok(Ok(_)) => {
+                tracing::info!(keys, "the cluster adopted the sign-in rules from this member's configuration file")
+            }
             Err(_) | Ok(Err(state_machine::Refusal::Changed { .. })) => return false,
-            Ok(Err(refusal)) => tracing::error!(%refusal, "the cluster refuses the rules for sign-ins of this file"),
+            Ok(Err(refusal)) => {
+                tracing::error!(%refusal, "the cluster rejected the sign-in rules in this member's configuration file")
+            }
         }
         true
     }

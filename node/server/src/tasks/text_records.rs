@@ -59,7 +59,10 @@ pub async fn run(cluster: Cluster, world: World, server: Option<DnsUpdate>, by: 
                 Some(server) => update::send_update(server, change, &record.name, &record.value, &world)
                     .await
                     .map_err(|error| crate::acme::error_chain(&error)),
-                None => Err("this member is the leader, and its file has no cluster.cert_dns.update_server".to_owned()),
+                None => {
+                    Err("this member is the leader, but its configuration has no cluster.cert_dns.update_server"
+                        .to_owned())
+                }
             };
             match sent {
                 Ok(()) => {
@@ -103,7 +106,11 @@ pub async fn run(cluster: Cluster, world: World, server: Option<DnsUpdate>, by: 
 async fn confirm(cluster: Cluster, world: World, server: DnsUpdate, by: String, record: Arc<TextRecord>) {
     let late = propagation::wait(&server, &record.name, &record.value, &world).await.err();
     if let Some(why) = &late {
-        tracing::warn!(name = record.name, why, "not all name servers have the TXT record; answering the node anyway");
+        tracing::warn!(
+            name = record.name,
+            why,
+            "not all name servers have the TXT record; responding to the node anyway"
+        );
     }
     cluster.report_service(PROPAGATION, late.as_deref());
     propose(&cluster, &by, &record, RecordChange::Add).await;

@@ -178,7 +178,7 @@ async fn save_progress(cluster: &Cluster, by: &str, id: &str, through: Position)
     for _ in 0..SAVE_ATTEMPTS {
         match cluster.propose(by, command.clone()).await {
             Ok(_) => return,
-            Err(error) => tracing::debug!(%error, "cannot record how far a webhook was delivered"),
+            Err(error) => tracing::debug!(%error, "cannot record webhook delivery progress"),
         }
         sleep(RETRY).await;
     }

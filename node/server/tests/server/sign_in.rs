@@ -198,7 +198,7 @@ async fn each_step_may_meet_another_member() {
             assert_eq!(refused.status, status, "{refused:?}");
         }
         let done = post(first, &action, &page.cookie(), &yes).await;
-        assert!(done.status == 200 && done.body.contains("The machine is in"), "{done:?}");
+        assert!(done.status == 200 && done.body.contains("The device was added"), "{done:?}");
         let twice = post(second, &action, &page.cookie(), &yes).await;
         assert_eq!(twice.status, 410, "{twice:?}");
     };
@@ -267,7 +267,7 @@ const LIES: &[Lie] = &[
         },
         "belongs to another sign-in",
     ),
-    ("expired", |_, _, claims| set(claims, "exp", json!(1_000_000_000)), "expired already"),
+    ("expired", |_, _, claims| set(claims, "exp", json!(1_000_000_000)), "already expired"),
     (
         "not signed",
         |_, head, claims| {
@@ -308,7 +308,7 @@ const LIES: &[Lie] = &[
         "not signed by the provider",
     ),
     ("no token at all", |_, _, _| Some("x".into()), ""),
-    ("a huge one", |_, _, _| Some("x".repeat(1 << 20)), "The machine keeps waiting"),
+    ("a huge one", |_, _, _| Some("x".repeat(1 << 20)), "The device is still waiting"),
 ];
 
 fn set(claims: &mut Value, name: &str, value: Value) -> Option<String> {
@@ -380,10 +380,10 @@ async fn lies_are_refused_and_nothing_changes() {
     assert_eq!(page.status, 200, "{page:?}");
     let (action, id) = form(&page.body);
     let no = post(&member, &action, &page.cookie(), &format!("sign_in={id}&answer=no")).await;
-    assert!(no.status == 200 && no.body.contains("Turned away"), "{no:?}");
+    assert!(no.status == 200 && no.body.contains("Request denied"), "{no:?}");
     untouched("no is no");
     let gone = get(&member, &path, "").await;
-    assert!(gone.body.contains("This login was refused"), "{gone:?}");
+    assert!(gone.body.contains("This login was rejected"), "{gone:?}");
 
     // The provider goes away: who knocks is told so at once, and the member serves on.
     let (_, path) = knock(&Machine::new(2, "desk"), &member).await;
@@ -430,7 +430,7 @@ async fn failures_become(member: &Member, are_wanted: impl Fn(&str) -> bool) {
         let status: Value =
             serde_json::from_str(member.http(&request).await.split_once("\r\n\r\n").unwrap().1).unwrap();
         let warnings = status["summary"]["warnings"].as_array().unwrap().iter().filter_map(Value::as_str);
-        warnings.filter(|text| text.contains(" fails at ")).collect::<String>()
+        warnings.filter(|text| text.contains(" is failing on ")).collect::<String>()
     };
     within(async {
         while !are_wanted(&reported().await) {
@@ -453,7 +453,7 @@ async fn failures_of_the_provider_change_nothing_and_show_in_the_status() {
 
     let page = attempt(MockBehaviour { user_info: MockUserInfo::Fixed(503, ""), ..Default::default() }).await;
     assert!(page.status == 503 && page.header("retry-after") == "30", "{page:?}");
-    failures_become(&member, |text| text.contains("userinfo endpoint: the server answers 503")).await;
+    failures_become(&member, |text| text.contains("userinfo endpoint: the server returned 503")).await;
 
     let page = attempt(MockBehaviour { secret_has_expired: true, ..Default::default() }).await;
     let description = "invalid_client (The client secret  has expired.)";

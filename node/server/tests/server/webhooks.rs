@@ -112,7 +112,7 @@ async fn the_status_alone_decides_and_credentials_are_sent_but_not_shown() {
         (format!("200 OK\r\ncontent-length: 70000\r\n\r\n{long}"), r#"{"status":200}"#),
         ("202 Accepted\r\ncontent-length: 9\r\n\r\nunending".to_owned(), r#"{"status":202}"#),
         ("200 OK\r\ntransfer-encoding: chunked\r\n\r\nno chunk\r\n".to_owned(), r#"{"status":200}"#),
-        (format!("502 Bad Gateway\r\ncontent-length: 70000\r\n\r\n{long}"), "the receiver answers 502"),
+        (format!("502 Bad Gateway\r\ncontent-length: 70000\r\n\r\n{long}"), "the receiver returned 502"),
     ] {
         // The connection stays open until the member has judged the reply.
         let receiver = async {

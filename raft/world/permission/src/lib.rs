@@ -37,7 +37,8 @@ pub fn explain_port(error: io::Error, port: u16) -> io::Error {
         return error;
     }
     let text = format!(
-        "user {} may not open port {port}, which is below 1024; the service may (systemctl start hsraft), and root",
+        "user {} may not open port {port}, which is below 1024; start the service instead (systemctl start hsraft), or \
+         run as root",
         User::of_this_process()
     );
     io::Error::new(error.kind(), text)
@@ -76,12 +77,12 @@ fn name_of(id: u32, table: &str) -> String {
 fn denied(path: &Path, access: Access, user: &User) -> String {
     let (verb, mend) = match access {
         Access::Read => ("read", group_access_hint(path, 0o040, user)),
-        Access::Call => ("call", group_access_hint(path, 0o020, user)),
+        Access::Call => ("connect to", group_access_hint(path, 0o020, user)),
         Access::Write => ("write", ownership_hint(path.parent().unwrap_or(path), user)),
-        Access::MakeFolder => ("make the folder", ownership_hint(path, user)),
+        Access::MakeFolder => ("create the directory", ownership_hint(path, user)),
     };
     let mend = match user.id {
-        0 => "a network file system may refuse root: look at its options".to_owned(),
+        0 => "a network file system may deny access to root: check its export and mount options".to_owned(),
         id if id >= FIRST_PERSON && access != Access::Call => "run it as root".to_owned(),
         _ => mend,
     };
@@ -134,7 +135,7 @@ fn ownership_hint(folder: &Path, user: &User) -> String {
             format!("as root: chown -R {user}: {shown}")
         }
         Ok(facts) => {
-            format!("{shown} belongs to {}: choose a separate folder", name_of(facts.uid(), "/etc/passwd"))
+            format!("{shown} belongs to {}: choose a separate directory", name_of(facts.uid(), "/etc/passwd"))
         }
     }
 }
@@ -152,19 +153,20 @@ fn is_shared(folder: &Path) -> bool {
 /// Services may only write to the paths in their unit.
 fn read_only(path: &Path, is_service: bool) -> String {
     if !is_service {
-        return format!("{} lies on a file system that is mounted read-only", path.display());
+        return format!("{} is on a read-only file system", path.display());
     }
     // The outermost folder that is not shared.
     let folder = path.ancestors().filter(|folder| !is_shared(folder) && !folder.as_os_str().is_empty()).last();
     if let Some(missing) = folder.filter(|folder| !folder.exists()) {
         let missing = missing.display();
         return format!(
-            "there is no {missing} on this machine; make or mount it as on the others, then: hsraft restart"
+            "{missing} does not exist on this host; create or mount it as on the other members, then run: hsraft \
+             restart"
         );
     }
     format!(
-        "the service may not write {}; allow it with: systemctl edit hsraft, there: [Service] ReadWritePaths=-{}, then \
-         restart it",
+        "the service may not write to {}; run systemctl edit hsraft, add [Service] ReadWritePaths=-{}, and restart the \
+         service",
         path.display(),
         folder.unwrap_or(path).display()
     )
@@ -194,7 +196,8 @@ mod tests {
         assert_eq!(
             denied(&missing.join("cluster/shelf"), Access::MakeFolder, &service()),
             format!(
-                "user hsraft may not make the folder {0}/cluster/shelf; as root: install -d -m 750 -o hsraft -g hsraft {0}",
+                "user hsraft may not create the directory {0}/cluster/shelf; as root: install -d -m 750 -o hsraft -g \
+                 hsraft {0}",
                 missing.display()
             )
         );
@@ -202,7 +205,7 @@ mod tests {
         // Whatever is wrong in a folder of the machine, nobody is told to take it over.
         for path in ["/run/hsraft.sock", "/etc/passwd", "/x"] {
             let message = denied(Path::new(path), Access::Write, &service());
-            assert!(message.contains("choose a separate folder") && !message.contains("chown"), "{message}");
+            assert!(message.contains("choose a separate directory") && !message.contains("chown"), "{message}");
         }
     }
 
@@ -218,12 +221,12 @@ mod tests {
         let nas = std::env::temp_dir().join(format!("nas-{}", std::process::id()));
         let file = nas.join("hsraft/full");
         let message = read_only(&file, true);
-        assert!(message.contains(&format!("there is no {} on this machine", nas.display())), "{message}");
+        assert!(message.contains(&format!("{} does not exist on this host", nas.display())), "{message}");
         fs::create_dir(&nas).unwrap();
         let message = read_only(&file, true);
         fs::remove_dir(&nas).unwrap();
         assert!(message.contains(&format!("ReadWritePaths=-{},", nas.display())), "{message}");
-        assert!(read_only(Path::new("/x/y"), false).contains("mounted read-only"));
+        assert!(read_only(Path::new("/x/y"), false).contains("read-only file system"));
     }
 
     #[test]

@@ -137,13 +137,13 @@ fn messages(state: &State, own: &Node) -> Vec<&'static str> {
         return vec!["Your account is suspended"];
     }
     if own.unapproved {
-        return vec!["This machine waits for approval"];
+        return vec!["This machine is waiting for approval"];
     }
     let routes_wait = own.hostinfo.routable_ips.difference(&own.approved_routes).next().is_some();
     let tags_lack = own.tags.is_empty() && !own.hostinfo.request_tags.is_empty();
     let actual = [
-        (routes_wait, "Advertised routes wait for approval"),
-        (tags_lack, "This machine has none of the tags it asks for"),
+        (routes_wait, "Advertised routes are waiting for approval"),
+        (tags_lack, "This machine did not receive the tags it requested"),
     ];
     actual.into_iter().filter(|(holds, _)| *holds).map(|(_, title)| title).collect()
 }

@@ -86,7 +86,7 @@ pub(crate) fn describe(rule: Option<&Rule>) -> RuleExplanation {
     let (rule, at, shown) = match rule {
         Some(rule) => (format!("{}[{}]", rule.section.name(), rule.index), rule.at, shown(rule)),
         None => {
-            let shown = "the policy has neither acls nor grants: everything may reach everything";
+            let shown = "the policy has neither acls nor grants, so all traffic is allowed";
             ("no rules".to_owned(), 0, shown.to_owned())
         }
     };

@@ -34,6 +34,6 @@ fn warn_about(reader: &mut PolicyReader, text: &str, at: u32) {
         && net != net.trunc()
     {
         let (meant, first, last) = (net.trunc(), net.network(), net.broadcast());
-        reader.warn(at, format!("{net} has host bits and means {meant}, which is {first} to {last}"));
+        reader.warn(at, format!("{net} has host bits set and is treated as {meant}, which covers {first} to {last}"));
     }
 }

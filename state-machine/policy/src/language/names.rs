@@ -18,7 +18,7 @@ fn member(reader: &mut PolicyReader, word: &str, at: u32) -> Alias {
     let bare = word.strip_prefix("user:").unwrap_or(word);
     if bare != word || !bare.contains('@') {
         let modern = alias::modern_user(word);
-        reader.warn(at, format!("{word:?} is an older spelling of a user: write {modern:?}"));
+        reader.warn(at, format!("{word:?} is an old syntax for a user: use {modern:?}"));
     }
     let user = alias::user(bare);
     reader.mention(&user, at);
@@ -46,7 +46,8 @@ pub(crate) fn groups(
             }
             if let Some(group) = word.strip_prefix("oidc:") {
                 if group.trim().is_empty() {
-                    let text = "oidc: names no group of the login provider: write for example oidc:engineering";
+                    let text =
+                        "oidc: must be followed by a group of the identity provider, for example oidc:engineering";
                     reader.warn(at, text.into());
                 }
                 let directory = Alias::OidcGroup(group.to_owned());
@@ -144,8 +145,9 @@ pub(crate) fn tag_owners(
         check_defined_tag(reader.edition, tag)
             .map_err(|what| ReadError::new(key.at, format!("tagOwners[{tag:?}]: {what}")))?;
         if !tag["tag:".len()..].bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-') {
-            let why = "tailscale up --advertise-tags takes only letters, digits and dashes";
-            reader.warn(key.at, format!("{tag:?} can be given only by a key or by hsraft nodes tag: {why}"));
+            let why = "tailscale up --advertise-tags accepts only letters, digits and dashes";
+            reader
+                .warn(key.at, format!("{tag:?} can be assigned only by a pre-auth key or by hsraft nodes tag: {why}"));
         }
         names.tag_owners.insert(tag.to_owned(), Vec::new());
     }

@@ -74,21 +74,25 @@ fn attributes(
             }
             Some(AttributeEffect::Works) => {}
             Some(AttributeEffect::Needs(requirement)) => reader.require(at, format!("attr {word:?}"), requirement),
-            Some(AttributeEffect::Nothing(why)) => reader.warn(at, format!("attr {word:?} has no effect here: {why}")),
+            Some(AttributeEffect::Nothing(why)) => {
+                reader.warn(at, format!("attr {word:?} has no effect in hsraft: {why}"))
+            }
             None if reader.has_room_for_warnings() => reader.warn(at, unknown(word)),
             None => {}
         }
         if word == SUGGEST_EXIT_NODE && !targets.contains(&Alias::Wildcard) {
-            let why = "clients are offered every approved exit node that they may use, with or without it";
-            reader.warn(at, format!("attr {word:?} changes nothing here: {why}"));
+            let why = "clients are always offered every approved exit node that they are allowed to use";
+            reader.warn(at, format!("attr {word:?} is not needed in hsraft: {why}"));
         }
         if let Some((profile, first)) = NextDns::profile_in(word).zip(first_profile) {
             if profile != first {
-                reader.warn(at, format!("attr {word:?} has no effect: a node has one profile, here {first}"));
+                reader.warn(
+                    at,
+                    format!("attr {word:?} has no effect: a node can have only one profile, and {first} is used"),
+                );
             } else if !NextDns::is_usable(profile) {
-                let why =
-                    "clients know only ids of hexadecimal digits, such as abc123, and their queries to NextDNS fail";
-                reader.warn(at, format!("attr {word:?} names no profile of NextDNS: {why}"));
+                let why = "clients accept only hexadecimal IDs such as abc123, so their queries to NextDNS fail";
+                reader.warn(at, format!("attr {word:?} is not a valid NextDNS profile: {why}"));
             }
         }
         attributes.push(word.to_owned());
@@ -123,7 +127,13 @@ fn pools(reader: &mut PolicyReader, fields: &mut ObjectFields, targets: &[Alias]
     if let Some(Alias::Nets(named)) = targets.iter().find(|target| matches!(target, Alias::Nets(_)))
         && let Some((_, at)) = given.first()
     {
-        reader.warn(*at, format!("ipPool: {:?} is an address, and a node has none before it gets one", named.name));
+        reader.warn(
+            *at,
+            format!(
+                "ipPool: {:?} is an address, which cannot match a node that has not been assigned one yet",
+                named.name
+            ),
+        );
     }
     Ok(pools)
 }

@@ -153,7 +153,7 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     }
     if let Some(value) = fields.take("OneCGNATRoute")? {
         let instead = "give nodes the attribute one-cgnat?v=true or one-cgnat?v=false";
-        reader.warn(value.at, format!("OneCGNATRoute does nothing here: {instead}"));
+        reader.warn(value.at, format!("OneCGNATRoute has no effect in hsraft: {instead}"));
     }
     refuse_foreign_sections(&mut fields)?;
     fields.finish()?;
@@ -224,7 +224,7 @@ fn auto_approvers(
         exit.push(names::owner(reader, names, word, at, "autoApprovers.exitNode")?);
     }
     if let Some(value) = fields.take("services")? {
-        reader.warn(value.at, "autoApprovers.services does nothing here: services are not supported".into());
+        reader.warn(value.at, "autoApprovers.services has no effect in hsraft: services are not supported".into());
     }
     fields.finish()?;
     Ok((routes.into_iter().collect(), exit))

@@ -41,8 +41,8 @@ pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
             reader.warn(
                 rule.at,
                 format!(
-                    "no rule lets {server} reach the recorder {first}, so its SSH sessions are {effect}: add the grant \
-                     {{\"src\": [\"{server}\"], \"dst\": [\"{first}\"], \"ip\": [\"tcp:{RECORDER_PORT}\"]}}"
+                    "no rule allows {server} to reach the recorder {first}, so its SSH sessions are {effect}: add the \
+                     grant {{\"src\": [\"{server}\"], \"dst\": [\"{first}\"], \"ip\": [\"tcp:{RECORDER_PORT}\"]}}"
                 ),
             );
         }

@@ -154,16 +154,16 @@ impl fmt::Display for UnmatchedName {
         let lines = lines.join(", ");
         let what = match self.kind {
             UnmatchedKind::SharedName => {
-                let what = "is the name or mail address of several users, and means only the oldest of them";
+                let what = "is the name or email address of several users, and matches only the oldest of them";
                 return write!(f, "{word} {lines}: {} {what}; see: hsraft users list", self.name);
             }
             UnmatchedKind::Role => "no user has this role (hsraft users set-role)",
-            UnmatchedKind::User => "no user has this name or mail address",
-            UnmatchedKind::Domain => "no user has a mail address there",
-            UnmatchedKind::Directory => "no user who signed in is in this group",
+            UnmatchedKind::User => "no user has this name or email address",
+            UnmatchedKind::Domain => "no user has an email address in this domain",
+            UnmatchedKind::Directory => "no user who has signed in is in this group",
             UnmatchedKind::Tag => "no node has this tag",
             UnmatchedKind::Address => "no node has this address",
         };
-        write!(f, "{word} {lines}: {} means nobody: {what}", self.name)
+        write!(f, "{word} {lines}: {} matches nothing: {what}", self.name)
     }
 }

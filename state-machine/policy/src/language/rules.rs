@@ -36,7 +36,7 @@ pub(crate) fn acl(
         None if reader.edition >= PolicyEdition::Third && !entries(value, "an ACL")?.is_empty() => {
             reader.warn(
                 value.at,
-                "an ACL without an action accepts, as in Headscale: write \"action\": \"accept\"".into(),
+                "an ACL without an action is treated as accept, as in Headscale: add \"action\": \"accept\"".into(),
             );
         }
         None => {
@@ -87,8 +87,8 @@ pub(crate) fn grant(
     for (word, at) in fields.texts("ip")? {
         let (protocol, ports) = traffic_of(reader.edition, word).map_err(|message| ReadError::new(at, message))?;
         if lacks_ports(protocol, &ports) {
-            let effect = "clients ignore them for ICMP, and let no other such protocol through";
-            reader.warn(at, format!("ip={word:?}: this protocol has no ports: {effect}; write * for them"));
+            let effect = "clients ignore ports for ICMP, and block other such protocols";
+            reader.warn(at, format!("ip={word:?}: this protocol has no ports: {effect}; use * as the port"));
         }
         match traffic.iter_mut().find(|traffic| traffic.protocol == protocol) {
             Some(traffic) => traffic.ports.extend(ports),
@@ -114,7 +114,7 @@ pub(crate) fn grant(
         }
     }
     if !via.is_empty() && !app.is_empty() {
-        reader.warn(value.at, "app has no effect in a grant with via: write a second grant for it".into());
+        reader.warn(value.at, "app has no effect in a grant with via: move it to a separate grant".into());
     }
     refuse_postures(&mut fields)?;
     fields.finish()?;
@@ -188,7 +188,7 @@ fn destination(
                 let message = format!("dst {word:?}: to allow all IP addresses, use \"*\" or \"autogroup:internet\"");
                 return Err(ReadError::new(at, message));
             }
-            let includes = "includes all nodes and subnets; for exit nodes alone write autogroup:internet";
+            let includes = "includes all nodes and subnets; to allow only exit nodes, use autogroup:internet";
             reader.warn(at, format!("dst {word:?} {includes}"));
         }
         _ => {}
@@ -286,11 +286,11 @@ pub(crate) fn app(
             if reader.edition < PolicyEdition::Third || !is_plain || !headscale_accepts {
                 return Err(ReadError::new(key.at, format!("{name:?}: {what}")));
             }
-            reader.warn(key.at, format!("{name:?} is granted, but Tailscale would refuse it: {what}"));
+            reader.warn(key.at, format!("{name:?} is granted, but Tailscale would reject it: {what}"));
         } else if name == APP_CONNECTORS {
-            reader.warn(key.at, format!("app {name:?} has no effect here: {NO_APP_CONNECTORS}"));
+            reader.warn(key.at, format!("app {name:?} has no effect in hsraft: {NO_APP_CONNECTORS}"));
         } else if place == AppPlace::NodeAttributes && !is_own_capability(name) {
-            reader.warn(key.at, format!("app {name:?} has no effect in nodeAttrs: write it in a grant"));
+            reader.warn(key.at, format!("app {name:?} has no effect in nodeAttrs: move it to a grant"));
         }
         let values = match value.is_null() {
             true => Vec::new(),

@@ -43,7 +43,7 @@ pub(crate) fn rule(
     whose_nodes(reader.edition, &sources, &targets, value.at)?;
     let check_period = check_period(reader.edition, &mut fields)?;
     if check_period.is_some() && !check {
-        reader.warn(value.at, "checkPeriod does nothing with the action \"accept\": write \"check\"".into());
+        reader.warn(value.at, "checkPeriod has no effect with the action \"accept\": use \"check\"".into());
     }
     let mut accept_env = Vec::new();
     for (word, at) in fields.texts("acceptEnv")? {

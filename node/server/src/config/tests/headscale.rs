@@ -56,7 +56,7 @@ taildrop: {enabled: 0}
 ";
     let config = with(old, &[]);
     assert_eq!(config.options.settings, expected);
-    assert_eq!(warnings(&config).matches("its value is used").count(), 6, "{}", warnings(&config));
+    assert_eq!(warnings(&config).matches("still honored").count(), 6, "{}", warnings(&config));
 
     let variables = [
         ("HEADSCALE_DNS_BASE_DOMAIN", "bücher.example"),
@@ -82,8 +82,8 @@ fn a_new_key_wins_over_an_old_one_wherever_each_is_set() {
     assert_eq!((settings.node_expiry_secs, settings.search_domains.len()), (86_400, 0));
     assert_eq!(config.options.policy.as_deref(), Some("{}"));
     for line in [
-        "environment variable HEADSCALE_OIDC_EXPIRY: oidc.expiry has no effect here, since node.expiry is set",
-        "c.yaml:3: dns_config.domains has no effect here, since dns.base_domain is set",
+        "environment variable HEADSCALE_OIDC_EXPIRY: oidc.expiry has no effect because node.expiry is set",
+        "c.yaml:3: dns_config.domains has no effect because dns.base_domain is set",
     ] {
         assert!(warnings(&config).contains(line), "{}", warnings(&config));
     }
@@ -101,15 +101,18 @@ fn what_is_not_used_as_written_is_named_with_its_place() {
             "5: dns.nameservers.split: \"*.b",
         ),
         ("dns.nameservers.global:\n- 1.1.1.1\n- https://doh.example/q", "5: dns.nameservers.global: \"https://doh"),
-        ("dns.search_domains: [a b]", "3: dns.search_domains: \"a b\" is not a name"),
+        ("dns.search_domains: [a b]", "3: dns.search_domains: \"a b\" is not a valid DNS name"),
         ("dns.nameservers: [1.1.1.1]", "3: dns.nameservers is ignored: it is a section"),
         ("DNS.Magic_DNS: false", "2: dns.magic_dns is ignored: it is also set in line 3"),
         ("prefixes.v4: 10.0.0.0/8", "3: prefixes.v4: 10.0.0.0/8 is not within 100.64.0.0/10"),
-        ("logtail.enabled: yes", "3: logtail.enabled: \"yes\" is read as true, where Headscale reads false"),
+        (
+            "logtail.enabled: yes",
+            "3: logtail.enabled: \"yes\" is treated as true, whereas Headscale treats it as false",
+        ),
         ("dns.nameservers.split: a=10.0.0.1", "3: dns.nameservers.split: is ignored"),
-        ("log.level: verbose", "3: log.level: \"verbose\" is none of"),
-        ("policy: {mode: database, path: p}", "3: policy.path: is not read"),
-        ("trusted_proxies: [0.0.0.0/0]", "3: trusted_proxies: \"0.0.0.0/0\" would let every client"),
+        ("log.level: verbose", "3: log.level: \"verbose\" is neither a level"),
+        ("policy: {mode: database, path: p}", "3: policy.path: is ignored"),
+        ("trusted_proxies: [0.0.0.0/0]", "3: trusted_proxies: \"0.0.0.0/0\" would allow any client"),
         ("http.cors.allowed_origins: [example.com]", "3: http.cors.allowed_origins: \"example.com\" is not an origin"),
     ] {
         let config = with(&format!("dns: {{magic_dns: false}}\n{line}\n"), &[]);

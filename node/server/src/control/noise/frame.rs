@@ -16,15 +16,15 @@ const TYPE_RECORD: u8 = 4;
 /// Why a connection's records end here.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum RecordError {
-    #[error("unexpected message type {0} where a record should be")]
+    #[error("expected a record, but received message type {0}")]
     Type(u8),
     #[error("record of {0} bytes exceeds the limit")]
     TooLong(usize),
     #[error("record shorter than its authentication tag")]
     TooShort,
-    #[error("record does not decrypt")]
+    #[error("record cannot be decrypted")]
     Decrypt,
-    #[error("nonces of the connection exhausted")]
+    #[error("the connection has exhausted its nonces")]
     Exhausted,
 }
 

@@ -28,7 +28,7 @@ const ERROR_TEXT_BYTES_MAX: usize = 1024;
 pub enum HandshakeError {
     #[error("malformed handshake message")]
     Malformed,
-    #[error("handshake does not decrypt; was it made for another server key?")]
+    #[error("handshake cannot be decrypted; the client may be using another server key")]
     Cryptography(#[from] snow::Error),
     #[error("server error: {0}")]
     Remote(String),

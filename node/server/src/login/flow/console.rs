@@ -40,7 +40,7 @@ pub(super) async fn begin(Shared(handler): Shared<Arc<SignInHandler>>, headers: 
     let state = handler.control.cluster.latest();
     let is_offered = |provider: &&Arc<Provider>| session::has_people(&state, !provider.options.console.is_empty());
     let Some(provider) = handler.provider.as_ref().filter(is_offered) else {
-        let detail = "this member gives nobody a role in oidc.console";
+        let detail = "no console roles are configured in oidc.console on this member";
         return failure_page(&SignInFailure::new(&codes::SIGN_IN_SETUP, StatusCode::NOT_FOUND, detail), language);
     };
     let end = handler.now().after(Duration::from_secs(COOKIE_SECS.into()));
@@ -80,7 +80,7 @@ impl ConsoleCallback<'_> {
         let handler = self.handler;
         self.texts.check_browser(headers)?;
         if end_of(self.texts.state).is_none_or(|end| end <= handler.now()) {
-            let detail = self.language.choose("it began more than 15 minutes ago", "登录已超过 15 分钟");
+            let detail = self.language.choose("the sign-in started more than 15 minutes ago", "登录已超过 15 分钟");
             return Err(SignInFailure::new(&codes::SIGN_IN_OVER, StatusCode::GONE, detail));
         }
         // Each attempt is a request to the provider.
@@ -111,14 +111,15 @@ impl ConsoleCallback<'_> {
         let find_user = || handler.control.cluster.latest().user_by_provider_id(&identity.provider_id).cloned();
         let Some(role) = find_user().map(|user| user.role).filter(|role| !role.is_member()).or(console_role) else {
             return Err(refused(
-                "you have no role: oidc.console names neither a verified mail address nor a group of yours",
+                "you have no console role: oidc.console lists neither your verified email address nor any of your \
+                 groups",
                 "您没有控制台角色：oidc.console 未列出您已验证的邮箱或所属的组",
             ));
         };
         let has_roles = handler.control.cluster.latest().has(Feature::UserRoles);
         if find_user().is_none() && role.is_member() {
             return Err(refused(
-                "you are not a user of this network yet; log in a first machine with tailscale up",
+                "you are not a user of this network yet; log in on a device with tailscale up first",
                 "您还不是此网络的用户；请先用 tailscale up 登录第一台设备",
             ));
         }

@@ -102,7 +102,7 @@ fn warn_of_losses(state: &State, webhook: &Webhook, from: Position) {
         && *oldest > from.audit_row + 1
     {
         let rows = oldest - from.audit_row - 1;
-        tracing::warn!(webhook = webhook.id, rows, "webhook events lost: their audit rows were already dropped");
+        tracing::warn!(webhook = webhook.id, rows, "webhook events lost: their audit log entries were already deleted");
     }
     if state.node_events().len() >= NodeEvent::STORED_MAX
         && state.node_events().get_min().is_some_and(|(oldest, _)| *oldest > from.node_event + 1)
@@ -242,7 +242,8 @@ mod tests {
             seen = batch.through;
             messages.extend(batch.events.into_iter().map(|event| event.message));
         }
-        let expected = (1..=200).map(|id| format!("Node web-{id} is online")).chain(["User bob was made".to_owned()]);
+        let expected =
+            (1..=200).map(|id| format!("Node web-{id} is online")).chain(["User bob was created".to_owned()]);
         assert_eq!(messages, expected.collect::<Vec<_>>());
     }
 

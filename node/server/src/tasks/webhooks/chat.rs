@@ -102,9 +102,9 @@ mod tests {
     #[test]
     fn a_rare_event_outlasts_a_flood() {
         let mut events = vec![event("nodeOffline", &"x".repeat(300)); 10];
-        events.push(event("policyUpdate", "Policy 2 is in force"));
+        events.push(event("policyUpdate", "Policy 2 is now active"));
         let text = text("", &WebhookBatch { events, ..WebhookBatch::default() });
-        assert!(text.ends_with("Policy 2 is in force\n… and 3 more nodeOffline"), "{text}");
+        assert!(text.ends_with("Policy 2 is now active\n… and 3 more nodeOffline"), "{text}");
     }
 
     #[test]

@@ -97,7 +97,7 @@ fn events_of_change(state: &State, change: &Value) -> Vec<WebhookEvent> {
             let cases = [
                 (came, "nodeCreated", "joined", is_ephemeral),
                 (went, "nodeDeleted", "was deleted", is_ephemeral),
-                (waits(after), "nodeNeedsApproval", "waits for approval", false),
+                (waits(after), "nodeNeedsApproval", "is waiting for approval", false),
                 (!went && waits(before) && !waits(after), "nodeApproved", "was approved", false),
             ];
             let happened = cases.into_iter().filter(|(happened, ..)| *happened);
@@ -110,7 +110,7 @@ fn events_of_change(state: &State, change: &Value) -> Vec<WebhookEvent> {
         }
         "user" => {
             let (kind, what) = match (before["suspended"] == true, after["suspended"] == true) {
-                _ if came => ("userCreated", "was made"),
+                _ if came => ("userCreated", "was created"),
                 _ if went => ("userDeleted", "was deleted"),
                 (false, true) => ("userSuspended", "was suspended"),
                 (true, false) => ("userRestored", "was restored"),
@@ -122,7 +122,7 @@ fn events_of_change(state: &State, change: &Value) -> Vec<WebhookEvent> {
         }
         "policy" if came => {
             let data = json!({ "version": id, "sha256": after["sha256"] });
-            vec![event("policyUpdate", format!("Policy {id} is in force"), data)]
+            vec![event("policyUpdate", format!("Policy {id} is now active"), data)]
         }
         _ => Vec::new(),
     }

@@ -78,11 +78,11 @@ pub fn check_reply(webhook: &Webhook, reply: &Response<Bytes>) -> Result<(), Str
     let message = message.unwrap_or_default();
     match code {
         Some(0) if status.is_success() => Ok(()),
-        Some(code) => Err(format!("the receiver answers {status} with error {code}{message}")),
-        None if status.is_success() => {
-            Err(format!("the receiver answers {status}, but not as {format} does; check the URL and the format"))
-        }
-        None => Err(format!("the receiver answers {status}{message}")),
+        Some(code) => Err(format!("the receiver returned {status} with error {code}{message}")),
+        None if status.is_success() => Err(format!(
+            "the receiver returned {status}, but not in the format of {format}; check the URL and the format"
+        )),
+        None => Err(format!("the receiver returned {status}{message}")),
     }
 }
 
@@ -197,13 +197,13 @@ mod tests {
                 Some("200 OK with error 93000: bad …"),
             ),
             (DingTalk, 200, r#"{"errcode":310000,"errmsg":"sign"}"#, Some("200 OK with error 310000: sign")),
-            (DingTalk, 200, "ok", Some("200 OK, but not as dingtalk does; check the URL and the format")),
+            (DingTalk, 200, "ok", Some("200 OK, but not in the format of dingtalk; check the URL and the format")),
             (Feishu, 200, r#"{"code":0,"msg":"success"}"#, None),
             (Feishu, 200, r#"{"StatusCode":0}"#, None),
             (Feishu, 200, r#"{"code":19021,"msg":"sign"}"#, Some("200 OK with error 19021: sign")),
         ] {
             let reply = Response::builder().status(status).body(Bytes::from(body)).unwrap();
-            let expected = failure.map(|why| format!("the receiver answers {why}"));
+            let expected = failure.map(|why| format!("the receiver returned {why}"));
             assert_eq!(check_reply(&webhook(format), &reply).err(), expected, "{format} {body}");
         }
     }
