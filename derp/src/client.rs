@@ -175,7 +175,7 @@ impl DerpClient {
                 break end + 4;
             }
             if self.buffer.len() > http::HEAD_BYTES_MAX {
-                return Err(ClientError::Answer("the response header is too long".into()));
+                return Err(ClientError::Answer("(an oversized header)".into()));
             }
             self.read_some().await?;
         };

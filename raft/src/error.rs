@@ -150,10 +150,10 @@ impl From<Fatal> for StartError {
 pub enum ProposeError {
     /// Retries continued until the deadline, or until the leader lost its quorum. One of them may have been written and
     /// may still be applied: the result is unknown until there is a quorum.
-    #[error("a majority of members did not respond in time: {0}; check hsraft status")]
+    #[error("no majority of the voters responded in time: {0}; check hsraft status")]
     Deadline(String),
     /// No attempt reached a log: the command was not written and never will be.
-    #[error("a majority of members is unreachable: {0}; nothing was written; check hsraft status")]
+    #[error("cannot reach a majority of the voters: {0}; nothing was written; check hsraft status")]
     NoQuorum(String),
     /// The command was not written.
     #[error("the command is too large: {0} bytes, but the limit is {1}")]
@@ -180,7 +180,7 @@ pub enum ProposeError {
 /// A read could not be confirmed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
-    #[error("a majority of members did not confirm in time: {0}; check hsraft status")]
+    #[error("no majority of the voters confirmed in time: {0}; check hsraft status")]
     Deadline(String),
     #[error("this member is shutting down")]
     Stopped,

@@ -132,7 +132,7 @@ pub enum RecoverCommand {
     )]
     Plan {
         /// Data directory of a surviving member; can be repeated
-        #[arg(long, required = true, value_name = "FOLDER")]
+        #[arg(long, required = true, value_name = "DIR")]
         survivor: Vec<PathBuf>,
         /// Location of backups that may be newer: a directory or s3://bucket/prefix
         #[arg(long, value_name = "TARGET")]

@@ -93,19 +93,19 @@ pub struct RunArgs {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1000))]
     repeats: u32,
     /// How long each fault lasts [default: depends on the drill]
-    #[arg(long, value_parser = duration::parse, value_name = "SPAN")]
+    #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     hold: Option<Duration>,
     /// How long to measure the baseline before the first fault
-    #[arg(long, default_value = "10s", value_parser = duration::parse, value_name = "SPAN")]
+    #[arg(long, default_value = "10s", value_parser = duration::parse, value_name = "DURATION")]
     steady: Duration,
     /// Pause between repeats
-    #[arg(long, default_value = "2s", value_parser = duration::parse, value_name = "SPAN")]
+    #[arg(long, default_value = "2s", value_parser = duration::parse, value_name = "DURATION")]
     calm: Duration,
     /// Test writes per second; a run with fewer than 50 is VOID
     #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u64).range(1..=2000), value_name = "RATE")]
     writes: u64,
     /// Delay added to each sync; slow-disk only
-    #[arg(long, default_value = "200ms", value_parser = duration::parse, value_name = "SPAN")]
+    #[arg(long, default_value = "200ms", value_parser = duration::parse, value_name = "DURATION")]
     slow_by: Duration,
     /// Start even without a backup from the last 15 minutes; implied in a lab cluster
     #[arg(long)]

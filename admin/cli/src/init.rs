@@ -32,6 +32,6 @@ pub struct InitArgs {
     #[arg(long, value_name = "HOST:PORT", value_parser = super::join::address)]
     pub advertise: Option<String>,
     /// Data directory, for a member that does not run as the system service
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 }

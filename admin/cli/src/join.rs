@@ -26,16 +26,16 @@ pub struct JoinArgs {
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     pub advertise: Option<String>,
     /// Data directory, for a member that does not run as the system service
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     pub data_dir: Option<std::path::PathBuf>,
     /// How long to keep trying to be admitted, and then to receive the cluster state
-    #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "SPAN")]
+    #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "DURATION")]
     pub retry_for: Duration,
     /// Exit once the member has this role; use it when your own service then runs hsraft serve
     #[arg(long, value_name = "WHAT")]
     pub wait: Option<WaitFor>,
     /// Stop waiting for the role after this time and exit with code 20; run the command again to continue
-    #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "SPAN")]
+    #[arg(long, default_value = "10m", value_parser = duration::parse, value_name = "DURATION")]
     pub wait_for: Duration,
 }
 

@@ -97,7 +97,7 @@ pub struct GlobalOptions {
     #[arg(long, global = true, help_heading = "Connection")]
     pub insecure: bool,
     /// How long to wait for a response, such as 30s
-    #[arg(long, global = true, value_parser = duration::parse, value_name = "SPAN", help_heading = "Connection")]
+    #[arg(long, global = true, value_parser = duration::parse, value_name = "DURATION", help_heading = "Connection")]
     pub timeout: Option<Duration>,
 }
 

@@ -194,7 +194,7 @@ pub struct RegisterArgs {
 /// Which node.
 #[derive(Args, Debug)]
 pub struct NodeSelector {
-    /// Id or name of the user
+    /// Id or name of the node
     #[arg(short, long)]
     identifier: String,
 }

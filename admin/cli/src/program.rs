@@ -53,7 +53,7 @@ pub enum DataCommand {
 #[derive(Args, Clone, Debug)]
 pub struct DataArgs {
     /// Data directory [default: cluster.data_dir]
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 }
 
@@ -70,7 +70,7 @@ pub struct LeaveArgs {
     #[arg(long)]
     pub wipe: bool,
     /// Data directory of the member, if the configuration file does not specify it
-    #[arg(long, requires = "wipe", value_name = "FOLDER")]
+    #[arg(long, requires = "wipe", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 }
 
@@ -85,13 +85,13 @@ pub struct RestartArgs {
     #[arg(long, conflicts_with = "command")]
     pub prepare_stop: bool,
     /// How long to wait for the other members before exiting with code 20 without a restart
-    #[arg(long, default_value = "15m", value_parser = duration::parse, value_name = "SPAN")]
+    #[arg(long, default_value = "15m", value_parser = duration::parse, value_name = "DURATION")]
     pub wait_for: Duration,
     /// How long to wait for the member's clients to reconnect to other members
-    #[arg(long, default_value = "10s", value_parser = duration::parse, value_name = "SPAN")]
+    #[arg(long, default_value = "10s", value_parser = duration::parse, value_name = "DURATION")]
     pub drain_timeout: Duration,
     /// Data directory of the member, if the configuration file does not specify it
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 }
 

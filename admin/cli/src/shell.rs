@@ -33,6 +33,7 @@ pub struct Completion {
 #[derive(Args, Debug)]
 pub struct Manual {
     /// Directory to write hsraft.1, hsraft-nodes.1, … to
+    #[arg(value_name = "DIR")]
     pub folder: PathBuf,
 }
 

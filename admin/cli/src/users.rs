@@ -117,7 +117,7 @@ pub enum UserCommand {
 /// Which user.
 #[derive(Args, Debug)]
 pub struct UserSelector {
-    /// Id of the key
+    /// Id of the user
     #[arg(short, long, allow_negative_numbers = true)]
     identifier: Option<i64>,
     /// Name of the user

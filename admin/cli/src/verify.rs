@@ -26,7 +26,7 @@ pub struct VerifyArgs {
     #[arg(long)]
     deep: bool,
     /// Verify this data directory instead; its member must be stopped
-    #[arg(long, value_name = "FOLDER", requires = "deep")]
+    #[arg(long, value_name = "DIR", requires = "deep")]
     pub data_dir: Option<PathBuf>,
 }
 

@@ -269,7 +269,8 @@ pub const DRILLS: &[Drill] = &[
         risk: Risk::Lab,
         stage: DrillScope::OwnLaboratory,
         hypothesis: "Two of three members are permanently lost: the recovery commands turn the third into a new \
-                     cluster that accepts writes within 30 s, and its last log index is known beforehand.",
+                     cluster within 30 s, it accepts writes within 5 minutes, and its last log index is known \
+                     beforehand.",
         does: "starts three members, kills them all, deletes two, and follows the disaster recovery procedure: recover \
                plan, recover --force-new-cluster, serve",
         heals: "the lab cluster is removed",

@@ -60,7 +60,7 @@ pub fn start(place: &MemberLayout, begin: StartMode) -> Result<Child, Problem> {
         command.arg("--config").arg(&place.config);
     }
     command.current_dir(&place.folder).stdin(Stdio::null()).stdout(log).stderr(errors);
-    let child = command.spawn().map_err(|error| failed("the path of this binary", error))?;
+    let child = command.spawn().map_err(|error| failed("its process", error))?;
     files::write(&place.pid, &child.id().to_string()).map_err(|error| failed("its pid file", error))?;
     Ok(child)
 }

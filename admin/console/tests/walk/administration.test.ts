@@ -147,7 +147,7 @@ test('DNS records are added, edited and deleted, with undo', async () => {
   };
   await add({ ...wiki, value: 'laptop' });
   await page.click(SUBMIT);
-  await see(page, `${DIALOG} [role=alert]`, /not an address.*HSR-1003/s);
+  await see(page, `${DIALOG} [role=alert]`, /not an IP address.*HSR-1003/s);
   await page.fill(`${DIALOG} input >> nth=1`, wiki.value);
   await submit(page);
   await press(page, `Edit… ${wiki.name}`);

@@ -106,7 +106,7 @@ pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
             break at + 4;
         }
         if reply.len() >= UPGRADE_REPLY_BYTES_MAX {
-            return Err(NoiseError::Refused("the response header is too long".to_owned()));
+            return Err(NoiseError::Refused("(an oversized header)".to_owned()));
         }
         read_some(&mut stream, &mut reply).await?;
     };
