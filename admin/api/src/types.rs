@@ -31,7 +31,7 @@ pub struct User {
     /// Not in Headscale: the users and tags that a delegated administrator manages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub manages: Option<Managed>,
-    /// Not in Headscale: the user's role.
+    /// Not in Headscale: whether the user is suspended.
     pub suspended: bool,
 }
 
@@ -79,11 +79,11 @@ pub struct PreAuthKey {
     #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
     pub acl_tags: Vec<String>,
-    /// Not in Headscale: the user's role.
+    /// Not in Headscale: a description of the key's purpose.
     pub description: String,
     /// Not in Headscale: whether nodes that register with the key skip approval.
     pub preauthorized: bool,
-    /// Not in Headscale: the user's role.
+    /// Not in Headscale: the creator of the key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<KeyCreator>,
 }
@@ -102,7 +102,7 @@ pub struct ApiKey {
     pub created_at: Option<Timestamp>,
     #[serde(with = "Moment")]
     pub last_seen: Option<Timestamp>,
-    /// Not in Headscale: the user's role.
+    /// Not in Headscale: the key's role.
     #[schemars(extend("enum" = api_key_roles()))]
     pub role: String,
     /// Not in Headscale: the person whose console sign-in created the key.
@@ -114,9 +114,9 @@ pub struct ApiKey {
     /// Not in Headscale: the scopes of an OAuth client.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<String>,
-    /// Not in Headscale: the user's role.
+    /// Not in Headscale: a description of the key's purpose.
     pub description: String,
-    /// Not in Headscale: the user's role.
+    /// Not in Headscale: the creator of the key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<KeyCreator>,
 }

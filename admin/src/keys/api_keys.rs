@@ -58,7 +58,7 @@ pub(crate) struct CreateApiKeyRequest {
     /// The name or id of the user for whom a key with the role `user` or `personal` acts.
     #[serde(with = "types::NameOrId")]
     pub user: String,
-    /// Not in Headscale: the user's role.
+    /// Not in Headscale: a description of the key's purpose.
     pub description: String,
 }
 

@@ -76,7 +76,7 @@ pub(crate) struct CreatePreAuthKeyRequest {
     pub expiration: Option<Timestamp>,
     #[serde(alias = "acl_tags")]
     pub acl_tags: Vec<String>,
-    /// Not in Headscale: the user's role.
+    /// Not in Headscale: a description of the key's purpose.
     pub description: String,
     /// Not in Headscale: whether nodes that register with the key skip approval. The default is true if the caller may
     /// approve nodes.

@@ -38,7 +38,7 @@ pub(crate) struct LoginRequest {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct RegisterQuery {
-    /// List only the nodes of this user (name or id).
+    /// The name or id of the user who will own the node.
     user: String,
     /// The registration key that the client shows.
     key: String,

@@ -95,7 +95,7 @@ pub(crate) async fn why(
 /// Which node.
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct ReachQuery {
-    /// List only the nodes of this user (name or id).
+    /// The name or id of the node.
     node: String,
 }
 

@@ -85,7 +85,7 @@ pub fn detach(words: &[OsString]) -> Problem {
         Ok(program) => {
             Problem::of(&codes::LAB_START, format!("cannot start: {}", Command::new(program).args(words).exec()))
         }
-        Err(error) => Problem::of(&codes::LAB_START, format!("cannot find the hsraft binary: {error}")),
+        Err(error) => Problem::of(&codes::LAB_START, format!("cannot find the path of this binary: {error}")),
     }
 }
 

@@ -150,11 +150,11 @@ export interface AllowedServices {
 export interface ApiKey {
   createdAt: string | null;
   /**
-   * Not in Headscale: the user's role.
+   * Not in Headscale: the creator of the key.
    */
   createdBy?: KeyCreator | null;
   /**
-   * Not in Headscale: the user's role.
+   * Not in Headscale: a description of the key's purpose.
    */
   description: string;
   expiration: string | null;
@@ -169,7 +169,7 @@ export interface ApiKey {
    */
   prefix: string;
   /**
-   * Not in Headscale: the user's role.
+   * Not in Headscale: the key's role.
    */
   role: 'admin' | 'network_admin' | 'it_admin' | 'read_only' | 'user' | 'personal' | 'oauth_client';
   /**
@@ -1251,11 +1251,11 @@ export interface PreAuthKey {
   aclTags: string[];
   createdAt: string | null;
   /**
-   * Not in Headscale: the user's role.
+   * Not in Headscale: the creator of the key.
    */
   createdBy?: KeyCreator | null;
   /**
-   * Not in Headscale: the user's role.
+   * Not in Headscale: a description of the key's purpose.
    */
   description: string;
   ephemeral: boolean;
@@ -1761,7 +1761,7 @@ export interface User {
    */
   roleFromProvider?: boolean;
   /**
-   * Not in Headscale: the user's role.
+   * Not in Headscale: whether the user is suspended.
    */
   suspended: boolean;
 }

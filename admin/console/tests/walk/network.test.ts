@@ -85,7 +85,7 @@ test('a member without a quorum shows its own links as broken, and the rest as u
   await lab.cut('hs1');
   for (const other of ['hs2', 'hs3']) await seeLink(page, 'hs1', other, 'broken');
   await seeLink(page, 'hs2', 'hs3', 'unknown');
-  await see(page, 'main', 'view of hs1 alone');
+  await see(page, 'main', 'only what hs1 sees');
   expect(await page.locator('.picture .good').count()).toBe(0);
   await inspectAll(page, 'cluster-no-quorum');
 });
