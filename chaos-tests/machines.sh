@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Debian machines with systemd as PID 1, for typing what the runbooks say: containers of systemd-nspawn on a bridge that
-# leads nowhere else. Needs root, debootstrap, systemd-nspawn and ip.
+# Debian machines with systemd as PID 1, for running the commands of the manual: containers of systemd-nspawn on an
+# isolated bridge. Needs root, debootstrap, systemd-nspawn and ip.
 #
 #   machines.sh up hs1 hs2 hs3       start machines; the number in a name is the last part of its address (10.77.0.1, …)
 #   machines.sh sh hs1 'COMMAND'     run a command there, as root
@@ -11,8 +11,9 @@
 #   machines.sh destroy hs1          the same, and its disks are lost; `up` starts a new machine
 #   machines.sh down                 end all of them and forget their disks
 #
-# MACHINES names the folder they live in; MACHINES_NET the first three parts of their addresses, when several such
-# networks exist at a time. The first start downloads Debian (two minutes) into HSRAFT_CACHE.
+# MACHINES is the directory of their disks, and MACHINES_NET the first three parts of their addresses. Networks that exist
+# at the same time need different addresses, or different names in MACHINES_NAME. The first start downloads Debian (two
+# minutes) into HSRAFT_CACHE.
 #
 # MACHINES_VOLUME=/var/lib/hsraft mounts an ext4 volume of its own there on each machine (needs loop devices), and
 # MACHINES_SHARED=/backup one folder that all machines have and that outlives each, as an NFS export does.
@@ -22,7 +23,7 @@
 set -euo pipefail
 folder=${MACHINES:-${TMPDIR:-/var/tmp}/hsraft-machines}
 net=${MACHINES_NET:-10.77.0}
-bridge_space=hsraft-${net//./-}
+bridge_space=hsraft-${MACHINES_NAME:-${net//./-}}
 base=${HSRAFT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/hsraft}/debian-machine
 
 make_base() (

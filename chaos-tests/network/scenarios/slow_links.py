@@ -208,7 +208,7 @@ def _grow_state(member: Machine) -> None:
 
 
 def _configure_backups(member: Machine, endpoint: str) -> None:
-    """As deploy/runbooks/backup-and-disaster.md says."""
+    """As docs/cluster/backups.md describes."""
     settings = (
         f"  backup_url: s3://{bucket.NAME}/hsraft\n  backup_s3:\n    endpoint: {endpoint}\n    allow_http: true\n"
     )
