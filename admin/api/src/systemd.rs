@@ -18,7 +18,7 @@ pub fn start_command() -> &'static str {
 pub fn start_restored(server_url: &str) -> String {
     match start_command() {
         service if service.starts_with("systemctl") && !Path::new("/etc/hsraft/config.yaml").exists() => {
-            format!("hsraft init {server_url}, with the same flags as before")
+            format!("hsraft init {server_url}, with the same certificate flags as before")
         }
         other => other.to_owned(),
     }

@@ -186,7 +186,7 @@ fn in_past(text: &str) -> Result<Timestamp, String> {
 pub async fn recovery_key(word: RecoveryKeyCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
         RecoveryKeyCommand::Create => {
-            let question = "Create a new recovery key? The current key will decrypt only existing backups.";
+            let question = "Create a recovery key? Any earlier key will decrypt only existing backups.";
             if !ctx.require_confirmation(question)? {
                 return super::users::declined(ctx, "No key created");
             }

@@ -305,7 +305,7 @@ fn why_text(answer: &AccessExplanation) -> String {
     let port = answer.port.map(|port| format!(" port {port}")).unwrap_or_default();
     let verdict = match (answer.allowed, answer.rules.is_empty()) {
         (true, _) => "is allowed by",
-        (false, false) => "is not allowed. Closest rule",
+        (false, false) => "is not allowed. Closest rules:",
         (false, true) => "is not allowed, and no rule is close",
     };
     let mut text = format!("{} → {}{port} {verdict}\n", end(&answer.source), end(&answer.destination));

@@ -68,7 +68,8 @@ pub async fn recover(
     data::give_to_owner(&folder, world)?;
     output.done(&format!(
         "new cluster {}, member {}, {}, same Noise key; the old data is now in {}\nnever start a \
-         member of the old cluster again; next: {}, then hsraft token create for each new member",
+         member of the old cluster again; next: {}, then hsraft token create for each new member\nbehind NAT, \
+         first set cluster.peer_advertise_addr to the public address and port of this host",
         settled.cluster_id,
         settled.member,
         users_and_nodes(settled.users, settled.nodes),

@@ -202,7 +202,7 @@ impl RestorableStates {
         let newest = self.0.first().ok_or_else(|| Problem::of(&codes::BACKUP_NONE, "nothing to restore"))?;
         let count = self.0.iter().map(|backup| backup.state.cluster_id()).collect::<BTreeSet<_>>().len();
         if count > 1 {
-            output.notice(&format!("backups of {count} clusters in {location}; restoring the newest:"));
+            output.notice(&format!("backups of {count} clusters in {location}; using the newest:"));
             for Backup { state, source, .. } in &self.0 {
                 let (at, size) = (state.now(), users_and_nodes(state.users().len(), state.nodes().len()));
                 output.notice(&match state.cluster_id() == newest.state.cluster_id() {
@@ -273,7 +273,7 @@ mod tests {
         let Backup { state, source, .. } = newest().await;
         assert_eq!((state.cluster_id(), source), ("new", format!("{target}/new")));
         let expected = format!(
-            "backups of 2 clusters in {target}; restoring the newest:\n* 2027-01-15T08:00:00Z  {target}/new  0 users, 0 nodes\n  \
+            "backups of 2 clusters in {target}; using the newest:\n* 2027-01-15T08:00:00Z  {target}/new  0 users, 0 nodes\n  \
              2023-11-14T22:13:20Z  {target}/old  0 users, 0 nodes   hsraft snapshot restore {target}/old …\n"
         );
         assert_eq!(*text.lock().unwrap(), expected);

@@ -30,7 +30,7 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
     }
 
     let mut lines = vec![
-        "# Use the same file on every member. Each member detects its own name and address.".to_owned(),
+        "# Use the same settings on every member. By default, each member detects its own name and address.".to_owned(),
         "# More settings: /usr/share/doc/hsraft/config.yaml. After a change: hsraft configtest && systemctl reload \
          hsraft"
             .to_owned(),
@@ -72,7 +72,7 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
         cluster.push(format!("  name: {name}"));
     }
     if let Some(address) = &args.advertise {
-        cluster.push(format!("  peer_advertise_addr: {address:?}"));
+        cluster.push(format!("  peer_advertise_addr: {address:?} # for this host only"));
     }
     if !is_service {
         let folder = args.data_dir.as_deref().unwrap_or(service::DATA.as_ref());

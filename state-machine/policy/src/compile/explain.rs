@@ -73,7 +73,8 @@ fn reason(fit: RuleMatch, rule: &Rule) -> RuleExplanation {
     let parts = [
         (fit.source, "source"),
         (fit.target, "destination"),
-        (fit.port, "port"),
+        // The port is compared only for a destination that matches.
+        (fit.port || !fit.target, "port"),
         (fit.protocol, "protocol"),
         (fit.via, "via"),
     ];
