@@ -201,7 +201,7 @@ fn left(days: Option<u64>) -> String {
 
 fn page(status: &CertificateStatus) -> String {
     let mut page = String::from("Member certificates\n");
-    let mut table = Table::new(["Member", "Serial", "Issuer", "Ends", "Left", "Believes"]);
+    let mut table = Table::new(["Member", "Serial", "Issuer", "Expires", "Left", "Trusted CAs"]);
     for row in &status.members {
         let trusts: Vec<String> = row.trusts.iter().map(|authority| short(authority)).collect();
         table.row([
@@ -215,7 +215,7 @@ fn page(status: &CertificateStatus) -> String {
     }
     page += &table.render();
     page += "\nCertificate authorities\n";
-    let mut table = Table::new(["Generation", "Fingerprint", "Ends", "Left", "Signs"]);
+    let mut table = Table::new(["Generation", "Fingerprint", "Expires", "Left", "Signs"]);
     for row in &status.authorities {
         table.row([
             row.generation.to_string(),
@@ -227,7 +227,7 @@ fn page(status: &CertificateStatus) -> String {
     }
     page += &table.render();
     page += "\nServer certificates (for clients)\n";
-    let mut table = Table::new(["Member", "From", "Names", "Issuer", "Ends", "Left"]);
+    let mut table = Table::new(["Member", "From", "Names", "Issuer", "Expires", "Left"]);
     for row in &status.clients {
         table.row([
             row.member.clone(),

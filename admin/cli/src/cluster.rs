@@ -413,10 +413,10 @@ fn footer(summary: &ClusterSummary, now: Timestamp) -> String {
     let message: String = message.map(|line| marked(line)).collect();
     let since = match summary.leading_secs {
         0 => String::new(),
-        secs => format!(" since {}", span(secs * 1000)),
+        secs => format!(" for {}", span(secs * 1000)),
     };
     format!(
-        "quorum {quorum} of {voters}{spare} · term {term} · {leader} leads{since}{backup}\n{}{message}",
+        "quorum {quorum} of {voters}{spare} · term {term} · leader {leader}{since}{backup}\n{}{message}",
         whose_view(summary)
     )
 }

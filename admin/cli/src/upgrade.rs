@@ -109,7 +109,7 @@ async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Probl
 
 /// One screen.
 pub fn page(upgrade: &UpgradeStatus) -> String {
-    let mut table = Table::new(["Member", "Version", "Supports level", "Leads"]);
+    let mut table = Table::new(["Member", "Version", "Supports level", "Leader"]);
     for member in &upgrade.members {
         table.row([
             member.name.clone(),

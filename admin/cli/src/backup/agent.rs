@@ -30,7 +30,7 @@ pub async fn status(ctx: &CommandContext) -> Result<i32, Problem> {
     });
     ctx.output.show_native(&facts, || {
         let mut table =
-            Table::new(["Member", "Place", "Active", "Archived", "Log index", "Full", "Restore tested", "Problem"]);
+            Table::new(["Member", "Location", "Active", "Archived", "Log index", "Full", "Restore tested", "Problem"]);
         for (name, backup) in &backups {
             let when =
                 |at| moment(Some(at).filter(|at: &state_machine::Timestamp| at.0 > 0)).unwrap_or_else(|| "-".into());
