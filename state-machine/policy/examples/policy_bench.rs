@@ -131,6 +131,7 @@ fn node(shape: &Shape, id: u64, owner: u64) -> PolicyNode {
         ipv6: Some(std::net::Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, (id >> 16) as u16, id as u16)),
         routes: vec![],
         online: true,
+        ..PolicyNode::default()
     }
 }
 

@@ -22,6 +22,7 @@ pub mod hujson;
 pub mod saved_text;
 pub mod wording;
 
+mod api_pending;
 mod attribute_effects;
 mod checks;
 mod checks_by_class;
@@ -31,11 +32,14 @@ mod edition;
 mod error;
 mod language;
 mod policy;
+mod posture_attributes;
 mod ranges;
+mod service;
 mod subjects;
 mod tag;
 mod tailnet;
 
+pub use api_pending::{ConnectorApp, PermittedApps, PostureFailure};
 pub use attribute_effects::{
     DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FLOW_LOGS, FUNNEL, NextDns, SUGGEST_EXIT_NODE, TailnetSettings,
     WARN_FUNNEL_NO_HTTPS,
@@ -56,6 +60,8 @@ pub use language::{
     references::{UnmatchedKind, UnmatchedName},
 };
 pub use policy::{ParsedPolicy, Policy};
+pub use posture_attributes::{AttributeValue, PostureAttributes, check_attribute};
 pub use ranges::{Ranges, internet};
+pub use service::{PolicyService, check_service_name};
 pub use tag::check_tag;
 pub use tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route, name_key, name_keys};

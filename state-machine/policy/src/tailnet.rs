@@ -10,14 +10,17 @@ use imbl::OrdMap;
 use ipnet::IpNet;
 
 pub use crate::language::alias::UserRole;
+use crate::{posture_attributes::PostureAttributes, service::PolicyService};
 
-/// Users, nodes and primary routes. Cheap to clone.
+/// Users, nodes, services and primary routes. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Tailnet {
     pub users: OrdMap<u64, Arc<PolicyUser>>,
     pub nodes: OrdMap<u64, Arc<PolicyNode>>,
     /// Route → its primary; exit routes have none.
     pub primaries: OrdMap<IpNet, u64>,
+    /// By name.
+    pub services: OrdMap<String, Arc<PolicyService>>,
 }
 
 /// A user.
@@ -82,6 +85,11 @@ pub struct PolicyNode {
     /// Advertised and approved routes, exit routes included; sorted, without host bits.
     pub routes: Vec<IpNet>,
     pub online: bool,
+    /// The names of the services that it offers and is approved for; sorted.
+    pub hosts: Vec<String>,
+    /// Whether it offers to be an app connector (`Hostinfo.AppConnector`).
+    pub app_connector: bool,
+    pub posture: PostureAttributes,
 }
 
 impl PolicyNode {
@@ -125,6 +133,11 @@ impl Tailnet {
     /// The node with this address.
     pub fn node_at(&self, address: IpAddr) -> Option<&Arc<PolicyNode>> {
         self.nodes.values().find(|node| node.addresses().any(|own| own == address))
+    }
+
+    /// The service with this address.
+    pub fn service_at(&self, address: IpAddr) -> Option<&Arc<PolicyService>> {
+        self.services.values().find(|service| service.addresses().any(|own| own == address))
     }
 
     /// The mail domain of the tailnet: that of the first user. `None` if no user has a mail address.

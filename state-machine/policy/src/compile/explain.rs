@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use super::indexed::IndexedDocument;
 use crate::{
+    PostureFailure,
     language::document::Rule,
     subjects::{Connection, PolicySubject, RuleMatch, ViaRequirement, match_rule},
     tailnet::Tailnet,
@@ -28,6 +29,8 @@ pub struct RuleExplanation {
     pub shown: String,
     /// The parts that do not match: `source`, `destination`, `port`, `protocol`, `via`. Empty if the rule allows it.
     pub misses: Vec<&'static str>,
+    /// If `posture` is among the misses: the postures of the rule, none of which the source meets.
+    pub posture_failures: Vec<PostureFailure>,
 }
 
 pub(crate) struct AccessQuery<'a> {
@@ -91,7 +94,7 @@ pub(crate) fn describe(rule: Option<&Rule>) -> RuleExplanation {
             ("no rules".to_owned(), 0, shown.to_owned())
         }
     };
-    RuleExplanation { rule, at, shown, misses: Vec::new() }
+    RuleExplanation { rule, at, shown, misses: Vec::new(), posture_failures: Vec::new() }
 }
 
 fn shown(rule: &Rule) -> String {

@@ -78,6 +78,7 @@ impl TestRng {
             ipv6: Some(std::net::Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, 0, low)),
             online: routes.is_empty() || self.roll(4) > 0,
             routes,
+            ..PolicyNode::default()
         }
     }
 
