@@ -30,7 +30,7 @@ pub enum GrpcCode {
 pub fn of_refusal(refusal: &Refusal) -> (StatusCode, GrpcCode) {
     match refusal {
         Refusal::NotFound { .. } => (StatusCode::NOT_FOUND, GrpcCode::NotFound),
-        Refusal::Taken { .. } => (StatusCode::CONFLICT, GrpcCode::AlreadyExists),
+        Refusal::Taken { .. } | Refusal::NameInUse { .. } => (StatusCode::CONFLICT, GrpcCode::AlreadyExists),
         Refusal::Invalid { .. } => (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument),
         Refusal::UserHasNodes { .. } => (StatusCode::BAD_REQUEST, GrpcCode::FailedPrecondition),
         Refusal::UserSuspended { .. } => (StatusCode::CONFLICT, GrpcCode::FailedPrecondition),
@@ -40,7 +40,9 @@ pub fn of_refusal(refusal: &Refusal) -> (StatusCode, GrpcCode) {
         Refusal::WrongMachine => (StatusCode::CONFLICT, GrpcCode::FailedPrecondition),
         Refusal::TagsNotPermitted { .. } => (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument),
         Refusal::AddressesExhausted { .. } => (StatusCode::CONFLICT, GrpcCode::ResourceExhausted),
-        Refusal::AddressTaken { .. } => (StatusCode::CONFLICT, GrpcCode::AlreadyExists),
+        Refusal::AddressTaken { .. } | Refusal::AddressOfService { .. } => {
+            (StatusCode::CONFLICT, GrpcCode::AlreadyExists)
+        }
         Refusal::AddressUnfit { .. } => (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument),
         Refusal::NameNotOwn { .. } => (StatusCode::FORBIDDEN, GrpcCode::PermissionDenied),
         Refusal::TooManyRecords { .. } => (StatusCode::TOO_MANY_REQUESTS, GrpcCode::ResourceExhausted),
@@ -310,6 +312,8 @@ mod tests {
             (Refusal::TagsNotPermitted { tags: vec![] }, 400, 3),
             (Refusal::AddressesExhausted { prefix: name() }, 409, 8),
             (Refusal::AddressTaken { address: name(), node: state_machine::NodeId(1) }, 409, 6),
+            (Refusal::AddressOfService { address: name(), service: name() }, 409, 6),
+            (Refusal::NameInUse { name: name(), by: name() }, 409, 6),
             (Refusal::AddressUnfit { address: name(), why: name() }, 400, 3),
             (Refusal::NameNotOwn { own: name() }, 403, 7),
             (Refusal::TooManyRecords { most: 8 }, 429, 8),

@@ -1,4 +1,4 @@
-//! Chooses the address of a new node.
+//! Chooses the address of a new node or service.
 //!
 //! Sequential: the lowest address that was not given since the last wrap, so that an address is not reused while it is
 //! still known for its last node. Random: from the seed in the registration, because apply must be deterministic. Both
@@ -179,6 +179,12 @@ impl State {
         {
             return Ok(Some(address));
         }
+        if mutants::is_active("service-address-given-twice")
+            && seed.is_multiple_of(4)
+            && let Some(address) = self.services().values().find_map(|service| service.ipv4)
+        {
+            return Ok(Some(address));
+        }
         // Addresses that end in .0 are valid, but old devices take them for the address of a network.
         let found = self.search(free, start, reach, true, seed, |address| address & 0xff != 0);
         let found = found.ok_or_else(|| exhausted(reach, true, prefix.to_string()))?;
@@ -278,7 +284,7 @@ fn first_free_address(
 }
 
 /// Expands a seed to 128 bits (two rounds of splitmix64), so that similar seeds do not lead to adjacent addresses.
-fn mix_seed(seed: u64) -> u128 {
+pub(crate) fn mix_seed(seed: u64) -> u128 {
     let round = |state: u64| {
         let mut z = state;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

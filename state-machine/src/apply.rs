@@ -4,6 +4,7 @@
 
 mod addresses;
 mod api_keys;
+pub(crate) mod attributes;
 mod audit;
 mod certificates;
 mod cluster;
@@ -23,6 +24,7 @@ mod requests;
 mod roles;
 mod routes;
 mod secrets;
+pub(crate) mod services;
 mod settings;
 mod sign_in;
 mod ssh_checks;
@@ -127,8 +129,15 @@ impl State {
             Command::ExpirePreAuthKey { id } => self.expire_pre_auth_key(id),
             Command::DeletePreAuthKey { id } => self.delete_pre_auth_key(id),
             Command::CreateApiKey { key } => self.create_api_key(key),
-            Command::UpdateApiKey { prefix, role, scopes, tags, description } => {
-                self.update_api_key(&prefix, |key| crate::ApiKey { role, scopes, tags, description, ..key })
+            Command::UpdateApiKey { prefix, role, scopes, tags, description, federation } => {
+                self.update_api_key(&prefix, |key| ApiKey {
+                    role,
+                    scopes,
+                    tags,
+                    description,
+                    federation: federation.or(key.federation),
+                    ..key
+                })
             }
             Command::ExpireApiKey { prefix } => self.expire_api_key(&prefix),
             Command::DeleteApiKey { prefix } => self.delete_api_key(&prefix),
@@ -165,7 +174,14 @@ impl State {
             Command::SetNodeAddresses { node, ipv4, ipv6 } => self.set_node_addresses(node, ipv4, ipv6),
             Command::SetNodeApproval { node, approved } => self.set_node_approval(node, approved),
             Command::SetNodeNote { node, note } => self.set_node_note(node, note),
+            Command::SetNodeAttribute { node, name, attribute } => self.set_node_attribute(node, name, attribute),
+            Command::DeleteNodeAttribute { node, name } => self.delete_node_attribute(node, &name),
             Command::BackfillAddresses { seed } => self.backfill_addresses(seed),
+
+            Command::PutService { service, seed } => self.define_service(service, seed),
+            Command::DeleteService { name } => self.delete_service(&name),
+            Command::SetServiceApproval { name, node, approved } => self.set_service_approval(&name, node, approved),
+            Command::RebalanceService { name } => self.rebalance_service(&name),
 
             Command::SetPolicy { text, author } => self.set_policy(text, author),
             Command::ReplacePolicy { over, text, author } => self.replace_policy(over, text, author),

@@ -237,7 +237,7 @@ impl Refusal {
     pub fn code(&self) -> &'static ErrorCode {
         match self {
             Refusal::NotFound { .. } => &NOT_FOUND,
-            Refusal::Taken { .. } => &TAKEN,
+            Refusal::Taken { .. } | Refusal::NameInUse { .. } => &TAKEN,
             Refusal::Invalid { .. } => &INVALID,
             Refusal::UserHasNodes { .. } => &USER_HAS_NODES,
             Refusal::UserSuspended { .. } => &USER_SUSPENDED,
@@ -247,7 +247,7 @@ impl Refusal {
             Refusal::WrongMachine => &WRONG_MACHINE,
             Refusal::TagsNotPermitted { .. } => &TAGS_NOT_PERMITTED,
             Refusal::AddressesExhausted { .. } => &ADDRESSES_EXHAUSTED,
-            Refusal::AddressTaken { .. } => &ADDRESS_TAKEN,
+            Refusal::AddressTaken { .. } | Refusal::AddressOfService { .. } => &ADDRESS_TAKEN,
             Refusal::AddressUnfit { .. } => &ADDRESS_UNFIT,
             Refusal::NameNotOwn { .. } => &NAME_NOT_OWN,
             Refusal::TooManyRecords { .. } => &TOO_MANY_RECORDS,

@@ -228,6 +228,9 @@ pub enum Command {
         scopes: BTreeSet<String>,
         tags: BTreeSet<String>,
         description: String,
+        /// Only for a federated identity; `None` leaves its rules unchanged.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        federation: Option<Federation>,
     },
     ExpireApiKey {
         prefix: String,
@@ -299,8 +302,8 @@ pub enum Command {
         member: MemberId,
         changes: Vec<PresenceChange>,
     },
-    /// A subnet router stopped answering probes, or answers again. Counts only while `session` is its known stream;
-    /// none: it has no stream.
+    /// A subnet router, service host or app connector stopped answering probes, or answers again. Counts only while
+    /// `session` is its known stream; none: it has no stream.
     RouterHealth {
         node: NodeId,
         session: Option<SessionId>,
@@ -358,9 +361,39 @@ pub enum Command {
         node: NodeId,
         note: String,
     },
-    /// Gives every node an address of each prefix.
+    /// Sets a custom posture attribute; `name` begins with `custom:`.
+    SetNodeAttribute {
+        node: NodeId,
+        name: String,
+        attribute: CustomAttribute,
+    },
+    DeleteNodeAttribute {
+        node: NodeId,
+        name: String,
+    },
+    /// Gives every node and service an address of each prefix.
     BackfillAddresses {
         seed: u64,
+    },
+
+    // services
+    /// Creates a service or replaces its definition.
+    PutService {
+        service: ServiceSpec,
+        seed: u64,
+    },
+    DeleteService {
+        name: String,
+    },
+    /// Approves a node as a host, or withdraws that approval.
+    SetServiceApproval {
+        name: String,
+        node: NodeId,
+        approved: bool,
+    },
+    /// Spreads all viewers over all serving hosts, which resets the connections of those that move.
+    RebalanceService {
+        name: String,
     },
 
     // policy
@@ -449,7 +482,7 @@ pub enum Command {
     },
 
     // names that nodes prove
-    /// Sets a TXT record at the `_acme-challenge` of the node's own name.
+    /// Sets a TXT record at the `_acme-challenge` of the node's own name, or of a service that it hosts.
     SetTextRecord {
         machine_key: MachineKey,
         node_key: NodeKey,
@@ -533,6 +566,9 @@ pub struct NodeReport {
     /// Replaces all of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health: Option<BTreeMap<String, String>>,
+    /// The answer to c2n `/vip-services`; replaces the whole list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub services: Option<OfferedServices>,
 }
 
 /// A map stream was opened or closed.

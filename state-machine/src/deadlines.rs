@@ -25,6 +25,7 @@ pub(crate) enum ScheduledEvent {
     SshCheck(String),
     SignIn(String),
     TextRecord(String),
+    Attributes(NodeId),
 }
 
 impl ScheduledEvent {
@@ -37,6 +38,7 @@ impl ScheduledEvent {
             ScheduledEvent::SshCheck(_) => "an SSH check is removed",
             ScheduledEvent::SignIn(_) => "a sign-in expires",
             ScheduledEvent::TextRecord(_) => "a TXT record is removed",
+            ScheduledEvent::Attributes(_) => "a posture attribute expires",
         }
     }
 }
@@ -68,6 +70,12 @@ fn ephemeral_idle(node: &Node, presence: Option<&Presence>, settings: &Settings)
     let idle = since.after(Duration::from_secs(settings.ephemeral_inactivity_secs));
     let offline = presence.filter(|presence| presence.online).and_then(|presence| presence.offline_at);
     Some(offline.map_or(idle, |offline| idle.max(offline)))
+}
+
+/// When the first of a node's attributes expires.
+pub(crate) fn attribute_deadline(node: &Node) -> Option<(Timestamp, ScheduledEvent)> {
+    let first = node.attributes.values().filter_map(|attribute| attribute.expiry).min()?;
+    Some((first, ScheduledEvent::Attributes(node.id)))
 }
 
 pub(crate) fn join_token_deadline(token: &JoinToken) -> (Timestamp, ScheduledEvent) {

@@ -13,7 +13,7 @@ use crate::model::Settings;
 pub struct DnsNames {
     /// Names with fixed addresses: the records in their order, then aliases of records.
     pub records: Vec<(String, IpAddr)>,
-    /// The name of a node, which need not exist → the aliases that lead to it.
+    /// The label of a node or service, which need not exist → the aliases that lead to it.
     pub of_nodes: BTreeMap<String, Vec<String>>,
     /// Aliases, as they are configured, that lead neither to a record nor to a possible name of a node.
     pub unresolved: Vec<String>,
@@ -55,6 +55,13 @@ impl DnsNames {
         names.records.retain(|record| seen.insert(record.clone()));
         names
     }
+}
+
+/// The labels directly below the base domain that extra records and aliases have.
+pub(crate) fn configured_labels(settings: &Settings) -> impl Iterator<Item = String> {
+    let zone = Zone(normalize(&settings.base_domain));
+    let names = settings.extra_records.iter().map(|record| &record.name).chain(settings.dns_aliases.keys());
+    names.map(move |name| zone.short(name)).filter(|name| !name.contains('.'))
 }
 
 /// How many aliases may lead to each other.

@@ -6,6 +6,7 @@
 use std::{
     collections::BTreeSet,
     net::{Ipv4Addr, Ipv6Addr},
+    sync::Arc,
 };
 
 use imbl::OrdMap;
@@ -17,7 +18,7 @@ use crate::{
     deadlines::{self, ScheduledEvent},
     free_ranges::FreeRanges,
     model::*,
-    primaries,
+    policy_input, primaries,
     state::{StoredAnswer, Tables},
 };
 
@@ -34,8 +35,8 @@ pub(crate) struct Indexes {
     pub nodes_by_machine: OrdMap<(MachineKey, NodeId), ()>,
     pub nodes_by_user: OrdMap<(UserId, NodeId), ()>,
     pub nodes_by_name: OrdMap<String, NodeId>,
-    pub nodes_by_ipv4: OrdMap<Ipv4Addr, NodeId>,
-    pub nodes_by_ipv6: OrdMap<Ipv6Addr, NodeId>,
+    pub owners_by_ipv4: OrdMap<Ipv4Addr, AddressOwner>,
+    pub owners_by_ipv6: OrdMap<Ipv6Addr, AddressOwner>,
     /// Pre-auth key → nodes registered with it.
     pub nodes_by_pre_auth_key: OrdMap<(PreAuthKeyId, NodeId), ()>,
     pub free_ipv4: FreeRanges,
@@ -56,6 +57,19 @@ pub(crate) struct Indexes {
     pub sign_ins_by_age: OrdMap<(Timestamp, String), ()>,
     pub sign_ins_by_subject: OrdMap<(SignInSubject, Timestamp, String), ()>,
     pub policy: CurrentPolicy,
+    pub service_names: OrdMap<ServiceId, String>,
+    /// What the policy compiler reads of the services.
+    pub policy_services: OrdMap<String, Arc<policy::PolicyService>>,
+    /// Service, which need not be defined → nodes that offer it.
+    pub offers: OrdMap<(String, NodeId), ()>,
+    /// Node → services of which it is a host (`hosts.rs`).
+    pub hosts: OrdMap<(NodeId, String), ()>,
+    /// Service, whether the host is unresponsive, host → its region.
+    pub eligible_hosts: OrdMap<(String, bool, NodeId), u32>,
+    /// The nodes that are online, by [`Affinity::since`].
+    pub arrivals: OrdMap<(Revision, NodeId), ()>,
+    /// Nodes that advertise themselves as app connectors and are not excluded.
+    pub connectors: OrdMap<NodeId, ()>,
     /// The deadlines for [`Command::Elapse`](crate::Command::Elapse), in order.
     pub deadlines: OrdMap<(Timestamp, ScheduledEvent), ()>,
     /// Node keys that have not expired, by expiry.
@@ -106,6 +120,12 @@ impl Indexes {
         for id in tables.nodes.keys() {
             indexes.node_deadlines([None, None], deadlines::node_deadline(tables, *id));
         }
+        for service in tables.services.values() {
+            indexes.service(None, Some(service));
+        }
+        for (service, node) in indexes.offers.clone().keys() {
+            indexes.host(tables, service, *node);
+        }
         indexes
     }
 
@@ -114,15 +134,11 @@ impl Indexes {
         let new = &tables.settings;
         if old.prefix_v4 != new.prefix_v4 {
             self.free_ipv4 = new.prefix_v4.map(allocate::free_in_v4).unwrap_or_default();
-            for node in tables.nodes.values() {
-                node.ipv4.into_iter().for_each(|address| self.free_ipv4.take(address.to_bits().into()));
-            }
+            self.owners_by_ipv4.keys().for_each(|address| self.free_ipv4.take(address.to_bits().into()));
         }
         if old.prefix_v6 != new.prefix_v6 {
             self.free_ipv6 = new.prefix_v6.map(allocate::free_in_v6).unwrap_or_default();
-            for node in tables.nodes.values() {
-                node.ipv6.into_iter().for_each(|address| self.free_ipv6.take(address.to_bits()));
-            }
+            self.owners_by_ipv6.keys().for_each(|address| self.free_ipv6.take(address.to_bits()));
         }
     }
 
@@ -156,24 +172,15 @@ impl Indexes {
             replace(&mut self.nodes_by_name, old.map(name), new.map(name));
         }
 
-        let ipv4 = |node: &Node| node.ipv4.map(|address| (address, node.id));
-        if old.and_then(ipv4) != new.and_then(ipv4) {
-            replace(&mut self.nodes_by_ipv4, old.and_then(ipv4), new.and_then(ipv4));
-            old.and_then(ipv4).into_iter().for_each(|(address, _)| self.free_ipv4.give_back(address.to_bits().into()));
-            new.and_then(ipv4).into_iter().for_each(|(address, _)| self.free_ipv4.take(address.to_bits().into()));
-        }
-        let ipv6 = |node: &Node| node.ipv6.map(|address| (address, node.id));
-        if old.and_then(ipv6) != new.and_then(ipv6) {
-            replace(&mut self.nodes_by_ipv6, old.and_then(ipv6), new.and_then(ipv6));
-            old.and_then(ipv6).into_iter().for_each(|(address, _)| self.free_ipv6.give_back(address.to_bits()));
-            new.and_then(ipv6).into_iter().for_each(|(address, _)| self.free_ipv6.take(address.to_bits()));
-        }
+        let id = old.or(new).expect("a change has a before or an after").id;
+        let pair = |node: Option<&Node>| node.map_or((None, None), |node| (node.ipv4, node.ipv6));
+        self.addresses(AddressOwner::Node(id), pair(old), pair(new));
+        self.node_roles(id, old, new);
 
         let none = BTreeSet::new();
         let before = old.map_or_else(|| none.clone(), primaries::subnet_routes);
         let after = new.map_or_else(|| none.clone(), primaries::subnet_routes);
         if before != after {
-            let id = old.or(new).expect("a change has a before or an after").id;
             before.difference(&after).for_each(|route| _ = self.routes.remove(&(*route, id)));
             after.difference(&before).for_each(|route| _ = self.routes.insert((*route, id), ()));
         }
@@ -192,9 +199,56 @@ impl Indexes {
         }
     }
 
+    /// The only place where an address gets or loses its owner.
+    fn addresses(&mut self, owner: AddressOwner, old: AddressPair, new: AddressPair) {
+        if old.0 != new.0 {
+            replace(&mut self.owners_by_ipv4, old.0.zip(Some(owner)), new.0.zip(Some(owner)));
+            old.0.into_iter().for_each(|address| self.free_ipv4.give_back(address.to_bits().into()));
+            new.0.into_iter().for_each(|address| self.free_ipv4.take(address.to_bits().into()));
+        }
+        if old.1 != new.1 {
+            replace(&mut self.owners_by_ipv6, old.1.zip(Some(owner)), new.1.zip(Some(owner)));
+            old.1.into_iter().for_each(|address| self.free_ipv6.give_back(address.to_bits()));
+            new.1.into_iter().for_each(|address| self.free_ipv6.take(address.to_bits()));
+        }
+    }
+
+    /// The indexes of offers, attributes and connectors.
+    fn node_roles(&mut self, id: NodeId, old: Option<&Node>, new: Option<&Node>) {
+        let only_in = |one: Option<&Node>, other: Option<&Node>| {
+            let names = one.into_iter().flat_map(|node| node.offered.services.keys());
+            let names = names.filter(|name| other.is_none_or(|other| !other.offered.services.contains_key(*name)));
+            names.map(|name| (name.clone(), id)).collect::<Vec<_>>()
+        };
+        only_in(old, new).iter().for_each(|offer| _ = self.offers.remove(offer));
+        only_in(new, old).into_iter().for_each(|offer| _ = self.offers.insert(offer, ()));
+
+        let due = |node: &Node| deadlines::attribute_deadline(node).map(|due| (due, ()));
+        replace(&mut self.deadlines, old.and_then(due), new.and_then(due));
+
+        let inputs = |node: &Node| (node.hostinfo.raw.clone(), node.is_excluded());
+        if old.map(inputs) != new.map(inputs) {
+            let was = self.connectors.contains_key(&id);
+            let is = new.is_some_and(|node| !node.is_excluded() && node.hostinfo.is_app_connector());
+            replace(&mut self.connectors, was.then_some((id, ())), is.then_some((id, ())));
+        }
+    }
+
+    pub fn service(&mut self, old: Option<&Service>, new: Option<&Service>) {
+        let id = old.or(new).expect("a change has a before or an after").id;
+        let pair = |service: Option<&Service>| service.map_or((None, None), |service| (service.ipv4, service.ipv6));
+        self.addresses(AddressOwner::Service(id), pair(old), pair(new));
+        let name = |service: &Service| (id, service.name.clone());
+        replace(&mut self.service_names, old.map(name), new.map(name));
+        let for_policy = |service: &Service| (service.name.clone(), Arc::new(policy_input::service(service)));
+        replace(&mut self.policy_services, old.map(for_policy), new.map(for_policy));
+    }
+
     pub fn presence(&mut self, id: NodeId, old: Option<&Presence>, new: Option<&Presence>) {
         let session = |presence: &Presence| presence.session.map(|session| ((session.member, id), ()));
         replace(&mut self.sessions, old.and_then(session), new.and_then(session));
+        let arrival = |presence: &Presence| presence.affinity.map(|affinity| ((affinity.since, id), ()));
+        replace(&mut self.arrivals, old.and_then(arrival), new.and_then(arrival));
     }
 
     pub fn node_deadlines(
@@ -263,6 +317,8 @@ impl Indexes {
         self.requests_by_revision.insert(remembered.revision, id);
     }
 }
+
+type AddressPair = (Option<Ipv4Addr>, Option<Ipv6Addr>);
 
 /// The parsed current policy. Equal if the texts are equal.
 #[derive(Clone, Debug, Default)]

@@ -1,9 +1,11 @@
 //! Invariants of the state after every command. Every fixed bug adds one.
 
+mod services;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    apply::Feature,
+    apply::{Feature, attributes::ATTRIBUTES_MAX},
     indexes::Indexes,
     model::*,
     names, primaries,
@@ -14,12 +16,12 @@ impl State {
     /// Checks the invariants; for tests and simulations. Reads every row.
     pub fn check(&self) {
         let tables = &self.tables;
+        check_uniqueness(tables);
         assert!(self.indexes == Indexes::build(tables), "indexes agree with the tables");
         check_cluster(tables);
         check_users(tables);
         check_keys(tables);
         tables.nodes.iter().for_each(|(id, node)| check_node(tables, *id, node));
-        check_uniqueness(tables);
         check_presences(tables);
         check_primaries(self);
         check_logins(tables);
@@ -30,6 +32,7 @@ impl State {
         check_audit(tables);
         check_webhooks(tables);
         check_text_records(tables);
+        self.check_services();
         if let Some((at, why)) = self.next_deadline() {
             assert!(at > Timestamp(0), "a deadline ({why}) lies after the epoch");
         }
@@ -96,6 +99,7 @@ fn check_keys(tables: &Tables) {
     for (id, key) in &tables.api_keys {
         assert_eq!(*id, key.id, "a key stands under its id");
         assert!(id.0 >= 1 && id.0 <= tables.cluster.last_api_key, "API key {id} was counted");
+        assert!(key.federation.is_none() || !key.scopes.is_empty(), "federated identity {id} is limited by scopes");
         assert!(prefixes.insert(&key.prefix), "prefix {:?} is one key's", key.prefix);
     }
 }
@@ -115,6 +119,7 @@ fn check_node(tables: &Tables, id: NodeId, node: &Node) {
         node.approved_routes.contains(&"::/0".parse().expect("a prefix")),
         "node {id} has both exit routes or none"
     );
+    assert!(node.attributes.len() <= ATTRIBUTES_MAX, "the attributes of node {id} are bounded");
     let routes = node.approved_routes.iter();
     routes.for_each(|route| assert_eq!(*route, route.trunc(), "node {id}: approved routes are masked"));
 }
@@ -124,9 +129,14 @@ fn check_uniqueness(tables: &Tables) {
     let (mut ipv4, mut ipv6) = (BTreeSet::new(), BTreeSet::new());
     for (id, node) in &tables.nodes {
         assert!(keys.insert(node.node_key), "the node key of {id} is its own");
-        assert!(names.insert(&node.given_name), "the name of {id} is its own");
+        assert!(names.insert(node.given_name.as_str()), "the name of {id} is its own");
         assert!(node.ipv4.is_none_or(|address| ipv4.insert(address)), "the IPv4 address of {id} is its own");
         assert!(node.ipv6.is_none_or(|address| ipv6.insert(address)), "the IPv6 address of {id} is its own");
+    }
+    for (name, service) in &tables.services {
+        assert!(names.insert(service.label()), "the label of {name} is its own");
+        assert!(service.ipv4.is_none_or(|address| ipv4.insert(address)), "the IPv4 address of {name} is its own");
+        assert!(service.ipv6.is_none_or(|address| ipv6.insert(address)), "the IPv6 address of {name} is its own");
     }
 }
 
@@ -229,7 +239,7 @@ fn check_webhooks(tables: &Tables) {
 }
 
 fn check_text_records(tables: &Tables) {
-    let mut live: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut live: BTreeMap<(NodeId, Option<ServiceId>), usize> = BTreeMap::new();
     for (key, record) in &tables.text_records {
         assert_eq!(*key, TextRecord::key(&record.name, &record.value), "a TXT record stands under name and value");
         assert!(record.name.starts_with(TextRecord::PREFIX) && record.value.len() == 43, "{key} proves a name");
@@ -237,7 +247,7 @@ fn check_text_records(tables: &Tables) {
         assert!(record.elsewhere || !record.acknowledged, "nobody acknowledges what members answer themselves");
         if record.ends_at > tables.clock.now {
             assert!(tables.nodes.contains_key(&record.node), "what is left of a node has ended");
-            let count = live.entry(record.node).or_default();
+            let count = live.entry((record.node, record.service)).or_default();
             *count += 1;
         }
     }

@@ -7,11 +7,12 @@
 //! | file | content |
 //! |---|---|
 //! | `model/` | the types of rows |
-//! | `command.rs`, `outcome.rs` | all commands and results |
+//! | `command.rs`, `command_names.rs`, `outcome.rs` | all commands and results |
 //! | `state.rs` | the tables, and functions to read them; cloning is cheap |
 //! | `tables.rs`, `indexes.rs` | the only code that changes a row, and the indexes |
 //! | `apply.rs`, `apply/` | the commands, one file per group |
 //! | `allocate.rs`, `free_ranges.rs`, `names.rs`, `primaries.rs` | deterministic choices |
+//! | `hosts.rs`, `service_ports.rs`, `placement.rs` | which nodes may serve a service, and which one each viewer uses |
 //! | `policy_input.rs` | the tailnet in the types of the policy compiler |
 //! | `subset.rs` | a part of a state, for callers with limited rights |
 //! | `upgrade_losses.rs` | who loses access at the next feature level |
@@ -28,18 +29,22 @@ mod apply;
 pub mod codec;
 pub mod codes;
 pub mod command;
+mod command_names;
 mod deadlines;
 mod dns_names;
 mod free_ranges;
+mod hosts;
 mod indexes;
 mod invariants;
 pub mod model;
 pub mod mutants;
 mod names;
 pub mod outcome;
+mod placement;
 pub mod policy_input;
 mod primaries;
 mod rows;
+mod service_ports;
 mod snapshot;
 mod state;
 mod subset;
@@ -54,6 +59,8 @@ pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeRepor
 pub use dns_names::DnsNames;
 pub use model::*;
 pub use outcome::{CommandResult, ObjectKind, Outcome, Refusal};
+pub use policy::{AttributeValue, PostureAttributes};
+pub use service_ports::ports_include;
 pub use state::State;
 pub use text::counted;
 pub use upgrade_losses::UpgradeLoss;

@@ -113,7 +113,9 @@ impl State {
     /// Small numbers are tried in order. A thousand containers with the same name must not cost a thousand look-ups for
     /// the next one, so the search then doubles its steps, and narrows down to a free number after a used one.
     pub(crate) fn unique_name(&self, label: &str, node: Option<NodeId>) -> String {
-        let free = |name: &str| self.node_by_name(name).is_none_or(|other| Some(other.id) == node);
+        let free = |name: &str| {
+            self.node_by_name(name).is_none_or(|other| Some(other.id) == node) && self.service_by_label(name).is_none()
+        };
         if free(label) && !self.is_placeholder(label) {
             return label.to_owned();
         }

@@ -24,6 +24,7 @@ pub enum Outcome {
     Login(LoginId),
     Policy(u64),
     SshCheck(String),
+    Service(ServiceId),
     /// The client is registered as this node.
     Registered(NodeId),
     /// The node exists, but its key has expired: the client must create a new one.
@@ -80,6 +81,16 @@ pub enum Refusal {
     AddressTaken {
         address: String,
         node: NodeId,
+    },
+    /// The address belongs to a service.
+    AddressOfService {
+        address: String,
+        service: String,
+    },
+    /// Nodes, services and extra records share the names below the base domain; `by` says which has this one.
+    NameInUse {
+        name: String,
+        by: String,
     },
     /// The address or range cannot be used; the text says why.
     AddressUnfit {
@@ -154,6 +165,8 @@ pub enum ObjectKind {
     SignIn,
     Webhook,
     TextRecord,
+    Service,
+    Attribute,
 }
 
 impl fmt::Display for ObjectKind {
@@ -177,6 +190,8 @@ impl fmt::Display for ObjectKind {
             ObjectKind::SignIn => "sign-in",
             ObjectKind::Webhook => "webhook",
             ObjectKind::TextRecord => "TXT record",
+            ObjectKind::Service => "service",
+            ObjectKind::Attribute => "attribute",
         })
     }
 }
@@ -210,6 +225,10 @@ impl fmt::Display for Refusal {
             }
             Refusal::AddressesExhausted { prefix } => write!(f, "no address left in {prefix}; widen the prefix"),
             Refusal::AddressTaken { address, node } => write!(f, "{address} is the address of node {node}"),
+            Refusal::AddressOfService { address, service } => write!(f, "{address} is the address of {service}"),
+            Refusal::NameInUse { name, by } => {
+                write!(f, "the DNS name {name:?} is already used by {by}; choose another name, or free this one first")
+            }
             Refusal::AddressUnfit { address, why } => write!(f, "{address} cannot be used: {}", wording::shown(why)),
             Refusal::NameNotOwn { own } => write!(f, "this node can set only the name {own}"),
             Refusal::TooManyRecords { most } => {

@@ -2,27 +2,50 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use imbl::OrdMap;
+
 use crate::{
     apply::Feature,
     model::{self, UserId},
     state::State,
 };
 
-/// The owner of a node for the policy. A tagged node has no user.
+/// A node for the policy, without the services that it hosts.
 pub fn node(node: &model::Node, online: bool) -> policy::PolicyNode {
+    policy::PolicyNode {
+        routes: node.enabled_routes().collect(),
+        online,
+        app_connector: node.hostinfo.is_app_connector(),
+        posture: posture_attributes(node),
+        ..owner(node)
+    }
+}
+
+/// As much of a node as automatic approvers read. A tagged node has no user.
+pub(crate) fn owner(node: &model::Node) -> policy::PolicyNode {
     policy::PolicyNode {
         id: node.id.0,
         user: node.user.filter(|_| !node.is_tagged()).map(|user| user.0),
         tags: node.tags.iter().cloned().collect(),
         ipv4: node.ipv4,
         ipv6: node.ipv6,
-        routes: node.enabled_routes().collect(),
-        online,
+        ..policy::PolicyNode::default()
     }
 }
 
+/// A service for the policy.
+pub fn service(service: &model::Service) -> policy::PolicyService {
+    let (name, tags) = (service.name.clone(), service.tags.clone());
+    policy::PolicyService { name, tags, ipv4: service.ipv4, ipv6: service.ipv6 }
+}
+
+fn posture_attributes(node: &model::Node) -> policy::PostureAttributes {
+    let custom = node.attributes.iter().map(|(name, attribute)| (name.clone(), attribute.value.clone()));
+    policy::PostureAttributes::new(&node.hostinfo.raw, custom.collect())
+}
+
 impl State {
-    /// Users, nodes and primary routes. Reads all rows: for setting a policy, and for questions.
+    /// Users, services, nodes and primary routes. Reads all rows: for setting a policy, and for questions.
     pub fn inventory(&self) -> policy::Tailnet {
         policy::Tailnet {
             nodes: self
@@ -43,7 +66,17 @@ impl State {
     /// [`State::inventory`] without nodes.
     pub fn inventory_of_users(&self) -> policy::Tailnet {
         let users = self.users().values().map(|row| (row.id.0, Arc::new(self.inventory_user(row)))).collect();
-        policy::Tailnet { users, ..policy::Tailnet::default() }
+        policy::Tailnet { users, services: self.inventory_services(), ..policy::Tailnet::default() }
+    }
+
+    /// The services for [`State::inventory`]. States share the map until a name, tag or address changes.
+    pub fn inventory_services(&self) -> OrdMap<String, Arc<policy::PolicyService>> {
+        self.indexes.policy_services.clone()
+    }
+
+    /// What postures read of a node: its Hostinfo and its custom attributes.
+    pub fn posture_attributes(&self, node: &model::Node) -> policy::PostureAttributes {
+        posture_attributes(node)
     }
 
     /// A user for [`State::inventory`].
@@ -90,7 +123,10 @@ impl State {
             true => self.is_online(row.id),
             false => self.is_connected(row.id),
         };
-        node(row, !router || is_there)
+        let mut node = node(row, !router || is_there);
+        node.hosts = self.services_hosted_by(row.id).cloned().collect();
+        node.app_connector &= self.has(Feature::AppConnectors);
+        node
     }
 
     /// The current policy, parsed once; absent if none was set or if this program cannot read it (an older one may have

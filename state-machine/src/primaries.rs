@@ -18,6 +18,11 @@ pub(crate) fn is_exit_route(route: &IpNet) -> bool {
     route.prefix_len() == 0
 }
 
+/// Whether the route is a /32 or /128, as those that app connectors learn.
+pub(crate) fn is_single_address(route: &IpNet) -> bool {
+    route.prefix_len() == route.max_prefix_len()
+}
+
 /// The subnet routes for which a node could be the primary.
 pub(crate) fn subnet_routes(node: &Node) -> BTreeSet<IpNet> {
     node.enabled_routes().filter(|route| !is_exit_route(route)).collect()
@@ -37,7 +42,7 @@ impl State {
     }
 
     /// Whether the node has a stream and fails no probe.
-    pub(crate) fn responds(&self, node: NodeId) -> bool {
+    pub fn responds(&self, node: NodeId) -> bool {
         self.is_online(node)
             && self.presence(node).is_some_and(|presence| presence.session.is_some() && !presence.unresponsive)
     }

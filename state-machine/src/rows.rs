@@ -43,6 +43,8 @@ macro_rules! every_table {
             24 "authorities" authorities;
             25 "certificates" certificates;
             26 "node_events" node_events;
+            27 "services" services;
+            28 "placements" placements;
         }
     };
 }
@@ -297,6 +299,7 @@ rows_with_ids! {
     SignIn.id: String;
     AuditRow.number: u64;
     Webhook.id: String;
+    Service.name: String;
     NodeEvent.number: u64;
     DerpRegion.id: u32;
     CertificateAuthority.generation: u64;
@@ -320,6 +323,7 @@ macro_rules! rows_without_ids {
 rows_without_ids! {
     Arc<Presence>: NodeId;
     Arc<SealedSecret>: String;
+    Arc<ServicePlacement>: String;
     Arc<ManagedCertificate>: String;
     NodeId: IpNet;
     Arc<crate::state::StoredAnswer>: RequestId;

@@ -4,7 +4,7 @@
 //! proportional to the differences. This file reads; only `tables.rs` changes rows.
 
 use std::{
-    net::{Ipv4Addr, Ipv6Addr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
     sync::Arc,
 };
 
@@ -20,6 +20,7 @@ use crate::{indexes::Indexes, model::*, outcome::CommandResult};
 pub struct State {
     pub(crate) tables: Tables,
     pub(crate) indexes: Indexes,
+    pub(crate) is_subset: bool,
 }
 
 impl Default for State {
@@ -55,6 +56,8 @@ pub(crate) struct Tables {
     pub webhooks: OrdMap<String, Arc<Webhook>>,
     pub node_events: OrdMap<u64, Arc<NodeEvent>>,
     pub text_records: OrdMap<String, Arc<TextRecord>>,
+    pub services: OrdMap<String, Arc<Service>>,
+    pub placements: OrdMap<String, Arc<ServicePlacement>>,
 }
 
 /// The position in the log, and the time.
@@ -80,6 +83,8 @@ pub(crate) struct ClusterRow {
     pub last_policy: u64,
     #[serde(skip_serializing_if = "is_zero")]
     pub last_node_event: u64,
+    #[serde(skip_serializing_if = "is_zero")]
+    pub last_service: u64,
     /// The last DERP region given to a member.
     pub last_region: u32,
     /// The last sequentially assigned address; the next search starts after it.
@@ -103,6 +108,7 @@ impl Default for ClusterRow {
             last_api_key: 0,
             last_policy: 0,
             last_node_event: 0,
+            last_service: 0,
             last_region: OTHER_REGIONS_MAX,
             last_ipv4: None,
             last_ipv6: None,
@@ -121,7 +127,7 @@ pub(crate) struct StoredAnswer {
 
 impl State {
     pub(crate) fn of(tables: Tables) -> State {
-        State { indexes: Indexes::build(&tables), tables }
+        State { indexes: Indexes::build(&tables), tables, is_subset: false }
     }
 
     /// The log index that this state reflects.
@@ -210,11 +216,26 @@ impl State {
     }
 
     pub fn node_by_ipv4(&self, address: Ipv4Addr) -> Option<&Arc<Node>> {
-        self.node(*self.indexes.nodes_by_ipv4.get(&address)?)
+        self.node_by_address(address.into())
     }
 
     pub fn node_by_ipv6(&self, address: Ipv6Addr) -> Option<&Arc<Node>> {
-        self.node(*self.indexes.nodes_by_ipv6.get(&address)?)
+        self.node_by_address(address.into())
+    }
+
+    fn node_by_address(&self, address: IpAddr) -> Option<&Arc<Node>> {
+        match self.address_owner(address)? {
+            AddressOwner::Node(id) => self.node(id),
+            AddressOwner::Service(_) => None,
+        }
+    }
+
+    /// The node or service that has an address.
+    pub fn address_owner(&self, address: IpAddr) -> Option<AddressOwner> {
+        match address {
+            IpAddr::V4(address) => self.indexes.owners_by_ipv4.get(&address).copied(),
+            IpAddr::V6(address) => self.indexes.owners_by_ipv6.get(&address).copied(),
+        }
     }
 
     /// Nodes whose key has expired at [`State::now`], with the time of expiry. Compare the tables of two states to find

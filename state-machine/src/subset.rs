@@ -8,7 +8,8 @@ use crate::{
 };
 
 impl State {
-    /// A state for reading that has only these rows, the settings, and the logins, whose ids are secrets.
+    /// A state for reading that has only these rows, the settings, and the logins, whose ids are secrets. It has
+    /// no services, of which only the policy lets anybody know, and no custom attributes.
     pub fn subset(
         &self,
         users: impl IntoIterator<Item = Arc<User>>,
@@ -22,7 +23,7 @@ impl State {
             members: self.tables.members.clone(),
             derp_regions: self.tables.derp_regions.clone(),
             users: users.into_iter().map(|user| (user.id, user)).collect(),
-            nodes: nodes.into_iter().map(|node| (node.id, node)).collect(),
+            nodes: nodes.into_iter().map(|node| (node.id, without_attributes(node))).collect(),
             pre_auth_keys: pre_auth_keys.into_iter().map(|key| (key.id, key)).collect(),
             ..Tables::default()
         };
@@ -34,6 +35,19 @@ impl State {
         let mut subset = State::of(tables);
         // Without their indexes, which only apply reads.
         subset.tables.logins = self.tables.logins.clone();
+        subset.is_subset = true;
         subset
     }
+
+    /// Whether this is the result of [`State::subset`], in which a missing row may exist after all.
+    pub fn is_subset(&self) -> bool {
+        self.is_subset
+    }
+}
+
+fn without_attributes(mut node: Arc<Node>) -> Arc<Node> {
+    if !node.attributes.is_empty() {
+        Arc::make_mut(&mut node).attributes.clear();
+    }
+    node
 }

@@ -25,6 +25,7 @@ impl State {
             self.indexes.expired.insert(id, expiry);
             let node = self.tables.nodes.get(&id).cloned();
             self.elect(node.iter().flat_map(|node| primaries::subnet_routes(node)));
+            self.review_offers_of(id);
         }
     }
 
@@ -69,6 +70,13 @@ impl State {
     pub(crate) fn put_node(&mut self, mut node: Node) {
         node.suspended = !node.is_tagged() && node.user.and_then(|id| self.user(id)).is_some_and(|user| user.suspended);
         let id = node.id;
+        if !node.offered.is_empty() && node.hostinfo.services_hash().is_empty() {
+            node.offered = OfferedServices::default();
+        }
+        if self.node(id).is_some_and(|old| node.has_other_owner_than(old)) {
+            node.attributes.clear();
+            self.withdraw_host_approvals(id);
+        }
         let due = deadlines::node_deadline(&self.tables, id);
         let node = Arc::new(node);
         let old = self.tables.nodes.insert(id, node.clone());
@@ -89,6 +97,7 @@ impl State {
         let checks: Vec<String> = checks.map(|check| check.id.clone()).collect();
         checks.iter().for_each(|check| self.drop_ssh_check(check));
         self.end_text_records(id);
+        self.withdraw_host_approvals(id);
         if let Some(old) = self.tables.nodes.remove(&id) {
             self.reindex_node(id, Some(&old), None);
         }
@@ -103,11 +112,61 @@ impl State {
         if was_expired != self.is_expired(id) || before != after {
             self.elect(before.union(&after).copied());
         }
+        let is_same_host = old.zip(new).is_some_and(|(old, new)| {
+            old.offered == new.offered && old.tags == new.tags && old.is_excluded() == new.is_excluded()
+        });
+        if was_expired != self.is_expired(id) || !is_same_host {
+            let offered = old.into_iter().chain(new).flat_map(|node| node.offered.services.keys());
+            self.review_hosts(offered.map(|service| (service.clone(), id)));
+        }
+    }
+
+    fn withdraw_host_approvals(&mut self, id: NodeId) {
+        if !self.node(id).is_some_and(|node| node.is_tagged()) {
+            return;
+        }
+        let approving = self.services().values().filter(|service| service.approved_hosts.contains(&id));
+        for mut service in approving.map(|service| (**service).clone()).collect::<Vec<_>>() {
+            service.approved_hosts.remove(&id);
+            self.put_service(service);
+        }
+    }
+
+    pub(crate) fn put_service(&mut self, service: Service) {
+        let service = Arc::new(service);
+        let old = self.tables.services.insert(service.name.clone(), service.clone());
+        self.indexes.service(old.as_deref(), Some(&service));
+        let nodes: Vec<NodeId> = match old.filter(|old| old.ports == service.ports && old.tags == service.tags) {
+            Some(old) => old.approved_hosts.symmetric_difference(&service.approved_hosts).copied().collect(),
+            None => self.offering(&service.name).collect(),
+        };
+        self.review_hosts(nodes.into_iter().map(|node| (service.name.clone(), node)));
+    }
+
+    pub(crate) fn drop_service(&mut self, name: &str) {
+        if let Some(old) = self.tables.services.remove(name) {
+            self.indexes.service(Some(&old), None);
+            self.review_hosts(self.offering(name).map(|node| (name.to_owned(), node)).collect::<Vec<_>>());
+        }
+    }
+
+    /// Without hosts the row is removed.
+    pub(crate) fn put_placement(&mut self, name: &str, mut cohorts: Vec<Cohort>) {
+        cohorts.retain(|cohort| !cohort.hosts.is_empty());
+        if let Some(first) = cohorts.first_mut() {
+            first.from = Revision(0);
+        }
+        let service = self.service(name).filter(|_| !cohorts.is_empty());
+        match service.map(|service| Arc::new(ServicePlacement { service: service.id, cohorts })) {
+            new if new.as_ref() == self.placements().get(name) => {}
+            Some(new) => _ = self.tables.placements.insert(name.to_owned(), new),
+            None => _ = self.tables.placements.remove(name),
+        }
     }
 
     pub(crate) fn put_presence(&mut self, id: NodeId, presence: Presence) {
         let due = deadlines::node_deadline(&self.tables, id);
-        let presence = Arc::new(presence);
+        let presence = Arc::new(self.with_affinity(id, presence));
         let old = self.tables.presences.insert(id, presence.clone());
         self.indexes.presence(id, old.as_deref(), Some(&presence));
         self.indexes.node_deadlines(due, deadlines::node_deadline(&self.tables, id));
@@ -120,6 +179,11 @@ impl State {
             && let Some(node) = self.tables.nodes.get(&id).cloned()
         {
             self.elect(primaries::subnet_routes(&node));
+        }
+        // Not the session: a host whose stream moves to another member keeps its viewers.
+        let as_host = |presence: &Arc<Presence>| (presence.affinity, presence.unresponsive);
+        if old.as_ref().map(as_host) != Some(as_host(&presence)) {
+            self.review_offers_of(id);
         }
     }
 
@@ -206,6 +270,7 @@ impl State {
     pub(crate) fn put_policy(&mut self, version: PolicyVersion) {
         self.tables.policies.insert(version.number, Arc::new(version));
         self.indexes.policy = CurrentPolicy::read(&self.tables);
+        self.review_hosts(self.offers().clone().keys().cloned());
     }
 
     pub(crate) fn put_ssh_check(&mut self, check: SshCheck) {

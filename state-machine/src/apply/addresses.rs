@@ -1,4 +1,4 @@
-//! Addresses of nodes and ranges of users that an administrator sets. An address always belongs to one node.
+//! Addresses of nodes and ranges of users that an administrator sets. An address always has one owner.
 
 use std::{
     collections::BTreeSet,
@@ -8,12 +8,13 @@ use std::{
 use ipnet::IpNet;
 
 use crate::{
+    allocate::{AddressPools, ChosenAddresses},
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     state::State,
 };
 
-use super::{invalid, not_found};
+use super::{changed, invalid, not_found};
 
 /// The maximum number of ranges per user.
 const RANGES_MAX: usize = 16;
@@ -31,19 +32,28 @@ impl State {
             return Err(invalid(ObjectKind::Node, format!("no address for node {id} is given")));
         }
         if let Some(address) = ipv4.filter(|address| node.ipv4 != Some(*address)) {
-            self.check_choice(id, address.into(), self.node_by_ipv4(address).map(|other| other.id))?;
+            self.check_address_is_free(address.into())?;
         }
         if let Some(address) = ipv6.filter(|address| node.ipv6 != Some(*address)) {
-            self.check_choice(id, address.into(), self.node_by_ipv6(address).map(|other| other.id))?;
+            self.check_address_is_free(address.into())?;
         }
         let chosen = Node { ipv4: ipv4.or(node.ipv4), ipv6: ipv6.or(node.ipv6), ..node.clone() };
         self.replace_node(&node, chosen)
     }
 
-    fn check_choice(&self, id: NodeId, address: IpAddr, owner: Option<NodeId>) -> Result<(), Refusal> {
-        if let Some(node) = owner.filter(|owner| *owner != id) {
+    /// Refuses an address that a service has.
+    pub(super) fn check_not_of_service(&self, address: IpAddr) -> Result<(), Refusal> {
+        let Some(AddressOwner::Service(id)) = self.address_owner(address) else { return Ok(()) };
+        let service = self.service_by_id(id).map(|service| service.name.clone()).unwrap_or_default();
+        Err(Refusal::AddressOfService { address: address.to_string(), service })
+    }
+
+    /// Whether a node or service that does not have the address may choose it.
+    pub(super) fn check_address_is_free(&self, address: IpAddr) -> Result<(), Refusal> {
+        if let Some(AddressOwner::Node(node)) = self.address_owner(address) {
             return Err(Refusal::AddressTaken { address: address.to_string(), node });
         }
+        self.check_not_of_service(address)?;
         let unfit = |why: String| Err(Refusal::AddressUnfit { address: address.to_string(), why });
         if let IpAddr::V4(address) = address
             && let Some(service) = self.service_reserving(address)
@@ -62,6 +72,51 @@ impl State {
             Some(_) if !free => unfit("clients, or the prefix itself, keep it for themselves".into()),
             Some(_) => Ok(()),
         }
+    }
+
+    /// Gives every node and service the addresses that the prefixes require, and removes those of families without a
+    /// prefix.
+    pub(super) fn backfill_addresses(&mut self, seed: u64) -> CommandResult {
+        // On a copy of the state, because the prefix may turn out to be too small.
+        let mut draft = self.clone();
+        let families = (self.settings().prefix_v4.is_some(), self.settings().prefix_v6.is_some());
+        let mut count = 0;
+        for node in self.nodes().values().filter(|node| (node.ipv4.is_some(), node.ipv6.is_some()) != families) {
+            let (pools, kept) =
+                (draft.reach_of(node.user, &node.tags), ChosenAddresses { ipv4: node.ipv4, ipv6: node.ipv6 });
+            let ChosenAddresses { ipv4, ipv6 } =
+                draft.complete_addresses(kept, &pools, seed.wrapping_add(node.id.0))?;
+            draft.put_node(Node { ipv4, ipv6, ..(**node).clone() });
+            count += 1;
+        }
+        for service in self.services().values().filter(|it| (it.ipv4.is_some(), it.ipv6.is_some()) != families) {
+            let pools = draft.reach_of(None, &service.tags.iter().cloned().collect());
+            let kept = ChosenAddresses { ipv4: service.ipv4, ipv6: service.ipv6 };
+            let ChosenAddresses { ipv4, ipv6 } =
+                draft.complete_addresses(kept, &pools, seed.wrapping_sub(service.id.0))?;
+            draft.put_service(Service { ipv4, ipv6, ..(**service).clone() });
+            count += 1;
+        }
+        *self = draft;
+        changed(count)
+    }
+
+    /// One address of each family that the tailnet has: the kept one, or a free one. The caller must store them.
+    pub(super) fn complete_addresses(
+        &mut self,
+        kept: ChosenAddresses,
+        pools: &AddressPools,
+        seed: u64,
+    ) -> Result<ChosenAddresses, Refusal> {
+        let chosen = ChosenAddresses {
+            ipv4: if kept.ipv4.is_none() { self.choose_ipv4(pools, seed)? } else { None },
+            ipv6: if kept.ipv6.is_none() { self.choose_ipv6(pools, seed)? } else { None },
+        };
+        self.addresses_given(chosen, pools);
+        Ok(ChosenAddresses {
+            ipv4: kept.ipv4.filter(|_| self.settings().prefix_v4.is_some()).or(chosen.ipv4),
+            ipv6: kept.ipv6.filter(|_| self.settings().prefix_v6.is_some()).or(chosen.ipv6),
+        })
     }
 
     /// Replaces the whole list. Existing nodes keep their addresses.

@@ -1,4 +1,4 @@
-//! API keys and OAuth clients.
+//! API keys, OAuth clients and federated identities.
 
 use crate::{
     model::*,
@@ -18,6 +18,15 @@ const SCOPES_MAX: usize = 64;
 fn is_scope(scope: &str) -> bool {
     let fits = |byte: u8| byte.is_ascii_lowercase() || b":_".contains(&byte);
     (1..=64).contains(&scope.len()) && scope.bytes().all(fits)
+}
+
+pub(super) fn check_federation(key: &ApiKey) -> Result<(), Refusal> {
+    let Some(federation) = &key.federation else { return Ok(()) };
+    // Without scopes a key may do everything.
+    if key.scopes.is_empty() || key.bcrypt.is_some() {
+        return Err(invalid(ObjectKind::ApiKey, "a federated identity needs a scope, and cannot have a secret"));
+    }
+    federation.check().map_err(|why| invalid(ObjectKind::ApiKey, why))
 }
 
 impl State {
@@ -41,6 +50,10 @@ impl State {
         if known.scopes.is_empty() || key.scopes.is_empty() {
             return Err(invalid(ObjectKind::ApiKey, "only an OAuth client can be changed, and it needs a scope"));
         }
+        if key.federation.is_some() && known.federation.is_none() {
+            let why = "an OAuth client with a secret cannot become a federated identity; create a new identity";
+            return Err(invalid(ObjectKind::ApiKey, why));
+        }
         self.check_api_key(&key)?;
         if key == known {
             return Ok(Outcome::Unchanged);
@@ -58,6 +71,7 @@ impl State {
                 "a scope is a few words in small letters, such as devices:core:read",
             ));
         }
+        check_federation(key)?;
         if key.role.has_user() != key.user.is_some() {
             return Err(invalid(ObjectKind::ApiKey, "a key of role user names a user, and no other key does"));
         }

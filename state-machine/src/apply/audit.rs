@@ -7,7 +7,7 @@
 mod fields;
 mod json;
 
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use imbl::{OrdMap, ordmap::DiffItem};
 
@@ -15,6 +15,7 @@ use crate::{
     Feature,
     command::{Command, LogEntry},
     model::*,
+    primaries,
     state::{State, Tables},
 };
 
@@ -58,7 +59,13 @@ impl State {
 
     /// Logs the changes of an entry, if there are any.
     pub(super) fn audit(&mut self, before: &Tables, entry: &LogEntry) {
-        let changes = changes(before, &self.tables);
+        // An app connector learns hundreds of routes, which would displace everything else.
+        let omits_learned = self.has(Feature::AppConnectors) && !matches!(entry.command, Command::ApproveRoutes { .. });
+        let mut changes = changes(before, &self.tables, omits_learned);
+        if let Command::RebalanceService { name } = &entry.command {
+            let [old, new] = [before, &self.tables].map(|tables| tables.placements.get(name).map(|row| row.facts()));
+            push(&mut changes, "service", name.clone(), old.as_ref(), new.as_ref());
+        }
         if changes.is_empty() {
             return;
         }
@@ -85,7 +92,7 @@ impl State {
             ("at", Json::Text(self.now().to_string())),
             ("by", Json::Text(by.to_owned())),
             ("from", Json::Text(from.to_owned())),
-            ("what", Json::Text(command_name(&entry.command))),
+            ("what", Json::Text(entry.command.name().replace('_', " "))),
             ("changes", Json::List(changes)),
         ];
         if let Some(user) = person_behind(self, by) {
@@ -100,7 +107,7 @@ impl State {
 
 /// The user who created the caller's key, or else the one for whom it acts.
 fn person_behind<'a>(state: &'a State, by: &str) -> Option<&'a Arc<User>> {
-    let prefix = by.strip_prefix("api key ").or(by.strip_prefix("oauth client "))?;
+    let prefix = Creator::key_prefix(by)?;
     let key = state.api_key_by_prefix(prefix).filter(|_| state.has(Feature::KeyCreators))?;
     state.user(key.creator.as_ref().and_then(|creator| creator.user).or(key.user)?)
 }
@@ -113,35 +120,11 @@ fn actor(by: &str) -> (&str, &str) {
     }
 }
 
-/// `RenameUser` → `rename user`.
-fn command_name(command: &Command) -> String {
-    /// Keeps the first word of the output and drops the rest.
-    struct Name(String);
-    impl fmt::Write for Name {
-        fn write_str(&mut self, text: &str) -> fmt::Result {
-            for c in text.chars() {
-                match c {
-                    c if c.is_ascii_uppercase() && !self.0.is_empty() => {
-                        self.0.push(' ');
-                        self.0.push(c.to_ascii_lowercase());
-                    }
-                    c if c.is_ascii_alphanumeric() => self.0.push(c.to_ascii_lowercase()),
-                    _ => return Err(fmt::Error),
-                }
-            }
-            Ok(())
-        }
-    }
-    let mut name = Name(String::new());
-    // The error ends the output after the name of the variant.
-    let _ = fmt::write(&mut name, format_args!("{command:?}"));
-    name.0
-}
-
-fn changes(before: &Tables, after: &Tables) -> Vec<Json> {
+fn changes(before: &Tables, after: &Tables, omits_learned: bool) -> Vec<Json> {
     let mut changes = Vec::new();
     compare(&mut changes, "user", &before.users, &after.users);
-    compare(&mut changes, "node", &before.nodes, &after.nodes);
+    compare_nodes(&mut changes, before, after, omits_learned);
+    compare(&mut changes, "service", &before.services, &after.services);
     compare(&mut changes, "pre-auth key", &before.pre_auth_keys, &after.pre_auth_keys);
     compare(&mut changes, "api key", &before.api_keys, &after.api_keys);
     compare(&mut changes, "policy", &before.policies, &after.policies);
@@ -161,6 +144,31 @@ fn changes(before: &Tables, after: &Tables) -> Vec<Json> {
         push(&mut changes, "cluster", String::new(), Some(&old), Some(&new));
     }
     changes
+}
+
+/// Each attribute is an object of its own, so that an entry shows only the one that changed.
+fn compare_nodes(changes: &mut Vec<Json>, before: &Tables, after: &Tables, omits_learned: bool) {
+    for item in before.nodes.diff(&after.nodes) {
+        let (id, rows) = match item {
+            DiffItem::Add(id, new) => (id, [None, Some(new)]),
+            DiffItem::Update { old: (id, old), new: (_, new) } => (id, [Some(old), Some(new)]),
+            DiffItem::Remove(id, old) => (id, [Some(old), None]),
+        };
+        let is_connector = omits_learned && rows.iter().flatten().any(|node| node.hostinfo.is_app_connector());
+        let facts = |node: &Arc<Node>| if is_connector { without_learned_routes(node).facts() } else { node.facts() };
+        let [old, new] = rows.map(|node| node.map(facts));
+        push(changes, "node", id.to_string(), old.as_ref(), new.as_ref());
+        for name in rows.iter().flatten().flat_map(|node| node.attributes.keys()).collect::<BTreeSet<_>>() {
+            let [old, new] = rows.map(|node| Some(node?.attributes.get(name)?.facts()));
+            push(changes, "attribute", format!("{id}/{name}"), old.as_ref(), new.as_ref());
+        }
+    }
+}
+
+fn without_learned_routes(node: &Node) -> Node {
+    let mut node = node.clone();
+    node.approved_routes.retain(|route| !primaries::is_single_address(route));
+    node
 }
 
 fn compare<K: Ord + Clone + fmt::Display, V: AuditFields + PartialEq>(
@@ -222,16 +230,5 @@ mod tests {
         assert_eq!(actor("oidc ann from x from 2001:db8::1"), ("oidc ann from x", "2001:db8::1"));
         assert_eq!(actor("oidc ann from nowhere"), ("oidc ann from nowhere", ""));
         assert_eq!(actor("cli"), ("cli", ""));
-    }
-
-    #[test]
-    fn a_command_says_its_name_and_nothing_else() {
-        let secret = Command::RegisterWithKey {
-            client: crate::ClientRegistration::default(),
-            prefix: "p".into(),
-            secret_sha256: [7; 32],
-        };
-        assert_eq!(command_name(&secret), "register with key");
-        assert_eq!(command_name(&Command::Elapse), "elapse");
     }
 }

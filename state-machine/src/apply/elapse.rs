@@ -19,6 +19,7 @@ impl State {
                 ScheduledEvent::SshCheck(id) => self.drop_ssh_check(id),
                 ScheduledEvent::SignIn(id) => self.drop_sign_in(id),
                 ScheduledEvent::TextRecord(key) => self.drop_text_record(key),
+                ScheduledEvent::Attributes(node) => self.expire_attributes(*node),
             }
             // Each event removes its own deadline. If one does not, the entry must still end.
             self.indexes.deadlines.remove(&(at, due));

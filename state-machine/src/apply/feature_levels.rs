@@ -14,7 +14,7 @@
 //! A level is never lowered.
 
 use crate::{
-    command::Command,
+    command::{Command, NodeReport},
     model::*,
     outcome::{CommandResult, Outcome, Refusal},
     state::State,
@@ -101,6 +101,14 @@ pub enum Feature {
     SanitizedHostnames,
     /// The addresses of Alibaba Cloud's internal services are not allocated.
     CloudServiceAddresses,
+    /// Services are defined, offered, approved and placed, and a node that is online has an affinity.
+    Services,
+    /// Nodes have custom posture attributes.
+    DevicePosture,
+    /// App connectors get viewers, and the approvals of their learned routes end with the routes.
+    AppConnectors,
+    /// An OAuth client can accept OIDC tokens instead of a secret.
+    FederatedIdentities,
 }
 
 impl Feature {
@@ -142,6 +150,10 @@ impl Feature {
             | Feature::HeadscaleTags
             | Feature::SanitizedHostnames
             | Feature::CloudServiceAddresses
+            | Feature::Services
+            | Feature::DevicePosture
+            | Feature::AppConnectors
+            | Feature::FederatedIdentities
             | Feature::WithdrawnRoutes => 7,
         }
     }
@@ -155,6 +167,7 @@ impl Command {
     pub fn feature_level(&self) -> u32 {
         match self {
             Command::SetNodeNote { .. } => Feature::NodeNotes.level(),
+            Command::UpdateApiKey { federation: Some(_), .. } => Feature::FederatedIdentities.level(),
             Command::UpdateApiKey { .. } => Feature::ApiKeyUpdates.level(),
             Command::SetUserRole { .. }
             | Command::SuspendUser { .. }
@@ -163,6 +176,11 @@ impl Command {
             | Command::DenyUser { .. } => Feature::UserRoles.level(),
             Command::RouterHealth { .. } | Command::RegionHealth { .. } => Feature::HealthProbes.level(),
             Command::RecordFileSettings { .. } => Feature::FileSettings.level(),
+            Command::PutService { .. }
+            | Command::DeleteService { .. }
+            | Command::SetServiceApproval { .. }
+            | Command::RebalanceService { .. } => Feature::Services.level(),
+            Command::SetNodeAttribute { .. } | Command::DeleteNodeAttribute { .. } => Feature::DevicePosture.level(),
 
             // A field of a later level: an older program would ignore it, or could not read the entry.
             Command::CreatePreAuthKey { key } => level_of_pre_auth_key(key),
@@ -179,10 +197,7 @@ impl Command {
                 let keys = keys.chain(batch.api_keys.iter().map(level_of_api_key));
                 users.chain(keys).chain(batch.nodes.iter().map(level_of_node)).max().unwrap_or(0)
             }
-            Command::Report { reports } => level_if(
-                reports.iter().any(|report| report.debug_flags.is_some() || report.health.is_some()),
-                Feature::ClientDiagnostics,
-            ),
+            Command::Report { reports } => reports.iter().map(level_of_report).max().unwrap_or(0),
             Command::ApplySettings { settings } => level_of(settings, Settings::as_of),
             Command::ReplaceSettings { settings, .. } => level_of(&**settings, Settings::as_of),
             Command::SetDerpRegions { regions } => {
@@ -269,6 +284,13 @@ fn level_of_node(node: &Node) -> u32 {
     level_if(node.suspended, Feature::UserRoles)
         .max(level_if(!node.claimed_tags.is_empty(), Feature::TagsFromOneSource))
         .max(level_if(!node.withdrawn_routes.is_empty(), Feature::WithdrawnRoutes))
+        .max(level_if(!node.offered.is_empty(), Feature::Services))
+        .max(level_if(!node.attributes.is_empty(), Feature::DevicePosture))
+}
+
+fn level_of_report(report: &NodeReport) -> u32 {
+    level_if(report.debug_flags.is_some() || report.health.is_some(), Feature::ClientDiagnostics)
+        .max(level_if(report.services.is_some(), Feature::Services))
 }
 
 fn level_of_pre_auth_key(key: &PreAuthKey) -> u32 {
@@ -278,7 +300,9 @@ fn level_of_pre_auth_key(key: &PreAuthKey) -> u32 {
 
 fn level_of_api_key(key: &ApiKey) -> u32 {
     let is_first_role = matches!(key.role, ApiKeyRole::Admin | ApiKeyRole::ReadOnly | ApiKeyRole::User);
-    level_if(!is_first_role, Feature::UserRoles).max(level_if(key.creator.is_some(), Feature::KeyCreators))
+    level_if(!is_first_role, Feature::UserRoles)
+        .max(level_if(key.creator.is_some(), Feature::KeyCreators))
+        .max(level_if(key.federation.is_some(), Feature::FederatedIdentities))
 }
 
 /// The lowest level at which a value keeps all its fields; 0 if it does at every level.
@@ -317,6 +341,9 @@ impl State {
             self.record_claimed_tags();
         }
         self.enter_level(level);
+        // With `Feature::Services`, nodes that are online get their affinity.
+        let online = self.presences().clone().into_iter().filter(|(_, it)| it.online && it.affinity.is_none());
+        online.for_each(|(id, presence)| self.put_presence(id, (*presence).clone()));
         Ok(Outcome::Done)
     }
 

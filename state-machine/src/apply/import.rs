@@ -112,6 +112,7 @@ impl State {
         check_id(ObjectKind::ApiKey, key.id.0)?;
         names::check_key_prefix(&key.prefix).map_err(|why| invalid(ObjectKind::ApiKey, why))?;
         check_bcrypt(ObjectKind::ApiKey, &key.bcrypt)?;
+        super::api_keys::check_federation(&key)?;
         if self.api_key_by_prefix(&key.prefix).is_some() {
             return Err(Refusal::Taken { what: ObjectKind::ApiKey, name: key.prefix });
         }
@@ -150,6 +151,10 @@ impl State {
         self.check_tags(&node.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         check_text(ObjectKind::Node, "host name", &node.hostname, 255)?;
         check_hostinfo(&node.hostinfo)?;
+        super::attributes::check_attributes(node)?;
+        if node.offered.clone().bounded() != node.offered {
+            return Err(wrong("it offers more services or ports than a node may".into()));
+        }
         let user = node.user;
         if user.is_some_and(|user| self.user(user).is_none()) || (user.is_none() && !node.is_tagged()) {
             return Err(wrong("it has no owner".into()));
@@ -170,6 +175,9 @@ impl State {
         };
         taken(self.node_by_key(&node.node_key))?;
         taken(self.node_by_name(&node.given_name))?;
+        self.check_not_a_service(&node.given_name)?;
+        let mut addresses = node.ipv4.map(Into::into).into_iter().chain(node.ipv6.map(Into::into));
+        addresses.try_for_each(|address| self.check_not_of_service(address))?;
         let other = node.ipv4.and_then(|address| self.node_by_ipv4(address));
         match other.or_else(|| node.ipv6.and_then(|address| self.node_by_ipv6(address))) {
             Some(other) => Err(wrong(format!("its address is that of node {}", other.id))),

@@ -11,7 +11,7 @@ use crate::{
     state::State,
 };
 
-use super::{changed, check_text, invalid, not_found};
+use super::{check_text, invalid, not_found};
 
 const NOTE_BYTES_MAX: usize = 1_024;
 
@@ -52,6 +52,7 @@ impl State {
         if self.node_by_name(&name).is_some_and(|other| other.id != id) {
             return Err(Refusal::Taken { what: ObjectKind::Name, name });
         }
+        self.check_not_a_service(&name)?;
         self.replace_node(&node.clone(), Node { given_name: name, renamed: true, ..node })
     }
 
@@ -103,40 +104,6 @@ impl State {
             return Err(invalid(ObjectKind::Node, format!("node {id} belongs to its tags, not to a user")));
         }
         self.replace_node(&node.clone(), Node { user: Some(user), ..node })
-    }
-
-    /// Gives every node the addresses that the prefixes require, and removes those of families without a prefix.
-    pub(super) fn backfill_addresses(&mut self, seed: u64) -> CommandResult {
-        // On a copy of the state, because the prefix may turn out to be too small.
-        let mut draft = self.clone();
-        let (wants_v4, wants_v6) = (self.settings().prefix_v4.is_some(), self.settings().prefix_v6.is_some());
-        let mut count = 0;
-        for node in self.nodes().values() {
-            if node.ipv4.is_some() == wants_v4 && node.ipv6.is_some() == wants_v6 {
-                continue;
-            }
-            let seed = seed.wrapping_add(node.id.0);
-            let reach = draft.reach_of(node.user, &node.tags);
-            let mut next = (**node).clone();
-            let mut chosen = crate::allocate::ChosenAddresses::default();
-            if !wants_v4 {
-                next.ipv4 = None;
-            } else if next.ipv4.is_none() {
-                chosen.ipv4 = draft.choose_ipv4(&reach, seed)?;
-                next.ipv4 = chosen.ipv4;
-            }
-            if !wants_v6 {
-                next.ipv6 = None;
-            } else if next.ipv6.is_none() {
-                chosen.ipv6 = draft.choose_ipv6(&reach, seed)?;
-                next.ipv6 = chosen.ipv6;
-            }
-            draft.addresses_given(chosen, &reach);
-            draft.put_node(next);
-            count += 1;
-        }
-        *self = draft;
-        changed(count)
     }
 
     pub(super) fn known_node(&self, id: NodeId) -> Result<Node, Refusal> {

@@ -85,8 +85,12 @@ impl State {
         policy_edition_at(self.feature_level())
     }
 
-    /// Adds the routes that the policy approves automatically. Routes stay approved, or withdrawn.
+    /// Adds the routes that the policy approves automatically. Routes stay approved, or withdrawn, except for those that
+    /// an app connector has learned.
     pub(super) fn with_approvals(&self, mut node: Node) -> Node {
+        for route in self.unlearned_routes(&node) {
+            node.approved_routes.remove(&route);
+        }
         let advertised = node.hostinfo.routable_ips.iter().map(IpNet::trunc);
         let open = advertised.filter(|route| !node.approved_routes.contains(route));
         let mut more = self.approved_by_policy(&node, open.filter(|route| !node.withdrawn_routes.contains(route)));
@@ -97,6 +101,17 @@ impl State {
         }
         node.approved_routes.extend(more);
         node
+    }
+
+    /// The single addresses that an app connector no longer advertises, and that the policy would approve again. They
+    /// would accumulate without end.
+    fn unlearned_routes(&self, node: &Node) -> BTreeSet<IpNet> {
+        let is_connector = || self.indexes.connectors.contains_key(&node.id) || node.hostinfo.is_app_connector();
+        if node.approved_routes.is_empty() || !self.has(Feature::AppConnectors) || !is_connector() {
+            return BTreeSet::new();
+        }
+        let gone = node.approved_routes.difference(&node.hostinfo.routable_ips).copied();
+        self.approved_by_policy(node, gone.filter(primaries::is_single_address))
     }
 
     /// Those of the routes that `autoApprovers` approves for the node.

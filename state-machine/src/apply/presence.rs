@@ -33,8 +33,14 @@ impl State {
         if self.node(node).is_none() {
             return false;
         }
-        let here =
-            Presence { session: Some(session), online: true, last_seen: Some(self.now()), ..Presence::default() };
+        let here = Presence {
+            session: Some(session),
+            online: true,
+            offline_at: None,
+            last_seen: Some(self.now()),
+            unresponsive: false,
+            ..self.known_presence(node)
+        };
         if self.presence(node).is_some_and(|presence| **presence == here) {
             return false;
         }
@@ -71,11 +77,12 @@ impl State {
     fn session_ended(&mut self, node: NodeId, grace_secs: u64) {
         let now = self.now();
         let offline_at = Some(now.after(Duration::from_secs(grace_secs)));
-        let unresponsive = self.presence(node).is_some_and(|presence| presence.unresponsive);
-        self.put_presence(
-            node,
-            Presence { session: None, online: true, offline_at, last_seen: Some(now), unresponsive },
-        );
+        let known = self.known_presence(node);
+        self.put_presence(node, Presence { session: None, online: true, offline_at, last_seen: Some(now), ..known });
+    }
+
+    pub(super) fn known_presence(&self, node: NodeId) -> Presence {
+        self.presence(node).map(|presence| (**presence).clone()).unwrap_or_default()
     }
 
     /// The result of a probe says nothing about a stream that was opened after it.

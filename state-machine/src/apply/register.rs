@@ -289,7 +289,7 @@ impl State {
         if !self.has(Feature::RegistrationMarksSeen) || !self.node(id).is_some_and(|node| node.ephemeral) {
             return;
         }
-        let known = self.presence(id).map(|presence| (**presence).clone()).unwrap_or_default();
+        let known = self.known_presence(id);
         if known.session.is_none() {
             self.put_presence(id, Presence { last_seen: Some(self.now()), ..known });
         }

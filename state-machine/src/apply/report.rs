@@ -26,7 +26,11 @@ impl State {
                 next = self.with_approvals(next);
             }
             if next != *node {
+                let region = next.home_derp;
                 self.put_node(next);
+                if region != node.home_derp {
+                    self.settle_region(node.id, region);
+                }
                 count += 1;
             }
         }
@@ -59,6 +63,13 @@ impl State {
         }
         if let Some(health) = report.health.filter(|health| health.len() <= HEALTH_WARNINGS_MAX) {
             node.health = health;
+        }
+        if let Some(offered) = report.services {
+            // Answers may overtake each other: an earlier list does not replace the current one.
+            let (offered, hash) = (offered.bounded(), node.hostinfo.services_hash());
+            if offered.is_for(&hash) || !node.offered.is_for(&hash) {
+                node.offered = offered;
+            }
         }
     }
 }

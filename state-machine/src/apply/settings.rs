@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    allocate,
+    allocate, dns_names,
     model::*,
     names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
@@ -43,6 +43,7 @@ impl State {
             return Ok(Outcome::Unchanged);
         }
         check_settings(&settings, self.feature_level())?;
+        dns_names::configured_labels(&settings).try_for_each(|label| self.check_not_a_service(&label))?;
         self.put_settings(settings);
         Ok(Outcome::Done)
     }

@@ -1,7 +1,8 @@
 //! TXT records with which nodes get certificates for their names (ACME, DNS-01).
 //!
-//! A node may set one name: `_acme-challenge.` followed by its own name. Names below it are refused, because no map
-//! offers a client a certificate for them; and a certificate for `*.NODE` is verified at the same name as one for NODE.
+//! A node may set `_acme-challenge.` followed by its own name, or by that of a service that it hosts. Names below those
+//! are refused, because no map offers a client a certificate for them; and a certificate for `*.NODE` is verified at the
+//! same name as one for NODE.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +19,8 @@ use super::invalid;
 /// An ACME server checks the record within seconds and may retry for a minute or two; a DNS server with secondaries may
 /// need as long. A record that is left behind must not stay valid.
 const TEXT_RECORD_LIFETIME: Duration = Duration::from_secs(10 * 60);
-/// One for the name, one for a wildcard, by two ACME servers, and all of it once more.
+/// One for the name, one for a wildcard, by two ACME servers, and all of it once more. A host has as many for each
+/// of its services.
 const RECORDS_MAX: usize = 8;
 /// How long removing a record from the external DNS server is retried.
 pub(crate) const TEXT_RECORD_REMOVAL_RETENTION: Duration = Duration::from_secs(3_600);
@@ -70,8 +72,10 @@ impl State {
         if name.len() > NAME_BYTES_MAX {
             return refuse("the name is longer than names are");
         }
-        let (name, own) = (name.trim_end_matches('.').to_ascii_lowercase(), self.challenge_name(&node));
-        if name != own {
+        let (name, own) = (name.trim_end_matches('.').to_ascii_lowercase(), self.challenge_name(&node.given_name));
+        let service = self.service_of_challenge(&name).filter(|service| self.is_host_of(node.id, service));
+        let service = service.map(|service| service.id);
+        if name != own && service.is_none() {
             return Err(Refusal::NameNotOwn { own });
         }
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
@@ -81,19 +85,23 @@ impl State {
         let now = self.now();
         let known = self.text_records().get(&TextRecord::key(&name, value)).cloned();
         // Records that have ended, or belonged to another node or another mode, are set again.
-        let known = known.filter(|known| known.ends_at > now && known.node == node.id && known.elsewhere == elsewhere);
+        let known = known.filter(|known| {
+            known.ends_at > now && (known.node, known.service, known.elsewhere) == (node.id, service, elsewhere)
+        });
         if known.as_ref().is_some_and(|known| known.ends_at.since(now) > TEXT_RECORD_LIFETIME / 2) {
             return Ok(None);
         }
         let key = TextRecord::key(&name, value);
-        let others = self.text_records_of_node(node.id).filter(|(other, row)| **other != key && row.ends_at > now);
+        let others = self
+            .text_records_of_node(node.id)
+            .filter(|(other, row)| **other != key && row.ends_at > now && row.service == service);
         if others.count() >= RECORDS_MAX {
             return Err(Refusal::TooManyRecords { most: RECORDS_MAX as u64 });
         }
         let (set_at, acknowledged) = known.map_or((now, false), |known| (known.set_at, known.acknowledged));
         let (node, ends_at) = (node.id, now.after(TEXT_RECORD_LIFETIME));
         let value = value.to_owned();
-        Ok(Some(TextRecord { name, value, node, set_at, ends_at, elsewhere, acknowledged }))
+        Ok(Some(TextRecord { name, value, node, service, set_at, ends_at, elsewhere, acknowledged }))
     }
 
     /// The external DNS server has the record.
@@ -136,9 +144,22 @@ impl State {
         }
     }
 
-    /// The name at which this node proves that its own name belongs to it.
-    fn challenge_name(&self, node: &Node) -> String {
-        format!("{}{}.{}", TextRecord::PREFIX, node.given_name, self.settings().base_domain).to_ascii_lowercase()
+    /// The name at which a node proves that it may use the name with this label.
+    fn challenge_name(&self, label: &str) -> String {
+        format!("{}{label}.{}", TextRecord::PREFIX, self.settings().base_domain).to_ascii_lowercase()
+    }
+
+    /// The reverse of [`State::challenge_name`].
+    fn label_of_challenge<'a>(&self, name: &'a str) -> Option<&'a str> {
+        name.strip_prefix(TextRecord::PREFIX)?.split('.').next().filter(|label| self.challenge_name(label) == name)
+    }
+
+    fn service_of_challenge(&self, name: &str) -> Option<&Arc<Service>> {
+        self.service_by_label(self.label_of_challenge(name)?)
+    }
+
+    fn is_host_of(&self, node: NodeId, service: &Service) -> bool {
+        self.hosts().contains_key(&(node, service.name.clone()))
     }
 
     /// All records of a node by name; includes earlier names and records that have ended.
@@ -157,12 +178,16 @@ impl State {
     }
 
     /// The answer to DNS queries for a name (lower case, no trailing dot): the values that were set by the node that
-    /// has the name now. Records of a renamed node do not count for its old name, and those of an expired node never.
+    /// has the name now, or by the current hosts of the service that has it. Records of a renamed node do not count for
+    /// its old name, and those of an expired node never.
     pub fn text_values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        let label = name.strip_prefix(TextRecord::PREFIX).and_then(|rest| rest.split('.').next()).unwrap_or_default();
-        let owner = self.node_by_name(label).filter(|node| self.challenge_name(node) == name);
-        let owner = owner.map(|node| node.id).filter(|id| !self.is_expired(*id));
-        let rows = self.text_records_of(name).filter(move |row| Some(row.node) == owner);
+        let owner = self.label_of_challenge(name).and_then(|label| self.node_by_name(label)).map(|node| node.id);
+        let service = self.service_of_challenge(name);
+        let may_answer = move |row: &TextRecord| match service {
+            Some(service) => row.service == Some(service.id) && self.is_host_of(row.node, service),
+            None => Some(row.node) == owner,
+        };
+        let rows = self.text_records_of(name).filter(move |row| may_answer(row) && !self.is_expired(row.node));
         rows.map(|row| row.value.as_str())
     }
 }

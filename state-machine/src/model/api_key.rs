@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    federation::Federation,
     ids::{ApiKeyId, UserId},
     role::Creator,
     time::Timestamp,
@@ -41,6 +42,9 @@ pub struct ApiKey {
     /// Absent for sessions, imported keys, and keys from before feature level 7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub creator: Option<Creator>,
+    /// Present for a federated identity: an OAuth client that presents an OIDC token instead of a secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub federation: Option<Federation>,
 }
 
 impl ApiKey {

@@ -30,6 +30,7 @@ id!(
 );
 id!(PreAuthKeyId);
 id!(ApiKeyId);
+id!(ServiceId);
 id!(
     /// One hsraft server: the log index of the entry that admitted it (1 for the founder).
     MemberId

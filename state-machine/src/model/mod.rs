@@ -1,16 +1,20 @@
 //! The types of rows in the tables of [`State`](crate::State).
 
 mod api_key;
+mod attribute;
 mod audit;
 mod certificate;
 mod derp;
+mod federation;
 mod ids;
 mod login;
 mod member;
 mod node;
+mod placement;
 mod policy;
 mod pre_auth_key;
 mod role;
+mod service;
 mod settings;
 mod sign_in;
 mod ssh_check;
@@ -20,19 +24,26 @@ mod user;
 mod webhook;
 
 pub use api_key::{ApiKey, ApiKeyRole};
+pub use attribute::CustomAttribute;
 pub use audit::AuditRow;
 pub use certificate::{
     AcmeChallenge, AcmeChallengeKind, AcmeOrder, CertificateAuthority, CertificateRequest, DerBytes,
     ManagedCertificate, RecoveryKeyConfirmation,
 };
 pub use derp::{DerpNode, DerpRegion};
-pub use ids::{ApiKeyId, LoginId, MemberId, NodeId, PreAuthKeyId, RequestId, Revision, SessionId, UserId};
+pub use federation::Federation;
+pub use ids::{ApiKeyId, LoginId, MemberId, NodeId, PreAuthKeyId, RequestId, Revision, ServiceId, SessionId, UserId};
 pub use login::{Login, LoginResult};
 pub use member::{JoinToken, Member, MemberRole, MemberState, RelayInfo, SealedSecret};
 pub use node::{Endpoint, Hostinfo, Node, Presence, RegisterMethod, Session};
+pub(crate) use placement::Cohort;
+pub use placement::{Affinity, ServicePlacement, VIEWER_SLOTS};
 pub use policy::PolicyVersion;
 pub use pre_auth_key::PreAuthKey;
 pub use role::{Creator, Delegation, Role};
+pub use service::{
+    AddressOwner, HostApproval, HostStatus, OfferedService, OfferedServices, Service, ServiceHost, ServiceSpec,
+};
 pub use settings::{AUDIT_ROWS_DEFAULT, AddressAllocation, DnsRecord, NodeCertificateMode, Settings};
 pub use sign_in::{OidcIdentity, SignIn, SignInProgress, SignInRules, SignInSubject};
 pub use ssh_check::{SshCheck, SshCheckResult};

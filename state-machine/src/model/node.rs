@@ -10,7 +10,10 @@ use serde::{Deserialize, Serialize};
 use tailcfg::{DiscoKey, MachineKey, NlKey, NodeKey};
 
 use super::{
+    attribute::CustomAttribute,
     ids::{MemberId, NodeId, PreAuthKeyId, SessionId, UserId},
+    placement::Affinity,
+    service::OfferedServices,
     time::Timestamp,
     user::User,
 };
@@ -79,6 +82,12 @@ pub struct Node {
     /// An administrator's note. It is not sent to clients or shown to the node's owner.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub note: String,
+    /// The services that the node offers to host. It is empty while `Hostinfo.ServicesHash` is.
+    #[serde(skip_serializing_if = "OfferedServices::is_empty")]
+    pub offered: OfferedServices,
+    /// Custom posture attributes, by name with `custom:`. They are removed when the node gets another owner.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: BTreeMap<String, CustomAttribute>,
 }
 
 impl Node {
@@ -90,6 +99,13 @@ impl Node {
     /// Whether it has no peers and serves no routes: it waits for approval, or its user is suspended.
     pub fn is_excluded(&self) -> bool {
         self.unapproved || self.suspended
+    }
+
+    /// Whether the node has passed to another owner: another user, from a user to tags or back, or to tags of which it
+    /// had none. What was granted to the machine in the old owner's hands ends then.
+    pub(crate) fn has_other_owner_than(&self, old: &Node) -> bool {
+        let has_other_user = self.user.is_some() && self.user != old.user;
+        has_other_user || ((self.is_tagged() || old.is_tagged()) && self.tags.is_disjoint(&old.tags))
     }
 
     /// Whether the node key has expired at `now`.
@@ -143,6 +159,23 @@ pub struct Hostinfo {
     pub ssh_server: bool,
 }
 
+impl Hostinfo {
+    /// `ServicesHash`, which changes with the services that the node offers; empty if there are none.
+    pub fn services_hash(&self) -> String {
+        tailcfg::services_hash(&self.raw)
+    }
+
+    /// Whether the client runs with `--advertise-connector`.
+    pub fn is_app_connector(&self) -> bool {
+        tailcfg::is_app_connector(&self.raw)
+    }
+
+    /// The port of the peer API, at which an app connector answers DNS queries.
+    pub fn peer_api_port(&self) -> Option<u16> {
+        tailcfg::peer_api_port(&self.raw)
+    }
+}
+
 /// An address at which peers can reach the node directly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "StoredEndpoint")]
@@ -164,9 +197,15 @@ pub struct Presence {
     pub offline_at: Option<Timestamp>,
     /// Updated at the start and the end of streams.
     pub last_seen: Option<Timestamp>,
-    /// A subnet router that fails its probes, or has not replaced its stream in time. A new stream clears it.
+    /// A probed node that fails its probes, or has not replaced its stream in time. A new stream clears it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unresponsive: bool,
+    /// Present while the node is online, from feature level 7 on. Read it with `State::affinity`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub affinity: Option<Affinity>,
+    /// When `online` became true; present with `affinity`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub online_at: Option<Timestamp>,
 }
 
 /// One open map stream.

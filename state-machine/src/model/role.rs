@@ -98,3 +98,14 @@ pub struct Creator {
     /// The user who created the key, directly or through other keys.
     pub user: Option<UserId>,
 }
+
+impl Creator {
+    /// What stands before the prefix of its key in the name of a federated identity.
+    pub const FEDERATED: &str = "federated identity ";
+
+    /// The prefix of the key in a caller's name, such as `api key ab12`.
+    pub fn key_prefix(name: &str) -> Option<&str> {
+        let federated = || name.strip_prefix(Creator::FEDERATED)?.split(' ').next();
+        name.strip_prefix("api key ").or(name.strip_prefix("oauth client ")).or_else(federated)
+    }
+}

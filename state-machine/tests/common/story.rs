@@ -714,6 +714,7 @@ fn outcome_text(outcome: &Outcome) -> String {
         Outcome::Login(id) => format!("login={id}"),
         Outcome::Policy(number) => format!("policy={number}"),
         Outcome::SshCheck(id) => format!("ssh-check={id}"),
+        Outcome::Service(id) => format!("service={id}"),
         Outcome::Registered(id) => format!("registered={id}"),
         Outcome::KeyExpired(id) => format!("key-expired={id}"),
         Outcome::LoggedOut { node, deleted: true } => format!("logged-out={node} deleted"),

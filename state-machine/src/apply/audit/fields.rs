@@ -40,6 +40,11 @@ fn number(number: impl Into<u64>) -> Json {
     Json::Number(number.into())
 }
 
+/// Enough to see that a value changed.
+fn short_hash(value: impl AsRef<[u8]>) -> String {
+    Sha256::digest(value).iter().take(4).map(|byte| format!("{byte:02x}")).collect()
+}
+
 impl AuditFields for User {
     fn facts(&self) -> FieldList {
         vec![
@@ -82,6 +87,37 @@ impl AuditFields for Node {
     }
 }
 
+impl AuditFields for CustomAttribute {
+    fn facts(&self) -> FieldList {
+        vec![("value", shown(Some(&self.value))), ("expires", shown(self.expiry)), ("comment", text(&self.comment))]
+    }
+}
+
+impl AuditFields for Service {
+    /// The values of annotations are long, and may be anything.
+    fn facts(&self) -> FieldList {
+        let annotations = self.annotations.iter().map(|(name, value)| format!("{name} {}", short_hash(value)));
+        vec![
+            ("name", text(&self.name)),
+            ("display_name", text(&self.display_name)),
+            ("addresses", list(self.addresses())),
+            ("ports", list(&self.ports)),
+            ("tags", list(&self.tags)),
+            ("comment", text(&self.comment)),
+            ("annotations", list(annotations)),
+            ("approved_hosts", list(&self.approved_hosts)),
+        ]
+    }
+}
+
+impl AuditFields for ServicePlacement {
+    /// The hosts of the viewers that have been online longest, which are those that rebalancing moves.
+    fn facts(&self) -> FieldList {
+        let oldest = self.cohorts.iter().take(1).flat_map(|cohort| cohort.hosts.keys());
+        vec![("hosts", list(oldest)), ("client_groups", number(self.cohorts.len() as u64))]
+    }
+}
+
 fn method(method: RegisterMethod) -> &'static str {
     match method {
         RegisterMethod::Cli => "cli",
@@ -108,6 +144,8 @@ impl AuditFields for PreAuthKey {
 
 impl AuditFields for ApiKey {
     fn facts(&self) -> FieldList {
+        let federation = self.federation.as_ref();
+        let claims = federation.into_iter().flat_map(|it| &it.claims).map(|(name, rule)| format!("{name}={rule}"));
         vec![
             ("prefix", text(&self.prefix)),
             ("role", text(&self.role.name().replace('_', "-"))),
@@ -117,6 +155,11 @@ impl AuditFields for ApiKey {
             ("tags", list(&self.tags)),
             ("description", text(&self.description)),
             ("expires", shown(self.expiration)),
+            ("issuer", shown(federation.map(|it| &it.issuer))),
+            ("subject", shown(federation.map(|it| &it.subject))),
+            ("audience", shown(federation.map(|it| &it.audience))),
+            ("claims", list(claims)),
+            ("issuer_keys", shown(federation.and_then(|it| it.keys.as_ref()).map(short_hash))),
         ]
     }
 }
@@ -193,8 +236,7 @@ impl AuditFields for JoinToken {
 impl AuditFields for SealedSecret {
     /// Only that it changed, never its value.
     fn facts(&self) -> FieldList {
-        let digits =
-            Sha256::digest(&self.ciphertext).iter().take(4).map(|byte| format!("{byte:02x}")).collect::<String>();
+        let digits = short_hash(&self.ciphertext);
         vec![("sealed_with", number(u64::from(self.key_id))), ("version", text(&digits))]
     }
 }
