@@ -4,7 +4,6 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use serde::Deserialize;
 use serde_json::{Map, Value};
 
 /// The maximum size of a stored Hostinfo, without its NetInfo.
@@ -36,9 +35,7 @@ pub struct Omission {
 impl Omission {
     /// What was left out of a stored Hostinfo. Takes constant time if nothing was.
     pub fn all_in(raw: &str) -> Vec<Omission> {
-        let rest = raw.strip_prefix("{\"").and_then(|rest| rest.strip_prefix(RECORD_FIELD)?.strip_prefix("\":"));
-        let read = |rest| BTreeMap::<String, usize>::deserialize(&mut serde_json::Deserializer::from_str(rest)).ok();
-        let record = rest.and_then(read).into_iter().flatten();
+        let record = split_record(raw).into_iter().flat_map(|(record, _)| record);
         record
             .filter(|(field, _)| field == OTHER_FIELDS || is_known(field))
             .map(|(field, entries)| Omission { field, entries })
@@ -49,6 +46,29 @@ impl Omission {
     pub fn is_routes(&self) -> bool {
         self.field == ROUTES
     }
+
+    /// How many entries of a list were left out, at least; 0 for other values.
+    pub fn entries(&self) -> usize {
+        self.entries
+    }
+}
+
+/// Whether a reported Hostinfo differs from the stored one only by counts of omitted entries that have not doubled. An
+/// app connector beyond its limit sends such a report for every address that it learns, and it is not worth a write.
+pub fn only_omits_slightly_more(stored: &str, reported: &str) -> bool {
+    let (Some((before, kept_before)), Some((now, kept))) = (split_record(stored), split_record(reported)) else {
+        return false;
+    };
+    let is_close = |(before, now): (&usize, &usize)| before == now || (before < now && now / 2 < *before);
+    kept_before == kept && before.keys().eq(now.keys()) && before.values().zip(now.values()).all(is_close)
+}
+
+/// The record at the start of a stored Hostinfo, and the text after it.
+fn split_record(raw: &str) -> Option<(BTreeMap<String, usize>, &str)> {
+    let rest = raw.strip_prefix("{\"")?.strip_prefix(RECORD_FIELD)?.strip_prefix("\":")?;
+    let mut values = serde_json::Deserializer::from_str(rest).into_iter();
+    let record = values.next()?.ok()?;
+    Some((record, &rest[values.byte_offset()..]))
 }
 
 impl fmt::Display for Omission {
@@ -56,14 +76,17 @@ impl fmt::Display for Omission {
         match (self.field.as_str(), self.entries) {
             (ROUTES, entries) => write!(
                 f,
-                "the server ignores {entries} of the advertised routes, because a node has at most {ROUTES_MAX}; \
-                 advertise fewer, wider prefixes"
+                "the server ignores at least {entries} of the advertised routes, because a node has at most \
+                 {ROUTES_MAX}; advertise fewer, wider prefixes"
             ),
             (field, 0) => {
                 write!(f, "the server ignores all or part of {field} in the client's report, which is too large")
             }
             (field, entries) => {
-                write!(f, "the server ignores {entries} of the {field} in the client's report, which has too many")
+                write!(
+                    f,
+                    "the server ignores at least {entries} of the {field} in the client's report, which has too many"
+                )
             }
         }
     }
@@ -198,6 +221,27 @@ mod tests {
         let (kept, omitted) = stored(json!({"RoutableIPs": all, "ShieldsUp": true}));
         assert_eq!(kept["RoutableIPs"], json!([&all[5_000..], &all[..1_022]].concat()));
         assert_eq!((&kept["ShieldsUp"], omitted), (&json!(true), vec![("RoutableIPs".into(), 3_978)]));
+    }
+
+    #[test]
+    fn a_connector_that_learns_ten_thousand_routes_causes_few_writes() {
+        let learned: Vec<String> = routes(10_000);
+        let text = |count: usize, shields_up: bool| {
+            let object = [("RoutableIPs", json!(learned[..count])), ("ShieldsUp", json!(shields_up))];
+            to_bounded_text(object.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+        };
+        let (mut stored, mut written) = (text(ROUTES_MAX, false), Vec::new());
+        for count in (1_100..=10_000).step_by(100) {
+            let reported = text(count, false);
+            if !only_omits_slightly_more(&stored, &reported) {
+                written.push(count);
+                stored = reported;
+            }
+        }
+        assert_eq!(written, [1_100, 1_200, 1_400, 1_800, 2_600, 4_200, 7_400]);
+        assert_eq!(serde_json::from_str::<Value>(&stored).unwrap()["RoutableIPs"], json!(learned[..ROUTES_MAX]));
+        assert!(!only_omits_slightly_more(&stored, &text(7_401, true)), "another field changed");
+        assert!(!only_omits_slightly_more(&stored, &text(7_000, false)), "the stored count would be too high");
     }
 
     #[test]

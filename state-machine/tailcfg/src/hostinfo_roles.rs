@@ -37,9 +37,14 @@ pub fn is_app_connector(raw: &str) -> bool {
 
 /// The port of the node's peer API: that of `peerapi4`, or else of `peerapi6`.
 pub fn peer_api_port(raw: &str) -> Option<u16> {
+    let [ipv4, ipv6] = peer_api_ports(raw);
+    ipv4.or(ipv6)
+}
+
+/// The ports of the peer API at the node's IPv4 address, and at its IPv6 address.
+pub fn peer_api_ports(raw: &str) -> [Option<u16>; 2] {
     let ports = read_if(raw.contains("\"peerapi"), raw).services;
-    let port_of = |proto: &str| ports.iter().find(|it| it.proto == proto && it.port != 0).map(|it| it.port);
-    port_of("peerapi4").or_else(|| port_of("peerapi6"))
+    ["peerapi4", "peerapi6"].map(|proto| ports.iter().find(|it| it.proto == proto && it.port != 0).map(|it| it.port))
 }
 
 #[cfg(test)]

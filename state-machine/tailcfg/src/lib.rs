@@ -36,11 +36,11 @@ pub use derp_map::{DerpHomeParams, DerpMap, DerpNode, DerpRegion};
 pub use dns::{DnsConfig, DnsRecord, DnsResolver};
 pub use early::{EARLY_PAYLOAD_MAGIC, EarlyNoise};
 pub use filter::{ApplicationRule, CapGrant, FilterRule, NetPortRange, NetworkRule, PortRange};
-pub use hostinfo::{Hostinfo, device_model, hostinfo_for_peers, peer_api_ports};
+pub use hostinfo::{Hostinfo, device_model, hostinfo_for_peers};
 pub use hostinfo_limits::{
     HOSTINFO_BYTES_MAX, Omission, ROUTES_MAX, TAGS_MAX, TEXT_BYTES_MAX, only_omits_slightly_more,
 };
-pub use hostinfo_roles::{is_app_connector, peer_api_port, services_hash};
+pub use hostinfo_roles::{is_app_connector, peer_api_port, peer_api_ports, services_hash};
 pub use keys::{ChallengeKey, DiscoKey, KeyError, MachineKey, NlKey, NodeKey};
 pub use lenient::{ClientMessage, DecodeError, FieldKind, MESSAGE_BYTES_MAX, MessageFields, from_client_json};
 pub use map_request::{ENDPOINTS_MAX, MapRequest, MapRequestKind, ReportedEndpoint};
