@@ -2,9 +2,11 @@
 //!
 //! A client sends its version of the protocol with every request (`tailcfg.CapabilityVersion`).
 
-use serde_json::value::RawValue;
+use ::policy::Capabilities;
 use state_machine::Settings;
 use tailcfg::CapMap;
+
+use crate::node_routes;
 
 /// The oldest supported client: 1.80. All clients get every field that this version understands.
 pub const MINIMUM: u16 = 113;
@@ -17,10 +19,10 @@ pub fn is_served(version: u16) -> bool {
     version >= MINIMUM
 }
 
-/// The capabilities of a node: to use SSH and, where it is enabled, Taildrop. `is_admin`: clients link to the console.
-pub(crate) fn of_self(settings: &Settings, is_admin: bool) -> CapMap {
-    let mut capabilities = default_set(settings.auto_update, settings.taildrop, is_admin);
-    // There is no Funnel. With the capability, clients ask this server how to enable it and show its answer.
+/// The capabilities of every node: to use SSH and, where it is enabled, Taildrop.
+pub(crate) fn of_all(settings: &Settings) -> Capabilities {
+    let mut capabilities = default_set(settings.auto_update, settings.taildrop);
+    // With the capability, `tailscale lock` asks this server, and shows its answer that there is no tailnet lock.
     capabilities.insert("https://tailscale.com/cap/tailnet-lock".to_owned(), vec![]);
     // Clients require it before they serve HTTPS (`tailcfg.go, CapabilityHTTPS`).
     if !settings.node_certificates.is_off() {
@@ -34,18 +36,14 @@ pub(crate) fn of_self(settings: &Settings, is_admin: bool) -> CapMap {
 
 /// The same without a State. `auto_update` is the default for new clients. A client keeps the first value that it gets,
 /// so nothing is sent while nobody has decided.
-pub(crate) fn default_set(auto_update: impl Into<Option<bool>>, taildrop: bool, is_admin: bool) -> CapMap {
-    let mut capabilities = CapMap::from([
+pub(crate) fn default_set(auto_update: impl Into<Option<bool>>, taildrop: bool) -> Capabilities {
+    let mut capabilities = Capabilities::from([
         ("https://tailscale.com/cap/ssh".to_owned(), vec![]),
         // Without it the SSH server of a node drops what `acceptEnv` allows.
         ("ssh-env-vars".to_owned(), vec![]),
     ]);
     if let Some(auto_update) = auto_update.into() {
-        let value = json(if auto_update { "true" } else { "false" });
-        capabilities.insert("default-auto-update".to_owned(), vec![value]);
-    }
-    if is_admin {
-        capabilities.insert("https://tailscale.com/cap/is-admin".to_owned(), vec![]);
+        capabilities.insert("default-auto-update".to_owned(), vec![auto_update.into()]);
     }
     if taildrop {
         capabilities.insert("https://tailscale.com/cap/file-sharing".to_owned(), vec![]);
@@ -53,12 +51,13 @@ pub(crate) fn default_set(auto_update: impl Into<Option<bool>>, taildrop: bool, 
     capabilities
 }
 
-/// Whether two settings lead to different capabilities.
-pub(crate) fn differ(old: &Settings, new: &Settings) -> bool {
-    let parts = |of: &Settings| (of.taildrop, of.randomize_client_port, of.node_certificates.is_off(), of.auto_update);
-    parts(old) != parts(new)
-}
-
-fn json(text: &str) -> Box<RawValue> {
-    RawValue::from_string(text.to_owned()).expect("a literal of this file")
+/// The capabilities of one node. `is_admin`: its client links to the console.
+pub(crate) fn of_node(of_all: &Capabilities, is_admin: bool, attributes: &Capabilities) -> CapMap {
+    let mut capabilities = CapMap::new();
+    node_routes::add_attributes(&mut capabilities, of_all);
+    if is_admin {
+        capabilities.insert("https://tailscale.com/cap/is-admin".to_owned(), vec![]);
+    }
+    node_routes::add_attributes(&mut capabilities, attributes);
+    capabilities
 }

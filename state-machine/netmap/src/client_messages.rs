@@ -8,7 +8,9 @@ use state_machine::{Node, Settings};
 use tailcfg::{ClientVersion, DisplayMessage, Omission, READS_DISPLAY_MESSAGES, Severity};
 
 use crate::{
-    Atlas,
+    atlas::Viewer,
+    field_inputs::FieldInputs,
+    fields::{Field, NotCompared},
     node::RenderedNode,
     wire::{FrameBuilder, to_bytes},
 };
@@ -16,39 +18,65 @@ use crate::{
 /// Message id → message. Ids are stable.
 type Messages = BTreeMap<&'static str, DisplayMessage>;
 
-/// Writes all messages, for a client that has none yet.
-pub(crate) fn first_messages(frame: &mut FrameBuilder, atlas: &Atlas, viewer: &RenderedNode) {
-    let messages = messages(atlas, viewer);
-    if !messages.is_empty() {
-        write(frame, &viewer.row, messages);
+/// `DisplayMessages`, or `Health` for clients before 1.86.
+#[derive(PartialEq)]
+pub(crate) struct MessagesField {
+    has_policy_problem: bool,
+}
+
+impl Field for MessagesField {
+    /// With the client's capability version.
+    type Value<'a> = (Messages, NotCompared<u16>);
+
+    fn of(inputs: &FieldInputs, _: &Viewer) -> Self {
+        MessagesField { has_policy_problem: inputs.rules.problem.is_some() }
     }
-    if let Some(version) = client_version(atlas.state().settings(), &viewer.row) {
-        frame.page("ClientVersion", &to_bytes(&version));
+
+    fn value(&self, viewer: &RenderedNode) -> Self::Value<'_> {
+        (messages(self, viewer), NotCompared(viewer.row.capability_version))
+    }
+
+    fn write(value: Self::Value<'_>, frame: &mut FrameBuilder) {
+        if !value.0.is_empty() {
+            Self::write_change(value, frame);
+        }
+    }
+
+    fn write_change((messages, NotCompared(version)): Self::Value<'_>, frame: &mut FrameBuilder) {
+        write(frame, version, messages);
     }
 }
 
-/// Writes the messages if they changed.
-pub(crate) fn changed_messages(frame: &mut FrameBuilder, [known, latest]: [&Atlas; 2], [old, new]: [&RenderedNode; 2]) {
-    let same_node = std::ptr::eq(old, new);
-    if !same_node || known.policy_problem().is_some() != latest.policy_problem().is_some() {
-        let now = messages(latest, new);
-        if now != messages(known, old) {
-            write(frame, &new.row, now);
-        }
+/// `ClientVersion`.
+#[derive(PartialEq)]
+pub(crate) struct ClientVersionField {
+    latest: Option<[u32; 3]>,
+    secure: Option<[u32; 3]>,
+}
+
+impl Field for ClientVersionField {
+    type Value<'a> = Option<ClientVersion>;
+
+    fn of(inputs: &FieldInputs, _: &Viewer) -> Self {
+        ClientVersionField::from_settings(&inputs.shared.settings)
     }
-    let settings = [known, latest].map(|atlas| atlas.state().settings());
-    if !same_node || !std::sync::Arc::ptr_eq(settings[0], settings[1]) {
-        let [before, now] = [client_version(settings[0], &old.row), client_version(settings[1], &new.row)];
-        if before != now {
-            // `ClientVersion` cannot be removed: the client is told that it runs the latest version.
-            let well = ClientVersion { running_latest: true, ..ClientVersion::default() };
-            frame.page("ClientVersion", &to_bytes(&now.unwrap_or(well)));
-        }
+
+    fn value(&self, viewer: &RenderedNode) -> Option<ClientVersion> {
+        self.advice_for(&viewer.row)
+    }
+
+    fn write(version: Option<ClientVersion>, frame: &mut FrameBuilder) {
+        version.into_iter().for_each(|version| frame.page("ClientVersion", &to_bytes(&version)));
+    }
+
+    /// It cannot be removed: the client is told that it runs the latest version.
+    fn write_change(version: Option<ClientVersion>, frame: &mut FrameBuilder) {
+        Self::write(version.or(Some(ClientVersion { running_latest: true, ..ClientVersion::default() })), frame);
     }
 }
 
 /// Writes the whole list in the form that the client understands.
-fn write(frame: &mut FrameBuilder, node: &Node, messages: Messages) {
+fn write(frame: &mut FrameBuilder, capability_version: u16, messages: Messages) {
     /// A patch that first removes all messages.
     #[derive(Serialize)]
     struct Instead {
@@ -57,7 +85,7 @@ fn write(frame: &mut FrameBuilder, node: &Node, messages: Messages) {
         #[serde(flatten)]
         messages: Messages,
     }
-    if node.capability_version >= READS_DISPLAY_MESSAGES {
+    if capability_version >= READS_DISPLAY_MESSAGES {
         frame.page("DisplayMessages", &to_bytes(&Instead { all: None, messages }));
     } else {
         let texts: Vec<String> = messages
@@ -68,10 +96,10 @@ fn write(frame: &mut FrameBuilder, node: &Node, messages: Messages) {
     }
 }
 
-fn messages(atlas: &Atlas, viewer: &RenderedNode) -> Messages {
+fn messages(field: &MessagesField, viewer: &RenderedNode) -> Messages {
     let mut messages = Messages::new();
     let node = &viewer.row;
-    if atlas.policy_problem().is_some() {
+    if field.has_policy_problem {
         let message = DisplayMessage {
             title: "This network's policy cannot be read".to_owned(),
             text: "Machines cannot reach each other until the policy is fixed. An administrator can see the error \
@@ -167,19 +195,25 @@ fn unapproved_routes_message(node: &Node, waiting: impl Fn(&&IpNet) -> bool) -> 
     }
 }
 
-/// The version message of a client that is older than the settings ask for; `None` without settings or a known version.
-fn client_version(settings: &Settings, node: &Node) -> Option<ClientVersion> {
-    let [latest, secure] = [&settings.latest_client, &settings.secure_client].map(|text| numbers(text));
-    let newest = latest.max(secure)?;
-    let runs = numbers(&node.hostinfo.ipn_version)?;
-    Some(match runs >= newest {
-        true => ClientVersion { running_latest: true, ..ClientVersion::default() },
-        false => ClientVersion {
-            running_latest: false,
-            latest_version: newest.map(|number| number.to_string()).join("."),
-            urgent_security_update: secure.is_some_and(|secure| runs < secure),
-        },
-    })
+impl ClientVersionField {
+    fn from_settings(settings: &Settings) -> ClientVersionField {
+        ClientVersionField { latest: numbers(&settings.latest_client), secure: numbers(&settings.secure_client) }
+    }
+
+    /// The version message of a client that is older than the settings ask for; `None` without settings or a known version.
+    fn advice_for(&self, node: &Node) -> Option<ClientVersion> {
+        let ClientVersionField { latest, secure } = *self;
+        let newest = latest.max(secure)?;
+        let runs = numbers(&node.hostinfo.ipn_version)?;
+        Some(match runs >= newest {
+            true => ClientVersion { running_latest: true, ..ClientVersion::default() },
+            false => ClientVersion {
+                running_latest: false,
+                latest_version: newest.map(|number| number.to_string()).join("."),
+                urgent_security_update: secure.is_some_and(|secure| runs < secure),
+            },
+        })
+    }
 }
 
 /// The three numbers at the start of a version: `1.80.3-t0123abcde-g0123abcde`.
@@ -201,7 +235,9 @@ mod tests {
                 Settings { latest_client: latest.into(), secure_client: secure.into(), ..Settings::default() };
             let mut node = Node::default();
             node.hostinfo.ipn_version = runs.into();
-            client_version(&settings, &node).map(|output| serde_json::to_string(&output).unwrap())
+            ClientVersionField::from_settings(&settings)
+                .advice_for(&node)
+                .map(|output| serde_json::to_string(&output).unwrap())
         };
         assert_eq!(output("", "", "1.80.0"), None);
         assert_eq!(output("1.102.1", "", "nonsense"), None);

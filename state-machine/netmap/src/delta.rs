@@ -16,9 +16,11 @@ use tailcfg::{MachineKey, NodeKey};
 use crate::{
     Atlas, MapFrame, SharedChunk,
     atlas::{AtlasInner, changed_keys},
-    capability, client_messages, dial_plan, map,
-    node::{self, EncodedPeer, NodeDifference, NodeInfo, PeerView, RenderedNode},
-    viewer_dns::DnsView,
+    fields::{Field, FieldChanges},
+    map,
+    node::{EncodedPeer, NodeDifference, PeerView, RenderedNode},
+    node_info::NodeInfo,
+    self_node::{self, SelfNodeField},
     wire::{FrameBuilder, FrameTime, SharedBytes, to_bytes},
 };
 
@@ -36,7 +38,8 @@ pub enum Delta {
 /// The last frame for a deleted node: its client asks for a login. `None`: the node was not in this atlas either.
 pub fn deleted_node_frame(known: &Atlas, viewer: NodeId, moment: &FrameTime) -> Option<Vec<u8>> {
     let mut frame = FrameBuilder::new(4096);
-    frame.page("Node", &known.rendered_node(viewer)?.deleted_self_json(known.state()));
+    let rendered = known.rendered_node(viewer)?;
+    known.fields_of(rendered).node.write_deleted(rendered, known.state().now(), &mut frame);
     Some(frame.finish(moment))
 }
 
@@ -44,9 +47,9 @@ pub fn deleted_node_frame(known: &Atlas, viewer: NodeId, moment: &FrameTime) -> 
 /// that are not logged in: without them the client does not connect to its home relay after the login.
 pub fn unknown_node_map(atlas: &Atlas, machine_key: MachineKey, node_key: NodeKey, moment: &FrameTime) -> Vec<u8> {
     let mut frame = FrameBuilder::new(1024);
-    frame.page("Node", &node::unknown_node(machine_key, node_key, moment.control_time));
-    frame.page("DERPMap", &atlas.inner().pages.derp_map);
-    if let Some(domain) = &atlas.inner().pages.domain {
+    frame.page("Node", &self_node::unknown_node(machine_key, node_key, moment.control_time));
+    frame.page("DERPMap", &atlas.inner().inputs.shared.derp_map);
+    if let Some(domain) = &atlas.inner().inputs.shared.domain {
         frame.page("Domain", domain);
     }
     frame.finish(moment)
@@ -66,31 +69,10 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
     let shared = latest.inner().deltas.get(known, latest, old, new);
 
     let mut frame = FrameBuilder::new(512);
-    if shared.capabilities_moved || shared.exit_node_lost || (!Arc::ptr_eq(old, new) && old.self_differs(new)) {
-        frame.page("Node", &new.self_json(latest.state()));
+    let written = shared.fields.write([old, new], &mut frame);
+    if shared.exit_node_lost && !written.node {
+        SelfNodeField::write(shared.fields.after.node.value(new), &mut frame);
     }
-    // The filter contains the addresses of the viewer.
-    if shared.filters_moved || (old.row.ipv4, old.row.ipv6) != (new.row.ipv4, new.row.ipv6) {
-        latest.write_filters(&mut frame, new);
-    }
-    let pages = &latest.inner().pages;
-    if (shared.derp_map_moved || !Arc::ptr_eq(old, new))
-        && known.inner().pages.derp_map_for(old) != pages.derp_map_for(new)
-    {
-        frame.page("DERPMap", pages.derp_map_for(new));
-    }
-    if shared.dns_moved || shared.aliases_moved || !Arc::ptr_eq(old, new) {
-        let view = DnsView::of(latest, new);
-        if shared.dns_moved || view != DnsView::of(known, old) {
-            view.write(&mut frame, &pages.dns);
-        }
-    }
-    let [plan_before, plan] =
-        [known, latest].map(|atlas| dial_plan::dial_plan_of(&atlas.inner().pages.dial_plans, viewer));
-    if !Arc::ptr_eq(plan_before, plan) && plan_before != plan {
-        frame.page("ControlDialPlan", plan);
-    }
-    client_messages::changed_messages(&mut frame, [known, latest], [old, new]);
     let own_profile = shared.own_profile(known, latest, old, new);
     if own_profile.is_some() || shared.mentions(viewer) {
         frame.body(&shared.body_for(Some(viewer), own_profile.as_ref()));
@@ -101,8 +83,8 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
 }
 
 /// The delta of a class, without what concerns the viewer itself.
-#[derive(Default)]
 pub(crate) struct ClassDelta {
+    fields: FieldChanges,
     /// Peers that are new or must be sent again, by id.
     changed: Vec<EncodedPeer>,
     removed: Vec<NodeId>,
@@ -112,21 +94,9 @@ pub(crate) struct ClassDelta {
     owners: BTreeSet<u64>,
     /// User id → profile.
     profiles: BTreeMap<u64, SharedBytes>,
-    derp_map_moved: bool,
-    /// Whether the part of the DNS configuration changed that all viewers share.
-    dns_moved: bool,
-    /// Whether aliases may lead to other addresses.
-    aliases_moved: bool,
-    ssh_policy: Option<SharedBytes>,
-    domain: Option<SharedBytes>,
-    debug: Option<SharedBytes>,
-    /// Whether the capabilities of every node changed.
-    capabilities_moved: bool,
     /// Whether a peer is no exit node any more. A client with `--exit-node=auto:any` chooses again only when it rebuilds
     /// its whole map (`netmap/nodemut.go`), as it does for a frame with its own node.
     exit_node_lost: bool,
-    /// Whether the packet filters of the class changed.
-    filters_moved: bool,
     /// The whole body, for viewers that it does not mention.
     body: Arc<SharedChunk>,
 }
@@ -140,8 +110,17 @@ struct AtlasComparison<'a> {
 impl AtlasComparison<'_> {
     fn shared(&self) -> ClassDelta {
         let [known, latest] = self.atlases;
-        let (old, new) = (known.inner(), latest.inner());
-        let mut shared = ClassDelta::default();
+        let (old, new) = (&known.inner().peers, &latest.inner().peers);
+        let mut shared = ClassDelta {
+            fields: FieldChanges::between(known.fields_of(self.viewers[0]), latest.fields_of(self.viewers[1])),
+            changed: Vec::new(),
+            removed: Vec::new(),
+            patched: Vec::new(),
+            owners: BTreeSet::new(),
+            profiles: BTreeMap::new(),
+            exit_node_lost: false,
+            body: Arc::default(),
+        };
         self.peers(&mut shared);
         for item in old.profiles.diff(&new.profiles) {
             if let DiffItem::Add(owner, profile) | DiffItem::Update { new: (owner, profile), .. } = item
@@ -156,32 +135,13 @@ impl AtlasComparison<'_> {
                 shared.profiles.insert(owner, profile.clone());
             }
         }
-        shared.derp_map_moved = !old.pages.same_derp_maps(&new.pages);
-        shared.dns_moved = old.pages.dns != new.pages.dns;
-        // A peer that appears, or gets another address, is sent whole.
-        let mut peers = shared.changed.iter().map(|(id, _)| id).chain(&shared.removed);
-        shared.aliases_moved =
-            old.alias_targets != new.alias_targets || peers.any(|id| new.alias_targets.contains_key(id));
-        shared.domain = new.pages.domain.clone().filter(|_| old.pages.domain != new.pages.domain);
-        // Clients keep this setting until their process ends; it cannot be taken back.
-        shared.debug = new.pages.debug.clone().filter(|_| old.pages.debug != new.pages.debug);
-        shared.capabilities_moved = capability::differ(old.state.settings(), new.state.settings());
-        let (meanings, classes) = (
-            [known.compiled_policy(), latest.compiled_policy()],
-            self.viewers.map(|viewer| viewer.facts.viewer_class()),
-        );
-        if !meanings[0].same(meanings[1]) || classes[0] != classes[1] {
-            shared.filters_moved = meanings[0].template(classes[0]) != meanings[1].template(classes[1]);
-            shared.ssh_policy = (meanings[0].ssh_of_class(classes[0]) != meanings[1].ssh_of_class(classes[1]))
-                .then(|| latest.ssh_policy(classes[1]));
-        }
         shared.body = shared.body_for(None, None);
         shared
     }
 
     fn peers(&self, shared: &mut ClassDelta) {
         let [known, latest] = self.atlases;
-        let (old, new) = (known.inner(), latest.inner());
+        let (old, new) = (&known.inner().peers, &latest.inner().peers);
         let [before, after] = self.atlases.map(Atlas::compiled_policy);
         let [was, is] = self.viewers.map(|viewer| &viewer.facts);
         let [class_before, class_now] = [was, is].map(NodeInfo::viewer_class);
@@ -194,7 +154,7 @@ impl AtlasComparison<'_> {
             let differs = |class: u32| before.class_sees(class_before, class) != after.class_sees(class_now, class);
             ids.extend(new.nodes.iter().filter(|(_, peer)| differs(peer.facts.class)).map(|(id, _)| *id));
         }
-        if !Arc::ptr_eq(&old.routing, &new.routing) || !same_class {
+        if !Arc::ptr_eq(&known.inner().routing, &latest.inner().routing) || !same_class {
             ids.extend(old.routers.keys().chain(new.routers.keys()).copied());
         }
         ids.into_iter().for_each(|id| self.peer(id, old.nodes.get(&id), new.nodes.get(&id), shared));
@@ -246,7 +206,7 @@ impl AtlasComparison<'_> {
         };
         match owner == crate::TAGGED_DEVICES {
             // One of them may be the viewer itself, which has a user id of its own.
-            true => atlas.inner().nodes.keys().filter(|id| sees(id)).nth(1).is_some(),
+            true => atlas.inner().peers.nodes.keys().filter(|id| sees(id)).nth(1).is_some(),
             false => atlas.state().nodes_of_user(UserId(owner)).any(|node| sees(&node.id)),
         }
     }
@@ -267,7 +227,9 @@ impl ClassDelta {
         new: &RenderedNode,
     ) -> Option<SharedBytes> {
         let is_own_user = new.facts.owner == crate::TAGGED_DEVICES;
-        if std::ptr::eq(old, new) && (is_own_user || known.inner().profiles.ptr_eq(&latest.inner().profiles)) {
+        if std::ptr::eq(old, new)
+            && (is_own_user || known.inner().peers.profiles.ptr_eq(&latest.inner().peers.profiles))
+        {
             return None;
         }
         let profile = latest.own_profile(new)?;
@@ -279,19 +241,13 @@ impl ClassDelta {
     fn body_for(&self, viewer: Option<NodeId>, own_profile: Option<&SharedBytes>) -> Arc<SharedChunk> {
         let is_other = |(id, _): &EncodedPeer| Some(*id) != viewer;
         let mut frame = FrameBuilder::new(self.body.json_bytes() + 1024);
-        let page = |frame: &mut FrameBuilder, name, page: &Option<SharedBytes>| {
-            page.iter().for_each(|page| frame.page(name, page))
-        };
         let removed: Vec<u64> = self.removed.iter().filter(|id| Some(**id) != viewer).map(|id| id.0).collect();
         if !removed.is_empty() {
             frame.page("PeersRemoved", &to_bytes(&removed));
         }
         frame.list("PeersChanged", self.changed.iter().filter(|one| is_other(one)).map(|(_, peer)| &**peer));
         frame.list("PeersChangedPatch", self.patched.iter().filter(|one| is_other(one)).map(|(_, patch)| &**patch));
-        page(&mut frame, "Domain", &self.domain);
         frame.list("UserProfiles", self.profiles.values().chain(own_profile).map(|profile| &**profile));
-        page(&mut frame, "SSHPolicy", &self.ssh_policy);
-        page(&mut frame, "Debug", &self.debug);
         frame.into_body()
     }
 }

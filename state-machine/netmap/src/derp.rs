@@ -8,7 +8,26 @@ use std::{
     sync::Arc,
 };
 
+use imbl::OrdMap;
 use state_machine::{DerpNode, DerpRegion, Feature, Member, MemberId, MemberState, Node, RelayInfo, State};
+
+/// The members and the external relays: all that DERP maps and dial plans read of a state.
+#[derive(PartialEq, Eq)]
+pub(crate) struct Topology {
+    pub members: OrdMap<MemberId, Arc<Member>>,
+    external_regions: OrdMap<u32, Arc<DerpRegion>>,
+    has_backups: bool,
+}
+
+impl Topology {
+    pub fn of(state: &State) -> Topology {
+        Topology {
+            members: state.members().clone(),
+            external_regions: state.derp_regions().clone(),
+            has_backups: state.has(Feature::RelayBackups),
+        }
+    }
+}
 
 /// Whether a node's regions have a backup. The Rust client (0.6) never dials a region again after losing its connection,
 /// but makes it its home while the backup answers, and panics when the entry changes. It needs the region to disappear.
@@ -22,14 +41,14 @@ pub(crate) fn uses_backups(node: &Node) -> bool {
 /// stays while its backup serves, because Go's netcheck keeps a home that it heard from within 8 seconds, even one that
 /// is not in the map. The last region of the cluster always stays. An external region that is down is left out, unless
 /// no region would remain.
-pub(crate) fn map(state: &State, with_backups: bool) -> tailcfg::DerpMap {
-    let mut own: BTreeMap<u32, tailcfg::DerpRegion> = regions_of(state, with_backups, |member| !member.silent);
+pub(crate) fn map(topology: &Topology, with_backups: bool) -> tailcfg::DerpMap {
+    let mut own: BTreeMap<u32, tailcfg::DerpRegion> = regions_of(topology, with_backups, |member| !member.silent);
     if own.is_empty() {
-        own = regions_of(state, with_backups, |_| true);
+        own = regions_of(topology, with_backups, |_| true);
     }
     let own_names: BTreeSet<&str> = own.values().flat_map(|region| &region.nodes).map(|node| &*node.name).collect();
     let mut regions = BTreeMap::new();
-    let external = || state.derp_regions().iter().filter(|(id, _)| **id != 0 && !own.contains_key(id));
+    let external = || topology.external_regions.iter().filter(|(id, _)| **id != 0 && !own.contains_key(id));
     let is_any_up = !own.is_empty() || external().any(|(_, region)| !region.down);
     for (id, region) in external().filter(|(_, region)| !region.down || !is_any_up) {
         let mut region = of_others(region);
@@ -37,7 +56,7 @@ pub(crate) fn map(state: &State, with_backups: bool) -> tailcfg::DerpMap {
         regions.insert(*id, region);
     }
     regions.extend(own.iter().map(|(id, region)| (*id, region.clone())));
-    let others = state.derp_regions().iter().filter(|(id, _)| !own.contains_key(id));
+    let others = topology.external_regions.iter().filter(|(id, _)| !own.contains_key(id));
     let score = |(id, region): (&u32, &Arc<DerpRegion>)| Some((*id, f64::from(region.home_score?) / 1000.0));
     let home_params = tailcfg::DerpHomeParams { region_score: others.filter_map(score).collect() };
     // Tailscale's own relays do not know the nodes of this tailnet.
@@ -46,24 +65,25 @@ pub(crate) fn map(state: &State, with_backups: bool) -> tailcfg::DerpMap {
 
 /// The members that serve a region together with this one.
 pub fn relay_partners(state: &State, member: MemberId) -> BTreeSet<MemberId> {
-    let pairs = relays(state).filter_map(|(owner, _)| Some([owner.id, backup_of(state, owner)?.0.id]));
+    let topology = &Topology::of(state);
+    let pairs = relays(topology).filter_map(|(owner, _)| Some([owner.id, backup_of(topology, owner)?.0.id]));
     pairs.filter(|pair| pair.contains(&member)).flatten().filter(|other| *other != member).collect()
 }
 
-fn relays(state: &State) -> impl Iterator<Item = (&Member, &RelayInfo)> {
+fn relays(topology: &Topology) -> impl Iterator<Item = (&Member, &RelayInfo)> {
     let members =
-        state.members().values().filter(|member| member.state == MemberState::Active && member.region_id != 0);
+        topology.members.values().filter(|member| member.state == MemberState::Active && member.region_id != 0);
     members.filter_map(|member| Some((&**member, member.relay.as_ref()?)))
 }
 
 /// The next member with a relay, in a ring. Programs below feature level 6 forward no packets.
-fn backup_of<'a>(state: &'a State, owner: &Member) -> Option<(&'a Member, &'a RelayInfo)> {
-    let others = relays(state).filter(|(other, _)| other.id != owner.id && state.has(Feature::RelayBackups));
+fn backup_of<'a>(topology: &'a Topology, owner: &Member) -> Option<(&'a Member, &'a RelayInfo)> {
+    let others = relays(topology).filter(|(other, _)| other.id != owner.id && topology.has_backups);
     others.min_by_key(|(other, _)| (other.id < owner.id, other.id))
 }
 
 fn regions_of(
-    state: &State,
+    topology: &Topology,
     with_backups: bool,
     is_up: impl Fn(&Member) -> bool,
 ) -> BTreeMap<u32, tailcfg::DerpRegion> {
@@ -71,7 +91,7 @@ fn regions_of(
         let id = owner.region_id;
         let own = is_up(owner).then(|| relay_node(id, relay));
         // A backup that is down stays behind an owner that is up: taking it out would disconnect the owner's clients.
-        let backup = backup_of(state, owner).filter(|(backup, _)| with_backups && (is_up(owner) || is_up(backup)));
+        let backup = backup_of(topology, owner).filter(|(backup, _)| with_backups && (is_up(owner) || is_up(backup)));
         let nodes: Vec<_> = own.into_iter().chain(backup.map(|(_, relay)| backup_node(id, relay))).collect();
         let named = |text: &str| if text.is_empty() { owner.name.clone() } else { text.to_owned() };
         let region = tailcfg::DerpRegion {
@@ -83,7 +103,7 @@ fn regions_of(
         };
         (!region.nodes.is_empty()).then_some((id, region))
     };
-    relays(state).filter_map(region).collect()
+    relays(topology).filter_map(region).collect()
 }
 
 /// Without STUN, so that clients choose a region by its owner alone.

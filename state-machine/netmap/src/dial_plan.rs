@@ -4,10 +4,13 @@
 //! login URL (`controlhttp/client.go`). A client keeps its plan until its process ends, so a plan must be replaced
 //! explicitly: full maps always contain one, if necessary an empty one.
 
-use state_machine::{Member, MemberState, NodeId, State};
+use state_machine::{Member, MemberState, NodeId, Settings};
 use tailcfg::{ControlDialPlan, ControlIpCandidate};
 
-use crate::wire::{SharedBytes, to_bytes};
+use crate::{
+    derp::Topology,
+    wire::{SharedBytes, to_bytes},
+};
 
 /// Between the first attempts at two candidates: the delay of Go between two addresses of one name (`dnscache.go`).
 const NEXT_AFTER_MS: usize = 300;
@@ -15,9 +18,9 @@ const NEXT_AFTER_MS: usize = 300;
 const CANDIDATES_MAX: usize = 10;
 
 /// One plan per member to start with, which spreads the nodes over the members; or the empty plan.
-pub(crate) fn pages(state: &State) -> Vec<SharedBytes> {
-    let members: Vec<&Member> = match state.settings().dial_plan {
-        true => state.members().values().map(|member| &**member).filter(|member| is_dialable(member)).collect(),
+pub(crate) fn pages(settings: &Settings, topology: &Topology) -> Vec<SharedBytes> {
+    let members: Vec<&Member> = match settings.dial_plan {
+        true => topology.members.values().map(|member| &**member).filter(|member| is_dialable(member)).collect(),
         false => Vec::new(),
     };
     match members.len() {

@@ -7,16 +7,63 @@ use std::{
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
-use ::policy::{Capabilities, FilterRule, PolicyPorts, SourceList};
+use ::policy::{Capabilities, FilterRule, FilterTemplate, PolicyNode, PolicyPorts, SourceList};
 use tailcfg::{NetPortRange, PortRange};
 
 use crate::{
     SharedChunk,
+    atlas::Viewer,
+    field_inputs::FieldInputs,
+    fields::{Field, NotCompared},
+    node::RenderedNode,
     wire::{FrameBuilder, to_bytes},
 };
 
 /// Shorter lists of sources are copied into each frame.
 const SHARED_BYTES_MIN: usize = 2048;
+
+/// `PacketFilters`: named filters. Clients replace each by its name, and deny what no rule allows.
+#[derive(PartialEq)]
+pub(crate) struct FiltersField {
+    template: Arc<FilterTemplate>,
+    chunks: NotCompared<Arc<SourceChunks>>,
+}
+
+pub(crate) struct Filters<'a> {
+    field: &'a FiltersField,
+    node: Option<&'a Arc<PolicyNode>>,
+}
+
+impl Field for FiltersField {
+    type Value<'a> = Filters<'a>;
+
+    fn of(inputs: &FieldInputs, class: &Viewer) -> Self {
+        let template = inputs.rules.compiled.template(class.class);
+        FiltersField { template, chunks: NotCompared(inputs.sources.0.clone()) }
+    }
+
+    fn value<'a>(&'a self, viewer: &'a RenderedNode) -> Filters<'a> {
+        Filters { field: self, node: viewer.facts.in_policy.as_ref() }
+    }
+
+    fn write(filters: Filters<'_>, frame: &mut FrameBuilder) {
+        frame.page("PacketFilters", b"");
+        write_value(frame, &filters.rules(), &filters.field.chunks.0);
+    }
+}
+
+impl Filters<'_> {
+    fn rules(&self) -> Vec<FilterRule> {
+        self.node.map_or_else(Vec::new, |node| self.field.template.filter(node))
+    }
+}
+
+/// Different templates count as different filters: their lists of sources are too long to compare for each viewer.
+impl PartialEq for Filters<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self.field, other.field) && (self.node == other.node || self.rules() == other.rules())
+    }
+}
 
 /// The long lists of sources as chunks, by their address in memory.
 #[derive(Default)]
@@ -47,12 +94,6 @@ pub(crate) fn page(rules: &[FilterRule]) -> Vec<u8> {
     let mut frame = FrameBuilder::new(1024);
     write_value(&mut frame, rules, &SourceChunks::default());
     frame.into_body().items().concat()
-}
-
-/// Named filters. Clients replace each by its name, and deny what no rule allows.
-pub(crate) fn write_filters(frame: &mut FrameBuilder, rules: &[FilterRule], chunks: &SourceChunks) {
-    frame.page("PacketFilters", b"");
-    write_value(frame, rules, chunks);
 }
 
 fn write_value(frame: &mut FrameBuilder, rules: &[FilterRule], chunks: &SourceChunks) {

@@ -1,17 +1,20 @@
 //! Renders netmaps: what one node is told about the tailnet.
 //!
 //! A map is a function of an [`Atlas`] and a viewer ([`full_map`]); a delta is a function of two atlases ([`delta`]).
-//! This crate knows no sessions, sockets or clocks. Start reading at `atlas.rs`, then `delta.rs`.
+//! This crate knows no sessions, sockets or clocks. Start reading at `atlas.rs`, then `fields.rs` and `delta.rs`.
 //!
 //! | file | content |
 //! |---|---|
 //! | `atlas.rs` | [`Atlas`]: one state, prepared for rendering; `redraw` reuses what did not change |
 //! | `map.rs` | [`full_map`]: the complete map of a node |
 //! | `delta.rs` | [`delta`]: what changed between two atlases, computed once per class of viewers |
-//! | `node.rs` | a node as its peers see it, and as it sees itself |
+//! | `fields.rs` | the table of the fields of a map, from which both are written |
+//! | `field_inputs.rs` | what those fields are computed from |
+//! | `node_info.rs` | the table of the facts about a node, each with its inputs |
+//! | `node.rs` `self_node.rs` | a node as its peers see it, and as it sees itself |
 //! | `policy_in_force.rs` | the compiled policy |
 //! | `node_routes.rs` | what of a node depends on the viewer |
-//! | `filter.rs` `ssh.rs` `dns.rs` `derp.rs` `dial_plan.rs` `profiles.rs` | the other fields of a map |
+//! | `simple_fields.rs` `filter.rs` `ssh.rs` `dns.rs` `derp.rs` `dial_plan.rs` `profiles.rs` | the other fields of a map |
 //! | `viewer_dns.rs` | the DNS configuration of one node: NextDNS profiles, aliases of its peers |
 //! | `client_messages.rs` | health messages for users of clients |
 //! | `preview.rs` | the effect of a policy, without a server |
@@ -30,16 +33,21 @@ mod delta;
 mod derp;
 mod dial_plan;
 mod dns;
+mod field_inputs;
+mod fields;
 mod filter;
 mod frame;
 pub mod frame_rules;
 mod map;
 mod node;
+mod node_info;
 mod node_routes;
 mod peer_ranges;
 mod policy_in_force;
 pub mod preview;
 mod profiles;
+mod self_node;
+mod simple_fields;
 mod ssh;
 mod viewer_dns;
 pub mod wire;

@@ -3,8 +3,7 @@
 use state_machine::NodeId;
 
 use crate::{
-    Atlas, MapFrame, capability, client_messages, dial_plan, peer_ranges,
-    viewer_dns::DnsView,
+    Atlas, MapFrame, peer_ranges,
     wire::{FrameBuilder, FrameTime},
 };
 
@@ -19,33 +18,13 @@ pub fn full_map(atlas: &Atlas, viewer: NodeId, moment: &FrameTime) -> Option<Vec
 /// reads an empty list as "no change" and the other as "remove all".
 pub fn full_map_frame(atlas: &Atlas, viewer: NodeId, moment: &FrameTime) -> Option<MapFrame> {
     let rendered = atlas.rendered_node(viewer)?;
-    let inner = atlas.inner();
-    let pages = &inner.pages;
-    let mut frame = FrameBuilder::new(pages.derp_map.len() + 4096);
-    frame.page("Node", &rendered.self_json(&inner.state));
-    frame.page("DERPMap", pages.derp_map_for(rendered));
-    let mut owners = peer_ranges::write_peers(&mut frame, inner, &atlas.viewer_of(rendered), viewer);
-    DnsView::of(atlas, rendered).write(&mut frame, &pages.dns);
-    if let Some(domain) = &pages.domain {
-        frame.page("Domain", domain);
-    }
-    frame.page("CollectServices", b"false");
-    atlas.write_filters(&mut frame, rendered);
-    owners.remove(&rendered.own_user());
+    let peers = &atlas.inner().peers;
+    let mut frame = FrameBuilder::new(8192);
+    atlas.fields_of(rendered).write(rendered, &mut frame);
+    let mut owners = peer_ranges::write_peers(&mut frame, peers, &atlas.viewer_of(rendered), viewer);
+    owners.remove(&rendered.facts.own_user(&rendered.row));
     let own_profile = atlas.own_profile(rendered);
-    let profiles = owners.iter().filter_map(|owner| inner.profiles.get(owner)).chain(&own_profile);
+    let profiles = owners.iter().filter_map(|owner| peers.profiles.get(owner)).chain(&own_profile);
     frame.list("UserProfiles", profiles.map(|profile| &**profile));
-    frame.page("SSHPolicy", &atlas.ssh_policy(rendered.facts.viewer_class()));
-    frame.page("ControlDialPlan", dial_plan::dial_plan_of(&pages.dial_plans, viewer));
-    if let Some(debug) = &pages.debug {
-        frame.page("Debug", debug);
-    }
-    client_messages::first_messages(&mut frame, atlas, rendered);
-    let auto_update = inner.state.settings().auto_update;
-    if rendered.row.capability_version < capability::READS_AUTO_UPDATE_CAPABILITY
-        && let Some(auto_update) = auto_update
-    {
-        frame.page("DefaultAutoUpdate", if auto_update { b"true" } else { b"false" });
-    }
     Some(frame.into_frame(moment))
 }

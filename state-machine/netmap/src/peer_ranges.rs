@@ -11,7 +11,7 @@ use std::{
 use state_machine::NodeId;
 
 use crate::{
-    atlas::{AtlasInner, Viewer},
+    atlas::{PeerTables, Viewer},
     frame::SharedChunk,
     wire::FrameBuilder,
 };
@@ -50,15 +50,15 @@ pub(crate) fn range_of(node: NodeId) -> (NodeId, NodeId) {
 }
 
 /// Writes the field `Peers`, unless there are none, and returns their owners.
-pub(crate) fn write_peers(frame: &mut FrameBuilder, atlas: &AtlasInner, viewer: &Viewer, own: NodeId) -> BTreeSet<u64> {
+pub(crate) fn write_peers(frame: &mut FrameBuilder, peers: &PeerTables, viewer: &Viewer, own: NodeId) -> BTreeSet<u64> {
     let mut owners = BTreeSet::new();
     let mut is_open = false;
     let mut next_item = |frame: &mut FrameBuilder| match std::mem::replace(&mut is_open, true) {
         true => frame.text(b","),
         false => frame.page("Peers", b"["),
     };
-    for (ids, range) in &atlas.peer_ranges {
-        let list = range.list(atlas, viewer, *ids);
+    for (ids, range) in &peers.ranges {
+        let list = range.list(peers, viewer, *ids);
         let has_viewer = *ids == range_of(own) && list.nodes.iter().any(|(id, _)| *id == own);
         if !has_viewer && list.chunk.json_bytes() >= SHARED_BYTES_MIN {
             next_item(frame);
@@ -79,13 +79,13 @@ pub(crate) fn write_peers(frame: &mut FrameBuilder, atlas: &AtlasInner, viewer: 
 }
 
 impl PeerRange {
-    fn list(&self, atlas: &AtlasInner, viewer: &Viewer, ids: (NodeId, NodeId)) -> Arc<PeerList> {
+    fn list(&self, peers: &PeerTables, viewer: &Viewer, ids: (NodeId, NodeId)) -> Arc<PeerList> {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (viewer.class, viewer.only_ipv6);
         if let Some(list) = cached.by_viewer.get(&key) {
             return list.clone();
         }
-        let mut list = Arc::new(PeerList::render(atlas, viewer, ids));
+        let mut list = Arc::new(PeerList::render(peers, viewer, ids));
         if let Some(equal) = cached.distinct.iter().find(|known| **known == list) {
             list = equal.clone();
         } else {
@@ -100,9 +100,9 @@ impl PeerRange {
 }
 
 impl PeerList {
-    fn render(atlas: &AtlasInner, viewer: &Viewer, (first, last): (NodeId, NodeId)) -> PeerList {
+    fn render(peers: &PeerTables, viewer: &Viewer, (first, last): (NodeId, NodeId)) -> PeerList {
         let (mut nodes, mut items) = (Vec::new(), Vec::new());
-        for (id, peer) in atlas.nodes.range(first..=last).filter(|(_, peer)| viewer.sees(peer)) {
+        for (id, peer) in peers.nodes.range(first..=last).filter(|(_, peer)| viewer.sees(peer)) {
             nodes.push((*id, peer.facts.owner));
             items.push(match peer.facts.routes.is_empty() && !viewer.only_ipv6 {
                 true => peer.json.clone(),

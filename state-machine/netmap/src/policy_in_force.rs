@@ -15,6 +15,12 @@ pub(crate) struct PolicyInForce {
     pub problem: Option<Arc<PolicyError>>,
 }
 
+impl PartialEq for PolicyInForce {
+    fn eq(&self, other: &PolicyInForce) -> bool {
+        self.compiled.same(&other.compiled) && self.problem == other.problem
+    }
+}
+
 impl PolicyInForce {
     pub fn of(state: &State) -> PolicyInForce {
         PolicyInForce::compile(state, state.inventory())

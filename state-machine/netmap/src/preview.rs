@@ -150,8 +150,8 @@ fn preview_node(scenario: &Scenario, compiled: &CompiledPolicy, ids: &BTreeMap<S
     let ssh_policy = parsed(&ssh::page(&compiled.ssh(id)));
     let user = node.user.and_then(|user| compiled.tailnet().users.get(&user));
     let is_admin = !scenario.states_roles() || user.is_some_and(|user| user.role >= UserRole::Admin);
-    let mut capabilities = capability::default_set(scenario.tailnet.settings.devices_auto_updates_on, true, is_admin);
-    node_routes::add_attributes(&mut capabilities, &attributes);
+    let of_all = capability::default_set(scenario.tailnet.settings.devices_auto_updates_on, true);
+    let capabilities = capability::of_node(&of_all, is_admin, &attributes);
     let only_ipv6 = node_routes::hides_ipv4(node.ipv6.is_some(), &attributes);
     let own = NodeRoutes::of_self(
         &node_routes::addresses(node, only_ipv6),

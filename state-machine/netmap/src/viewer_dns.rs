@@ -6,11 +6,17 @@
 use std::{collections::BTreeMap, fmt::Write, net::IpAddr, sync::Arc};
 
 use ::policy::NextDns;
+use imbl::OrdMap;
+use ipnet::IpNet;
 use state_machine::{DnsNames, NodeId, Settings, State};
 use tailcfg::{DnsConfig, DnsRecord};
 
 use crate::{
-    Atlas, SharedChunk, dns,
+    SharedChunk,
+    atlas::Viewer,
+    dns,
+    field_inputs::FieldInputs,
+    fields::Field,
     node::{self, RenderedNode},
     wire::{FrameBuilder, SharedBytes, to_bytes},
 };
@@ -24,7 +30,7 @@ pub(crate) struct SharedDns {
     /// Records with fixed addresses.
     records: Arc<SharedChunk>,
     /// The name of a node → its aliases.
-    aliases: BTreeMap<String, Vec<String>>,
+    aliases: BTreeMap<String, Arc<Vec<String>>>,
     /// The zone of the nodes' names, with a leading dot.
     own_zone: Option<String>,
     /// Whether a node is told that it may have certificates for its own name.
@@ -42,24 +48,48 @@ impl SharedDns {
             servers,
             has_next_dns,
             records: SharedChunk::new(records.collect()),
-            aliases: names.of_nodes,
+            aliases: names.of_nodes.into_iter().map(|(node, aliases)| (node, Arc::new(aliases))).collect(),
             own_zone: dns::own_zone(settings).map(|zone| format!(".{zone}")),
             own_names: !settings.node_certificates.is_off(),
         }
     }
 
-    /// The nodes that have aliases, with their names.
-    pub fn targets(&self, state: &State) -> AliasTargets {
-        self.aliases.keys().filter_map(|name| Some((state.node_by_name(name)?.id, name.clone()))).collect()
+    /// The nodes that have aliases, by id.
+    pub fn targets(&self, state: &State, nodes: &OrdMap<NodeId, Arc<RenderedNode>>) -> Vec<AliasTarget> {
+        let target = |(name, aliases): (&String, &Arc<Vec<String>>)| {
+            let RenderedNode { row, facts, .. } = &**nodes.get(&state.node_by_name(name)?.id)?;
+            let addresses = [facts.hides_ipv4, true].map(|only_ipv6| node::addresses(row, only_ipv6));
+            Some(AliasTarget { node: row.id, class: facts.class, aliases: aliases.clone(), addresses })
+        };
+        let mut targets: Vec<AliasTarget> = self.aliases.iter().filter_map(target).collect();
+        targets.sort_by_key(|target| target.node);
+        targets
     }
 }
 
-/// Nodes that have aliases → their names.
-pub(crate) type AliasTargets = BTreeMap<NodeId, String>;
+/// A node that has aliases.
+#[derive(PartialEq, Eq)]
+pub(crate) struct AliasTarget {
+    node: NodeId,
+    class: u32,
+    aliases: Arc<Vec<String>>,
+    /// For viewers with IPv4, and for those without.
+    addresses: [Vec<IpNet>; 2],
+}
 
-/// What a viewer's configuration has beside [`SharedDns`].
+/// `DNSConfig`.
+#[derive(PartialEq)]
+pub(crate) struct DnsField {
+    shared: Arc<SharedDns>,
+    alias_targets: Arc<Vec<AliasTarget>>,
+    /// For each of them, whether the class sees it.
+    is_target_seen: Vec<bool>,
+}
+
+/// The configuration of one viewer.
 #[derive(PartialEq, Eq)]
 pub(crate) struct DnsView<'a> {
+    shared: &'a Arc<SharedDns>,
     next_dns_profile: Option<&'a str>,
     /// Parameters for the URL of NextDNS, or none.
     next_dns_device: Vec<(&'static str, String)>,
@@ -68,31 +98,45 @@ pub(crate) struct DnsView<'a> {
     certificate_name: Option<&'a str>,
 }
 
-impl<'a> DnsView<'a> {
-    pub fn of(atlas: &'a Atlas, rendered: &'a RenderedNode) -> DnsView<'a> {
-        let (inner, viewer) = (atlas.inner(), atlas.viewer_of(rendered));
-        let shared = &inner.pages.dns;
-        let mut aliases = Vec::new();
-        for (id, name) in &*inner.alias_targets {
-            let is_visible = |target: &&Arc<RenderedNode>| *id == rendered.row.id || viewer.sees(target);
-            let Some(target) = inner.nodes.get(id).filter(is_visible) else { continue };
-            let addresses = node::addresses(&target.row, viewer.only_ipv6 || target.facts.hides_ipv4);
-            for alias in shared.aliases.get(name).into_iter().flatten() {
-                aliases.extend(addresses.iter().map(|address| (alias.as_str(), address.addr())));
-            }
-        }
-        let next_dns = shared.has_next_dns.then(|| NextDns::of(&rendered.facts.attributes));
-        let has_device = next_dns.is_some_and(|next_dns| next_dns.device_info);
-        DnsView {
-            next_dns_profile: next_dns.and_then(|next_dns| next_dns.profile),
-            next_dns_device: if has_device { device_parameters(&rendered.row) } else { Vec::new() },
-            aliases,
-            certificate_name: shared.own_names.then(|| rendered.facts.name.trim_end_matches('.')),
+impl Field for DnsField {
+    type Value<'a> = DnsView<'a>;
+
+    fn of(inputs: &FieldInputs, class: &Viewer) -> Self {
+        DnsField {
+            shared: inputs.shared.dns.clone(),
+            alias_targets: inputs.alias_targets.clone(),
+            is_target_seen: inputs.alias_targets.iter().map(|target| class.sees_class(target.class)).collect(),
         }
     }
 
-    /// Writes the field `DNSConfig`.
-    pub fn write(&self, frame: &mut FrameBuilder, shared: &SharedDns) {
+    fn value<'a>(&'a self, viewer: &'a RenderedNode) -> DnsView<'a> {
+        let shared = &self.shared;
+        let mut aliases = Vec::new();
+        for (target, is_seen) in self.alias_targets.iter().zip(&self.is_target_seen) {
+            let addresses = &target.addresses[usize::from(viewer.facts.hides_ipv4)];
+            for alias in target.aliases.iter().filter(|_| *is_seen || target.node == viewer.row.id) {
+                aliases.extend(addresses.iter().map(|address| (alias.as_str(), address.addr())));
+            }
+        }
+        let next_dns = shared.has_next_dns.then(|| NextDns::of(&viewer.facts.attributes));
+        let has_device = next_dns.is_some_and(|next_dns| next_dns.device_info);
+        DnsView {
+            shared,
+            next_dns_profile: next_dns.and_then(|next_dns| next_dns.profile),
+            next_dns_device: if has_device { device_parameters(&viewer.row) } else { Vec::new() },
+            aliases,
+            certificate_name: shared.own_names.then(|| viewer.facts.name.trim_end_matches('.')),
+        }
+    }
+
+    fn write(view: DnsView<'_>, frame: &mut FrameBuilder) {
+        view.write(frame);
+    }
+}
+
+impl DnsView<'_> {
+    fn write(&self, frame: &mut FrameBuilder) {
+        let shared = self.shared;
         let own = DnsConfig {
             cert_domains: self.certificate_name.map(str::to_owned).into_iter().collect(),
             exit_node_filtered_set: self.hidden_from_exit_users(shared),

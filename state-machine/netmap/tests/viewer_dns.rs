@@ -105,5 +105,5 @@ fn a_client_is_told_that_routes_were_left_out() {
     let map = full_map(&Atlas::draw(&tailnet.latest()), ann, &tailnet.moment()).unwrap();
     netmap::frame_rules::check(&map).unwrap();
     let map: Value = serde_json::from_slice(&map).unwrap();
-    assert!(map["DisplayMessages"]["report-too-large"]["Text"].as_str().unwrap().contains("ignores 76 of the"));
+    assert!(map["DisplayMessages"]["report-too-large"]["Text"].as_str().unwrap().contains("at least 76 of the"));
 }

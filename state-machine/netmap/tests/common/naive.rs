@@ -181,6 +181,7 @@ fn tailnet(state: &State) -> policy::Tailnet {
             routes: routes.into_iter().collect(),
             online: state.presence(*id).is_some_and(|presence| presence.online)
                 && (!state.has(Feature::ExpiredRoutersOffline) || !row.is_expired(state.now())),
+            ..policy::PolicyNode::default()
         };
         tailnet.nodes.insert(id.0, node.into());
     }
