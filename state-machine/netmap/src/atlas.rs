@@ -14,6 +14,7 @@ use imbl::{OrdMap, ordmap::DiffItem};
 use state_machine::{NodeId, Revision, State, mutants};
 
 use crate::{
+    connectors::Connector,
     delta::DeltaCache,
     field_inputs::FieldInputs,
     fields::ClassFields,
@@ -22,6 +23,7 @@ use crate::{
     peer_ranges::{PeerRange, range_of},
     policy_in_force::PolicyInForce,
     profiles,
+    service_hosts::{HostGroups, ServiceViewer},
     wire::{SharedBytes, to_bytes},
 };
 
@@ -47,6 +49,10 @@ pub(crate) struct PeerTables {
     pub nodes: OrdMap<NodeId, Arc<RenderedNode>>,
     /// Nodes that serve routes, or could.
     pub routers: OrdMap<NodeId, ()>,
+    /// Nodes that host services.
+    pub hosts: OrdMap<NodeId, Arc<RenderedNode>>,
+    pub host_groups: HostGroups,
+    pub connectors: OrdMap<NodeId, Connector>,
     /// The ranges of ids that have nodes.
     pub ranges: OrdMap<(NodeId, NodeId), Arc<PeerRange>>,
     /// Owner → how many nodes it has.
@@ -87,7 +93,8 @@ impl Atlas {
         for row in state.nodes().values() {
             peers.put(state, Arc::new(RenderedNode::draw(state, &rules.compiled, row)));
         }
-        let inputs = FieldInputs::of(state, rules, &peers.nodes, None);
+        peers.host_groups = peers.host_groups.regroup(&peers.hosts);
+        let inputs = FieldInputs::of(state, rules, &peers, None);
         let (routing, deltas) = Default::default();
         Atlas(Arc::new(AtlasInner { state: state.clone(), peers, routing, inputs, deltas }))
     }
@@ -117,6 +124,9 @@ impl Atlas {
             old.peers.routers.keys().for_each(|router| peers.invalidate_range(*router));
         }
         changed.into_iter().for_each(|id| peers.redraw(state, after, id));
+        if !peers.hosts.ptr_eq(&old.peers.hosts) {
+            peers.host_groups = peers.host_groups.regroup(&peers.hosts);
+        }
         for owner in changed_keys(old.state.users(), state.users()) {
             if peers.owners.contains_key(&owner.0) {
                 peers.put_profile(state, owner.0);
@@ -125,7 +135,7 @@ impl Atlas {
         Atlas(Arc::new(AtlasInner {
             state: state.clone(),
             routing: if same_routing { old.routing.clone() } else { Arc::default() },
-            inputs: FieldInputs::of(state, rules, &peers.nodes, Some(&old.inputs)),
+            inputs: FieldInputs::of(state, rules, &peers, Some(&old.inputs)),
             peers,
             deltas: DeltaCache::default(),
         }))
@@ -184,6 +194,11 @@ impl Atlas {
         }
     }
 
+    /// A viewer with the services that it has access to. `fields` are those of its class.
+    pub(crate) fn service_viewer<'a>(&'a self, node: &'a RenderedNode, fields: &'a ClassFields) -> ServiceViewer<'a> {
+        ServiceViewer { node, class: self.viewer_of(node), services: &fields.node.services }
+    }
+
     /// The fields of a viewer's class.
     pub(crate) fn fields_of(&self, viewer: &RenderedNode) -> Arc<ClassFields> {
         self.0.inputs.fields_of(&self.viewer_of(viewer))
@@ -212,12 +227,15 @@ impl PeerTables {
 
     fn put(&mut self, state: &State, rendered: Arc<RenderedNode>) {
         let (id, owner) = (rendered.row.id, rendered.facts.owner);
-        match rendered.facts.routes.is_empty() {
-            true => _ = self.routers.remove(&id),
-            false => _ = self.routers.insert(id, ()),
-        }
+        set(&mut self.routers, id, (!rendered.facts.routes.is_empty()).then_some(()));
+        set(&mut self.hosts, id, rendered.is_host().then(|| rendered.clone()));
+        set(&mut self.connectors, id, rendered.facts.connector.clone());
+        let is_host = rendered.is_host();
         let old = self.nodes.insert(id, rendered);
-        self.invalidate_range(id);
+        // Ranges have no hosts.
+        if !is_host || old.as_ref().is_none_or(|old| !old.is_host()) {
+            self.invalidate_range(id);
+        }
         let old = old.map(|old| old.facts.owner);
         if old != Some(owner) {
             let count = self.owners.get(&owner).copied().unwrap_or(0);
@@ -231,7 +249,9 @@ impl PeerTables {
 
     fn remove(&mut self, id: NodeId) {
         if let Some(rendered) = self.nodes.remove(&id) {
-            self.routers.remove(&id);
+            set(&mut self.routers, id, None);
+            set(&mut self.hosts, id, None);
+            set(&mut self.connectors, id, None);
             self.invalidate_range(id);
             self.release(rendered.facts.owner);
         }
@@ -265,6 +285,15 @@ impl PeerTables {
     }
 }
 
+/// Puts a node into an index or takes it out. An index that does not have it stays shared with earlier atlases.
+fn set<V: Clone>(index: &mut OrdMap<NodeId, V>, id: NodeId, value: Option<V>) {
+    match value {
+        Some(value) => _ = index.insert(id, value),
+        None if index.contains_key(&id) => _ = index.remove(&id),
+        None => {}
+    }
+}
+
 /// Whether the same policy is in force.
 fn same_policy(old: &State, new: &State) -> bool {
     if mutants::is_active("policy-not-told") {
@@ -277,11 +306,11 @@ fn same_policy(old: &State, new: &State) -> bool {
     }
 }
 
-pub(crate) fn changed_keys<K: Copy + Ord, V: PartialEq>(
+pub(crate) fn changed_keys<K: Clone + Ord, V: PartialEq>(
     old: &OrdMap<K, V>,
     new: &OrdMap<K, V>,
 ) -> impl Iterator<Item = K> {
     old.diff(new).map(|item| match item {
-        DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. } => *key,
+        DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. } => key.clone(),
     })
 }

@@ -87,6 +87,13 @@ impl ClientMap {
         self.peers.values().find(is_it)
     }
 
+    /// The peer to which packets for a service's address go.
+    pub fn host_of(&self, address: std::net::IpAddr) -> Option<u64> {
+        let route = ipnet::IpNet::from(address).to_string();
+        let has_route = |peer: &Value| list(peer.get("PrimaryRoutes")).any(|one| one.as_str() == Some(&route));
+        self.peers.iter().find(|(_, peer)| has_route(peer)).map(|(id, _)| *id)
+    }
+
     /// A field that is sent as a whole: `DERPMap`, `DNSConfig`, `Domain`, `SSHPolicy`, ….
     pub fn page(&self, name: &str) -> Option<&Value> {
         self.pages.get(name)
@@ -196,6 +203,11 @@ impl ClientMap {
         let own = self.node.as_ref().map(|node| id_of(node, "ID")).unwrap_or_default();
         if self.peers.contains_key(&own) {
             return Err(wrong("Peers", "hold the node itself"));
+        }
+        let mut routed = BTreeSet::new();
+        let mut routes = self.peers.values().flat_map(|peer| list(peer.get("PrimaryRoutes"))).filter_map(Value::as_str);
+        if let Some(route) = routes.find(|route| !routed.insert(*route)) {
+            return Err(wrong("Peers", format!("have two primaries of {route}")));
         }
         match self.owners().find(|owner| !self.profiles.contains_key(owner)) {
             Some(owner) => Err(wrong("UserProfiles", format!("lack {owner}, who owns a node"))),

@@ -1,6 +1,6 @@
 //! Health messages for the users of clients: what is wrong, and how to fix it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 
 use ipnet::IpNet;
 use serde::Serialize;
@@ -9,27 +9,42 @@ use tailcfg::{ClientVersion, DisplayMessage, Omission, READS_DISPLAY_MESSAGES, S
 
 use crate::{
     atlas::Viewer,
+    connectors, feature_messages,
     field_inputs::FieldInputs,
     fields::{Field, NotCompared},
     node::RenderedNode,
+    services::AccessibleServices,
     wire::{FrameBuilder, to_bytes},
 };
 
 /// Message id → message. Ids are stable.
-type Messages = BTreeMap<&'static str, DisplayMessage>;
+pub(crate) type Messages = BTreeMap<&'static str, DisplayMessage>;
+
+/// A message names no more routes, services or postures.
+pub(crate) const NAMED_MAX: usize = 5;
 
 /// `DisplayMessages`, or `Health` for clients before 1.86.
 #[derive(PartialEq)]
 pub(crate) struct MessagesField {
     has_policy_problem: bool,
+    has_services: bool,
+    services: Arc<AccessibleServices>,
+    /// The names of the apps that have no connector online.
+    unavailable_apps: Vec<String>,
 }
 
 impl Field for MessagesField {
     /// With the client's capability version.
     type Value<'a> = (Messages, NotCompared<u16>);
 
-    fn of(inputs: &FieldInputs, _: &Viewer) -> Self {
-        MessagesField { has_policy_problem: inputs.rules.problem.is_some() }
+    fn of(inputs: &FieldInputs, class: &Viewer) -> Self {
+        let unavailable = connectors::apps_of(inputs, class).into_iter().filter(|route| !route.is_available.0);
+        MessagesField {
+            has_policy_problem: inputs.rules.problem.is_some(),
+            has_services: inputs.has_services,
+            services: inputs.services_of(class),
+            unavailable_apps: unavailable.map(|route| route.app.name.clone()).collect(),
+        }
     }
 
     fn value(&self, viewer: &RenderedNode) -> Self::Value<'_> {
@@ -133,7 +148,24 @@ fn messages(field: &MessagesField, viewer: &RenderedNode) -> Messages {
         messages.insert("waits-for-approval", message);
         return messages;
     }
-    let omitted = Omission::all_in(&node.hostinfo.raw);
+    let facts = &viewer.facts;
+    if !facts.expired {
+        feature_messages::add_postures(&mut messages, &facts.posture_failures);
+        feature_messages::add_offers(&mut messages, viewer, &field.services);
+    }
+    if !field.has_services && !node.hostinfo.services_hash().is_empty() {
+        messages.insert("services-not-supported", feature_messages::services_unavailable());
+    }
+    if !field.unavailable_apps.is_empty() {
+        messages.insert("app-connector-unavailable", feature_messages::apps_unavailable(&field.unavailable_apps));
+    }
+    if facts.offers_connector() && facts.connector.is_none() {
+        messages.insert("app-connector-unused", feature_messages::connector_unused());
+    }
+    let mut omitted = Omission::all_in(&node.hostinfo.raw);
+    if let Some(at) = omitted.iter().position(Omission::is_routes).filter(|_| facts.offers_connector()) {
+        messages.insert("app-connector-full", feature_messages::connector_full(&omitted.remove(at)));
+    }
     if !omitted.is_empty() {
         let message = DisplayMessage {
             title: "This machine reports more data than the server stores".to_owned(),
@@ -169,14 +201,8 @@ fn messages(field: &MessagesField, viewer: &RenderedNode) -> Messages {
 }
 
 fn unapproved_routes_message(node: &Node, waiting: impl Fn(&&IpNet) -> bool) -> DisplayMessage {
-    /// More routes are not listed in the message.
-    const NAMED_MAX: usize = 5;
     let advertised = &node.hostinfo.routable_ips;
-    let waiting: Vec<String> = advertised.iter().filter(waiting).map(ToString::to_string).collect();
-    let more = match waiting.len().saturating_sub(NAMED_MAX) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
+    let waiting: Vec<&IpNet> = advertised.iter().filter(waiting).collect();
     // The command replaces the list, so it includes the routes that are approved already.
     let all: Vec<String> = node.approved_routes.union(advertised).map(ToString::to_string).collect();
     let command = match all.len() <= 2 * NAMED_MAX {
@@ -186,12 +212,21 @@ fn unapproved_routes_message(node: &Node, waiting: impl Fn(&&IpNet) -> bool) -> 
     DisplayMessage {
         title: "Advertised routes are waiting for approval".to_owned(),
         text: format!(
-            "Other machines cannot use {}{more} through this machine yet. An administrator can approve the routes \
+            "Other machines cannot use {} through this machine yet. An administrator can approve the routes \
              with: {command}",
-            waiting[..waiting.len().min(NAMED_MAX)].join(", ")
+            some_of(&waiting)
         ),
         severity: Severity::Low,
         impacts_connectivity: false,
+    }
+}
+
+/// The first few items, and how many others there are.
+pub(crate) fn some_of(items: &[impl Display]) -> String {
+    let named: Vec<String> = items.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+    match items.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
     }
 }
 

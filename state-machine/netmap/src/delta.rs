@@ -2,7 +2,8 @@
 //!
 //! Changes are not recorded anywhere: two atlases are compared, so no change can be forgotten. The comparison costs
 //! what differs. Its result is the same for all viewers of a class, so it is computed once and cached in the later
-//! atlas. What differs for a single viewer is small: it is no peer of itself, and it gets its own node.
+//! atlas. What differs for a single viewer is small: it is no peer of itself, it gets its own node, and it
+//! has its own host of each service.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,7 +22,8 @@ use crate::{
     node::{EncodedPeer, NodeDifference, PeerView, RenderedNode},
     node_info::NodeInfo,
     self_node::{self, SelfNodeField},
-    wire::{FrameBuilder, FrameTime, SharedBytes, to_bytes},
+    service_hosts::{self, ChunkCache, HostChanges},
+    wire::{FrameBuilder, FrameTime, ListBuilder, SharedBytes, to_bytes},
 };
 
 /// What to send next.
@@ -73,6 +75,7 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
     if shared.exit_node_lost && !written.node {
         SelfNodeField::write(shared.fields.after.node.value(new), &mut frame);
     }
+    shared.write_changed_peers([known, latest], [old, new], &mut frame);
     let own_profile = shared.own_profile(known, latest, old, new);
     if own_profile.is_some() || shared.mentions(viewer) {
         frame.body(&shared.body_for(Some(viewer), own_profile.as_ref()));
@@ -85,8 +88,11 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
 /// The delta of a class, without what concerns the viewer itself.
 pub(crate) struct ClassDelta {
     fields: FieldChanges,
-    /// Peers that are new or must be sent again, by id.
+    /// Peers that are new or must be sent again, by id; without service hosts.
     changed: Vec<EncodedPeer>,
+    /// Their bytes.
+    changed_chunk: Arc<SharedChunk>,
+    hosts: HostChanges,
     removed: Vec<NodeId>,
     /// Peers for which a patch is enough, by id.
     patched: Vec<EncodedPeer>,
@@ -97,7 +103,7 @@ pub(crate) struct ClassDelta {
     /// Whether a peer is no exit node any more. A client with `--exit-node=auto:any` chooses again only when it rebuilds
     /// its whole map (`netmap/nodemut.go`), as it does for a frame with its own node.
     exit_node_lost: bool,
-    /// The whole body, for viewers that it does not mention.
+    /// Removals, patches and profiles, for viewers that it does not mention.
     body: Arc<SharedChunk>,
 }
 
@@ -114,6 +120,8 @@ impl AtlasComparison<'_> {
         let mut shared = ClassDelta {
             fields: FieldChanges::between(known.fields_of(self.viewers[0]), latest.fields_of(self.viewers[1])),
             changed: Vec::new(),
+            changed_chunk: Arc::default(),
+            hosts: HostChanges::default(),
             removed: Vec::new(),
             patched: Vec::new(),
             owners: BTreeSet::new(),
@@ -135,6 +143,7 @@ impl AtlasComparison<'_> {
                 shared.profiles.insert(owner, profile.clone());
             }
         }
+        shared.changed_chunk = SharedChunk::new(shared.changed.iter().map(|(_, json)| json.clone()).collect());
         shared.body = shared.body_for(None, None);
         shared
     }
@@ -156,6 +165,9 @@ impl AtlasComparison<'_> {
         }
         if !Arc::ptr_eq(&known.inner().routing, &latest.inner().routing) || !same_class {
             ids.extend(old.routers.keys().chain(new.routers.keys()).copied());
+        }
+        if !shared.fields.before.node.services.has_same_services(&shared.fields.after.node.services) {
+            ids.extend(old.hosts.keys().chain(new.hosts.keys()).copied());
         }
         ids.into_iter().for_each(|id| self.peer(id, old.nodes.get(&id), new.nodes.get(&id), shared));
     }
@@ -187,9 +199,16 @@ impl AtlasComparison<'_> {
         };
         shared.exit_node_lost |=
             was_exit_node && (!look.is_exit_node() || (goes_offline && matches!(change, NodeDifference::Full)));
+        // A viewer may get both the whole host and its patch; they agree.
+        if let Some(old) = old.filter(|_| change != NodeDifference::Full) {
+            let classes = [(&shared.fields.before, &viewer_before), (&shared.fields.after, &viewer_now)];
+            let classes = classes.map(|(fields, viewer)| (&*fields.node.services, viewer.only_ipv6));
+            shared.hosts.add_if_routes_differ([old, new], classes);
+        }
         match change {
             NodeDifference::Nothing => return,
             NodeDifference::Patch(patch) => shared.patched.push((id, to_bytes(&patch))),
+            NodeDifference::Full if new.is_host() => shared.hosts.add_whole(new),
             NodeDifference::Full => shared.changed.push((id, new.json_for(&look))),
         }
         if old.is_none_or(|old| old.facts.owner != new.facts.owner) {
@@ -213,9 +232,26 @@ impl AtlasComparison<'_> {
 }
 
 impl ClassDelta {
+    fn write_changed_peers(
+        &self,
+        [known, latest]: [&Atlas; 2],
+        [old, new]: [&RenderedNode; 2],
+        frame: &mut FrameBuilder,
+    ) {
+        let mut list = ListBuilder::new(frame, "PeersChanged");
+        match is_listed(&self.changed, new.row.id) {
+            true => self.changed.iter().filter(|(id, _)| *id != new.row.id).for_each(|(_, json)| list.item(json)),
+            false => list.chunk(&self.changed_chunk),
+        }
+        let viewers = [known.service_viewer(old, &self.fields.before), latest.service_viewer(new, &self.fields.after)];
+        let hosts = self.hosts.of_viewer(&viewers, &known.inner().peers.host_groups, &latest.inner().peers.hosts);
+        service_hosts::write_changed(&mut list, hosts.into_values(), &viewers[1], &latest.inner().deltas.host_chunks);
+        list.finish();
+    }
+
+    /// Whether the body is about the viewer itself.
     fn mentions(&self, viewer: NodeId) -> bool {
-        let in_list = |list: &[EncodedPeer]| list.binary_search_by_key(&viewer, |(id, _)| *id).is_ok();
-        in_list(&self.changed) || in_list(&self.patched) || self.removed.binary_search(&viewer).is_ok()
+        is_listed(&self.patched, viewer) || self.removed.binary_search(&viewer).is_ok()
     }
 
     /// The profile of the viewer's own user, if it changed and the class does not get it anyway.
@@ -245,11 +281,14 @@ impl ClassDelta {
         if !removed.is_empty() {
             frame.page("PeersRemoved", &to_bytes(&removed));
         }
-        frame.list("PeersChanged", self.changed.iter().filter(|one| is_other(one)).map(|(_, peer)| &**peer));
         frame.list("PeersChangedPatch", self.patched.iter().filter(|one| is_other(one)).map(|(_, patch)| &**patch));
         frame.list("UserProfiles", self.profiles.values().chain(own_profile).map(|profile| &**profile));
         frame.into_body()
     }
+}
+
+fn is_listed(peers: &[EncodedPeer], node: NodeId) -> bool {
+    peers.binary_search_by_key(&node, |(id, _)| *id).is_ok()
 }
 
 /// The revision of the earlier atlas, and for both atlases the viewer's class and whether IPv4 is hidden from it.
@@ -259,6 +298,7 @@ type DeltaKey = (Revision, [(u32, bool); 2]);
 #[derive(Default)]
 pub(crate) struct DeltaCache {
     made: Mutex<BTreeMap<DeltaKey, CachedDelta>>,
+    host_chunks: ChunkCache,
 }
 
 struct CachedDelta {

@@ -9,17 +9,18 @@ use std::{
 
 use ::policy::Capabilities;
 use imbl::OrdMap;
-use state_machine::{NodeId, Settings, State};
+use state_machine::{Feature, NodeId, Settings, State};
 
 use crate::{
-    atlas::Viewer,
+    atlas::{PeerTables, Viewer},
     capability,
+    connectors::Connector,
     derp::{self, Topology},
     dial_plan,
     fields::{ClassFields, NotCompared},
     filter::SourceChunks,
-    node::RenderedNode,
     policy_in_force::PolicyInForce,
+    services::{AccessibleServices, ServiceDirectory},
     viewer_dns::{AliasTarget, SharedDns},
     wire::{SharedBytes, to_bytes},
 };
@@ -31,6 +32,10 @@ pub(crate) struct FieldInputs {
     pub shared: Arc<SharedFields>,
     /// The nodes that have aliases, by id.
     pub alias_targets: Arc<Vec<AliasTarget>>,
+    services: Arc<ServiceDirectory>,
+    pub connectors: OrdMap<NodeId, Connector>,
+    /// Whether the feature level allows services.
+    pub has_services: bool,
     pub sources: NotCompared<Arc<SourceChunks>>,
     classes: NotCompared<Mutex<FieldsByClass>>,
 }
@@ -58,19 +63,27 @@ impl FieldInputs {
     pub fn of(
         state: &State,
         rules: PolicyInForce,
-        nodes: &OrdMap<NodeId, Arc<RenderedNode>>,
+        peers: &PeerTables,
         earlier: Option<&Arc<FieldInputs>>,
     ) -> Arc<FieldInputs> {
         let shared = SharedFields::of(state.settings(), Topology::of(state), earlier.map(|earlier| &earlier.shared));
-        let alias_targets = Arc::new(shared.dns.targets(state, nodes));
+        let alias_targets = Arc::new(shared.dns.targets(state, &peers.nodes));
         let inputs = FieldInputs {
             rules,
             alias_targets: keep(alias_targets, earlier.map(|earlier| &earlier.alias_targets)),
+            services: ServiceDirectory::of(state, &shared.dns, earlier.map(|earlier| &earlier.services)),
+            connectors: peers.connectors.clone(),
+            has_services: state.has(Feature::Services),
             shared,
             sources: NotCompared(earlier.map_or_else(Arc::default, |earlier| earlier.sources.0.clone())),
             classes: NotCompared::default(),
         };
         keep(Arc::new(inputs), earlier)
+    }
+
+    /// The services that a class has access to.
+    pub fn services_of(&self, class: &Viewer) -> Arc<AccessibleServices> {
+        self.services.accessible(self.rules.compiled.services_of_class(class.class), class.only_ipv6)
     }
 
     /// The fields of a class.
@@ -105,7 +118,7 @@ impl SharedFields {
 }
 
 /// Keeps the old value where they are equal, so that later comparisons are comparisons of pointers.
-pub(crate) fn keep<T: PartialEq>(new: Arc<T>, old: Option<&Arc<T>>) -> Arc<T> {
+fn keep<T: PartialEq>(new: Arc<T>, old: Option<&Arc<T>>) -> Arc<T> {
     old.filter(|old| **old == new).cloned().unwrap_or(new)
 }
 

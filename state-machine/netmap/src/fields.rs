@@ -101,7 +101,7 @@ fields! {
 
 /// The fields of a class in two atlases, compared once for all its viewers.
 pub(crate) struct FieldChanges {
-    before: Arc<ClassFields>,
+    pub before: Arc<ClassFields>,
     pub after: Arc<ClassFields>,
     differing: FieldSet,
 }

@@ -4,6 +4,8 @@
 //! [`check`] reports what the stricter of the two would reject. For tests, and for simulated clients that should fail
 //! early.
 
+mod json_tree;
+
 use std::{
     borrow::Cow,
     collections::BTreeSet,
@@ -12,10 +14,9 @@ use std::{
 };
 
 use ipnet::IpNet;
-use serde::{
-    Deserialize, Deserializer,
-    de::{MapAccess, SeqAccess, Visitor},
-};
+
+use self::json_tree::JsonTree;
+use crate::services::{SERVICE_HOST, SERVICE_PREFIX};
 
 /// Which rule a frame breaks, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,11 +75,12 @@ fn check_page(name: &str, page: &JsonTree) -> CheckResult {
                 JsonTree::Bool(true) => Ok(()),
                 _ => Err(bad(at, "is not authorized")),
             })?;
-            not_empty_and_sorted(page, name, "ID")
+            // Service hosts follow the other peers.
+            not_empty_and_sorted(page, name, "ID", 2)
         }
         "PeersChangedPatch" => {
             each(page, name, check_patch)?;
-            not_empty_and_sorted(page, name, "NodeID")
+            not_empty_and_sorted(page, name, "NodeID", 1)
         }
         "PeersRemoved" => {
             each(page, name, |id, at| id.id().map(drop).ok_or_else(|| bad(at, "is not an id")))?;
@@ -132,7 +134,10 @@ fn check_node(node: &JsonTree, at: &str) -> CheckResult {
     if !addresses.iter().all(|address| allowed.contains(address)) {
         return Err(bad(at, "may not use its own addresses"));
     }
-    node.get("PrimaryRoutes").map_or(Ok(()), |routes| prefixes(routes, at).map(drop))?;
+    let primary = node.get("PrimaryRoutes").map_or(Ok(Vec::new()), |routes| prefixes(routes, at))?;
+    if !primary.iter().all(|route| allowed.contains(route)) {
+        return Err(bad(at, "is the primary of a route that it may not use"));
+    }
     endpoints(node.need("Endpoints", at)?, at)?;
     node.get("HomeDERP").map_or(Ok(()), |region| region.positive(at))?;
     if !matches!(node.need("Hostinfo", at)?, JsonTree::Map(_)) {
@@ -150,8 +155,30 @@ fn check_node(node: &JsonTree, at: &str) -> CheckResult {
     if let Some(JsonTree::Map(caps)) = node.get("CapMap") {
         let is_list = |value: &JsonTree| matches!(value, JsonTree::List(_) | JsonTree::Null);
         caps.iter().try_for_each(|(cap, value)| if is_list(value) { Ok(()) } else { Err(bad(at, cap)) })?;
+        caps.iter().try_for_each(|(cap, values)| check_service_capability(cap, values, at))?;
     }
     Ok(())
+}
+
+/// Clients silently ignore these capabilities unless they have the expected shape (`netmap.go`).
+fn check_service_capability(name: &str, values: &JsonTree, at: &str) -> CheckResult {
+    if name != SERVICE_HOST && !name.starts_with(SERVICE_PREFIX) {
+        return Ok(());
+    }
+    let at = &format!("{at}.CapMap[{name}]");
+    let value = if let JsonTree::List(values) = values { values.as_slice() } else { &[] };
+    let [value @ JsonTree::Map(fields)] = value else { return Err(bad(at, "is not exactly one object")) };
+    let service = |name: &str| ::policy::check_service_name(name).map_err(|why| bad(at, why));
+    let addresses = |list: &JsonTree| each(list, at, |one, at| address::<IpAddr>(Some(one), at));
+    if name == SERVICE_HOST {
+        return fields.iter().try_for_each(|(name, list)| service(name).and_then(|()| addresses(list)));
+    }
+    service(value.need("Name", at)?.text().unwrap_or_default())?;
+    addresses(value.need("Addrs", at)?)?;
+    let is_range = |port: &str| port.ends_with(|last: char| last == '*' || last.is_ascii_digit());
+    value.get("Ports").map_or(Ok(()), |ports| {
+        each(ports, at, |port, at| if port.text().is_some_and(is_range) { Ok(()) } else { Err(bad(at, "is no port")) })
+    })
 }
 
 fn check_patch(patch: &JsonTree, at: &str) -> CheckResult {
@@ -347,11 +374,13 @@ fn not_empty(list: &JsonTree, at: &str) -> CheckResult {
     if *list == JsonTree::List(Vec::new()) { Err(bad(at, "is empty, which clients read differently")) } else { Ok(()) }
 }
 
-fn not_empty_and_sorted(list: &JsonTree, at: &str, field: &str) -> CheckResult {
+/// `runs_max`: of how many sorted lists it may consist.
+fn not_empty_and_sorted(list: &JsonTree, at: &str, field: &str, runs_max: usize) -> CheckResult {
     not_empty(list, at)?;
     let JsonTree::List(list) = list else { return Ok(()) };
     let ids: Vec<_> = list.iter().filter_map(|one| one.get(field).and_then(JsonTree::id)).collect();
-    let sorted = ids.len() == list.len() && ids.is_sorted_by(|a, b| a < b);
+    let sorted =
+        ids.iter().collect::<BTreeSet<_>>().len() == list.len() && ids.chunk_by(|a, b| a < b).count() <= runs_max;
     if sorted { Ok(()) } else { Err(bad(at, "is not in the order of ids, each once")) }
 }
 
@@ -383,7 +412,8 @@ fn text_and_nulls(tree: &JsonTree, at: &str, borrow: Borrow) -> CheckResult {
                 if nullable && *value == JsonTree::Null {
                     continue;
                 }
-                let free = ["Hostinfo", "SSHPolicy", "Health", "DisplayMessages"].contains(&&**name);
+                let free =
+                    ["Hostinfo", "SSHPolicy", "Health", "DisplayMessages"].contains(&&**name) || at.ends_with("CapMap");
                 let inside = if free { Borrow::Free } else { borrow };
                 text_and_nulls(value, &format!("{at}.{name}"), inside)?;
             }
@@ -395,118 +425,6 @@ fn text_and_nulls(tree: &JsonTree, at: &str, borrow: Borrow) -> CheckResult {
 
 fn bad(at: &str, why: impl fmt::Display) -> FrameError {
     FrameError { at: at.to_owned(), why: why.to_string() }
-}
-
-/// JSON as a borrowing reader sees it: a string is borrowed exactly when it was written without escapes.
-#[derive(Clone, Debug, PartialEq)]
-enum JsonTree<'a> {
-    Null,
-    Bool(bool),
-    Whole(u64),
-    Number(f64),
-    Text(Cow<'a, str>),
-    List(Vec<JsonTree<'a>>),
-    Map(Vec<(Cow<'a, str>, JsonTree<'a>)>),
-}
-
-impl<'a> JsonTree<'a> {
-    fn get(&self, name: &str) -> Option<&JsonTree<'a>> {
-        let JsonTree::Map(fields) = self else { return None };
-        fields.iter().find(|(key, _)| key == name).map(|(_, value)| value)
-    }
-
-    fn need(&self, name: &str, at: &str) -> Result<&JsonTree<'a>, FrameError> {
-        self.get(name).ok_or_else(|| bad(at, format!("lacks {name}")))
-    }
-
-    fn text(&self) -> Option<&str> {
-        if let JsonTree::Text(text) = self { Some(text) } else { None }
-    }
-
-    /// Every JSON reader keeps integers below 2^53.
-    fn id(&self) -> Option<u64> {
-        if let JsonTree::Whole(id) = self { Some(*id).filter(|id| *id < 1 << 53) } else { None }
-    }
-
-    fn number(&self) -> Option<f64> {
-        match self {
-            JsonTree::Whole(number) => Some(*number as f64),
-            JsonTree::Number(number) => Some(*number),
-            _ => None,
-        }
-    }
-
-    fn positive(&self, at: &str) -> CheckResult {
-        self.id().filter(|number| *number > 0).map(drop).ok_or_else(|| bad(at, "has a number that is not positive"))
-    }
-
-    fn flag(&self, at: &str) -> CheckResult {
-        if matches!(self, JsonTree::Bool(_)) { Ok(()) } else { Err(bad(at, "is not true or false")) }
-    }
-
-    fn time(&self, at: &str) -> CheckResult {
-        self.text().and_then(tailcfg::Time::parse).map(drop).ok_or_else(|| bad(at, "is not an RFC 3339 time"))
-    }
-}
-
-impl<'de: 'a, 'a> Deserialize<'de> for JsonTree<'a> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<JsonTree<'a>, D::Error> {
-        deserializer.deserialize_any(TreeVisitor)
-    }
-}
-
-struct TreeVisitor;
-
-impl<'de> Visitor<'de> for TreeVisitor {
-    type Value = JsonTree<'de>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_unit<E>(self) -> Result<JsonTree<'de>, E> {
-        Ok(JsonTree::Null)
-    }
-
-    fn visit_bool<E>(self, flag: bool) -> Result<JsonTree<'de>, E> {
-        Ok(JsonTree::Bool(flag))
-    }
-
-    fn visit_u64<E>(self, number: u64) -> Result<JsonTree<'de>, E> {
-        Ok(JsonTree::Whole(number))
-    }
-
-    fn visit_i64<E>(self, number: i64) -> Result<JsonTree<'de>, E> {
-        Ok(JsonTree::Number(number as f64))
-    }
-
-    fn visit_f64<E>(self, number: f64) -> Result<JsonTree<'de>, E> {
-        Ok(JsonTree::Number(number))
-    }
-
-    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<JsonTree<'de>, E> {
-        Ok(JsonTree::Text(Cow::Borrowed(text)))
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<JsonTree<'de>, E> {
-        Ok(JsonTree::Text(Cow::Owned(text.to_owned())))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<JsonTree<'de>, A::Error> {
-        let mut list = Vec::new();
-        while let Some(one) = seq.next_element()? {
-            list.push(one);
-        }
-        Ok(JsonTree::List(list))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<JsonTree<'de>, A::Error> {
-        let mut fields = Vec::new();
-        while let Some((JsonTree::Text(key), value)) = map.next_entry::<JsonTree, JsonTree>()? {
-            fields.push((key, value));
-        }
-        Ok(JsonTree::Map(fields))
-    }
 }
 
 #[cfg(test)]
@@ -542,6 +460,14 @@ mod tests {
         ] {
             let found = refused(&format!("{{{page},{time}}}"));
             assert!(found.contains(why), "{page}: {found}");
+        }
+        for (name, values, why) in [
+            ("service-host", r#"[{"svc:a":["100.64.0.9"]},{"svc:b":["100.64.0.8"]}]"#, "exactly one"),
+            ("service-host", r#"[{"svc:a":["100.64.0.9/32"]}]"#, "wrong address"),
+            ("services/a", r#"[{"Name":"svc:a","Addrs":[],"Ports":["do-not-validate"]}]"#, "no port"),
+        ] {
+            let found = super::check_service_capability(name, &serde_json::from_str(values).unwrap(), "Node");
+            assert!(found.unwrap_err().why.contains(why), "{values}");
         }
         assert!(refused("{}").contains("ControlTime"));
         assert!(refused(&format!("{{{time}}} ")).contains("around"));

@@ -16,7 +16,9 @@
 //! | `node_routes.rs` | what of a node depends on the viewer |
 //! | `simple_fields.rs` `filter.rs` `ssh.rs` `dns.rs` `derp.rs` `dial_plan.rs` `profiles.rs` | the other fields of a map |
 //! | `viewer_dns.rs` | the DNS configuration of one node: NextDNS profiles, aliases of its peers |
-//! | `client_messages.rs` | health messages for users of clients |
+//! | `services.rs` `service_hosts.rs` | names and capabilities of services; the routes to them through their hosts |
+//! | `connectors.rs` | split DNS through app connectors |
+//! | `client_messages.rs` `feature_messages.rs` | health messages for users of clients |
 //! | `preview.rs` | the effect of a policy, without a server |
 //! | `capability.rs` | what older clients understand |
 //! | `frame.rs` | [`MapFrame`]: a frame in parts, some of which many clients share |
@@ -29,10 +31,12 @@ mod atlas;
 pub mod capability;
 pub mod client_map;
 mod client_messages;
+mod connectors;
 mod delta;
 mod derp;
 mod dial_plan;
 mod dns;
+mod feature_messages;
 mod field_inputs;
 mod fields;
 mod filter;
@@ -47,6 +51,8 @@ mod policy_in_force;
 pub mod preview;
 mod profiles;
 mod self_node;
+mod service_hosts;
+mod services;
 mod simple_fields;
 mod ssh;
 mod viewer_dns;

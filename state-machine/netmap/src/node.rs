@@ -18,6 +18,9 @@ use crate::{
     wire::{SharedBytes, time, to_bytes},
 };
 
+/// Views of one node that are kept. A host of many services has one for each combination that viewers get.
+const VARIANTS_MAX: usize = 1_024;
+
 /// A node with its serialised form: its row, what other tables add to it, and its bytes in the lists of its peers.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct RenderedNode {
@@ -34,7 +37,7 @@ pub(crate) struct RenderedNode {
 /// How a viewer sees the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PeerView {
-    /// The routes that the viewer may use through the node.
+    /// The routes that the viewer may use through the node, with the addresses of services.
     pub routes: Vec<IpNet>,
     /// Whether the viewer gets no IPv4 addresses.
     pub only_ipv6: bool,
@@ -93,6 +96,11 @@ impl RenderedNode {
         }
     }
 
+    /// Whether it is a host of any service.
+    pub(crate) fn is_host(&self) -> bool {
+        !self.facts.hosted.is_empty()
+    }
+
     /// The node as a peer.
     pub(crate) fn json_for(&self, look: &PeerView) -> SharedBytes {
         if look.routes.is_empty() && (!look.only_ipv6 || self.facts.hides_ipv4) {
@@ -103,6 +111,9 @@ impl RenderedNode {
             return json.clone();
         }
         let json = peer(&self.row, &self.facts, &self.hostinfo, look);
+        if variants.len() == VARIANTS_MAX {
+            variants.clear();
+        }
         variants.insert(look.clone(), json.clone());
         json
     }

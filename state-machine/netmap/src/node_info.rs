@@ -4,12 +4,18 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ::policy::{Capabilities, CompiledPolicy, PolicyNode, UserRole, is_exit_route};
+use ::policy::{Capabilities, CompiledPolicy, PolicyNode, PostureFailure, UserRole, is_exit_route};
 use imbl::ordmap::DiffItem;
 use ipnet::IpNet;
-use state_machine::{Feature, Node, NodeId, State, Timestamp};
+use state_machine::{Affinity, Feature, Node, NodeId, State, Timestamp};
 
-use crate::{atlas::changed_keys, node::node_fqdn, node_routes, profiles};
+use crate::{
+    atlas::changed_keys,
+    connectors::Connector,
+    node::node_fqdn,
+    node_routes, profiles,
+    service_hosts::{self, HostedService},
+};
 
 macro_rules! node_info {
     (|$state:ident, $policy:ident, $row:ident| $($(#[$doc:meta])* $name:ident: $kind:ty, from [$($input:ident),*] = $value:expr;)*) => {
@@ -49,8 +55,12 @@ node_info! { |state, policy, row|
     primary_routes: Vec<IpNet>, from [Row, Primaries] = primary_routes(state, row);
     /// Whether its user is an owner or an administrator. Before users had roles, every node was told so.
     is_admin: bool, from [Row, User, FeatureLevel] = is_admin(state, row);
+    /// The services of which it is a host, by name.
+    hosted: Vec<HostedService>, from [Hosts, Services] = service_hosts::hosted_by(state, row.id);
+    /// What decides its own host of each service.
+    affinity: Affinity, from [Row, Presence] = state.affinity(row.id);
     /// What the policy is told about it ([`State::in_inventory`]).
-    in_policy: Option<Arc<PolicyNode>>, from [Row, Presence, Expiry, FeatureLevel] =
+    in_policy: Option<Arc<PolicyNode>>, from [Row, Presence, Expiry, Hosts, FeatureLevel] =
         policy.tailnet().nodes.get(&row.id.0).cloned();
     /// The class in the compiled policy.
     class: u32, from [Policy] = policy.class_of(row.id.0).unwrap_or(NO_CLASS);
@@ -58,6 +68,10 @@ node_info! { |state, policy, row|
     attributes: Arc<Capabilities>, from [Policy] = policy.attributes(row.id.0);
     /// Whether the policy hides its IPv4 address.
     hides_ipv4: bool, from [Row, Policy] = node_routes::hides_ipv4(row.ipv6.is_some(), &policy.attributes(row.id.0));
+    /// Present if it is a connector of an app.
+    connector: Option<Connector>, from [Row, Presence, Expiry, Policy] = Connector::of(state, policy, row);
+    /// The postures that keep it out of rules.
+    posture_failures: Vec<PostureFailure>, from [Row, User, Policy] = policy.posture_failures(row.id.0);
 }
 
 /// The class that sees nothing, and that nothing sees.
@@ -71,6 +85,10 @@ enum Input {
     Expiry,
     Primaries,
     User,
+    /// Which services a node hosts.
+    Hosts,
+    /// The definitions and placements of those services.
+    Services,
     BaseDomain,
     FeatureLevel,
     Policy,
@@ -90,6 +108,14 @@ impl Input {
             Input::User => changed_keys(old.users(), new.users()).for_each(|user| {
                 nodes.extend(old.nodes_of_user(user).chain(new.nodes_of_user(user)).map(|node| node.id));
             }),
+            Input::Hosts => nodes.extend(changed_keys(old.hosts(), new.hosts()).map(|(node, _)| node)),
+            Input::Services => {
+                let placed = changed_keys(old.placements(), new.placements());
+                for name in changed_keys(old.services(), new.services()).chain(placed) {
+                    let offers = new.offers().range((name.clone(), NodeId(0))..=(name, NodeId(u64::MAX)));
+                    nodes.extend(offers.map(|((_, node), ())| *node));
+                }
+            }
             Input::BaseDomain if old.settings().base_domain == new.settings().base_domain => {}
             Input::FeatureLevel if old.feature_level() == new.feature_level() => {}
             Input::BaseDomain | Input::FeatureLevel => nodes.extend(new.nodes().keys()),
@@ -111,6 +137,11 @@ impl NodeInfo {
     /// The class by which it sees others. A node with an expired key learns nothing about the tailnet.
     pub fn viewer_class(&self) -> u32 {
         if self.expired { NO_CLASS } else { self.class }
+    }
+
+    /// Whether it offers to be an app connector, and the cluster supports them.
+    pub fn offers_connector(&self) -> bool {
+        self.in_policy.as_ref().is_some_and(|node| node.app_connector)
     }
 
     /// The user id that the node sees for itself.

@@ -22,7 +22,8 @@ pub(crate) struct NodeRoutes {
 impl NodeRoutes {
     /// A peer with these routes.
     pub(crate) fn of_peer(addresses: &[IpNet], routes: &[IpNet]) -> NodeRoutes {
-        let primary_routes: Vec<IpNet> = routes.iter().filter(|route| !is_exit_route(route)).copied().collect();
+        let mut primary_routes: Vec<IpNet> = routes.iter().filter(|route| !is_exit_route(route)).copied().collect();
+        primary_routes.sort();
         let exit = primary_routes.len() < routes.len();
         NodeRoutes { allowed_ips: allowed(addresses, routes), primary_routes, exit }
     }

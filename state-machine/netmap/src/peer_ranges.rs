@@ -13,7 +13,7 @@ use state_machine::NodeId;
 use crate::{
     atlas::{PeerTables, Viewer},
     frame::SharedChunk,
-    wire::FrameBuilder,
+    wire::ListBuilder,
 };
 
 /// Longer ranges compress better, but each viewer's own range is compressed for it alone.
@@ -49,31 +49,21 @@ pub(crate) fn range_of(node: NodeId) -> (NodeId, NodeId) {
     (NodeId(first), NodeId(first + (RANGE_IDS - 1)))
 }
 
-/// Writes the field `Peers`, unless there are none, and returns their owners.
-pub(crate) fn write_peers(frame: &mut FrameBuilder, peers: &PeerTables, viewer: &Viewer, own: NodeId) -> BTreeSet<u64> {
+/// Adds the peers that host no services to a list, and returns their owners.
+pub(crate) fn write_peers(all: &mut ListBuilder, peers: &PeerTables, viewer: &Viewer, own: NodeId) -> BTreeSet<u64> {
     let mut owners = BTreeSet::new();
-    let mut is_open = false;
-    let mut next_item = |frame: &mut FrameBuilder| match std::mem::replace(&mut is_open, true) {
-        true => frame.text(b","),
-        false => frame.page("Peers", b"["),
-    };
     for (ids, range) in &peers.ranges {
         let list = range.list(peers, viewer, *ids);
         let has_viewer = *ids == range_of(own) && list.nodes.iter().any(|(id, _)| *id == own);
         if !has_viewer && list.chunk.json_bytes() >= SHARED_BYTES_MIN {
-            next_item(frame);
-            frame.chunk(&list.chunk);
+            all.chunk(&list.chunk);
             owners.extend(&list.owners);
             continue;
         }
         for ((_, owner), json) in list.nodes.iter().zip(list.chunk.items()).filter(|((id, _), _)| *id != own) {
-            next_item(frame);
-            frame.text(json);
+            all.item(json);
             owners.insert(*owner);
         }
-    }
-    if is_open {
-        frame.text(b"]");
     }
     owners
 }
@@ -102,7 +92,7 @@ impl PeerRange {
 impl PeerList {
     fn render(peers: &PeerTables, viewer: &Viewer, (first, last): (NodeId, NodeId)) -> PeerList {
         let (mut nodes, mut items) = (Vec::new(), Vec::new());
-        for (id, peer) in peers.nodes.range(first..=last).filter(|(_, peer)| viewer.sees(peer)) {
+        for (id, peer) in peers.nodes.range(first..=last).filter(|(_, peer)| viewer.sees(peer) && !peer.is_host()) {
             nodes.push((*id, peer.facts.owner));
             items.push(match peer.facts.routes.is_empty() && !viewer.only_ipv6 {
                 true => peer.json.clone(),

@@ -46,6 +46,11 @@ impl PolicyInForce {
         let mut nodes: Vec<u64> = Vec::new();
         let mut same = old.primaries().ptr_eq(new.primaries());
         tailnet.primaries = if same { tailnet.primaries } else { primaries(new) };
+        let services = new.inventory_services();
+        if services != tailnet.services {
+            tailnet.services = services;
+            same = false;
+        }
         for user in changed_users(old, new) {
             let of = |state: &State| state.nodes_of_user(user).map(|node| node.id.0).collect::<Vec<_>>();
             nodes.extend(of(old).into_iter().chain(of(new)));

@@ -8,18 +8,20 @@ use tailcfg::{CapMap, DiscoKey, MachineKey, NodeKey};
 
 use crate::{
     atlas::Viewer,
-    capability,
+    capability, connectors,
     field_inputs::FieldInputs,
     fields::Field,
     node::{self, RenderedNode},
     node_info::NodeInfo,
     node_routes::{self, NodeRoutes},
-    wire::{FrameBuilder, SharedBytes, time, to_bytes},
+    services::{self, AccessibleServices},
+    wire::{FrameBuilder, SharedBytes, fields_of, time, to_bytes},
 };
 
 #[derive(PartialEq)]
 pub(crate) struct SelfNodeField {
     capabilities: Arc<Capabilities>,
+    pub services: Arc<AccessibleServices>,
 }
 
 pub(crate) struct SelfNode<'a> {
@@ -31,8 +33,8 @@ pub(crate) struct SelfNode<'a> {
 impl Field for SelfNodeField {
     type Value<'a> = SelfNode<'a>;
 
-    fn of(inputs: &FieldInputs, _: &Viewer) -> Self {
-        SelfNodeField { capabilities: inputs.shared.capabilities.clone() }
+    fn of(inputs: &FieldInputs, class: &Viewer) -> Self {
+        SelfNodeField { capabilities: inputs.shared.capabilities.clone(), services: inputs.services_of(class) }
     }
 
     fn value<'a>(&'a self, viewer: &'a RenderedNode) -> SelfNode<'a> {
@@ -40,7 +42,15 @@ impl Field for SelfNodeField {
     }
 
     fn write(own: SelfNode<'_>, frame: &mut FrameBuilder) {
-        frame.page("Node", &to_bytes(&own.node(&node::object(&own.row.hostinfo.raw))));
+        let hostinfo = node::object(&own.row.hostinfo.raw);
+        let mut node = own.node(&hostinfo);
+        let capabilities = std::mem::take(&mut node.cap_map);
+        frame.page("Node", b"{");
+        frame.text(fields_of(&to_bytes(&node)));
+        frame.page("CapMap", b"{");
+        frame.text(fields_of(&to_bytes(&capabilities)));
+        frame.body(&own.field.services.capabilities);
+        frame.text(b"}}");
     }
 }
 
@@ -66,10 +76,21 @@ impl SelfNode<'_> {
         }
     }
 
+    /// Without those of the services that it has access to, which its class shares.
     fn capabilities(&self) -> CapMap {
         let mut capabilities =
             capability::of_node(&self.field.capabilities, self.facts.is_admin, &self.facts.attributes);
         node_routes::remove_unserved(&mut capabilities);
+        if self.field.services.capabilities.json_bytes() > 0 {
+            capabilities.retain(|name, _| !name.starts_with(services::SERVICE_PREFIX));
+        }
+        let hosted = self.facts.hosted.iter().map(|hosted| &*hosted.service);
+        let as_host = services::host_capability(hosted, self.facts.hides_ipv4);
+        capabilities.extend(as_host.map(|values| (services::SERVICE_HOST.to_owned(), values)));
+        // Also without an app: the connector must withdraw the routes of its last one.
+        if self.facts.offers_connector() {
+            capabilities.entry(connectors::STORE_ROUTES.to_owned()).or_default();
+        }
         capabilities
     }
 
@@ -90,7 +111,7 @@ impl SelfNode<'_> {
 /// A client rebuilds its whole configuration for every self node, so it gets none for what it reported itself.
 impl PartialEq for SelfNode<'_> {
     fn eq(&self, other: &Self) -> bool {
-        self.news() == other.news()
+        self.field.services.capabilities == other.field.services.capabilities && self.news() == other.news()
     }
 }
 

@@ -3,7 +3,12 @@
 //! What follows from the settings is serialised once, and the extra records are also compressed once. A [`DnsView`] is
 //! the little that depends on the viewer, so two configurations are compared without writing them.
 
-use std::{collections::BTreeMap, fmt::Write, net::IpAddr, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fmt::Write,
+    net::IpAddr,
+    sync::{Arc, OnceLock},
+};
 
 use ::policy::NextDns;
 use imbl::OrdMap;
@@ -14,22 +19,26 @@ use tailcfg::{DnsConfig, DnsRecord};
 use crate::{
     SharedChunk,
     atlas::Viewer,
+    connectors::{self, AppRoute},
     dns,
     field_inputs::FieldInputs,
-    fields::Field,
+    fields::{Field, NotCompared},
     node::{self, RenderedNode},
-    wire::{FrameBuilder, SharedBytes, to_bytes},
+    services::AccessibleServices,
+    wire::{FrameBuilder, ListBuilder, fields_of, to_bytes},
 };
 
 /// What all viewers share.
 #[derive(PartialEq, Eq)]
 pub(crate) struct SharedDns {
     servers: DnsConfig,
-    servers_json: SharedBytes,
+    /// The fields of `servers`.
+    servers_json: Arc<SharedChunk>,
+    base_domain: String,
     has_next_dns: bool,
     /// Records with fixed addresses.
     records: Arc<SharedChunk>,
-    /// The name of a node → its aliases.
+    /// The name of a node or service → its aliases.
     aliases: BTreeMap<String, Arc<Vec<String>>>,
     /// The zone of the nodes' names, with a leading dot.
     own_zone: Option<String>,
@@ -44,7 +53,8 @@ impl SharedDns {
         let has_next_dns = lists.flatten().any(|resolver| NextDns::is_resolver(&resolver.addr));
         let records = names.records.iter().map(|(name, address)| to_bytes(&DnsRecord::new(name, *address)));
         SharedDns {
-            servers_json: to_bytes(&servers),
+            servers_json: fields_chunk(&servers),
+            base_domain: settings.base_domain.trim_matches('.').to_owned(),
             servers,
             has_next_dns,
             records: SharedChunk::new(records.collect()),
@@ -52,6 +62,20 @@ impl SharedDns {
             own_zone: dns::own_zone(settings).map(|zone| format!(".{zone}")),
             own_names: !settings.node_certificates.is_off(),
         }
+    }
+
+    /// The name of a node or service with this label, without a dot at its end.
+    pub fn full_name(&self, label: &str) -> String {
+        if self.base_domain.is_empty() { label.to_owned() } else { format!("{label}.{}", self.base_domain) }
+    }
+
+    pub fn aliases_of(&self, label: &str) -> &[String] {
+        self.aliases.get(label).map_or(&[], |aliases| aliases)
+    }
+
+    /// Whether a name is in the zone of the nodes' names.
+    pub fn is_in_zone(&self, name: &str) -> bool {
+        self.own_zone.as_ref().is_some_and(|zone| name.ends_with(zone))
     }
 
     /// The nodes that have aliases, by id.
@@ -84,18 +108,28 @@ pub(crate) struct DnsField {
     alias_targets: Arc<Vec<AliasTarget>>,
     /// For each of them, whether the class sees it.
     is_target_seen: Vec<bool>,
+    services: Arc<AccessibleServices>,
+    apps: Vec<AppRoute>,
+    /// The shared resolvers and routes with those of the apps, rendered on demand.
+    servers_json: NotCompared<OnceLock<Arc<SharedChunk>>>,
 }
 
 /// The configuration of one viewer.
 #[derive(PartialEq, Eq)]
 pub(crate) struct DnsView<'a> {
+    apps: &'a [AppRoute],
+    service_records: &'a Arc<SharedChunk>,
+    /// Both follow from the other fields.
+    service_names_outside_zone: NotCompared<&'a [String]>,
+    servers_json: NotCompared<&'a OnceLock<Arc<SharedChunk>>>,
     shared: &'a Arc<SharedDns>,
     next_dns_profile: Option<&'a str>,
     /// Parameters for the URL of NextDNS, or none.
     next_dns_device: Vec<(&'static str, String)>,
     /// The aliases of the viewer and of its peers, with the addresses that it sees.
     aliases: Vec<(&'a str, IpAddr)>,
-    certificate_name: Option<&'a str>,
+    /// Its own name, then those of the services that it hosts.
+    certificate_names: Vec<String>,
 }
 
 impl Field for DnsField {
@@ -106,6 +140,9 @@ impl Field for DnsField {
             shared: inputs.shared.dns.clone(),
             alias_targets: inputs.alias_targets.clone(),
             is_target_seen: inputs.alias_targets.iter().map(|target| class.sees_class(target.class)).collect(),
+            services: inputs.services_of(class),
+            apps: connectors::apps_of(inputs, class),
+            servers_json: NotCompared::default(),
         }
     }
 
@@ -120,12 +157,21 @@ impl Field for DnsField {
         }
         let next_dns = shared.has_next_dns.then(|| NextDns::of(&viewer.facts.attributes));
         let has_device = next_dns.is_some_and(|next_dns| next_dns.device_info);
+        let mut certificate_names = Vec::new();
+        if shared.own_names {
+            certificate_names.push(viewer.facts.name.trim_end_matches('.').to_owned());
+            certificate_names.extend(viewer.facts.hosted.iter().map(|hosted| shared.full_name(hosted.service.label())));
+        }
         DnsView {
+            apps: &self.apps,
+            service_records: &self.services.records,
+            service_names_outside_zone: NotCompared(&self.services.names_outside_zone),
+            servers_json: NotCompared(&self.servers_json.0),
             shared,
             next_dns_profile: next_dns.and_then(|next_dns| next_dns.profile),
             next_dns_device: if has_device { device_parameters(&viewer.row) } else { Vec::new() },
             aliases,
-            certificate_name: shared.own_names.then(|| viewer.facts.name.trim_end_matches('.')),
+            certificate_names,
         }
     }
 
@@ -136,52 +182,56 @@ impl Field for DnsField {
 
 impl DnsView<'_> {
     fn write(&self, frame: &mut FrameBuilder) {
-        let shared = self.shared;
-        let own = DnsConfig {
-            cert_domains: self.certificate_name.map(str::to_owned).into_iter().collect(),
-            exit_node_filtered_set: self.hidden_from_exit_users(shared),
-            ..DnsConfig::default()
-        };
-        let (servers, own) = (self.servers_json(shared), to_bytes(&own));
-        let objects = [&servers, &own].map(|object| &object[1..object.len() - 1]);
-        let fields = objects.into_iter().filter(|fields| !fields.is_empty()).collect::<Vec<_>>().join(&b',');
         frame.page("DNSConfig", b"{");
-        frame.text(&fields);
-        let has_records = shared.records.json_bytes() > 0;
-        if has_records || !self.aliases.is_empty() {
-            frame.text(if fields.is_empty() { b"\"ExtraRecords\":[" } else { b",\"ExtraRecords\":[" });
-            frame.chunk(&shared.records);
-            for (at, (name, address)) in self.aliases.iter().enumerate() {
-                frame.text(if has_records || at > 0 { b"," } else { b"" });
-                frame.text(&to_bytes(&DnsRecord::new(name, *address)));
-            }
-            frame.text(b"]");
-        }
+        frame.body(&self.servers_json());
+        frame.body(&fields_chunk(&DnsConfig {
+            cert_domains: self.certificate_names.clone(),
+            exit_node_filtered_set: self.hidden_from_exit_users(),
+            ..DnsConfig::default()
+        }));
+        let mut records = ListBuilder::new(frame, "ExtraRecords");
+        records.chunk(&self.shared.records);
+        records.chunk(self.service_records);
+        self.aliases.iter().for_each(|(name, address)| records.item(&to_bytes(&DnsRecord::new(name, *address))));
+        records.finish();
         frame.text(b"}");
     }
 
-    /// An exit node may see nodes that the policy hides from its users, so it answers neither their names nor their
-    /// aliases for them.
-    fn hidden_from_exit_users(&self, shared: &SharedDns) -> Vec<String> {
-        let is_in_zone = |name: &str| shared.own_zone.as_ref().is_some_and(|zone| name.ends_with(zone));
-        let aliases = self.aliases.iter().map(|(name, _)| *name).filter(|name| !is_in_zone(name));
-        let mut names: Vec<String> = shared.own_zone.as_deref().into_iter().chain(aliases).map(str::to_owned).collect();
+    /// An exit node may see nodes and services that the policy hides from its users, so it answers neither their names
+    /// nor their aliases for them.
+    fn hidden_from_exit_users(&self) -> Vec<String> {
+        let services = self.service_names_outside_zone.0.iter().map(String::as_str);
+        let aliases = self.aliases.iter().map(|(name, _)| *name).filter(|name| !self.shared.is_in_zone(name));
+        let zone = self.shared.own_zone.as_deref().into_iter();
+        let mut names: Vec<String> = zone.chain(services).chain(aliases).map(str::to_owned).collect();
         names.dedup();
         names
     }
 
-    fn servers_json(&self, shared: &SharedDns) -> SharedBytes {
+    fn servers_json(&self) -> Arc<SharedChunk> {
+        let with_apps = || {
+            let mut servers = self.shared.servers.clone();
+            connectors::add_routes(&mut servers.routes, self.apps);
+            servers
+        };
         if self.next_dns_profile.is_none() && self.next_dns_device.is_empty() {
-            return shared.servers_json.clone();
+            return match self.apps.is_empty() {
+                true => self.shared.servers_json.clone(),
+                false => self.servers_json.0.get_or_init(|| fields_chunk(&with_apps())).clone(),
+            };
         }
-        let mut servers = shared.servers.clone();
+        let mut servers = with_apps();
         let lists =
             [&mut servers.resolvers, &mut servers.fallback_resolvers].into_iter().chain(servers.routes.values_mut());
         for resolver in lists.flatten().filter(|resolver| NextDns::is_resolver(&resolver.addr)) {
             resolver.addr = next_dns_url(&resolver.addr, self.next_dns_profile, &self.next_dns_device);
         }
-        to_bytes(&servers)
+        fields_chunk(&servers)
     }
+}
+
+fn fields_chunk(config: &DnsConfig) -> Arc<SharedChunk> {
+    SharedChunk::new(vec![fields_of(&to_bytes(config)).into()])
 }
 
 /// The parameters by which NextDNS tells devices apart in its logs; Headscale sends the same.

@@ -66,7 +66,7 @@ impl FrameBuilder {
         self.parts.is_empty() && self.bytes.len() == 1
     }
 
-    /// Adds fields that [`FrameBuilder::into_body`] returned before.
+    /// Adds serialised fields to the object that is open.
     pub(crate) fn body(&mut self, body: &Arc<SharedChunk>) {
         if body.json_bytes() > 0 {
             self.comma();
@@ -92,20 +92,11 @@ impl FrameBuilder {
         self.bytes.extend_from_slice(page);
     }
 
-    /// Adds a list; an empty one is left out, because clients read it differently.
+    /// Adds a list, unless it is empty.
     pub(crate) fn list<'a>(&mut self, name: &'static str, pages: impl IntoIterator<Item = &'a [u8]>) {
-        let mut pages = pages.into_iter().peekable();
-        if pages.peek().is_none() {
-            return;
-        }
-        self.name(name);
-        self.bytes.push(b'[');
-        for page in pages {
-            self.bytes.extend_from_slice(page);
-            self.bytes.push(b',');
-        }
-        self.bytes.pop();
-        self.bytes.push(b']');
+        let mut list = ListBuilder::new(self, name);
+        pages.into_iter().for_each(|page| list.item(page));
+        list.finish();
     }
 
     /// The fields without the enclosing braces.
@@ -140,10 +131,55 @@ impl FrameBuilder {
     }
 
     fn comma(&mut self) {
-        if !self.is_empty() {
+        // A field never ends with an opening brace.
+        if self.bytes.last() != Some(&b'{') {
             self.bytes.push(b',');
         }
     }
+}
+
+/// Builds a list of a frame from items and shared chunks of items. An empty list is left out, because clients read it
+/// differently.
+pub(crate) struct ListBuilder<'a> {
+    frame: &'a mut FrameBuilder,
+    /// What opens the list; absent once it is written.
+    name: Option<&'static str>,
+}
+
+impl<'a> ListBuilder<'a> {
+    pub(crate) fn new(frame: &'a mut FrameBuilder, name: &'static str) -> ListBuilder<'a> {
+        ListBuilder { frame, name: Some(name) }
+    }
+
+    pub(crate) fn item(&mut self, json: &[u8]) {
+        self.next_item();
+        self.frame.text(json);
+    }
+
+    pub(crate) fn chunk(&mut self, chunk: &Arc<SharedChunk>) {
+        if chunk.json_bytes() > 0 {
+            self.next_item();
+            self.frame.chunk(chunk);
+        }
+    }
+
+    pub(crate) fn finish(self) {
+        if self.name.is_none() {
+            self.frame.text(b"]");
+        }
+    }
+
+    fn next_item(&mut self) {
+        match self.name.take() {
+            Some(name) => self.frame.page(name, b"["),
+            None => self.frame.text(b","),
+        }
+    }
+}
+
+/// The fields of a serialised object, without its braces.
+pub(crate) fn fields_of(object: &[u8]) -> &[u8] {
+    &object[1..object.len() - 1]
 }
 
 /// A log timestamp in the form of the protocol.

@@ -117,7 +117,7 @@ fn large_maps_share_chunks_and_follow_every_change() {
     atlas = atlas.redraw(&tailnet.latest());
     let after = chunks(&atlas, nodes[3], &tailnet);
     let kept: Vec<bool> = before.iter().zip(&after).map(|(old, new)| Arc::ptr_eq(old, new)).collect();
-    assert_eq!(kept, [true, true, false, true, true], "the sources of the rule, and four ranges of peers");
+    assert_eq!(kept, [true, true, true, false, true, true], "DNS, the sources of the rule, and four ranges of peers");
 
     for step in 0..150 {
         let fresh = Atlas::draw(&tailnet.latest());
