@@ -51,8 +51,6 @@ pub(crate) enum Requirement {
 use AttributeEffect::{Harms, Needs, Nothing, Works};
 
 const NO_FUNNEL: AttributeEffect = Nothing("this server has no relay for access from the internet");
-pub(crate) const NO_APP_CONNECTORS: &str =
-    "app connectors are not supported, and no client gets a route for their domains";
 
 /// Every known attribute, except the profiles of NextDNS.
 const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
@@ -75,11 +73,7 @@ const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
             "https://tailscale.com/cap/warn-funnel-no-invite",
         ],
     ),
-    (Nothing(NO_APP_CONNECTORS), &["store-appc-routes"]),
-    (
-        Nothing("Tailscale Services are not supported"),
-        &["service-host", "https://tailscale.com/cap/services-in-desktop-clients"],
-    ),
+    (Nothing("approve hosts with autoApprovers.services or hsraft services approve"), &["service-host"]),
     (Nothing("this server cannot receive flow logs"), &["log-exit-flows"]),
     (Nothing("tailnet lock is not supported"), &["https://tailscale.com/cap/tailnet-lock"]),
     (Nothing("Mullvad exit nodes exist only in Tailscale's own service"), &["mullvad"]),
@@ -106,11 +100,13 @@ const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
             "https://tailscale.com/cap/is-admin",
             "https://tailscale.com/cap/is-owner",
             "https://tailscale.com/cap/mac-ui-v2",
+            "https://tailscale.com/cap/services-in-desktop-clients",
             "https://tailscale.com/cap/ssh",
             "https://tailscale.com/cap/ssh-rule-in",
             "ssh-behavior-v1",
             "ssh-behavior-v2",
             "ssh-env-vars",
+            "store-appc-routes",
             "suggest-exit-node-ui",
             "traffic-steering",
             // DNS.

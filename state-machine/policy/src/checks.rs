@@ -8,7 +8,10 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 use crate::{
     Policy, PolicyEdition,
     checks_by_class::{ClassEvaluator, Reach, TooMuchWork},
-    compile::ssh::{allows_login_as, local_part, shared_users},
+    compile::{
+        bit_set::BitSet,
+        ssh::{allows_login_as, local_part, shared_users},
+    },
     error::{PolicyError, ReadError, or_convert},
     language::{
         alias::{self, AddressSet, Alias, AliasError},
@@ -16,6 +19,7 @@ use crate::{
         ports,
         references::Reference,
     },
+    posture::admits,
     subjects::{Connection, PolicySubject, ViaRequirement, match_rule},
     tailnet::{Tailnet, is_tailnet},
 };
@@ -25,6 +29,9 @@ pub const TESTS_FAILED: &str = "test(s) failed";
 
 const TOO_MUCH_WORK: &str = "the tests up to this one take too long in a tailnet of this size; remove tests, or name \
                              single users and tags in them instead of *, prefixes and large groups";
+
+const POSTURE_ADVICE: &str = " (the test's srcPostureAttrs do not meet the posture of the rule)";
+const UNDEFINED_SERVICE_ADVICE: &str = " (the service is not defined, so it has no tags or addresses yet)";
 
 /// Further failures are not listed.
 const SHOWN_MAX: usize = 20;
@@ -210,6 +217,8 @@ fn failures(
     };
     let has_ports = protocols.iter().copied().all(has_ports);
     let routers = if document.edition < PolicyEdition::Second { ViaRequirement::Any } else { ViaRequirement::Expected };
+    let unmet =
+        classes.as_mut().map(|classes| classes.failed_postures(&test.attributes)).transpose()?.unwrap_or_default();
     for (targets, expected) in [(&test.accept, true), (&test.deny, false)] {
         for word in targets {
             let (parties, port) = match target(document, tailnet, word, has_ports) {
@@ -223,16 +232,24 @@ fn failures(
                 fail(FailureScope::This, format!("dst={word:?} is nobody"));
                 continue;
             }
+            let mut advice = "";
             let wrong = match classes {
                 Some(classes) => {
-                    let reach = classes.reach(&sources, parties.as_deref(), port, &protocols)?;
-                    // A range is accepted if a part of it is, as in Headscale.
-                    let is_accepted = |reach: &Reach| if word.starts_with("*:") { reach.some } else { reach.all };
-                    match (expected, is_source_range) {
-                        (true, true) => !reach.iter().any(is_accepted),
-                        (true, false) => !reach.iter().all(is_accepted),
-                        (false, _) => reach.iter().any(|reach| reach.some),
+                    let mut is_wrong = |failed: &BitSet| {
+                        let reach = classes.reach((&sources, failed), parties.as_deref(), port, &protocols)?;
+                        // A range is accepted if a part of it is, as in Headscale.
+                        let is_accepted = |reach: &Reach| if word.starts_with("*:") { reach.some } else { reach.all };
+                        Ok(match (expected, is_source_range) {
+                            (true, true) => !reach.iter().any(is_accepted),
+                            (true, false) => !reach.iter().all(is_accepted),
+                            (false, _) => reach.iter().any(|reach| reach.some),
+                        })
+                    };
+                    let wrong = is_wrong(&unmet)?;
+                    if wrong && expected && !unmet.is_empty() && !is_wrong(&BitSet::default())? {
+                        advice = POSTURE_ADVICE;
                     }
+                    wrong
                 }
                 None => sources.iter().any(|source| {
                     parties.as_deref().unwrap_or(std::slice::from_ref(source)).iter().any(|target| {
@@ -244,13 +261,21 @@ fn failures(
             if wrong {
                 // The address may belong to a node that rules match by another name.
                 let some_node = |party: &PolicySubject| party.is_address() && party.addresses.iter().any(is_tailnet);
-                let is_open = sources.iter().any(PolicySubject::is_address) || parties.iter().flatten().any(some_node);
+                // So may a service, once it has tags and addresses.
+                let is_undefined = |party: &PolicySubject| party.service.is_some() && party.addresses.is_empty();
+                let is_undefined = !word.starts_with("*:") && parties.iter().flatten().any(is_undefined);
+                if is_undefined && expected && advice.is_empty() {
+                    advice = UNDEFINED_SERVICE_ADVICE;
+                }
+                let is_open = is_undefined
+                    || sources.iter().any(PolicySubject::is_address)
+                    || parties.iter().flatten().any(some_node);
                 let (verdict, wanted, scope) = match expected {
                     true if is_open => ("is not allowed", "accept", FailureScope::This),
                     true => ("is not allowed", "accept", FailureScope::Plain),
                     false => ("is allowed", "deny", FailureScope::Every),
                 };
-                fail(scope, format!("{} to {word} {verdict}, wanted {wanted}", test.source));
+                fail(scope, format!("{} to {word} {verdict}, wanted {wanted}{advice}", test.source));
             }
         }
     }
@@ -274,6 +299,7 @@ fn source(document: &Document, tailnet: &Tailnet, word: &str) -> Result<Vec<Poli
         Alias::Wildcard | Alias::AnyAddress | Alias::Internet | Alias::SelfNodes => {
             return Err(format!("src={word:?} is nobody in particular"));
         }
+        Alias::Service(_) => return Err(format!("src={word:?}: a service cannot be a source")),
         Alias::Nets(nets) if !is_single(nets) => return Err(format!("src={word:?} must be a single address")),
         _ => {}
     }
@@ -333,8 +359,12 @@ fn target(
     };
     let host = &alias::without_brackets(document.edition, host);
     if host == "*"
-        && let Some(samples) = samples_of_range(document, tailnet, host)
+        && let Some(mut samples) = samples_of_range(document, tailnet, host)
     {
+        let named = document.rules.iter().flat_map(|rule| &rule.targets).map(|target| &target.alias);
+        let mut services: BTreeSet<Alias> = named.filter(|alias| matches!(alias, Alias::Service(_))).cloned().collect();
+        services.extend(tailnet.services.keys().cloned().map(Alias::Service));
+        samples.extend(services.iter().flat_map(|service| PolicySubject::meant(&document.names, tailnet, service)));
         return Ok((Some(samples), port));
     }
     let (alias, _) =
@@ -394,6 +424,8 @@ fn ssh_failures(
         fail(FailureScope::This, format!("src={:?} is nobody", test.source));
         return Ok(());
     }
+    let unmet =
+        classes.as_mut().map(|classes| classes.failed_postures(&test.attributes)).transpose()?.unwrap_or_default();
     for target in &test.targets {
         let parties = match target {
             Alias::SelfNodes => sources.iter().filter(|source| source.user.is_some()).cloned().collect(),
@@ -424,7 +456,7 @@ fn ssh_failures(
                     document.edition >= PolicyEdition::Third
                         && (entry, expected) == (SshDecision::Checked, SshDecision::Accepted)
                 };
-                let mut entries = pairs.map(|(source, target)| entry(document, source, target, user));
+                let mut entries = pairs.map(|(source, target)| entry(document, (source, &unmet), target, user));
                 if let Some(entry) = entries.find(|entry| *entry != expected && !is_enough(*entry)) {
                     let word = |entry| match entry {
                         SshDecision::Denied => "denied",
@@ -446,10 +478,19 @@ fn ssh_failures(
     Ok(())
 }
 
-fn entry(document: &Document, source: &PolicySubject, target: &PolicySubject, user: &str) -> SshDecision {
-    let admits = |rule: &&SshRule| {
+/// `failed` are the postures that the source fails.
+fn entry(
+    document: &Document,
+    (source, failed): (&PolicySubject, &BitSet),
+    target: &PolicySubject,
+    user: &str,
+) -> SshDecision {
+    if source.service.is_some() || target.service.is_some() {
+        return SshDecision::Denied;
+    }
+    let applies = |rule: &&SshRule| {
         let names = &document.names;
-        let from = rule.sources.iter().any(|alias| source.is(names, alias));
+        let from = rule.sources.iter().any(|alias| source.is(names, alias)) && admits(&rule.postures, failed);
         let to = rule.targets.iter().any(|alias| match alias {
             Alias::SelfNodes => source.shares_user(target),
             alias => target.is(names, alias),
@@ -457,7 +498,7 @@ fn entry(document: &Document, source: &PolicySubject, target: &PolicySubject, us
         let own_name = source.user.as_ref().and_then(|own| local_part(rule, &own.email));
         from && to && (own_name.as_deref() == Some(user) || allows_login_as(&shared_users(rule), user))
     };
-    let rules = || document.ssh.iter().filter(admits);
+    let rules = || document.ssh.iter().filter(applies);
     match (rules().any(|rule| rule.check), rules().next().is_some()) {
         (true, _) => SshDecision::Checked,
         (false, true) => SshDecision::Accepted,

@@ -12,7 +12,10 @@ use crate::{
         alias::Alias,
         document::{Document, Rule},
     },
+    posture::admits,
+    posture_attributes::PostureAttributes,
     ranges::Ranges,
+    service::PolicyService,
     subjects::{Connection, PolicySubject, ViaRequirement, fits_port, fits_protocol, is_routed_via},
     tailnet::{PolicyNode, Tailnet, is_exit_route, is_tailnet},
 };
@@ -56,6 +59,7 @@ struct SubjectKey<'s> {
     has_user: bool,
     has_tags: bool,
     has_address: bool,
+    is_service: bool,
     /// Only where they matter beyond `words`.
     addresses: &'s [IpAddr],
     /// The mail address, if a test logs in with its local part.
@@ -77,10 +81,18 @@ impl<'a> ClassEvaluator<'a> {
         ClassEvaluator { document, tailnet, network, ssh, behind_via, steps: 0 }
     }
 
-    /// What each source reaches, in any order. Without `targets`, each source is its own target.
+    /// The postures that a source with these attributes fails.
+    pub fn failed_postures(&mut self, attributes: &PostureAttributes) -> Result<BitSet, TooMuchWork> {
+        let postures = &self.document.names.postures;
+        self.spend(&[postures.conditions(), NAME_STEPS])?;
+        Ok(postures.failed_by(attributes))
+    }
+
+    /// What each source reaches if it fails these postures, in any order. Without `targets`, each source is its own
+    /// target.
     pub fn reach(
         &mut self,
-        sources: &[PolicySubject],
+        (sources, failed): (&[PolicySubject], &BitSet),
         targets: Option<&[PolicySubject]>,
         port: Option<u16>,
         protocols: &[u8],
@@ -114,7 +126,7 @@ impl<'a> ClassEvaluator<'a> {
         let by_user = by_user(targets.into_iter().flatten());
         let mut found = Vec::new();
         for (key, members) in &sources {
-            let rules = self.rules_from(key, members[0]);
+            let rules = self.rules_from(key, members[0], failed);
             let reaches_own = key.has_user && rules.intersects(&to_own);
             if targets.is_none() {
                 let reaches = reaches_own || rules.intersects(&rules_to(key, members[0]));
@@ -183,7 +195,10 @@ impl<'a> ClassEvaluator<'a> {
         let mut classes = Classes::new();
         for subject in subjects {
             let mut words = subject.user.as_ref().map(|user| index.words_of_user(user)).unwrap_or_default();
-            if !subject.tags.is_empty() {
+            if let Some(name) = &subject.service {
+                let service = PolicyService { name: name.clone(), tags: subject.tags.clone(), ipv4: None, ipv6: None };
+                words.add(&index.words_of_service(&service));
+            } else if !subject.tags.is_empty() {
                 words.add(&index.words_of_tags(&subject.tags));
             }
             for address in &subject.addresses {
@@ -202,6 +217,7 @@ impl<'a> ClassEvaluator<'a> {
                 has_user: subject.user.is_some(),
                 has_tags: !subject.tags.is_empty(),
                 has_address: !subject.addresses.is_empty(),
+                is_service: subject.service.is_some(),
                 addresses: if is_alone { &subject.addresses } else { &[] },
                 mail: mail.filter(|mail| mail.split_once('@').is_some_and(|(local, _)| logins.contains(&local))),
             };
@@ -211,15 +227,21 @@ impl<'a> ClassEvaluator<'a> {
     }
 
     /// The rules that have the subject as a source.
-    fn rules_from(&self, key: &SubjectKey, source: &PolicySubject) -> BitSet {
-        let is_inside = source.is_source(&self.document.names, self.tailnet, &Alias::Wildcard);
+    fn rules_from(&self, key: &SubjectKey, source: &PolicySubject, failed: &BitSet) -> BitSet {
+        if key.is_service {
+            return BitSet::default();
+        }
+        let is_inside = source.is_source(self.document, self.tailnet, &Alias::Wildcard);
         let matches = |IndexedRule { sources, .. }: &IndexedRule| {
             sources.anything
                 || (sources.tailnet && is_inside)
                 || sources.owners.intersects(&key.words)
                 || sources.nets.iter().any(|(word, _)| key.words.contains(*word))
         };
-        self.network.rules.iter().enumerate().filter(|(_, rule)| matches(rule)).map(|(rule, _)| rule).collect()
+        let has_posture = source.has_posture();
+        let is_admitted = |rule: &usize| !has_posture || admits(&self.document.rules[*rule].postures, failed);
+        let rules = self.network.rules.iter().enumerate().filter(|(_, rule)| matches(rule));
+        rules.map(|(rule, _)| rule).filter(is_admitted).collect()
     }
 
     /// The rules that lead to the subject by one of the `open` targets, other than `autogroup:self`.
@@ -235,7 +257,7 @@ impl<'a> ClassEvaluator<'a> {
                 Destination::Owners(word) | Destination::Nets(word, _) => key.words.contains(*word),
             };
             let rule = &self.document.rules[*rule];
-            is_meant && is_routed_via(self.tailnet, &rule.via, &rule.targets[*index].alias, &connection)
+            is_meant && is_routed_via(self.document, self.tailnet, &rule.via, &rule.targets[*index].alias, &connection)
         };
         open.iter().filter(leads_there).map(|(rule, _)| *rule).collect()
     }

@@ -13,16 +13,21 @@ use crate::{
     Policy,
     compile::{
         attributes,
-        classes::NodeClasses,
+        bit_set::BitSet,
+        classes::{ClassChange, NodeClasses},
+        connectors::{self, PermittedApps},
         explain::{self, AccessVerdict, RuleExplanation},
         filter::{Capabilities, FilterBuilder, FilterRule, FilterTemplate},
         indexed::{Destination, IndexedDocument},
         relations::{ClassRelations, SourceSet},
         routes,
+        services::{self, ServiceAccess},
         sources::SourceList,
         ssh::{self, SshCompiler, SshRule},
     },
     language::document::{CheckPeriod, Document},
+    posture::PostureFailure,
+    service::PolicyService,
     tailnet::Tailnet,
 };
 
@@ -40,13 +45,40 @@ struct Inner {
     tailnet: Tailnet,
     classes: NodeClasses,
     table: Arc<ClassRelations>,
-    subnets: Vec<IpNet>,
     /// By index of the source set.
-    sources: Vec<Arc<OnceLock<Arc<SourceList>>>>,
-    /// By class.
-    templates: Vec<OnceLock<Arc<FilterTemplate>>>,
-    ssh_rules: Vec<OnceLock<Arc<[SshRule]>>>,
-    attributes: Vec<OnceLock<Arc<Capabilities>>>,
+    sources: SourceLists,
+    services: Arc<ServiceAccess>,
+    /// By class; allocated when first needed, because most versions of a busy tailnet are replaced before that.
+    rendered: Arc<OnceLock<Box<[Rendered]>>>,
+}
+
+type SourceLists = Arc<[Arc<OnceLock<Arc<SourceList>>>]>;
+
+/// What the nodes of one class get.
+#[derive(Clone, Debug, Default)]
+struct Rendered {
+    template: OnceLock<Arc<FilterTemplate>>,
+    ssh_rules: OnceLock<Arc<[SshRule]>>,
+    attributes: OnceLock<Arc<Capabilities>>,
+    apps: OnceLock<PermittedApps>,
+}
+
+impl Inner {
+    fn rendered(&self, class: u32) -> Option<&Rendered> {
+        self.rendered.get_or_init(|| vec![Rendered::default(); self.classes.list.len()].into()).get(class as usize)
+    }
+
+    /// The lists for the source sets of a later table: those that list no node of the `touched` classes are kept.
+    fn sources_for(&self, table: &Arc<ClassRelations>, touched: &BitSet) -> SourceLists {
+        let own = self.table.source_sets.iter().zip(self.sources.iter());
+        if Arc::ptr_eq(table, &self.table) {
+            return own.map(|(set, list)| if set.lists(touched) { Arc::default() } else { list.clone() }).collect();
+        }
+        let same_subnets = table.subnets == self.table.subnets;
+        let kept: BTreeMap<&SourceSet, _> =
+            own.filter(|(set, _)| !set.lists(touched) && (same_subnets || !set.tailnet)).collect();
+        table.source_sets.iter().map(|set| kept.get(set).map_or_else(Arc::default, |list| (*list).clone())).collect()
+    }
 }
 
 impl CompiledPolicy {
@@ -63,66 +95,46 @@ impl CompiledPolicy {
     fn new(program: Arc<IndexedDocument>, tailnet: Tailnet) -> CompiledPolicy {
         let classes = NodeClasses::new(&program, &tailnet);
         let table = Arc::new(ClassRelations::new(&program, &classes.list));
-        let sources = table.source_sets.iter().map(|_| Arc::default()).collect();
-        CompiledPolicy::of(program, Arc::default(), tailnet, classes, table, sources)
-    }
-
-    fn of(
-        program: Arc<IndexedDocument>,
-        numbering: Arc<()>,
-        tailnet: Tailnet,
-        classes: NodeClasses,
-        table: Arc<ClassRelations>,
-        sources: Vec<Arc<OnceLock<Arc<SourceList>>>>,
-    ) -> CompiledPolicy {
-        let count = classes.list.len();
-        let subnets = table.subnets.iter().copied().collect();
-        let (templates, ssh_rules) = (vec![OnceLock::new(); count], vec![OnceLock::new(); count]);
-        let attributes = vec![OnceLock::new(); count];
         CompiledPolicy(Arc::new(Inner {
             program,
-            numbering,
+            numbering: Arc::default(),
             tailnet,
             classes,
+            sources: table.source_sets.iter().map(|_| Arc::default()).collect(),
             table,
-            subnets,
-            sources,
-            templates,
-            ssh_rules,
-            attributes,
+            services: Arc::default(),
+            rendered: Arc::default(),
         }))
     }
 
     /// The same policy after the tailnet changed. `moved` are the nodes that were added, removed or changed, and all
-    /// nodes of changed users. Costs what changed, unless a class was added or lost its last member.
+    /// nodes of changed users; changed services are noticed. Costs what changed, unless a class was added or lost its
+    /// last member.
     pub fn moved(&self, tailnet: Tailnet, moved: &[u64]) -> CompiledPolicy {
         let old = &*self.0;
-        let change = old.classes.moved(&old.program, &tailnet, moved);
-        if change.classes.empty() * 2 > change.classes.list.len() {
+        let same_services = old.tailnet.services.ptr_eq(&tailnet.services) || old.tailnet.services == tailnet.services;
+        // With the same numbers, callers expect only the nodes in `moved` to change their class.
+        if !same_services && services::changes_other_hosts(&old.tailnet, &tailnet, moved) {
             return CompiledPolicy::new(old.program.clone(), tailnet);
         }
-        if !change.reshaped {
-            let keep = |(set, written): (&SourceSet, &Arc<OnceLock<Arc<SourceList>>>)| match set
-                .classes
-                .intersects(&change.touched)
-            {
-                true => Arc::default(),
-                false => written.clone(),
-            };
-            let sources = old.table.source_sets.iter().zip(&old.sources).map(keep).collect();
-            let (program, numbering) = (old.program.clone(), old.numbering.clone());
-            return CompiledPolicy::of(program, numbering, tailnet, change.classes, old.table.clone(), sources);
+        let ClassChange { classes, touched, reshaped } = old.classes.moved(&old.program, &old.tailnet, &tailnet, moved);
+        if classes.empty * 2 > classes.list.len() {
+            return CompiledPolicy::new(old.program.clone(), tailnet);
         }
-        let table = ClassRelations::new(&old.program, &change.classes.list);
-        let same_subnets = table.subnets == old.table.subnets;
-        let reusable = |set: &SourceSet| !set.classes.intersects(&change.touched) && (same_subnets || !set.tailnet);
-        let old_sets = old.table.source_sets.iter().zip(&old.sources).filter(|(set, _)| reusable(set));
-        let written: BTreeMap<&SourceSet, &Arc<OnceLock<Arc<SourceList>>>> = old_sets.collect();
-        let sources =
-            table.source_sets.iter().map(|set| written.get(set).map_or_else(Arc::default, |kept| (*kept).clone()));
-        let sources = sources.collect();
-        let (program, numbering) = (old.program.clone(), old.numbering.clone());
-        CompiledPolicy::of(program, numbering, tailnet, change.classes, Arc::new(table), sources)
+        let table =
+            if reshaped { Arc::new(ClassRelations::new(&old.program, &classes.list)) } else { old.table.clone() };
+        // A connector that learns a route and a node that reports another version usually end here.
+        let renders_alike = touched.is_empty() && old.tailnet.users.ptr_eq(&tailnet.users);
+        CompiledPolicy(Arc::new(Inner {
+            program: old.program.clone(),
+            numbering: old.numbering.clone(),
+            sources: old.sources_for(&table, &touched),
+            services: if same_services && !reshaped { old.services.clone() } else { Arc::default() },
+            rendered: if renders_alike { old.rendered.clone() } else { Arc::default() },
+            tailnet,
+            classes,
+            table,
+        }))
     }
 
     /// What it was compiled for.
@@ -186,8 +198,8 @@ impl CompiledPolicy {
     /// The packet filter of a class, without the nodes' own addresses.
     pub fn template(&self, class: u32) -> Arc<FilterTemplate> {
         let inner = &*self.0;
-        let Some(slot) = inner.templates.get(class as usize) else { return Arc::default() };
-        slot.get_or_init(|| Arc::new(self.template_of_rules(class, 0..inner.program.rules.len()))).clone()
+        let Some(slot) = inner.rendered(class) else { return Arc::default() };
+        slot.template.get_or_init(|| Arc::new(self.template_of_rules(class, 0..inner.program.rules.len()))).clone()
     }
 
     fn template_of_rules(&self, class: u32, numbers: Range<usize>) -> FilterTemplate {
@@ -199,8 +211,9 @@ impl CompiledPolicy {
 
     fn sources(&self, set: usize) -> Arc<SourceList> {
         let inner = &*self.0;
-        let render =
-            || SourceList::render(&inner.table.source_sets[set], &inner.classes.list, &inner.tailnet, &inner.subnets);
+        let render = || {
+            SourceList::render(&inner.table.source_sets[set], &inner.classes.list, &inner.tailnet, &inner.table.subnets)
+        };
         inner.sources[set].get_or_init(|| Arc::new(render())).clone()
     }
 
@@ -238,8 +251,8 @@ impl CompiledPolicy {
 
     /// The SSH rules of a class.
     pub fn ssh_of_class(&self, class: u32) -> Arc<[SshRule]> {
-        let Some(slot) = self.0.ssh_rules.get(class as usize) else { return Arc::from([]) };
-        slot.get_or_init(|| self.ssh_compiler().of_class(class as usize).into()).clone()
+        let Some(slot) = self.0.rendered(class) else { return Arc::from([]) };
+        slot.ssh_rules.get_or_init(|| self.ssh_compiler().of_class(class as usize).into()).clone()
     }
 
     /// The SSH rules of a node.
@@ -265,14 +278,51 @@ impl CompiledPolicy {
     /// The attributes of a class from `nodeAttrs`.
     pub fn attributes_of_class(&self, class: u32) -> Arc<Capabilities> {
         let inner = &*self.0;
-        let Some(slot) = inner.attributes.get(class as usize) else { return Arc::default() };
+        let Some(slot) = inner.rendered(class) else { return Arc::default() };
         let role = &inner.classes.list[class as usize].role;
-        slot.get_or_init(|| Arc::new(attributes::of_role(&inner.program, role))).clone()
+        slot.attributes.get_or_init(|| Arc::new(attributes::of_role(&inner.program, role))).clone()
     }
 
     /// The attributes of a node from `nodeAttrs`.
     pub fn attributes(&self, node: u64) -> Arc<Capabilities> {
         self.class_of(node).map_or_else(Arc::default, |class| self.attributes_of_class(class))
+    }
+
+    /// The services that a class may connect to, sorted by name.
+    pub fn services_of_class(&self, viewer: u32) -> Arc<[Arc<PolicyService>]> {
+        let inner = &*self.0;
+        inner.services.of_class(&inner.program, &inner.table, &inner.tailnet, viewer as usize)
+    }
+
+    /// The apps that a class may use, in the order of the text, each with the connectors that answer its queries,
+    /// online or not. Empty for connectors.
+    pub fn apps_of_class(&self, viewer: u32) -> PermittedApps {
+        let inner = &*self.0;
+        let slot = if inner.program.apps.is_empty() { None } else { inner.rendered(viewer) };
+        let apps = || connectors::apps_of_class(&inner.program, &inner.table, &inner.classes.list, viewer as usize);
+        slot.map_or_else(Arc::default, |slot| slot.apps.get_or_init(apps).clone())
+    }
+
+    /// Whether the nodes of a class are app connectors.
+    pub fn is_connector_class(&self, class: u32) -> bool {
+        self.0.classes.list.get(class as usize).is_some_and(|class| class.role.is_connector())
+    }
+
+    /// What to tell a node about the postures that keep it out of a rule whose sources name it, in the order of the
+    /// text. Postures whose `showAlerts` leave out clients are not listed.
+    pub fn posture_failures(&self, node: u64) -> Vec<PostureFailure> {
+        let inner = &*self.0;
+        let Some(class) =
+            Some(node).filter(|_| !inner.program.requirements.is_empty()).and_then(|node| self.class_of(node))
+        else {
+            return Vec::new();
+        };
+        let mut failed = BitSet::default();
+        let unmet = &inner.classes.list[class as usize].role.unmet;
+        unmet.iter().for_each(|requirement| failed.add(&inner.program.requirements[requirement].postures));
+        let postures = failed.iter().map(|posture| &inner.program.document.names.postures.list[posture]);
+        let shown = postures.filter(|posture| posture.warns_client);
+        shown.filter_map(|posture| posture.failure(&inner.tailnet.nodes.get(&node)?.posture)).collect()
     }
 
     /// The routes a class of viewers may use through a router, sorted.

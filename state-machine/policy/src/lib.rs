@@ -11,7 +11,9 @@
 //! | `language/` | text → document: all sections, aliases and errors |
 //! | `policy.rs` | [`Policy`]: what follows from the document alone: owners of tags, approvers of routes |
 //! | `attribute_effects.rs` | the table of node attributes: what each does, or why it does nothing |
-//! | `tailnet.rs` | [`Tailnet`]: users and nodes |
+//! | `tailnet.rs` | [`Tailnet`]: users, nodes and services |
+//! | `service.rs` `app_connector.rs` | [`PolicyService`]; [`ConnectorApp`] and what a connector is |
+//! | `posture.rs` `posture_attributes.rs` | postures, and the attributes of a node that they test |
 //! | `compile/` | document and tailnet → relations between classes of nodes |
 //! | `compiled_policy.rs` | [`CompiledPolicy`]: packet filters, SSH rules, attributes, routes, who sees whom |
 //! | `checks.rs` `checks_by_class.rs` `subjects.rs` | the policy's own tests |
@@ -22,7 +24,7 @@ pub mod hujson;
 pub mod saved_text;
 pub mod wording;
 
-mod api_pending;
+mod app_connector;
 mod attribute_effects;
 mod checks;
 mod checks_by_class;
@@ -32,6 +34,7 @@ mod edition;
 mod error;
 mod language;
 mod policy;
+mod posture;
 mod posture_attributes;
 mod ranges;
 mod service;
@@ -39,15 +42,16 @@ mod subjects;
 mod tag;
 mod tailnet;
 
-pub use api_pending::{ConnectorApp, PermittedApps, PostureFailure};
+pub use app_connector::ConnectorApp;
 pub use attribute_effects::{
     DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FLOW_LOGS, FUNNEL, NextDns, SUGGEST_EXIT_NODE, TailnetSettings,
     WARN_FUNNEL_NO_HTTPS,
 };
 pub use checks::TESTS_FAILED;
 pub use compile::{
+    connectors::PermittedApps,
     explain::{AccessVerdict, RuleExplanation},
-    filter::{Capabilities, FilterRule, FilterTemplate},
+    filter::{Capabilities, FILE_SEND, FilterRule, FilterTemplate},
     sources::{SourceList, tailnet_addresses},
     ssh::SshRule,
 };
@@ -58,8 +62,10 @@ pub use language::{
     document::CheckPeriod,
     ports::{DEFAULT_PROTOCOLS, PolicyPorts, protocol_name},
     references::{UnmatchedKind, UnmatchedName},
+    rules::is_taildrop_capability,
 };
 pub use policy::{ParsedPolicy, Policy};
+pub use posture::PostureFailure;
 pub use posture_attributes::{AttributeValue, PostureAttributes, check_attribute};
 pub use ranges::{Ranges, internet};
 pub use service::{PolicyService, check_service_name};

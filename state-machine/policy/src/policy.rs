@@ -8,6 +8,7 @@ use std::{
 use ipnet::IpNet;
 
 use crate::{
+    app_connector::ConnectorApp,
     attribute_effects::TailnetSettings,
     compile::indexed::IndexedDocument,
     edition::PolicyEdition,
@@ -19,7 +20,10 @@ use crate::{
         references::{self, UnmatchedName},
         ssh::is_several_people,
     },
+    posture::PostureFailure,
+    posture_attributes::PostureAttributes,
     ranges::{Ranges, internet, overlap},
+    service::PolicyService,
     subjects,
     tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route, name_key},
 };
@@ -77,7 +81,12 @@ impl Policy {
             message: format!("attr {name:?} is not sent to any node"),
             place: Some(TextPosition::of(text, *at)),
         });
-        let outdated = std::iter::once(PolicyWarning::from(rejection)).chain(closed).chain(withheld).collect();
+        let ignored = policy.document.ignored_service_approvers.map(|at| PolicyWarning {
+            message: "autoApprovers.services approves no host until the policy is corrected".to_owned(),
+            place: Some(TextPosition::of(text, at)),
+        });
+        let outdated =
+            std::iter::once(PolicyWarning::from(rejection)).chain(closed).chain(withheld).chain(ignored).collect();
         Ok(Policy { outdated, ..policy })
     }
 
@@ -115,13 +124,13 @@ impl Policy {
         self.run_tests(tailnet)
     }
 
-    /// Whether it has tests or names addresses of nodes. If not, nodes matter neither to [`Policy::check`] nor, tags
-    /// aside, to [`Policy::absent`].
+    /// Whether it has tests, or names services or addresses of nodes. If not, nodes and services matter neither to
+    /// [`Policy::check`] nor, tags aside, to [`Policy::absent`].
     pub fn checks_need_nodes(&self) -> bool {
         let document = &self.document;
         !document.tests.is_empty()
             || !document.ssh_tests.is_empty()
-            || document.mentions.iter().any(references::Reference::is_address)
+            || document.mentions.iter().any(references::Reference::is_service_or_address)
     }
 
     /// [`Policy::check`] without a tailnet, for reviewing a text. Returns the names of the tests that depend on a
@@ -248,7 +257,46 @@ impl Policy {
         false
     }
 
-    /// Whether `autoApprovers` approves a route of the node. `user` is the node's, absent of tagged nodes.
+    /// The addresses of an IP set, by its name with `ipset:`.
+    pub fn ip_set(&self, name: &str) -> Option<&[IpNet]> {
+        self.document.names.ip_sets.get(name).map(Vec::as_slice)
+    }
+
+    /// Whether `autoApprovers.services` approves the node as a host, by the name or a tag of the service.
+    pub fn approves_service_host(&self, service: &PolicyService, node: &PolicyNode) -> bool {
+        let keys = std::iter::once(&service.name).chain(&service.tags);
+        let mut listed = keys.filter_map(|key| self.document.service_approvers.get(key));
+        node.is_tagged() && listed.any(|approvers| self.means(approvers, &Owner::Tags(&node.tags)))
+    }
+
+    /// The apps of app connectors, in the order of the text.
+    pub fn connector_apps(&self) -> &[ConnectorApp] {
+        &self.document.apps
+    }
+
+    /// The apps of which the node is a connector.
+    pub fn apps_of(&self, node: &PolicyNode) -> impl Iterator<Item = &ConnectorApp> {
+        self.document.apps.iter().filter(|app| app.has_connector(node))
+    }
+
+    /// Whether the node is a connector of any app.
+    pub fn is_connector(&self, node: &PolicyNode) -> bool {
+        self.document.is_connector(node)
+    }
+
+    /// Whether it defines postures. If not, the attributes of nodes do not matter.
+    pub fn has_postures(&self) -> bool {
+        !self.document.names.postures.list.is_empty()
+    }
+
+    /// Every posture in the order of the text, and why the attributes fail it.
+    pub fn postures_of(&self, attributes: &PostureAttributes) -> Vec<(String, Option<PostureFailure>)> {
+        let postures = self.document.names.postures.list.iter();
+        postures.map(|posture| (posture.name.clone(), posture.failure(attributes))).collect()
+    }
+
+    /// Whether the policy approves a route of the node: by `autoApprovers`, or because it tells the node to advertise
+    /// the route as a connector. `user` is the node's, absent of tagged nodes.
     pub fn auto_approves(&self, node: &PolicyNode, user: Option<&PolicyUser>, route: &IpNet) -> bool {
         let owner = match (node.is_tagged(), user) {
             (true, _) => Owner::Tags(&node.tags),
@@ -261,7 +309,10 @@ impl Policy {
         match is_exit_route(&route) {
             // Exit routes need an approval of their own: a prefix that covers everything does not include them.
             true => self.means(&self.document.exit_approvers, &owner),
-            false => listed.any(|(_, owners)| self.means(owners, &owner)),
+            false => {
+                listed.any(|(_, owners)| self.means(owners, &owner))
+                    || self.apps_of(node).any(|app| app.routes.contains(&route))
+            }
         }
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 pub(crate) const CUSTOM: &str = "custom:";
 /// As in Tailscale's API, with the prefix.
 pub(crate) const NAME_BYTES_MAX: usize = 128;
-pub(crate) const TEXT_BYTES_MAX: usize = 256;
+const TEXT_BYTES_MAX: usize = 256;
 /// The largest integer that every JSON reader keeps exactly.
 const NUMBER_MAX: u64 = (1 << 53) - 1;
 
@@ -59,7 +59,7 @@ pub fn check_attribute(name: &str, value: &AttributeValue) -> Result<(), String>
     }
 }
 
-pub(crate) fn check_custom_name(name: &str) -> Result<(), String> {
+fn check_custom_name(name: &str) -> Result<(), String> {
     let Some(own) = name.strip_prefix(CUSTOM) else {
         return Err(format!("only attributes that start with {CUSTOM:?} can be set, such as custom:managed"));
     };
@@ -67,7 +67,9 @@ pub(crate) fn check_custom_name(name: &str) -> Result<(), String> {
         return Err(format!("the name of an attribute has at most {NAME_BYTES_MAX} bytes"));
     }
     if own.is_empty() || !own.chars().all(is_name_character) {
-        return Err(format!("after {CUSTOM:?} the name of an attribute consists of letters, digits, '_', '-', '.' and ':'"));
+        return Err(format!(
+            "after {CUSTOM:?} the name of an attribute consists of letters, digits, '_', '-', '.' and ':'"
+        ));
     }
     Ok(())
 }
@@ -120,6 +122,11 @@ impl PostureAttributes {
         }
     }
 
+    /// Exactly these attributes, of any namespace.
+    pub(crate) fn given(attributes: BTreeMap<String, AttributeValue>) -> PostureAttributes {
+        PostureAttributes { custom: attributes, ..PostureAttributes::default() }
+    }
+
     /// The value of an attribute; `None` if it is not set.
     pub fn get(&self, name: &str) -> Option<AttributeValue> {
         self.value(name).map(ValueRef::to_value)
@@ -132,6 +139,10 @@ impl PostureAttributes {
     }
 
     pub(crate) fn value(&self, name: &str) -> Option<ValueRef<'_>> {
+        self.reported(name).or_else(|| self.custom.get(name).map(ValueRef::from))
+    }
+
+    fn reported(&self, name: &str) -> Option<ValueRef<'_>> {
         let text = |text| Some(ValueRef::Text(text)).filter(|_| !str::is_empty(text));
         match name {
             "node:os" => text(&self.os),
@@ -144,13 +155,13 @@ impl PostureAttributes {
             }
             "node:tsAutoUpdate" => self.auto_update.map(ValueRef::Bool),
             "node:tsStateEncrypted" => self.state_encrypted.map(ValueRef::Bool),
-            _ => self.custom.get(name).map(ValueRef::from),
+            _ => None,
         }
     }
 }
 
-/// An [`AttributeValue`] that is borrowed, so that testing a node allocates nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// An [`AttributeValue`] that is borrowed, so that testing a node allocates nothing. Both sort alike.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ValueRef<'a> {
     Bool(bool),
     Number(i64),

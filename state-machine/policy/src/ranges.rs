@@ -81,11 +81,27 @@ impl Ranges {
     }
 
     pub fn contains(&self, address: IpAddr) -> bool {
-        let (ranges, bits) = match address {
-            IpAddr::V4(address) => (&self.v4, address.to_bits().into()),
-            IpAddr::V6(address) => (&self.v6, address.to_bits()),
+        self.has_range(address, address)
+    }
+
+    /// Whether it has all addresses of the prefix.
+    pub(crate) fn contains_all(&self, net: &IpNet) -> bool {
+        self.has_range(net.network(), net.broadcast())
+    }
+
+    /// Whether it has an address of the prefix.
+    pub(crate) fn overlaps(&self, net: &IpNet) -> bool {
+        self.has_range(net.broadcast(), net.network())
+    }
+
+    /// Whether one range starts at or before the one address, and ends at or after the other of the same family.
+    fn has_range(&self, start: IpAddr, end: IpAddr) -> bool {
+        let bits = |address| match address {
+            IpAddr::V4(address) => address.to_bits().into(),
+            IpAddr::V6(address) => address.to_bits(),
         };
-        ranges.get(ranges.partition_point(|(_, last)| *last < bits)).is_some_and(|(first, _)| *first <= bits)
+        let (ranges, start, end) = (if start.is_ipv4() { &self.v4 } else { &self.v6 }, bits(start), bits(end));
+        ranges.get(ranges.partition_point(|(_, last)| *last < end)).is_some_and(|(first, _)| *first <= start)
     }
 
     /// First and last addresses, IPv4 first.

@@ -1,4 +1,4 @@
-//! What an alias can match: a node, or a user or tag without nodes.
+//! What an alias can match: a node, a service, or a user or tag without nodes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,12 +9,15 @@ use std::{
 use ipnet::IpNet;
 
 use crate::{
+    app_connector::{is_app_route, is_public_route},
     language::{
         alias::{Alias, DefinedNames},
         document::{Document, Rule, Target, Traffic},
         ports::{DEFAULT_PROTOCOLS, PolicyPorts},
     },
+    posture,
     ranges::{Ranges, covers_route, internet},
+    service::PolicyService,
     tailnet::{PolicyNode, PolicyUser, Tailnet, is_exit_route, is_tailnet, name_key},
 };
 
@@ -25,25 +28,36 @@ pub(crate) struct PolicySubject {
     pub user: Option<Arc<PolicyUser>>,
     pub tags: Vec<String>,
     pub addresses: Vec<IpAddr>,
+    /// The name, if it is a service.
+    pub service: Option<String>,
 }
 
 impl PolicySubject {
     pub fn of_node(tailnet: &Tailnet, node: &PolicyNode) -> PolicySubject {
         let user = node.user.filter(|_| !node.is_tagged()).and_then(|user| tailnet.users.get(&user).cloned());
-        PolicySubject { user, tags: node.tags.clone(), addresses: node.addresses().collect() }
+        PolicySubject { user, tags: node.tags.clone(), addresses: node.addresses().collect(), service: None }
     }
 
-    /// An address, and the node that has it.
+    pub fn of_service(service: &PolicyService) -> PolicySubject {
+        let (tags, addresses) = (service.tags.clone(), service.addresses().collect());
+        PolicySubject { user: None, tags, addresses, service: Some(service.name.clone()) }
+    }
+
+    /// An address, and the node or service that has it.
     pub fn at(tailnet: &Tailnet, address: IpAddr) -> PolicySubject {
-        match tailnet.node_at(address) {
-            Some(node) => PolicySubject { addresses: vec![address], ..PolicySubject::of_node(tailnet, node) },
-            None => PolicySubject { addresses: vec![address], ..PolicySubject::default() },
-        }
+        let node = tailnet.node_at(address).map(|node| PolicySubject::of_node(tailnet, node));
+        let owner = node.or_else(|| tailnet.service_at(address).map(|service| PolicySubject::of_service(service)));
+        PolicySubject { addresses: vec![address], ..owner.unwrap_or_default() }
     }
 
     /// Whether only its address is known.
     pub fn is_address(&self) -> bool {
-        self.user.is_none() && self.tags.is_empty()
+        self.user.is_none() && self.tags.is_empty() && self.service.is_none()
+    }
+
+    /// Whether postures apply to it as a source.
+    pub fn has_posture(&self) -> bool {
+        !self.is_address() || self.addresses.iter().any(posture::applies_to)
     }
 
     /// The nodes of the users that are meant, user by user. A user without nodes stands for itself.
@@ -79,6 +93,10 @@ impl PolicySubject {
                 let nodes = tailnet.nodes.values().filter(|node| node.is_tagged());
                 nodes.map(|node| PolicySubject::of_node(tailnet, node)).collect()
             }
+            Alias::Service(name) => vec![match tailnet.services.get(name) {
+                Some(service) => PolicySubject::of_service(service),
+                None => PolicySubject { service: Some(name.clone()), ..PolicySubject::default() },
+            }],
             Alias::Nets(nets) => nets.nets.iter().map(|net| PolicySubject::at(tailnet, net.addr())).collect(),
             Alias::Wildcard => tailnet.nodes.values().map(|node| PolicySubject::of_node(tailnet, node)).collect(),
             Alias::User(name) if tailnet.users.is_empty() => {
@@ -111,10 +129,11 @@ impl PolicySubject {
     pub fn is(&self, names: &DefinedNames, alias: &Alias) -> bool {
         match alias {
             Alias::Wildcard | Alias::AnyAddress => true,
-            Alias::Internet => self.user.is_none() && self.tags.is_empty() && self.addresses.iter().any(is_public),
+            Alias::Internet => self.is_address() && self.addresses.iter().any(is_public),
             Alias::SelfNodes => false,
             Alias::Tag(tag) => self.tags.contains(tag),
-            Alias::Tagged => !self.tags.is_empty(),
+            Alias::Tagged => !self.tags.is_empty() && self.service.is_none(),
+            Alias::Service(name) => self.service.as_ref() == Some(name),
             Alias::Nets(nets) => self.addresses.iter().any(|address| nets.nets.iter().any(|net| net.contains(address))),
             alias => self.user.as_ref().is_some_and(|user| means_user(names, alias, user)),
         }
@@ -128,15 +147,18 @@ impl PolicySubject {
         }
     }
 
-    /// Whether an alias matches this subject as a source: `*` is the tailnet and its routes, not the internet.
-    pub fn is_source(&self, names: &DefinedNames, tailnet: &Tailnet, alias: &Alias) -> bool {
+    /// Whether an alias matches this subject as a source: `*` is the tailnet and its subnet routes, not the internet.
+    pub fn is_source(&self, document: &Document, tailnet: &Tailnet, alias: &Alias) -> bool {
         let inside = || {
-            let subnets =
-                || tailnet.nodes.values().flat_map(|node| &node.routes).filter(|route| route.prefix_len() > 0);
-            let known = |address: &IpAddr| is_tailnet(address) || subnets().any(|route| route.contains(address));
+            let is_behind = |node: &PolicyNode, address: &IpAddr| {
+                let mut routes = node.routes.iter().filter(|route| !is_exit_route(route) && route.contains(address));
+                routes.any(|route| !is_app_route(route) || !document.is_connector(node))
+            };
+            let known =
+                |address: &IpAddr| is_tailnet(address) || tailnet.nodes.values().any(|node| is_behind(node, address));
             self.user.is_some() || !self.tags.is_empty() || self.addresses.iter().any(known)
         };
-        self.is(names, alias) && (*alias != Alias::Wildcard || inside())
+        self.service.is_none() && self.is(&document.names, alias) && (*alias != Alias::Wildcard || inside())
     }
 }
 
@@ -170,13 +192,16 @@ pub(crate) struct RuleMatch {
     pub protocol: bool,
     /// A router of the rule's `via` serves the target, or the rule has no `via`.
     pub via: bool,
+    /// The source meets none of the rule's postures. [`match_rule`] knows no attributes and leaves it false.
+    pub fails_posture: bool,
 }
 
 impl RuleMatch {
     pub fn all(self) -> bool {
-        self.source && self.target && self.port && self.protocol && self.via
+        self.source && self.target && self.port && self.protocol && self.via && !self.fails_posture
     }
 
+    /// How many parts match, other than the posture.
     pub fn count(self) -> usize {
         [self.source, self.target, self.port, self.protocol, self.via].into_iter().filter(|fits| *fits).count()
     }
@@ -209,7 +234,7 @@ pub(crate) enum ViaRequirement {
 pub(crate) fn match_rule(document: &Document, tailnet: &Tailnet, rule: &Rule, connection: &Connection) -> RuleMatch {
     let names = &document.names;
     let mut fit = RuleMatch {
-        source: rule.sources.iter().any(|alias| connection.source.is_source(names, tailnet, alias)),
+        source: rule.sources.iter().any(|alias| connection.source.is_source(document, tailnet, alias)),
         via: rule.via.is_empty(),
         ..RuleMatch::default()
     };
@@ -220,8 +245,8 @@ pub(crate) fn match_rule(document: &Document, tailnet: &Tailnet, rule: &Rule, co
             let meant =
                 if target.alias == Alias::SelfNodes { own() } else { connection.target.is(names, &target.alias) };
             let port = meant && fits_port(traffic, target, connection.port);
-            let via = is_routed_via(tailnet, &rule.via, &target.alias, connection);
-            let this = RuleMatch { source: fit.source, target: meant, port, protocol, via };
+            let via = is_routed_via(document, tailnet, &rule.via, &target.alias, connection);
+            let this = RuleMatch { source: fit.source, target: meant, port, protocol, via, fails_posture: false };
             if this.count() > fit.count() {
                 fit = this;
             }
@@ -246,9 +271,18 @@ pub(crate) fn fits_port(traffic: &Traffic, target: &Target, port: Option<u16>) -
 
 /// Whether a router with one of the tags serves the target. A rule with `via` allows no connections to nodes of users
 /// and tags, only to addresses behind its routers.
-pub(crate) fn is_routed_via(tailnet: &Tailnet, via: &[String], alias: &Alias, connection: &Connection) -> bool {
+pub(crate) fn is_routed_via(
+    document: &Document,
+    tailnet: &Tailnet,
+    via: &[String],
+    alias: &Alias,
+    connection: &Connection,
+) -> bool {
     if via.is_empty() || connection.routers == ViaRequirement::Any {
         return true;
+    }
+    if connection.target.service.is_some() {
+        return false;
     }
     let is_named = |address: &&IpAddr| match alias {
         Alias::Wildcard => true,
@@ -265,10 +299,15 @@ pub(crate) fn is_routed_via(tailnet: &Tailnet, via: &[String], alias: &Alias, co
     let routers: Vec<&Arc<PolicyNode>> = routers.collect();
     addresses.any(|address| {
         routers.iter().any(|router| {
-            router.routes.iter().filter(|route| route_covers(alias, route)).any(|route| {
-                let is_behind = route.contains(address) && (!is_exit_route(route) || is_public(address));
-                is_behind || (*alias != Alias::Internet && router.addresses().any(|own| own == *address))
-            })
+            let is_connector = document.is_connector(router);
+            let is_own = *alias != Alias::Internet && router.addresses().any(|own| own == *address);
+            let is_covered = |route: &&IpNet| {
+                route_covers(alias, route) || (is_connector && *alias == Alias::Internet && is_public_route(route))
+            };
+            let is_behind = |route: &IpNet| route.contains(address) && (!is_exit_route(route) || is_public(address));
+            // A connector has the rule in its filter before it has learned a route.
+            (is_own && is_connector && *alias == Alias::Wildcard)
+                || router.routes.iter().filter(is_covered).any(|route| is_own || is_behind(route))
         })
     })
 }

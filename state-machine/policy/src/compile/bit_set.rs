@@ -25,7 +25,22 @@ impl BitSet {
     }
 
     pub fn both(&self, other: &BitSet) -> BitSet {
-        let mut words: Vec<u64> = self.0.iter().zip(&other.0).map(|(word, other)| word & other).collect();
+        BitSet::of_words(self.0.iter().zip(&other.0).map(|(word, other)| word & other).collect())
+    }
+
+    pub fn without(&self, other: &BitSet) -> BitSet {
+        BitSet::of_words(self.words_without(other).collect())
+    }
+
+    pub fn is_subset(&self, other: &BitSet) -> bool {
+        self.words_without(other).all(|word| word == 0)
+    }
+
+    fn words_without(&self, other: &BitSet) -> impl Iterator<Item = u64> {
+        self.0.iter().enumerate().map(|(at, word)| word & !other.0.get(at).copied().unwrap_or(0))
+    }
+
+    fn of_words(mut words: Vec<u64>) -> BitSet {
         while words.last() == Some(&0) {
             words.pop();
         }
@@ -71,6 +86,8 @@ mod tests {
         assert_eq!(a.iter().collect::<Vec<_>>(), [0, 63, 64, 200]);
         assert_eq!(a.both(&b), BitSet::from_iter([63]));
         assert!(a.intersects(&b) && a.contains(200) && !a.contains(201) && !a.contains(9999) && !a.is_empty());
+        assert_eq!((a.without(&b), b.without(&b)), (BitSet::from_iter([0, 64, 200]), BitSet::default()));
+        assert!(a.both(&b).is_subset(&b) && !a.is_subset(&b) && !b.is_subset(&a));
         let mut sum = b.clone();
         sum.add(&a);
         assert_eq!(sum.iter().count(), 5);

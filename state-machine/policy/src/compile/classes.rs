@@ -5,7 +5,12 @@ use std::{collections::BTreeMap, sync::Arc};
 use ipnet::IpNet;
 
 use super::{bit_set::BitSet, indexed::IndexedDocument};
-use crate::tailnet::{PolicyNode, Tailnet};
+use crate::{
+    app_connector::is_app_route,
+    ranges::Ranges,
+    service::PolicyService,
+    tailnet::{PolicyNode, Tailnet},
+};
 
 /// The index of a class in one [`NodeClasses`].
 pub(crate) type ClassId = u32;
@@ -18,9 +23,43 @@ pub(crate) struct ClassKey {
     /// Only where rules distinguish users; 0 for tagged nodes.
     pub user: u64,
     pub tagged: bool,
-    /// Routes that it serves or could serve.
+    /// Routes that it serves or could serve, without a connector's app routes.
     pub routes: Vec<IpNet>,
+    /// Indexes in [`IndexedDocument::requirements`]: those that keep it out of a rule.
+    pub unmet: BitSet,
+    /// The services that it hosts.
+    pub services: Vec<HostedService>,
+    /// Indexes of the apps of which it is a connector.
+    pub apps: BitSet,
+    /// The prefixes in destinations that overlap one of its app routes, sorted. Rules can tell no more about them.
+    pub app_destinations: Vec<IpNet>,
 }
+
+/// A service, and the aliases that match it. They are not aliases of the host.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HostedService {
+    pub service: Arc<PolicyService>,
+    pub words: BitSet,
+}
+
+impl ClassKey {
+    pub fn is_connector(&self) -> bool {
+        !self.apps.is_empty()
+    }
+
+    /// Whether a prefix in a destination overlaps one of its app routes.
+    pub fn connects_to(&self, net: &IpNet) -> bool {
+        self.app_destinations.binary_search(net).is_ok()
+    }
+
+    /// Whether it meets the postures of a rule whose sources name it.
+    pub fn meets(&self, requirement: Option<usize>) -> bool {
+        requirement.is_none_or(|requirement| !self.unmet.contains(requirement))
+    }
+}
+
+/// By [`ClassId`]. An update copies only the part that it changes.
+pub(crate) type ClassList = imbl::Vector<NodeClass>;
 
 /// One class.
 #[derive(Clone, Debug)]
@@ -33,7 +72,9 @@ pub(crate) struct NodeClass {
 /// All classes, and the class of each node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeClasses {
-    pub list: Vec<NodeClass>,
+    pub list: ClassList,
+    /// How many classes have no members.
+    pub empty: usize,
     /// Sorted by node.
     of_node: Arc<Vec<(u64, ClassId)>>,
     by_role: Arc<BTreeMap<Arc<ClassKey>, ClassId>>,
@@ -45,34 +86,25 @@ impl NodeClasses {
         let mut by_role: BTreeMap<Arc<ClassKey>, ClassId> = BTreeMap::new();
         let mut list: Vec<(Arc<ClassKey>, Vec<u64>)> = Vec::new();
         let mut of_node = Vec::with_capacity(tailnet.nodes.len());
-        // The class of an owner's nodes that have neither routes nor an address in the rules.
-        let mut plain_user: BTreeMap<u64, ClassId> = BTreeMap::new();
-        let mut plain_tags: BTreeMap<&[String], ClassId> = BTreeMap::new();
+        // Most nodes serve nothing and have no address in the rules: their owner and failed postures decide.
+        let mut plain: BTreeMap<(Option<u64>, &[String], BitSet), ClassId> = BTreeMap::new();
         for (id, node) in &tailnet.nodes {
-            let plain = node.routes.is_empty() && !program.has_literals(node);
-            let known = match (plain, node.is_tagged()) {
-                (false, _) => None,
-                (true, true) => plain_tags.get(node.tags.as_slice()).copied(),
-                (true, false) => plain_user.get(&node.user.unwrap_or(0)).copied(),
-            };
-            let class = known.unwrap_or_else(|| {
-                let role = Arc::new(sorter.role(node));
-                let class = *by_role.entry(role.clone()).or_insert_with(|| {
-                    list.push((role, Vec::new()));
+            let mut classify = || {
+                *by_role.entry(Arc::new(sorter.role(node))).or_insert_with_key(|role| {
+                    list.push((role.clone(), Vec::new()));
                     (list.len() - 1) as ClassId
-                });
-                match (plain, node.is_tagged()) {
-                    (false, _) => {}
-                    (true, true) => _ = plain_tags.insert(&node.tags, class),
-                    (true, false) => _ = plain_user.insert(node.user.unwrap_or(0), class),
-                }
-                class
-            });
+                })
+            };
+            let serves = !node.routes.is_empty() || !node.hosts.is_empty() || node.app_connector;
+            let class = match serves || program.has_literals(node) {
+                true => classify(),
+                false => *plain.entry((node.user, &node.tags, program.failed_postures(node))).or_insert_with(classify),
+            };
             list[class as usize].1.push(*id);
             of_node.push((*id, class));
         }
         let list = list.into_iter().map(|(role, members)| NodeClass { role, members: Arc::new(members) }).collect();
-        NodeClasses { list, of_node: Arc::new(of_node), by_role: Arc::new(by_role) }
+        NodeClasses { list, empty: 0, of_node: Arc::new(of_node), by_role: Arc::new(by_role) }
     }
 
     pub fn of(&self, node: u64) -> Option<ClassId> {
@@ -80,15 +112,18 @@ impl NodeClasses {
         Some(self.of_node[at].1)
     }
 
-    /// Updates the classes after some nodes changed.
-    pub fn moved(&self, program: &IndexedDocument, tailnet: &Tailnet, nodes: &[u64]) -> ClassChange {
+    /// Updates the classes after some nodes changed; `before` is the tailnet that they were made for.
+    pub fn moved(&self, program: &IndexedDocument, before: &Tailnet, tailnet: &Tailnet, nodes: &[u64]) -> ClassChange {
         let mut sorter = ClassKeyBuilder { program, tailnet, users: BTreeMap::new(), tags: BTreeMap::new() };
         let mut moved = ClassChange { classes: self.clone(), touched: BitSet::default(), reshaped: false };
         for id in nodes {
             let old = moved.classes.of(*id);
             let new = tailnet.nodes.get(id).map(|node| moved.class_of_role(sorter.role(node)));
-            // A node that stays in its class may have new addresses.
-            old.into_iter().chain(new).for_each(|class| moved.touched.insert(class as usize));
+            // Lists of sources have the addresses of a node, and those of SSH rules once for each tag.
+            let listed = |tailnet: &Tailnet| tailnet.nodes.get(id).map(|node| (node.ipv4, node.ipv6, node.tags.len()));
+            if old != new || listed(before) != listed(tailnet) {
+                old.into_iter().chain(new).for_each(|class| moved.touched.insert(class as usize));
+            }
             if old != new {
                 moved.place(*id, old, new);
             }
@@ -98,13 +133,8 @@ impl NodeClasses {
 
     /// Nodes that serve routes or could, class by class.
     pub fn routers(&self) -> impl Iterator<Item = u64> + '_ {
-        let routers = self.list.iter().filter(|class| !class.role.routes.is_empty());
+        let routers = self.list.iter().filter(|class| !class.role.routes.is_empty() || class.role.is_connector());
         routers.flat_map(|class| class.members.iter().copied())
-    }
-
-    /// How many classes have no members.
-    pub fn empty(&self) -> usize {
-        self.list.iter().filter(|class| class.members.is_empty()).count()
     }
 }
 
@@ -124,7 +154,8 @@ impl ClassChange {
             return *class;
         }
         let (role, class) = (Arc::new(role), classes.list.len() as ClassId);
-        classes.list.push(NodeClass { role: role.clone(), members: Arc::default() });
+        classes.list.push_back(NodeClass { role: role.clone(), members: Arc::default() });
+        classes.empty += 1;
         Arc::make_mut(&mut classes.by_role).insert(role, class);
         class
     }
@@ -141,10 +172,12 @@ impl ClassChange {
         if let Some(old) = old {
             let members = Arc::make_mut(&mut classes.list[old as usize].members);
             members.retain(|member| *member != id);
+            classes.empty += usize::from(members.is_empty());
             self.reshaped |= members.is_empty();
         }
         if let Some(new) = new {
             let members = Arc::make_mut(&mut classes.list[new as usize].members);
+            classes.empty -= usize::from(members.is_empty());
             self.reshaped |= members.is_empty();
             let at = members.binary_search(&id).unwrap_or_else(|at| at);
             members.insert(at, id);
@@ -180,6 +213,18 @@ impl ClassKeyBuilder<'_> {
         program.add_literals(node, &mut words);
         let tagged = node.is_tagged();
         let user = if program.needs_user && !tagged { node.user.unwrap_or(0) } else { 0 };
-        ClassKey { words, user, tagged, routes: node.routes.clone() }
+        let unmet = program.unmet_requirements(&words, &program.failed_postures(node));
+        let services = node.hosts.iter().filter_map(|name| tailnet.services.get(name));
+        let services = services
+            .map(|service| HostedService { service: service.clone(), words: program.words_of_service(service) })
+            .collect();
+        let apps = program.apps.iter().enumerate().filter(|(_, app)| app.has_connector(node));
+        let apps: BitSet = apps.map(|(number, _)| number).collect();
+        let (app_routes, routes): (Vec<IpNet>, Vec<IpNet>) =
+            node.routes.iter().partition(|route| !apps.is_empty() && is_app_route(route));
+        let routed = Ranges::of(&app_routes);
+        let named = if routed.is_empty() { &[][..] } else { &program.destination_nets };
+        let app_destinations = named.iter().filter(|net| routed.overlaps(net)).copied().collect();
+        ClassKey { words, user, tagged, routes, unmet, services, apps, app_destinations }
     }
 }

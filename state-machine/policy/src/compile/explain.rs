@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use super::indexed::IndexedDocument;
 use crate::{
-    PostureFailure,
     language::document::Rule,
+    posture::{PostureFailure, admits},
     subjects::{Connection, PolicySubject, RuleMatch, ViaRequirement, match_rule},
     tailnet::Tailnet,
 };
@@ -27,7 +27,8 @@ pub struct RuleExplanation {
     pub at: u32,
     /// A summary of the rule: `src … → dst …`.
     pub shown: String,
-    /// The parts that do not match: `source`, `destination`, `port`, `protocol`, `via`. Empty if the rule allows it.
+    /// The parts that do not match: `source`, `destination`, `port`, `protocol`, `via`, `posture`. Empty if the rule
+    /// allows it.
     pub misses: Vec<&'static str>,
     /// If `posture` is among the misses: the postures of the rule, none of which the source meets.
     pub posture_failures: Vec<PostureFailure>,
@@ -57,22 +58,34 @@ pub(crate) fn explain_access(case: &AccessQuery) -> AccessVerdict {
         protocols: &protocols,
         routers: ViaRequirement::Present,
     };
-    let mut fits: Vec<(RuleMatch, &Rule)> =
-        document.rules.iter().map(|rule| (match_rule(document, case.tailnet, rule, &connection), rule)).collect();
+    let postures = &document.names.postures;
+    let attributes = case.tailnet.node_at(case.source).map(|node| node.posture.clone()).unwrap_or_default();
+    let failed = if source.has_posture() { postures.failed_by(&attributes) } else { Default::default() };
+    let fit = |rule: &Rule| {
+        let fit = match_rule(document, case.tailnet, rule, &connection);
+        // The posture is compared only for a source that matches.
+        RuleMatch { fails_posture: fit.source && !admits(&rule.postures, &failed), ..fit }
+    };
+    let mut fits: Vec<(RuleMatch, &Rule)> = document.rules.iter().map(|rule| (fit(rule), rule)).collect();
     let allowed = fits.iter().any(|(fit, _)| fit.all());
     match allowed {
         true => fits.retain(|(fit, _)| fit.all()),
         false => {
             // A rule that matches neither end is not listed.
             fits.retain(|(fit, _)| fit.source || fit.target);
-            fits.sort_by_key(|(fit, _)| std::cmp::Reverse(fit.count()));
+            fits.sort_by_key(|(fit, _)| (std::cmp::Reverse(fit.count()), fit.fails_posture));
             fits.truncate(3);
         }
     }
-    AccessVerdict { allowed, rules: fits.into_iter().map(|(fit, rule)| reason(fit, rule)).collect() }
+    let explain = |(fit, rule): (RuleMatch, &Rule)| {
+        let unmet = rule.postures.iter().filter(|_| fit.fails_posture);
+        let posture_failures = unmet.filter_map(|posture| postures.list[posture].failure(&attributes)).collect();
+        RuleExplanation { misses: misses(fit), posture_failures, ..describe(Some(rule)) }
+    };
+    AccessVerdict { allowed, rules: fits.into_iter().map(explain).collect() }
 }
 
-fn reason(fit: RuleMatch, rule: &Rule) -> RuleExplanation {
+fn misses(fit: RuleMatch) -> Vec<&'static str> {
     let parts = [
         (fit.source, "source"),
         (fit.target, "destination"),
@@ -80,9 +93,9 @@ fn reason(fit: RuleMatch, rule: &Rule) -> RuleExplanation {
         (fit.port || !fit.target, "port"),
         (fit.protocol, "protocol"),
         (fit.via, "via"),
+        (!fit.fails_posture, "posture"),
     ];
-    let misses = parts.into_iter().filter(|(fits, _)| !fits).map(|(_, name)| name).collect();
-    RuleExplanation { misses, ..describe(Some(rule)) }
+    parts.into_iter().filter(|(fits, _)| !fits).map(|(_, name)| name).collect()
 }
 
 /// `None` is the rule that a policy without rules has.

@@ -2,13 +2,19 @@
 //!
 //! Nodes of a class share a template. Only their own addresses differ.
 
-use std::{collections::BTreeMap, net::IpAddr, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    ops::Range,
+    sync::Arc,
+};
 
 use ipnet::IpNet;
 use serde_json::Value;
 
 use super::{
-    classes::ClassKey,
+    classes::{ClassKey, HostedService},
+    connectors::{DNS_PORT, opens_resolver},
     indexed::{Destination, IndexedDocument, IndexedRule, IndexedTarget},
     relations::ClassRelations,
     sources::{SourceList, internet_words, word_of},
@@ -19,10 +25,21 @@ use crate::{
     tailnet::PolicyNode,
 };
 
+/// Lets a node receive files from a peer with Taildrop (`tailcfg.PeerCapabilityFileSharingSend`).
+pub const FILE_SEND: &str = "https://tailscale.com/cap/file-send";
+/// Lets a node offer a peer as the target of files (`tailcfg.PeerCapabilityFileSharingTarget`).
+pub(crate) const FILE_SHARING_TARGET: &str = "https://tailscale.com/cap/file-sharing-target";
+
+/// A connector answers the queries of peers that its filter allows to reach the DNS port of these addresses over TCP
+/// (`ipnlocal/peerapi.go`, `offersExitNodeOrAppConnectorAndPeerHasAutogroupInternet`).
+const RESOLVER_PROBES: [IpAddr; 2] =
+    [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 0))];
+
 /// Capabilities that the other end must get as well (`tailcfg.PeerCapabilityTaildriveSharer`, `…RelayTarget`).
-pub(crate) const COUNTERPARTS: [(&str, &str); 2] = [
+pub(crate) const COUNTERPARTS: [(&str, &str); 3] = [
     ("tailscale.com/cap/drive", "tailscale.com/cap/drive-sharer"),
     ("tailscale.com/cap/relay", "tailscale.com/cap/relay-target"),
+    (FILE_SEND, FILE_SHARING_TARGET),
 ];
 
 /// Capability → values.
@@ -86,9 +103,12 @@ struct FilterDraft {
     rules: BTreeMap<RulePosition, TemplateRule>,
     /// Source set and protocol → position.
     places: BTreeMap<(usize, Option<u8>), RulePosition>,
+    /// The source sets that may already use the resolver of a connector.
+    resolving: BTreeSet<usize>,
 }
 
 /// Offsets for the rules that follow from one rule of the document. Traffic comes first, protocol by protocol.
+const RESOLVER_RULE_AT: usize = 1 << 19;
 const APPLICATION_RULES_AT: usize = 1 << 20;
 const OWN_NODE_RULES_AT: usize = 2 << 20;
 
@@ -109,6 +129,12 @@ impl FilterBuilder<'_> {
             if let Some(own) = self.table.own_set(relation, class, role) {
                 self.of_own_nodes(&mut draft, number, app, own, role);
             }
+            if let Some(own) =
+                relation.own_target_sets.get(&role.user).filter(|_| !role.tagged && relation.sources.contains(class))
+            {
+                let at = (number, OWN_NODE_RULES_AT + APPLICATION_RULES_AT + 1);
+                self.add_counterpart_rules(&mut draft, at, app, *own, &[DestinationTemplate::Mine]);
+            }
         }
         FilterTemplate { rules: draft.rules.into_values().collect() }
     }
@@ -120,11 +146,17 @@ impl FilterBuilder<'_> {
             let mut entries = Vec::new();
             for target in &rule.targets {
                 let ports = if target.ports.is_empty() { &traffic.ports } else { &target.ports };
-                for entry in entries_of_target(target, role, rule.via.is_some()) {
+                let hosted = service_entries(target, role).filter(|_| rule.via.is_none());
+                for entry in entries_of_target(target, role, rule.via.is_some()).into_iter().chain(hosted) {
                     entries.extend(ports.iter().map(|ports| (entry.clone(), *ports)));
                 }
             }
             self.network(draft, role, at, set, entries, traffic.protocol);
+        }
+        if !is_empty && opens_resolver(rule, role) && draft.resolving.insert(set) {
+            let port = PolicyPorts { first: DNS_PORT, last: DNS_PORT };
+            let entries = RESOLVER_PROBES.map(|address| (DestinationTemplate::Net(address.into()), port));
+            self.network(draft, role, (number, RESOLVER_RULE_AT), set, entries.into(), Some(6));
         }
         // Capabilities are also granted to sources that match no node yet, but not where a rule has no sources.
         let names_sources = self.program.written(rule).is_some_and(|written| !written.sources.is_empty());
@@ -158,7 +190,6 @@ impl FilterBuilder<'_> {
         if let Some(app) = app {
             let at = OWN_NODE_RULES_AT + APPLICATION_RULES_AT;
             self.application(draft, (number, at), set, vec![DestinationTemplate::Mine], Arc::new(app.clone()));
-            self.add_counterpart_rules(draft, (number, at + 1), Some(app), set, &[DestinationTemplate::Mine]);
         }
     }
 
@@ -230,7 +261,7 @@ pub(crate) fn rule_positions(
 fn entries_of_target(target: &IndexedTarget, role: &ClassKey, via: bool) -> Vec<DestinationTemplate> {
     match &target.what {
         Destination::Anything => vec![DestinationTemplate::Anything],
-        Destination::Internet if role.routes.iter().any(crate::tailnet::is_exit_route) => {
+        Destination::Internet if role.is_connector() || role.routes.iter().any(crate::tailnet::is_exit_route) => {
             vec![DestinationTemplate::Internet]
         }
         Destination::Owners(word) if role.words.contains(*word) && !via => vec![DestinationTemplate::Mine],
@@ -240,6 +271,20 @@ fn entries_of_target(target: &IndexedTarget, role: &ClassKey, via: bool) -> Vec<
         }
         Destination::Internet | Destination::Owners(_) | Destination::Own => Vec::new(),
     }
+}
+
+/// The addresses of the hosted services that a target names. `*` needs none: it is sent as it is.
+fn service_entries(target: &IndexedTarget, role: &ClassKey) -> impl Iterator<Item = DestinationTemplate> {
+    let is_named = |hosted: &HostedService, address: &IpAddr| match &target.what {
+        Destination::Owners(word) => hosted.words.contains(*word),
+        Destination::Nets(word, nets) => hosted.words.contains(*word) && nets.iter().any(|net| net.contains(address)),
+        Destination::Anything | Destination::Internet | Destination::Own => false,
+    };
+    let named = role
+        .services
+        .iter()
+        .flat_map(move |hosted| hosted.service.addresses().filter(move |address| is_named(hosted, address)));
+    named.map(|address| DestinationTemplate::Net(address.into()))
 }
 
 /// An address or prefix concerns a node whose address it contains, or whose route it overlaps. If the alias consists of
@@ -252,7 +297,7 @@ fn literal(net: &IpNet, together: usize, mine: bool, role: &ClassKey) -> Option<
         }
         false => overlap(route, net),
     });
-    match (leads_there, mine) {
+    match (leads_there || role.connects_to(net), mine) {
         (true, _) => Some(DestinationTemplate::Net(*net)),
         (false, true) if together == 1 => Some(DestinationTemplate::Net(*net)),
         (false, true) => Some(DestinationTemplate::NetOfMine(*net)),
@@ -261,18 +306,24 @@ fn literal(net: &IpNet, together: usize, mine: bool, role: &ClassKey) -> Option<
 }
 
 fn app_entries(target: &IndexedTarget, role: &ClassKey) -> Vec<DestinationTemplate> {
-    match &target.what {
-        Destination::Anything => vec![DestinationTemplate::Mine],
+    let mut entries = match &target.what {
+        Destination::Anything => {
+            let hosted = role.services.iter().flat_map(|hosted| hosted.service.addresses());
+            hosted.map(|address| DestinationTemplate::Net(address.into())).chain([DestinationTemplate::Mine]).collect()
+        }
         Destination::Owners(word) if role.words.contains(*word) => vec![DestinationTemplate::Mine],
         Destination::Nets(word, nets) => {
             let mine = nets.iter().filter(|_| role.words.contains(*word)).map(|net| DestinationTemplate::MineIn(*net));
             let subnet = |net: &&IpNet| {
-                role.routes.iter().any(|route| !crate::tailnet::is_exit_route(route) && overlap(route, net))
+                role.connects_to(net)
+                    || role.routes.iter().any(|route| !crate::tailnet::is_exit_route(route) && overlap(route, net))
             };
             mine.chain(nets.iter().filter(subnet).map(|net| DestinationTemplate::Net(*net))).collect()
         }
         _ => Vec::new(),
-    }
+    };
+    entries.extend(service_entries(target, role));
+    entries
 }
 
 /// The addresses with which a node is a source of the rule.

@@ -3,18 +3,25 @@
 //! Every alias in the rules gets an id. The class key of a node contains the ids that match it. It depends only on the
 //! node's owner and addresses, not on other nodes.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::Arc,
+};
 
 use ipnet::IpNet;
 
 use super::{bit_set::BitSet, filter::Capabilities};
 use crate::{
+    app_connector::ConnectorApp,
     language::{
         alias::{AddressSet, Alias, UserRole},
         document::{Document, Rule, Section, SshUser, Target, Traffic},
         ports::PolicyPorts,
         ssh::is_several_people,
     },
+    posture::admits,
+    service::PolicyService,
     tailnet::{PolicyNode, PolicyUser},
 };
 
@@ -30,6 +37,12 @@ pub(crate) struct IndexedDocument {
     pub attributes: Vec<IndexedAttributes>,
     /// Whether rules distinguish nodes of two users that match the same aliases.
     pub needs_user: bool,
+    /// The different lists of postures that rules have.
+    pub requirements: Vec<PostureRequirement>,
+    /// [`Document::apps`].
+    pub apps: Vec<Arc<ConnectorApp>>,
+    /// The prefixes in destinations, sorted; only if there are apps.
+    pub destination_nets: Vec<IpNet>,
     words: AliasIndex,
 }
 
@@ -45,6 +58,40 @@ pub(crate) struct IndexedRule {
     pub own_first: bool,
     /// Aliases for the tags of the routers.
     pub via: Option<BitSet>,
+    /// Index in [`IndexedDocument::requirements`].
+    pub requirement: Option<usize>,
+}
+
+/// A list of postures, and the sources of all rules that have it. Other nodes are not divided into classes by it.
+#[derive(Debug, Default)]
+pub(crate) struct PostureRequirement {
+    pub postures: BitSet,
+    pub everybody: bool,
+    pub sources: BitSet,
+}
+
+/// Collects requirements; equal lists are stored once.
+#[derive(Default)]
+struct Requirements {
+    list: Vec<PostureRequirement>,
+    numbers: BTreeMap<BitSet, usize>,
+}
+
+impl Requirements {
+    fn add(&mut self, postures: &BitSet, sources: &IndexedSources) -> Option<usize> {
+        if postures.is_empty() {
+            return None;
+        }
+        let number = *self.numbers.entry(postures.clone()).or_insert_with(|| {
+            self.list.push(PostureRequirement { postures: postures.clone(), ..PostureRequirement::default() });
+            self.list.len() - 1
+        });
+        let requirement = &mut self.list[number];
+        requirement.everybody |= sources.tailnet || sources.anything;
+        requirement.sources.add(&sources.owners);
+        sources.nets.iter().for_each(|(word, _)| requirement.sources.insert(*word));
+        Some(number)
+    }
 }
 
 /// A list of aliases as sources.
@@ -72,7 +119,7 @@ pub(crate) enum Destination {
     Internet,
     /// Nodes of the same user as the source.
     Own,
-    /// Users, groups, tags and autogroups.
+    /// Users, groups, tags, autogroups and services.
     Owners(AliasId),
     /// Addresses and prefixes.
     Nets(AliasId, Vec<IpNet>),
@@ -89,6 +136,8 @@ pub(crate) struct IndexedSshRule {
     pub local_parts: bool,
     /// Whether `autogroup:tagged` is a source.
     pub from_tagged: bool,
+    /// Index in [`IndexedDocument::requirements`].
+    pub requirement: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -107,6 +156,7 @@ struct AliasIndex {
     /// Groups of the login provider, in its spelling.
     directories: BTreeMap<String, Vec<AliasId>>,
     tags: BTreeMap<String, AliasId>,
+    services: BTreeMap<String, AliasId>,
     member: Vec<AliasId>,
     tagged: Vec<AliasId>,
     roles: Vec<(UserRole, AliasId)>,
@@ -119,11 +169,14 @@ impl IndexedDocument {
     /// `unset`: no policy is set, and everything is allowed.
     pub fn new(document: Arc<Document>, unset: bool) -> IndexedDocument {
         let mut words = AliasIndex::default();
+        let mut requirements = Requirements::default();
         let mut rules: Vec<IndexedRule> = Vec::with_capacity(document.rules.len());
         for (index, rule) in document.rules.iter().enumerate() {
             let via: BitSet = rule.via.iter().map(|tag| words.number(&document, &Alias::Tag(tag.clone()))).collect();
+            let sources = words.sources(&document, &rule.sources);
             rules.push(IndexedRule {
-                sources: words.sources(&document, &rule.sources),
+                requirement: requirements.add(&rule.postures, &sources),
+                sources,
                 targets: rule.targets.iter().map(|target| words.target(&document, target)).collect(),
                 traffic: rule.traffic.clone(),
                 rule: Some(index),
@@ -137,8 +190,11 @@ impl IndexedDocument {
         let ssh = document.ssh.iter().map(|rule| {
             let targets: Vec<Alias> = rule.targets.iter().filter(|alias| !is_several_people(alias)).cloned().collect();
             let recorders = rule.recorders.iter().map(|tag| Alias::Tag(tag.clone())).collect::<Vec<_>>();
+            let sources =
+                IndexedSources { owners: words.owners(&document, &rule.sources), ..IndexedSources::default() };
             IndexedSshRule {
-                sources: words.owners(&document, &rule.sources),
+                requirement: requirements.add(&rule.postures, &sources),
+                sources: sources.owners,
                 targets: words.owners(&document, &targets),
                 own: rule.targets.contains(&Alias::SelfNodes),
                 recorders: words.owners(&document, &recorders),
@@ -155,7 +211,38 @@ impl IndexedDocument {
         let attributes: Vec<IndexedAttributes> = attributes.collect();
         let own = |rule: &IndexedRule| rule.targets.iter().any(|target| target.what == Destination::Own);
         let needs_user = rules.iter().any(own) || ssh.iter().any(|rule| rule.own || rule.local_parts);
-        IndexedDocument { document, rules, ssh, attributes, needs_user, words }
+        let apps: Vec<Arc<ConnectorApp>> = document.apps.iter().cloned().map(Arc::new).collect();
+        let targets = rules.iter().flat_map(|rule| &rule.targets).filter(|_| !apps.is_empty());
+        let nets =
+            targets.flat_map(|target| if let Destination::Nets(_, nets) = &target.what { &nets[..] } else { &[] });
+        let destination_nets = nets.copied().collect::<BTreeSet<IpNet>>().into_iter().collect();
+        let requirements = requirements.list;
+        IndexedDocument { document, rules, ssh, attributes, needs_user, requirements, apps, destination_nets, words }
+    }
+
+    /// The aliases that match a service: its name, tags and addresses, but no autogroup.
+    pub fn words_of_service(&self, service: &PolicyService) -> BitSet {
+        let words = &self.words;
+        let tags = service.tags.iter().filter_map(|tag| words.tags.get(tag));
+        let mut bits: BitSet = tags.chain(words.services.get(&service.name)).copied().collect();
+        service.addresses().for_each(|address| words.literals(address, |word| bits.insert(word)));
+        bits
+    }
+
+    /// The postures that a node fails; none if no rule has a posture.
+    pub fn failed_postures(&self, node: &PolicyNode) -> BitSet {
+        match self.requirements.is_empty() {
+            true => BitSet::default(),
+            false => self.document.names.postures.failed_by(&node.posture),
+        }
+    }
+
+    /// The requirements that keep a node with these aliases out of a rule whose sources name it.
+    pub fn unmet_requirements(&self, words: &BitSet, failed: &BitSet) -> BitSet {
+        let is_unmet = |(_, requirement): &(usize, &PostureRequirement)| {
+            !admits(&requirement.postures, failed) && (requirement.everybody || requirement.sources.intersects(words))
+        };
+        self.requirements.iter().enumerate().filter(is_unmet).map(|(number, _)| number).collect()
     }
 
     /// The aliases that match the nodes of a user.
@@ -219,6 +306,7 @@ fn allow_all_rule(unset: bool) -> IndexedRule {
         rule: None,
         own_first: false,
         via: None,
+        requirement: None,
     }
 }
 
@@ -246,6 +334,7 @@ impl AliasIndex {
                 }
             }
             Alias::Tag(tag) => _ = self.tags.insert(tag.clone(), word),
+            Alias::Service(name) => _ = self.services.insert(name.clone(), word),
             Alias::Member => self.member.push(word),
             Alias::Tagged => self.tagged.push(word),
             Alias::Role(role) => self.roles.push((*role, word)),

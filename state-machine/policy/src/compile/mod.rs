@@ -7,15 +7,18 @@
 //! | `relations.rs` | sources and targets of every rule, and who sees whom |
 //! | `sources.rs` `filter.rs` | packet filters |
 //! | `ssh.rs` `attributes.rs` `routes.rs` | SSH rules, node attributes, routes |
+//! | `services.rs` `connectors.rs` | who may use which service, app connector and app route |
 //! | `explain.rs` | which rule allows a connection |
 
 pub(crate) mod attributes;
 pub(crate) mod bit_set;
 pub(crate) mod classes;
+pub(crate) mod connectors;
 pub(crate) mod explain;
 pub(crate) mod filter;
 pub(crate) mod indexed;
 pub(crate) mod relations;
 pub(crate) mod routes;
+pub(crate) mod services;
 pub(crate) mod sources;
 pub(crate) mod ssh;

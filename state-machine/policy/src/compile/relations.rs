@@ -9,11 +9,13 @@ use ipnet::IpNet;
 
 use super::{
     bit_set::BitSet,
-    classes::{ClassKey, NodeClass},
+    classes::{ClassKey, ClassList, NodeClass},
+    connectors::ConnectorRelations,
     filter::{COUNTERPARTS, Capabilities, RulePosition, rule_positions},
     indexed::{Destination, IndexedDocument, IndexedRule, IndexedSources},
 };
 use crate::{
+    posture::NODE_ADDRESSES,
     ranges::{Ranges, covers_route, internet, overlap},
     tailnet::is_exit_route,
 };
@@ -32,6 +34,7 @@ pub(crate) struct ClassRelations {
     plain_users: BTreeMap<IpNet, BitSet>,
     /// Route → for each rule with `via` that covers it: the classes that may use it, and those of its routers.
     via_users: BTreeMap<IpNet, Vec<(BitSet, BitSet)>>,
+    pub connectors: ConnectorRelations,
     /// All source sets.
     pub source_sets: Vec<SourceSet>,
     /// Source set and protocol → position of the first rule with them.
@@ -43,11 +46,13 @@ pub(crate) struct ClassRelations {
 /// The classes in one rule.
 #[derive(Debug, Default)]
 pub(crate) struct RuleClasses {
-    /// By address.
+    /// By address, whatever their posture.
+    pub named: BitSet,
+    /// Those of them that meet a posture of the rule, if it has any.
     pub sources: BitSet,
     /// By address or by a route.
     pub reaching: BitSet,
-    /// By address or by a route.
+    /// By address, by a route or as the host of a service.
     pub reached: BitSet,
     /// Index in [`ClassRelations::source_sets`].
     pub source_set: usize,
@@ -55,6 +60,8 @@ pub(crate) struct RuleClasses {
     pub target_set: Option<usize>,
     /// User → the set of that user's nodes, for a rule with `autogroup:self`.
     pub own_sets: Arc<BTreeMap<u64, usize>>,
+    /// The same nodes as targets: a posture does not apply to them. For capabilities that need a counterpart.
+    pub own_target_sets: Arc<BTreeMap<u64, usize>>,
 }
 
 /// Sources in a packet filter. Equal sets are stored once.
@@ -66,18 +73,31 @@ pub(crate) struct SourceSet {
     pub classes: BitSet,
     /// Sorted; without addresses of these classes.
     pub nets: Vec<IpNet>,
+    /// Under a posture: classes whose nodes are sources with their addresses in `within`.
+    pub partly: BitSet,
+    pub within: Ranges,
     /// Destinations that are ranges.
     pub internet: bool,
 }
 
 impl SourceSet {
     pub fn is_empty(&self) -> bool {
-        !self.tailnet && !self.anything && !self.internet && self.nets.is_empty() && self.classes.is_empty()
+        !self.tailnet
+            && !self.anything
+            && !self.internet
+            && self.nets.is_empty()
+            && self.classes.is_empty()
+            && self.partly.is_empty()
+    }
+
+    /// Whether it lists the addresses of the nodes in one of the classes.
+    pub fn lists(&self, classes: &BitSet) -> bool {
+        self.classes.intersects(classes) || self.partly.intersects(classes)
     }
 }
 
 impl ClassRelations {
-    pub fn new(program: &IndexedDocument, classes: &[NodeClass]) -> ClassRelations {
+    pub fn new(program: &IndexedDocument, classes: &ClassList) -> ClassRelations {
         let living = || classes.iter().enumerate().filter(|(_, class)| !class.members.is_empty());
         let routes = living().flat_map(|(_, class)| &class.role.routes);
         let subnets: BTreeSet<IpNet> = routes.filter(|route| !is_exit_route(route)).copied().collect();
@@ -93,6 +113,7 @@ impl ClassRelations {
             of_user: BTreeMap::new(),
             plain_users: BTreeMap::new(),
             via_users: BTreeMap::new(),
+            connectors: ConnectorRelations::default(),
             source_sets: Vec::new(),
             firsts: BTreeMap::new(),
             own_firsts: BTreeMap::new(),
@@ -107,10 +128,16 @@ impl ClassRelations {
         // Rules with equal sources share the set.
         let mut own_sets_of: BTreeMap<BitSet, Arc<BTreeMap<u64, usize>>> = BTreeMap::new();
         for (number, rule) in program.rules.iter().enumerate() {
-            let sources = index.sources(&rule.sources);
+            let named = index.sources(&rule.sources);
+            let unmet = rule.requirement.and_then(|requirement| index.by_unmet.get(requirement));
+            let sources = unmet.map_or_else(|| named.clone(), |unmet| named.without(unmet));
             let reaching = index.reaching(&rule.sources, &sources);
             let reached = index.reached(rule);
-            let source_set = intern(&mut table, index.source_set(&rule.sources, &sources));
+            let source_set = match rule.requirement {
+                None => index.source_set(&rule.sources, &sources),
+                Some(_) => index.source_set_under_posture(&rule.sources, &sources, &table.subnets),
+            };
+            let source_set = intern(&mut table, source_set);
             let looks_back = program.app(rule).is_some_and(looks_back);
             let target_set = looks_back.then(|| intern(&mut table, index.target_set(rule)));
             // Rules with `autogroup:self` or `via` are only in the filters of nodes that they concern.
@@ -121,31 +148,42 @@ impl ClassRelations {
                     table.firsts.entry((source_set, protocol)).or_insert(at);
                 }
             }
-            let mut own_sets = Arc::default();
+            let (mut own_sets, mut own_target_sets) = (Arc::default(), Arc::default());
             if rule.targets.iter().any(|target| target.what == Destination::Own) {
-                own_sets = match own_sets_of.get(&sources) {
-                    Some(known) => known.clone(),
-                    None => {
-                        let own = of_user.iter().map(|(user, own)| (*user, own.both(&sources)));
+                let mut sets_by_user = |classes: &BitSet| {
+                    let sets = own_sets_of.entry(classes.clone()).or_insert_with(|| {
+                        let own = of_user.iter().map(|(user, own)| (*user, own.both(classes)));
                         let own = own.filter(|(_, classes)| !classes.is_empty());
                         let of_classes = |classes| SourceSet { classes, ..SourceSet::default() };
-                        let own = own.map(|(user, classes)| (user, intern(&mut table, of_classes(classes))));
-                        let sets = Arc::new(own.collect::<BTreeMap<u64, usize>>());
-                        own_sets_of.insert(sources.clone(), sets.clone());
-                        sets
-                    }
+                        Arc::new(own.map(|(user, classes)| (user, intern(&mut table, of_classes(classes)))).collect())
+                    });
+                    sets.clone()
                 };
+                own_sets = sets_by_user(&sources);
+                if looks_back {
+                    own_target_sets = sets_by_user(&named);
+                }
                 for (protocol, at) in rule_positions(number, rule, true) {
                     for (user, set) in own_sets.iter() {
                         table.own_firsts.entry((*user, *set, protocol)).or_insert(at);
                     }
                 }
             }
-            table.rules.push(RuleClasses { sources, reaching, reached, source_set, target_set, own_sets });
+            table.rules.push(RuleClasses {
+                named,
+                sources,
+                reaching,
+                reached,
+                source_set,
+                target_set,
+                own_sets,
+                own_target_sets,
+            });
         }
         table.of_user = of_user;
         table.sees = table.visibility(program, classes.len());
         table.routes(program, classes);
+        table.connectors = ConnectorRelations::new(program, &table.rules, classes);
         table
     }
 
@@ -173,7 +211,7 @@ impl ClassRelations {
         sees
     }
 
-    fn routes(&mut self, program: &IndexedDocument, classes: &[NodeClass]) {
+    fn routes(&mut self, program: &IndexedDocument, classes: &ClassList) {
         let routes: BTreeSet<IpNet> = classes.iter().flat_map(|class| &class.role.routes).copied().collect();
         for route in routes {
             let (mut plain, mut via) = (BitSet::default(), Vec::new());
@@ -214,10 +252,10 @@ impl ClassRelations {
         own.into_iter().chain(all).min().copied()
     }
 
-    /// The set of a user's own nodes, if one of them is in this class.
+    /// The set of a user's own nodes that may connect to this class.
     pub fn own_set(&self, relation: &RuleClasses, class: usize, role: &ClassKey) -> Option<usize> {
         let set = relation.own_sets.get(&role.user).filter(|_| !role.tagged && !relation.own_sets.is_empty())?;
-        relation.sources.contains(class).then_some(*set)
+        relation.named.contains(class).then_some(*set)
     }
 
     /// Whether a class may use a route through its primary.
@@ -234,11 +272,6 @@ impl ClassRelations {
             }
         }
         through
-    }
-
-    /// Whether any rule has `via`.
-    pub fn has_via_routes(&self) -> bool {
-        !self.via_users.is_empty()
     }
 }
 
@@ -266,9 +299,16 @@ fn sources_cover_route(rule: &IndexedRule, route: &IpNet) -> bool {
 
 /// Finds classes by aliases and routes.
 struct ClassIndex<'a> {
-    classes: &'a [NodeClass],
+    classes: &'a ClassList,
     /// Alias → classes.
     by_word: Vec<BitSet>,
+    /// Alias → classes that host a service which it matches.
+    by_service_word: Vec<BitSet>,
+    /// Requirement → classes that it keeps out.
+    by_unmet: Vec<BitSet>,
+    /// Prefix in a destination → classes with an app route that overlaps it.
+    by_app_destination: BTreeMap<IpNet, BitSet>,
+    connectors: BitSet,
     all: BitSet,
     /// Classes with subnet routes, each with its routes.
     routers: Vec<(usize, Vec<IpNet>)>,
@@ -278,16 +318,29 @@ struct ClassIndex<'a> {
 }
 
 impl ClassIndex<'_> {
-    fn new(classes: &[NodeClass]) -> ClassIndex<'_> {
-        let mut by_word: Vec<BitSet> = Vec::new();
+    fn new(classes: &ClassList) -> ClassIndex<'_> {
+        let [mut by_word, mut by_service_word, mut by_unmet]: [Vec<BitSet>; 3] = Default::default();
+        let mut by_app_destination: BTreeMap<IpNet, BitSet> = BTreeMap::new();
+        let mut connectors = BitSet::default();
         let (mut routers, mut exits) = (Vec::new(), BitSet::default());
         // Classes without members are kept, so that the indexes of others do not change. Nothing refers to them.
         for (number, class) in classes.iter().enumerate().filter(|(_, class)| !class.members.is_empty()) {
-            for word in class.role.words.iter() {
-                if by_word.len() <= word {
-                    by_word.resize(word + 1, BitSet::default());
+            let list = |index: &mut Vec<BitSet>, keys: &BitSet| {
+                for key in keys.iter() {
+                    index.resize(index.len().max(key + 1), BitSet::default());
+                    index[key].insert(number);
                 }
-                by_word[word].insert(number);
+            };
+            list(&mut by_word, &class.role.words);
+            list(&mut by_unmet, &class.role.unmet);
+            class.role.services.iter().for_each(|hosted| list(&mut by_service_word, &hosted.words));
+            class
+                .role
+                .app_destinations
+                .iter()
+                .for_each(|net| by_app_destination.entry(*net).or_default().insert(number));
+            if class.role.is_connector() {
+                connectors.insert(number);
             }
             let (exit, subnets): (Vec<IpNet>, Vec<IpNet>) =
                 class.role.routes.iter().partition(|route| is_exit_route(route));
@@ -301,7 +354,19 @@ impl ClassIndex<'_> {
         let living = classes.iter().enumerate().filter(|(_, class)| !class.members.is_empty());
         let all = living.map(|(number, _)| number).collect();
         let with_subnets = routers.iter().map(|(number, _)| *number).collect();
-        ClassIndex { classes, by_word, all, routers, with_subnets, exits, internet: internet() }
+        ClassIndex {
+            classes,
+            by_word,
+            by_service_word,
+            by_unmet,
+            by_app_destination,
+            connectors,
+            all,
+            routers,
+            with_subnets,
+            exits,
+            internet: internet(),
+        }
     }
 
     fn word(&self, word: usize, into: &mut BitSet) {
@@ -341,19 +406,38 @@ impl ClassIndex<'_> {
         }
     }
 
-    /// By address or by a route.
+    /// The nodes that an alias matches, and the hosts of the services that it matches.
+    fn nodes_and_hosts(&self, word: usize, into: &mut BitSet) {
+        self.word(word, into);
+        if let Some(hosts) = self.by_service_word.get(word) {
+            into.add(hosts);
+        }
+    }
+
+    /// By address, by a route or as the host of a service.
     fn reached(&self, rule: &IndexedRule) -> BitSet {
         let mut classes = BitSet::default();
+        // Connectors, for their app routes.
+        let mut connectors = BitSet::default();
         for target in &rule.targets {
             match &target.what {
-                Destination::Anything => classes.add(&self.all),
-                Destination::Internet => classes.add(&self.exits),
+                Destination::Anything => {
+                    classes.add(&self.all);
+                    connectors.add(&self.connectors);
+                }
+                Destination::Internet => {
+                    classes.add(&self.exits);
+                    connectors.add(&self.connectors);
+                }
                 Destination::Own => {}
-                Destination::Owners(word) => self.word(*word, &mut classes),
+                Destination::Owners(word) => self.nodes_and_hosts(*word, &mut classes),
                 Destination::Nets(word, nets) => {
                     if rule.via.is_none() {
-                        self.word(*word, &mut classes);
+                        self.nodes_and_hosts(*word, &mut classes);
                     }
+                    nets.iter()
+                        .filter_map(|net| self.by_app_destination.get(net))
+                        .for_each(|more| connectors.add(more));
                     nets.iter().for_each(|net| self.routers_to(net, &mut classes));
                     if self.holds_public_addresses(nets) {
                         classes.add(&self.exits);
@@ -361,13 +445,16 @@ impl ClassIndex<'_> {
                 }
             }
         }
+        classes.add(&connectors);
         match &rule.via {
             None => classes,
             // Only routers with the tag, and only for their routes.
             Some(tags) => {
                 let is_router = |class: &usize| {
                     let role = &self.classes[*class].role;
-                    role.words.intersects(tags) && role.routes.iter().any(|route| targets_cover_route(rule, route))
+                    role.words.intersects(tags)
+                        && (connectors.contains(*class)
+                            || role.routes.iter().any(|route| targets_cover_route(rule, route)))
                 };
                 classes.iter().filter(is_router).collect()
             }
@@ -390,11 +477,31 @@ impl ClassIndex<'_> {
         debug_assert!(sources.tailnet || classes.iter().all(|class| by_address.contains(class)));
         SourceSet {
             tailnet: sources.tailnet,
-            anything: false,
             nets: self.literals(&sources.nets, &classes),
             classes,
-            internet: false,
+            ..SourceSet::default()
         }
+    }
+
+    /// A range would admit the nodes in it that fail the posture. So ranges lose all addresses that nodes can have, and
+    /// the nodes that are `admitted` are listed one by one.
+    fn source_set_under_posture(
+        &self,
+        sources: &IndexedSources,
+        admitted: &BitSet,
+        subnets: &BTreeSet<IpNet>,
+    ) -> SourceSet {
+        let mut owned = if sources.tailnet || sources.anything { admitted.clone() } else { BitSet::default() };
+        sources.owners.iter().for_each(|word| self.word(word, &mut owned));
+        let mut nets: Vec<IpNet> = sources.nets.iter().map(|(_, net)| *net).collect();
+        let partly = admitted.without(&owned);
+        let within = if partly.is_empty() { Ranges::default() } else { Ranges::of(&nets) };
+        if sources.tailnet {
+            nets.extend(subnets);
+        }
+        let all = if sources.anything { Ranges::of_words(&["*".to_owned()]) } else { Ranges::of(&nets) };
+        let nets = all.without(&NODE_ADDRESSES).prefixes();
+        SourceSet { classes: owned.both(admitted), nets, partly, within, ..SourceSet::default() }
     }
 
     /// The address of a node that is in the set anyway is left out, so that equal sets are equal values.

@@ -3,7 +3,10 @@
 use ipnet::IpNet;
 
 use super::{bit_set::BitSet, classes::NodeClasses, relations::ClassRelations};
-use crate::tailnet::{PolicyNode, Tailnet, is_exit_route};
+use crate::{
+    app_connector::is_app_route,
+    tailnet::{PolicyNode, Tailnet, is_exit_route},
+};
 
 /// The routes of `router` that nodes of class `viewer` may use through it, sorted.
 pub(crate) fn offered(
@@ -13,19 +16,11 @@ pub(crate) fn offered(
     viewer: usize,
     router: &PolicyNode,
 ) -> Vec<IpNet> {
-    let Some(own) = classes.of(router.id) else { return Vec::new() };
-    let offered = router.routes.iter().filter(|route| {
-        let plain = table.uses(viewer, route);
-        let through = if table.has_via_routes() { table.steered(viewer, route) } else { BitSet::default() };
-        if is_exit_route(route) {
-            return plain || through.contains(own as usize);
-        }
-        match plain || !through.contains(own as usize) {
-            true => plain && tailnet.primaries.get(*route) == Some(&router.id),
-            false => steered_primary(classes, tailnet, &through, route) == Some(router.id),
-        }
-    });
-    offered.copied().collect()
+    permitted_where(table, classes, viewer, router, |route, steered| match steered {
+        _ if is_exit_route(route) => true,
+        None => tailnet.primaries.get(route) == Some(&router.id),
+        Some(steered) => steered_primary(classes, tailnet, steered, route) == Some(router.id),
+    })
 }
 
 /// The routes of `router` that would be [`offered`] if it were their only router, sorted.
@@ -35,23 +30,44 @@ pub(crate) fn permitted(
     viewer: usize,
     router: &PolicyNode,
 ) -> Vec<IpNet> {
-    let Some(own) = classes.of(router.id) else { return Vec::new() };
-    let is_permitted =
-        |route: &&IpNet| table.uses(viewer, route) || table.steered(viewer, route).contains(own as usize);
-    router.routes.iter().filter(is_permitted).copied().collect()
+    permitted_where(table, classes, viewer, router, |_, _| true)
+}
+
+/// The routers that rules with `via` demand.
+#[derive(Clone, Copy)]
+struct Steered<'a> {
+    classes: &'a BitSet,
+    is_app_route: bool,
+}
+
+/// `keep` gets the routers of rules with `via`, unless another rule allows the route.
+fn permitted_where(
+    table: &ClassRelations,
+    classes: &NodeClasses,
+    viewer: usize,
+    router: &PolicyNode,
+    keep: impl Fn(&IpNet, Option<Steered>) -> bool,
+) -> Vec<IpNet> {
+    let Some(own) = classes.of(router.id).map(|own| own as usize) else { return Vec::new() };
+    let connector = classes.list[own].role.is_connector().then(|| table.connectors.access_of(viewer));
+    let is_kept = |route: &&IpNet| {
+        let app = connector.as_ref().filter(|_| is_app_route(route));
+        if app.map_or_else(|| table.uses(viewer, route), |app| app.uses(route)) {
+            return keep(route, None);
+        }
+        let through = app.map_or_else(|| table.steered(viewer, route), |app| app.steered(route));
+        through.contains(own) && keep(route, Some(Steered { classes: &through, is_app_route: app.is_some() }))
+    };
+    router.routes.iter().filter(is_kept).copied().collect()
 }
 
 /// The router for nodes that must use certain routers: the primary if it is one of them, otherwise the lowest online
 /// id, otherwise the lowest id.
-fn steered_primary(classes: &NodeClasses, tailnet: &Tailnet, through: &BitSet, route: &IpNet) -> Option<u64> {
+fn steered_primary(classes: &NodeClasses, tailnet: &Tailnet, steered: Steered, route: &IpNet) -> Option<u64> {
     let primary = tailnet.primaries.get(route).copied();
-    let serving = |class: &usize| classes.list[*class].role.routes.contains(route);
-    let mut candidates: Vec<u64> =
-        through.iter().filter(serving).flat_map(|class| classes.list[class].members.iter().copied()).collect();
-    candidates.sort_unstable();
-    let is_online = |id: &&u64| tailnet.nodes.get(*id).is_some_and(|node| node.online);
-    primary
-        .filter(|primary| candidates.contains(primary))
-        .or_else(|| candidates.iter().find(is_online).copied())
-        .or_else(|| candidates.first().copied())
+    let through = steered.classes.iter().map(|class| &classes.list[class]);
+    let through = through.filter(|class| steered.is_app_route || class.role.routes.contains(route));
+    let nodes = through.flat_map(|class| class.members.iter()).filter_map(|id| tailnet.nodes.get(id));
+    let serving = nodes.filter(|node| !steered.is_app_route || node.routes.binary_search(route).is_ok());
+    serving.min_by_key(|node| (Some(node.id) != primary, !node.online, node.id)).map(|node| node.id)
 }

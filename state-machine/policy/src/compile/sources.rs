@@ -1,10 +1,10 @@
 //! The sources of filter rules: a list of addresses, prefixes and ranges, rendered once for all nodes that need it.
 
-use std::sync::OnceLock;
+use std::{collections::BTreeSet, sync::OnceLock};
 
 use ipnet::IpNet;
 
-use super::{classes::NodeClass, relations::SourceSet};
+use super::{bit_set::BitSet, classes::ClassList, relations::SourceSet};
 use crate::{
     ranges::{Ranges, internet},
     tailnet::Tailnet,
@@ -28,7 +28,12 @@ impl PartialEq for SourceList {
 }
 
 impl SourceList {
-    pub(crate) fn render(set: &SourceSet, classes: &[NodeClass], tailnet: &Tailnet, subnets: &[IpNet]) -> SourceList {
+    pub(crate) fn render(
+        set: &SourceSet,
+        classes: &ClassList,
+        tailnet: &Tailnet,
+        subnets: &BTreeSet<IpNet>,
+    ) -> SourceList {
         let mut words: Vec<String> = Vec::new();
         if set.anything {
             return SourceList { words: vec!["*".to_owned()], json: OnceLock::new() };
@@ -41,12 +46,14 @@ impl SourceList {
             words.extend(internet_words());
         }
         // Ordered by node id, so that the list does not depend on the classes.
-        let mut members: Vec<u64> =
-            set.classes.iter().flat_map(|class| classes[class].members.iter().copied()).collect();
-        members.sort_unstable();
-        for node in members.iter().filter_map(|member| tailnet.nodes.get(member)) {
-            words.extend(node.addresses().map(|address| address.to_string()));
-        }
+        let addresses = |listed: &BitSet| {
+            let mut members: Vec<u64> =
+                listed.iter().flat_map(|class| classes[class].members.iter().copied()).collect();
+            members.sort_unstable();
+            members.into_iter().filter_map(|member| tailnet.nodes.get(&member)).flat_map(|node| node.addresses())
+        };
+        let inside = addresses(&set.partly).filter(|address| set.within.contains(*address));
+        words.extend(addresses(&set.classes).chain(inside).map(|address| address.to_string()));
         words.extend(set.nets.iter().map(word_of));
         if set.tailnet && !set.nets.is_empty() {
             words.sort_unstable();

@@ -72,6 +72,8 @@ impl SshCompiler<'_> {
             return;
         }
         let sources = self.meant(&code.sources);
+        let sources: BitSet =
+            sources.iter().filter(|class| self.classes.list[*class].role.meets(code.requirement)).collect();
         let user = Some(role.user).filter(|_| !role.tagged);
         let own = user.and_then(|user| self.of_user.get(&user)).map(|own| own.both(&sources)).unwrap_or_default();
         if code.own && !role.tagged {
@@ -202,8 +204,9 @@ pub(crate) fn check_period(shells: &SshCompiler, source: u64, target: u64, user:
     let email = shells.tailnet.nodes.get(&source)?.user.and_then(|user| shells.tailnet.users.get(&user));
     for (code, rule) in shells.program.ssh.iter().zip(&shells.program.document.ssh).filter(|(_, rule)| rule.check) {
         let same_user = !from.tagged && !to.tagged && from.user == to.user;
-        let applies =
-            from.words.intersects(&code.sources) && (to.words.intersects(&code.targets) || (code.own && same_user));
+        let applies = from.words.intersects(&code.sources)
+            && from.meets(code.requirement)
+            && (to.words.intersects(&code.targets) || (code.own && same_user));
         let as_self = email.filter(|_| !from.tagged).and_then(|user| local_part(rule, &user.email));
         if applies && (as_self.as_deref() == Some(user) || allows_login_as(&shared_users(rule), user)) {
             return Some(rule.check_period);

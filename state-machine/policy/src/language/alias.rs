@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use ipnet::IpNet;
 
-use crate::{edition::PolicyEdition, error::or_convert};
+use crate::{edition::PolicyEdition, error::or_convert, posture::Postures, service::check_service_name};
 
 /// A name for nodes or addresses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +33,8 @@ pub(crate) enum Alias {
     Group(String),
     /// A tag, with its name's `tag:`.
     Tag(String),
+    /// A service, with its name's `svc:`. Only valid as a destination.
+    Service(String),
     /// A host, an address, a prefix or an ipset. It does not include other addresses of the same node.
     Nets(AddressSet),
 }
@@ -67,6 +69,7 @@ pub(crate) struct DefinedNames {
     pub ip_sets: BTreeMap<String, Vec<IpNet>>,
     /// `tag:…` → its owners.
     pub tag_owners: BTreeMap<String, Vec<Alias>>,
+    pub postures: Postures,
 }
 
 /// Why a text is not a valid alias.
@@ -126,6 +129,13 @@ impl DefinedNames {
                 Some(nets) => plain(Alias::Nets(AddressSet { name: word.to_owned(), nets: nets.clone() })),
                 None => Err(AliasError::new(format!("ipset not found: {word:?}"))),
             };
+        }
+        if word.starts_with("svc:") && self.edition >= PolicyEdition::Third {
+            check_service_name(word).map_err(|what| AliasError::new(format!("{word:?}: {what}")))?;
+            return plain(Alias::Service(word.to_owned()));
+        }
+        if word.starts_with("posture:") && self.edition >= PolicyEdition::Third {
+            return Err(AliasError::new(format!("{word:?}: a posture belongs in the srcPosture of a rule")));
         }
         if word.starts_with("svc:") || word.starts_with("posture:") {
             let kind = if word.starts_with("svc:") { "services" } else { "device postures" };
@@ -206,7 +216,9 @@ impl std::fmt::Display for Alias {
             Alias::User(name) => write!(f, "{name}@"),
             Alias::Domain(domain) => write!(f, "user:*@{domain}"),
             Alias::OidcGroup(group) => write!(f, "oidc:{group}"),
-            Alias::Group(name) | Alias::Tag(name) | Alias::Nets(AddressSet { name, .. }) => f.write_str(name),
+            Alias::Group(name) | Alias::Tag(name) | Alias::Service(name) | Alias::Nets(AddressSet { name, .. }) => {
+                f.write_str(name)
+            }
         }
     }
 }

@@ -10,7 +10,10 @@ use super::{
     ports::PolicyPorts,
     references::Reference,
 };
-use crate::{attribute_effects::Requirement, edition::PolicyEdition};
+use crate::{
+    app_connector::ConnectorApp, attribute_effects::Requirement, compile::bit_set::BitSet, edition::PolicyEdition,
+    posture_attributes::PostureAttributes, tailnet::PolicyNode,
+};
 
 /// All sections.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +33,12 @@ pub(crate) struct Document {
     pub disable_ipv4: bool,
     pub approvers: Vec<(IpNet, Vec<Alias>)>,
     pub exit_approvers: Vec<Alias>,
+    /// The name or a tag of a service → the tags of its hosts.
+    pub service_approvers: BTreeMap<String, Vec<Alias>>,
+    /// The byte position of `autoApprovers.services` in an edition that does not read it.
+    pub ignored_service_approvers: Option<u32>,
+    /// The apps of app connectors, in the order of the text.
+    pub apps: Vec<ConnectorApp>,
     pub tests: Vec<Test>,
     pub ssh_tests: Vec<SshTest>,
     /// In the order of the sections.
@@ -37,6 +46,13 @@ pub(crate) struct Document {
     pub requirements: Vec<RequiringEntry>,
     /// Harmful attributes that an older edition accepted, with their byte positions. No node gets them.
     pub withheld: Vec<(u32, String)>,
+}
+
+impl Document {
+    /// Whether the node is a connector of any app.
+    pub fn is_connector(&self, node: &PolicyNode) -> bool {
+        node.app_connector && self.apps.iter().any(|app| app.has_connector(node))
+    }
 }
 
 /// An entry that has an effect only with certain settings.
@@ -65,6 +81,8 @@ pub(crate) struct Rule {
     pub app: BTreeMap<String, Vec<Value>>,
     /// Tags of the routers that must be used; empty: any.
     pub via: Vec<String>,
+    /// A source must meet one of them; empty: no condition. The default is already applied.
+    pub postures: BitSet,
 }
 
 /// The section of a rule.
@@ -101,6 +119,8 @@ pub(crate) struct SshRule {
     /// Tags of session recorders.
     pub recorders: Vec<String>,
     pub enforce_recorder: bool,
+    /// As in [`Rule::postures`].
+    pub postures: BitSet,
 }
 
 /// How long an approval is valid.
@@ -144,6 +164,8 @@ pub(crate) struct Test {
     pub at: u32,
     pub index: usize,
     pub source: String,
+    /// `srcPostureAttrs`.
+    pub attributes: PostureAttributes,
     pub protocol: String,
     pub accept: Vec<String>,
     pub deny: Vec<String>,
@@ -154,6 +176,8 @@ pub(crate) struct SshTest {
     pub at: u32,
     pub index: usize,
     pub source: String,
+    /// `srcPostureAttrs`.
+    pub attributes: PostureAttributes,
     pub targets: Vec<Alias>,
     pub accept: Vec<String>,
     pub deny: Vec<String>,

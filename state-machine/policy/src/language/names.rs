@@ -173,7 +173,15 @@ pub(crate) fn owner(
 ) -> Result<Alias, ReadError> {
     let wrong = |message: String| ReadError::new(at, format!("{what}: {message}"));
     let fits = |alias: &Alias| {
-        !matches!(alias, Alias::Nets(_) | Alias::Wildcard | Alias::AnyAddress | Alias::Internet | Alias::SelfNodes)
+        !matches!(
+            alias,
+            Alias::Nets(_)
+                | Alias::Service(_)
+                | Alias::Wildcard
+                | Alias::AnyAddress
+                | Alias::Internet
+                | Alias::SelfNodes
+        )
     };
     match reader.alias(names, word, at) {
         Ok(alias) if fits(&alias) => Ok(alias),

@@ -4,6 +4,7 @@ use ipnet::IpNet;
 
 use super::{
     alias::{self, Alias, DefinedNames},
+    app_connectors,
     document::NodeAttributes,
     fields::ObjectFields,
     read::PolicyReader,
@@ -11,24 +12,26 @@ use super::{
     tree::LocatedValue,
 };
 use crate::{
+    app_connector::ConnectorApp,
     attribute_effects::{AttributeEffect, NextDns, Requirement, SUGGEST_EXIT_NODE, effect_of, nearest_attribute},
     edition::PolicyEdition,
     error::{ReadError, or_convert},
     ranges::overlap,
 };
 
-/// `{"target": […], "attr": […], "app": {…}, "ipPool": […]}`.
+/// `{"target": […], "attr": […], "app": {…}, "ipPool": […]}`. Adds the apps that it defines to `apps`.
 pub(crate) fn entry(
     reader: &mut PolicyReader,
     names: &DefinedNames,
     value: &LocatedValue,
+    apps: &mut Vec<ConnectorApp>,
 ) -> Result<NodeAttributes, ReadError> {
     let mut fields = reader.fields(value, "an entry of nodeAttrs")?;
     let mut targets = Vec::new();
     for (word, at) in fields.texts("target")? {
         let wrong = |message: String| ReadError::new(at, message);
         match reader.alias(names, word, at) {
-            Ok(alias @ (Alias::SelfNodes | Alias::Internet | Alias::AnyAddress)) => {
+            Ok(alias @ (Alias::SelfNodes | Alias::Internet | Alias::AnyAddress | Alias::Service(_))) => {
                 return Err(wrong(format!("{alias} not valid as a target of nodeAttrs")));
             }
             Ok(alias) => targets.push(alias),
@@ -39,7 +42,11 @@ pub(crate) fn entry(
         reader.warn(value.at, "this entry of nodeAttrs has no effect: it has no target".into());
     }
     let attributes = attributes(reader, &mut fields, &targets)?;
-    let app = rules::app(reader, &mut fields, AppPlace::NodeAttributes)?;
+    let capabilities = fields.take("app")?;
+    let app = rules::app(reader, capabilities, AppPlace::NodeAttributes)?;
+    if let Some(capabilities) = capabilities {
+        app_connectors::read(reader, names, (capabilities, &targets), apps)?;
+    }
     let pools = pools(reader, &mut fields, &targets)?;
     fields.finish()?;
     Ok(NodeAttributes { targets, attributes, app, pools })

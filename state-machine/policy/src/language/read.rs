@@ -1,14 +1,13 @@
 //! Reads all sections of a text in order.
 
-use std::{collections::BTreeMap, sync::Arc};
-
-use ipnet::IpNet;
+use std::sync::Arc;
 
 use super::{
     alias::{Alias, AliasError, DefinedNames},
+    app_connectors, auto_approvers,
     document::{Document, RequiringEntry, Rule, Section, SshTest, Test},
-    fields::{ObjectFields, entries, list, texts},
-    host_bits, ip_sets, names, node_attributes,
+    fields::{ObjectFields, list},
+    host_bits, ip_sets, names, node_attributes, postures,
     references::Reference,
     rules, ssh,
     tree::{self, LocatedValue},
@@ -18,6 +17,7 @@ use crate::{
     edition::PolicyEdition,
     error::{PolicyError, PolicyWarning, ReadError, TextPosition},
     hujson,
+    posture_attributes::PostureAttributes,
 };
 
 /// The maximum number of rules of one kind. The limit of the hosted control plane is not published; the largest known
@@ -113,8 +113,7 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     known.hosts = names::hosts(fields.take("hosts")?)?;
     known.ip_sets = ip_sets::ip_sets(reader.edition, &known, fields.take("ipsets")?)?;
     known.tag_owners = names::tag_owners(reader, &known.groups, fields.take("tagOwners")?)?;
-
-    refuse_postures(&mut fields)?;
+    known.postures = postures::sections(reader, &mut fields)?;
 
     let acls = fields.take("acls")?;
     let grants = fields.take("grants")?;
@@ -135,10 +134,10 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     }
     super::recorders::warn(reader, &document);
     for value in bounded(fields.take("nodeAttrs")?, "nodeAttrs")? {
-        document.node_attributes.push(node_attributes::entry(reader, &known, value)?);
+        document.node_attributes.push(node_attributes::entry(reader, &known, value, &mut document.apps)?);
     }
     if let Some(value) = fields.take("autoApprovers")? {
-        (document.approvers, document.exit_approvers) = auto_approvers(reader, &known, value)?;
+        auto_approvers::read(reader, &known, value, &mut document)?;
     }
     for (index, value) in bounded(fields.take("tests")?, "tests")?.iter().enumerate() {
         document.tests.push(test(reader, &known, index, value)?);
@@ -158,21 +157,9 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     refuse_foreign_sections(&mut fields)?;
     fields.finish()?;
     document.names = known;
+    postures::warn(reader, &document);
+    app_connectors::warn(reader, &document);
     Ok(document)
-}
-
-/// Sections about device posture, which this server does not collect.
-fn refuse_postures(fields: &mut ObjectFields) -> Result<(), ReadError> {
-    for name in ["postures", "defaultSrcPosture"] {
-        let empty = |value: &LocatedValue| {
-            entries(value, name).is_ok_and(<[_]>::is_empty) || list(value, name).is_ok_and(<[_]>::is_empty)
-        };
-        if let Some(value) = fields.take(name)?.filter(|value| !empty(value)) {
-            return Err(ReadError::new(value.at, format!("{name}: device postures are not supported"))
-                .hint("leave the section out: a rule that needs a posture would let nobody through"));
-        }
-    }
-    Ok(())
 }
 
 /// Sections that are settings of this server.
@@ -197,37 +184,6 @@ fn bounded<'a>(value: Option<&'a LocatedValue>, what: &str) -> Result<&'a [Locat
         many => Err(ReadError::new(value.at, format!("{what} has {many} entries, at most {RULES_MAX} are allowed"))
             .hint("name groups and tags instead of single users and addresses")),
     }
-}
-
-type Approvers = (Vec<(IpNet, Vec<Alias>)>, Vec<Alias>);
-
-fn auto_approvers(
-    reader: &mut PolicyReader,
-    names: &DefinedNames,
-    value: &LocatedValue,
-) -> Result<Approvers, ReadError> {
-    let mut fields = reader.fields(value, "autoApprovers")?;
-    let mut routes: BTreeMap<IpNet, Vec<Alias>> = BTreeMap::new();
-    for (key, value) in fields.take("routes")?.map_or(Ok(&[][..]), |value| entries(value, "routes"))? {
-        let what = format!("autoApprovers.routes[{:?}]", key.name);
-        let Some(net) = super::alias::net(key.name.trim()) else {
-            return Err(
-                ReadError::new(key.at, format!("{what}: invalid prefix")).hint("write a prefix, such as 10.0.0.0/8")
-            );
-        };
-        for (word, at) in texts(value, &key.name)? {
-            routes.entry(net).or_default().push(names::owner(reader, names, word, at, &what)?);
-        }
-    }
-    let mut exit = Vec::new();
-    for (word, at) in fields.texts("exitNode")? {
-        exit.push(names::owner(reader, names, word, at, "autoApprovers.exitNode")?);
-    }
-    if let Some(value) = fields.take("services")? {
-        reader.warn(value.at, "autoApprovers.services has no effect in hsraft: services are not supported".into());
-    }
-    fields.finish()?;
-    Ok((routes.into_iter().collect(), exit))
 }
 
 fn words(words: Vec<(&str, u32)>) -> Vec<String> {
@@ -260,11 +216,9 @@ fn test(
     for &(word, at) in accept.iter().chain(&deny) {
         mention(word.rsplit_once(':').map_or(word, |(host, _)| host), at);
     }
-    if let Some(value) = fields.take("srcPostureAttrs")? {
-        return Err(ReadError::new(value.at, "srcPostureAttrs: device postures are not supported"));
-    }
+    let attributes = postures::of_test(reader.edition, &mut fields)?;
     fields.finish()?;
-    Ok(Test { at: value.at, index, source, protocol, accept: words(accept), deny: words(deny) })
+    Ok(Test { at: value.at, index, source, attributes, protocol, accept: words(accept), deny: words(deny) })
 }
 
 fn ssh_test(
@@ -303,8 +257,13 @@ fn ssh_test(
     }
     let (accept, deny) = (words(fields.texts("accept")?), words(fields.texts("deny")?));
     let check = words(fields.texts("check")?);
+    // The error about an unknown field lists the known ones, so older editions must not look for this one.
+    let attributes = match reader.edition >= PolicyEdition::Third {
+        true => postures::of_test(reader.edition, &mut fields)?,
+        false => PostureAttributes::default(),
+    };
     fields.finish()?;
-    Ok(SshTest { at: value.at, index, source, targets, accept, deny, check })
+    Ok(SshTest { at: value.at, index, source, attributes, targets, accept, deny, check })
 }
 
 impl Section {

@@ -40,6 +40,8 @@ pub enum UnmatchedKind {
     Tag,
     /// An address of the tailnet that no node has.
     Address,
+    /// A service that is not defined.
+    Service,
     /// A role that no user has.
     Role,
     /// A name that several users have. It matches only the oldest.
@@ -47,15 +49,21 @@ pub enum UnmatchedKind {
 }
 
 impl Reference {
-    /// Whether it is an address that a node can have.
-    pub fn is_address(&self) -> bool {
-        matches!(&self.alias, Alias::Nets(nets) if address_of(nets).is_some())
+    /// Whether it is a service, or an address that a node can have.
+    pub fn is_service_or_address(&self) -> bool {
+        matches!(&self.alias, Alias::Service(_))
+            || matches!(&self.alias, Alias::Nets(nets) if address_of(nets).is_some())
     }
 
     /// Whether a name can match nobody.
     pub fn can_be_unmatched(alias: &Alias) -> bool {
         match alias {
-            Alias::User(_) | Alias::Domain(_) | Alias::OidcGroup(_) | Alias::Tag(_) | Alias::Role(_) => true,
+            Alias::User(_)
+            | Alias::Domain(_)
+            | Alias::OidcGroup(_)
+            | Alias::Tag(_)
+            | Alias::Role(_)
+            | Alias::Service(_) => true,
             Alias::Nets(nets) => address_of(nets).is_some(),
             _ => false,
         }
@@ -108,19 +116,24 @@ struct KnownNames<'a> {
     directories: BTreeSet<&'a str>,
     tags: BTreeSet<&'a str>,
     addresses: BTreeSet<IpAddr>,
+    services: BTreeSet<&'a str>,
 }
 
 impl KnownNames<'_> {
     fn of(tailnet: &Tailnet) -> KnownNames<'_> {
         let (users, nodes) = (|| tailnet.users.values(), || tailnet.nodes.values());
+        let services = || tailnet.services.values();
+        let tags = nodes().flat_map(|node| &node.tags).chain(services().flat_map(|service| &service.tags));
+        let of_services = services().flat_map(|service| service.addresses());
         KnownNames {
             users: users().flat_map(|user| user.called()).collect(),
             shared: users().flat_map(|user| &user.taken_names).collect(),
             highest_role: users().map(|user| user.role).max().unwrap_or_default(),
             domains: users().filter_map(|user| user.domain()).map(str::to_lowercase).collect(),
             directories: users().flat_map(|user| &user.groups).map(String::as_str).collect(),
-            tags: nodes().flat_map(|node| &node.tags).map(String::as_str).collect(),
-            addresses: nodes().flat_map(|node| node.addresses()).collect(),
+            tags: tags.map(String::as_str).collect(),
+            addresses: nodes().flat_map(|node| node.addresses()).chain(of_services).collect(),
+            services: tailnet.services.keys().map(String::as_str).collect(),
         }
     }
 
@@ -132,6 +145,7 @@ impl KnownNames<'_> {
             Alias::Domain(domain) => (UnmatchedKind::Domain, self.domains.contains(&domain.to_lowercase())),
             Alias::OidcGroup(group) => (UnmatchedKind::Directory, self.directories.contains(group.as_str())),
             Alias::Tag(tag) => (UnmatchedKind::Tag, self.tags.contains(tag.as_str())),
+            Alias::Service(name) => (UnmatchedKind::Service, self.services.contains(name.as_str())),
             Alias::Nets(nets) => {
                 (UnmatchedKind::Address, address_of(nets).is_none_or(|address| self.addresses.contains(&address)))
             }
@@ -162,6 +176,7 @@ impl fmt::Display for UnmatchedName {
             UnmatchedKind::Domain => "no user has an email address in this domain",
             UnmatchedKind::Directory => "no user who has signed in is in this group",
             UnmatchedKind::Tag => "no node has this tag",
+            UnmatchedKind::Service => "no service has this name (hsraft services create)",
             UnmatchedKind::Address => "no node has this address",
         };
         write!(f, "{word} {lines}: {} matches nothing: {what}", self.name)

@@ -9,11 +9,13 @@ use super::{
     document::{Rule, Section, Target, Traffic},
     fields::{ObjectFields, entries, list},
     ports::{self, PolicyPorts, WITH_PORTS},
+    postures,
     read::PolicyReader,
     tree::{LocatedValue, TreeValue},
 };
 use crate::{
-    attribute_effects::{APP_CONNECTORS, NO_APP_CONNECTORS, is_own_capability},
+    attribute_effects::{APP_CONNECTORS, is_own_capability},
+    compile::filter::{COUNTERPARTS, FILE_SEND, FILE_SHARING_TARGET},
     edition::PolicyEdition,
     error::ReadError,
 };
@@ -52,7 +54,7 @@ pub(crate) fn acl(
     for (word, at) in given {
         targets.push(target(reader, names, word, at, protocol)?);
     }
-    refuse_postures(&mut fields)?;
+    let postures = postures::of_rule(reader, &names.postures, &mut fields)?;
     fields.finish()?;
     let traffic = vec![Traffic { protocol, ports: Vec::new() }];
     let rule = Rule {
@@ -64,6 +66,7 @@ pub(crate) fn acl(
         traffic,
         app: BTreeMap::new(),
         via: Vec::new(),
+        postures,
     };
     // `*` as a source means users' nodes here: tagged nodes have no `autogroup:self`.
     check_self_targets(&rule, |alias| *alias == Alias::Wildcard)?;
@@ -95,7 +98,7 @@ pub(crate) fn grant(
             None => traffic.push(Traffic { protocol, ports }),
         }
     }
-    let app = app(reader, &mut fields, AppPlace::Grant)?;
+    let app = app(reader, fields.take("app")?, AppPlace::Grant)?;
     if traffic.is_empty() && app.is_empty() {
         return Err(ReadError::new(value.at, "ip and app can not both be empty")
             .hint("write \"ip\": [\"*\"] to allow everything"));
@@ -116,11 +119,26 @@ pub(crate) fn grant(
     if !via.is_empty() && !app.is_empty() {
         reader.warn(value.at, "app has no effect in a grant with via: move it to a separate grant".into());
     }
-    refuse_postures(&mut fields)?;
+    let postures = postures::of_rule(reader, &names.postures, &mut fields)?;
     fields.finish()?;
-    let rule = Rule { at: value.at, section: Section::Grants, index, sources, targets, traffic, app, via };
+    let rule = Rule { at: value.at, section: Section::Grants, index, sources, targets, traffic, app, via, postures };
     check_self_targets(&rule, |_| false)?;
+    check_service_targets(reader, &rule)?;
     Ok(rule)
+}
+
+/// A service is reached at its hosts, and is not a node.
+fn check_service_targets(reader: &mut PolicyReader, rule: &Rule) -> Result<(), ReadError> {
+    let mut targets = rule.targets.iter().map(|target| &target.alias);
+    let Some(service) = targets.find(|alias| matches!(alias, Alias::Service(_))) else { return Ok(()) };
+    if !rule.via.is_empty() {
+        return Err(ReadError::new(rule.at, format!("via cannot be used with the service {service}"))
+            .hint("move the service to a grant without via"));
+    }
+    if let Some((name, _)) = COUNTERPARTS.iter().find(|(name, _)| rule.app.contains_key(*name)) {
+        reader.warn(rule.at, format!("app {name:?} has no effect for the service {service}: it works between nodes"));
+    }
+    Ok(())
 }
 
 /// `autogroup:self` needs sources that are nodes of users.
@@ -157,6 +175,10 @@ fn sources(
             Ok(Alias::SelfNodes | Alias::Internet) => {
                 let message = format!("{word:?} not valid on the src side of a rule");
                 return Err(ReadError::new(at, message));
+            }
+            Ok(Alias::Service(_)) => {
+                return Err(ReadError::new(at, format!("{word:?} not valid on the src side of a rule"))
+                    .hint("a service opens no connections: use the tag of its hosts"));
             }
             Ok(alias) => sources.push(alias),
             Err(AliasError { message, hint }) => {
@@ -263,6 +285,12 @@ const TAILSCALE_CAPABILITIES: [&str; 9] = [
     APP_CONNECTORS,
 ];
 
+/// Whether a capability of a grant lets its sources send files to its destinations. Clients have one name for each end
+/// of a transfer, and both are needed, so either stands for both; unlike the other names, they are URLs.
+pub fn is_taildrop_capability(name: &str) -> bool {
+    [FILE_SEND, FILE_SHARING_TARGET].iter().any(|url| name == *url || url.strip_prefix("https://") == Some(name))
+}
+
 /// Where `app` is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AppPlace {
@@ -273,13 +301,19 @@ pub(crate) enum AppPlace {
 /// `{domain/path: [value, …]}`.
 pub(crate) fn app(
     reader: &mut PolicyReader,
-    fields: &mut ObjectFields,
+    given: Option<&LocatedValue>,
     place: AppPlace,
 ) -> Result<BTreeMap<String, Vec<Value>>, ReadError> {
     let mut app = BTreeMap::new();
-    for (key, value) in fields.take("app")?.map_or(Ok(&[][..]), |value| entries(value, "app"))? {
-        let name = key.name.as_str();
-        if let Err(what) = check_capability(name) {
+    for (key, value) in given.map_or(Ok(&[][..]), |value| entries(value, "app"))? {
+        let mut name = key.name.as_str();
+        if is_taildrop_capability(name) && reader.edition >= PolicyEdition::Third {
+            if place == AppPlace::NodeAttributes {
+                return Err(ReadError::new(key.at, format!("app {name:?} is not valid in nodeAttrs"))
+                    .hint("move it to a grant from the senders to the receivers"));
+            }
+            name = FILE_SEND;
+        } else if let Err(what) = check_capability(name) {
             let is_plain = !name.is_empty() && !name.contains(|c: char| c.is_control() || c == '"' || c == '\\');
             let headscale_accepts =
                 place == AppPlace::Grant && !name.contains("://") && !name.starts_with("tailscale.com/");
@@ -288,7 +322,9 @@ pub(crate) fn app(
             }
             reader.warn(key.at, format!("{name:?} is granted, but Tailscale would reject it: {what}"));
         } else if name == APP_CONNECTORS {
-            reader.warn(key.at, format!("app {name:?} has no effect in hsraft: {NO_APP_CONNECTORS}"));
+            if place == AppPlace::Grant {
+                reader.warn(key.at, format!("app {name:?} has no effect in a grant: move it to nodeAttrs"));
+            }
         } else if place == AppPlace::NodeAttributes && !is_own_capability(name) {
             reader.warn(key.at, format!("app {name:?} has no effect in nodeAttrs: move it to a grant"));
         }
@@ -313,12 +349,4 @@ fn check_capability(name: &str) -> Result<(), &'static str> {
         return Err("capability name must not be in the tailscale.com domain");
     }
     Ok(())
-}
-
-fn refuse_postures(fields: &mut ObjectFields) -> Result<(), ReadError> {
-    match fields.texts("srcPosture")?.first() {
-        None => Ok(()),
-        Some((_, at)) => Err(ReadError::new(*at, "srcPosture: device postures are not supported")
-            .hint("leave it out only if the rule may hold without it")),
-    }
 }

@@ -5,10 +5,12 @@ use super::{
     document::{CheckPeriod, SshRule, SshUser},
     duration,
     fields::ObjectFields,
+    postures,
     read::PolicyReader,
     tree::LocatedValue,
 };
 use crate::{
+    compile::bit_set::BitSet,
     edition::PolicyEdition,
     error::{ReadError, or_convert},
 };
@@ -60,6 +62,11 @@ pub(crate) fn rule(
         }
     }
     let enforce_recorder = fields.flag("enforceRecorder")?;
+    // The error about an unknown field lists the known ones, so older editions must not look for this one.
+    let postures = match reader.edition >= PolicyEdition::Third {
+        true => postures::of_rule(reader, &names.postures, &mut fields)?,
+        false => BitSet::default(),
+    };
     fields.finish()?;
     Ok(SshRule {
         at: value.at,
@@ -71,6 +78,7 @@ pub(crate) fn rule(
         accept_env,
         recorders,
         enforce_recorder,
+        postures,
     })
 }
 
@@ -138,6 +146,8 @@ fn end(
 ) -> Result<Alias, ReadError> {
     match reader.alias(names, word, at) {
         Ok(alias) if fits(&alias) => Ok(alias),
+        Ok(Alias::Service(_)) => Err(ReadError::new(at, format!("invalid {field} {word:?}"))
+            .hint("SSH rules do not support services: use the tag of the hosts")),
         Ok(alias) => {
             let hint = if alias == Alias::Wildcard { or_convert(reader.edition, hint) } else { hint.to_owned() };
             Err(ReadError::new(at, format!("invalid {field} {word:?}")).hint(hint))
