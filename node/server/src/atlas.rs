@@ -7,6 +7,7 @@
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
+use imbl::ordmap::DiffItem;
 use netmap::Atlas;
 use raft::Cluster;
 use state_machine::{Revision, State};
@@ -48,20 +49,40 @@ impl FirstMapQueue {
 }
 
 /// Passes atlases on to open streams in rounds. All streams then compare the same two atlases, and share the result.
+///
+/// When a service has lost a host, its clients are without it until the next round, which therefore waits only
+/// [`ROUND_GAP`].
 pub fn pace(
     mut newest: watch::Receiver<Atlas>,
     first_maps: FirstMapQueue,
 ) -> (watch::Receiver<Atlas>, impl Future<Output = ()>) {
     let (rounds, paced) = watch::channel(newest.borrow_and_update().clone());
     let task = async move {
+        let (mut next_at, mut urgent) = (Instant::now(), newest.clone());
         while newest.changed().await.is_ok() {
-            drop(tokio::time::timeout(ROUND_DELAY_MAX, first_maps.turn()).await);
+            let sent = rounds.borrow().clone();
+            let turn = async {
+                tokio::time::sleep_until(next_at).await;
+                drop(tokio::time::timeout(ROUND_DELAY_MAX, first_maps.turn()).await);
+            };
+            tokio::select! { biased;
+                () = turn => {}
+                _ = urgent.wait_for(|atlas| has_lost_a_host(sent.state(), atlas.state())) => {}
+            }
             let atlas = newest.borrow_and_update().clone();
             rounds.send_replace(atlas);
-            tokio::time::sleep(ROUND_GAP.max(ROUND_GAP_PER_STREAM * rounds.receiver_count() as u32)).await;
+            next_at = Instant::now() + ROUND_GAP_PER_STREAM * rounds.receiver_count() as u32;
+            tokio::time::sleep(ROUND_GAP).await;
         }
     };
     (paced, task)
+}
+
+fn has_lost_a_host(before: &State, after: &State) -> bool {
+    before.placements().diff(after.placements()).any(|change| match change {
+        DiffItem::Update { old: (_, old), new: (_, new) } => !old.serving().is_subset(&new.serving()),
+        DiffItem::Add(..) | DiffItem::Remove(..) => false,
+    })
 }
 
 /// Computes the first atlas and returns it with the task that keeps it current; the task ends with the cluster.

@@ -1,10 +1,11 @@
-//! Metrics of the cluster's health and of the links to the other members: the same figures as `hsraft status`.
+//! Metrics of the cluster's health, of its services and of the links to the other members: the same figures as
+//! `hsraft status`.
 
 use std::time::Duration;
 
 use prometheus::{GaugeVec, IntGauge, Opts};
 use raft::Cluster;
-use state_machine::MemberId;
+use state_machine::{MemberId, NodeId};
 
 use crate::observe::Register;
 
@@ -19,6 +20,8 @@ pub struct ClusterMetrics {
     is_leader: IntGauge,
     voters_silent: IntGauge,
     users_suspended: IntGauge,
+    services: IntGauge,
+    service_hosts: GaugeVec,
     round_trip: GaugeVec,
     throughput: GaugeVec,
     silence: GaugeVec,
@@ -30,10 +33,11 @@ impl ClusterMetrics {
             let metric = IntGauge::new(name, help)?;
             registry.register(Box::new(metric.clone())).map(|()| metric)
         };
-        let per_member = |name: &str, help: &str| {
-            let metric = GaugeVec::new(Opts::new(name, help), &["to"])?;
+        let gauges = |name: &str, help: &str, label: &str| {
+            let metric = GaugeVec::new(Opts::new(name, help), &[label])?;
             registry.register(Box::new(metric.clone())).map(|()| metric)
         };
+        let per_member = |name: &str, help: &str| gauges(name, help, "to");
         Ok(ClusterMetrics {
             can_commit: gauge(
                 "hsraft_cluster_can_commit",
@@ -56,6 +60,13 @@ impl ClusterMetrics {
                  has a quorum.",
             )?,
             users_suspended: gauge("hsraft_users_suspended", "Number of suspended users.")?,
+            services: gauge("hsraft_services", "Number of defined services.")?,
+            service_hosts: gauges(
+                "hsraft_service_hosts_serving",
+                "Number of hosts that serve a service and are not known to have failed. 0 if the service is \
+                 unavailable.",
+                "name",
+            )?,
             round_trip: per_member(
                 "hsraft_member_round_trip_seconds",
                 "Round-trip time from this member to another member.",
@@ -89,8 +100,15 @@ impl ClusterMetrics {
         };
         self.voters_silent.set(status.voters.iter().filter(is_silent).count() as i64);
         self.users_suspended.set(state.users().values().filter(|user| user.suspended).count() as i64);
-        for metric in [&self.round_trip, &self.throughput, &self.silence] {
+        for metric in [&self.service_hosts, &self.round_trip, &self.throughput, &self.silence] {
             metric.reset();
+        }
+        self.services.set(state.services().len() as i64);
+        for name in state.services().keys() {
+            // When all hosts fail their probes, they keep their clients for lack of a better one.
+            let hosts = state.placements().get(name).map(|placement| placement.serving()).unwrap_or_default();
+            let is_well = |host: &&NodeId| state.presence(**host).is_some_and(|presence| !presence.unresponsive);
+            self.service_hosts.with_label_values(&[name]).set(hosts.iter().filter(is_well).count() as f64);
         }
         for (member, link) in state.active_members().filter_map(|member| Some((member, links.get(&member.id)?))) {
             let set = |metric: &GaugeVec, value: Option<u64>, unit: f64| {

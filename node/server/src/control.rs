@@ -14,20 +14,26 @@
 //! | `set_dns.rs` | `/machine/set-dns`: TXT records for certificates of nodes |
 //! | `ssh.rs` | `/machine/ssh/action/…`: SSH connections that wait for approval |
 //! | `c2n.rs` | `/machine/c2n/…`: health reports that the server requests from nodes |
+//! | `offered_services.rs` | the same for the services that a node offers |
+//! | `host_loss.rs` | notices at once that a service host was stopped |
+//! | `route_pacing.rs` | limits how often an app connector's routes are written |
 //! | `misc.rs` | the rest of `/machine/…` |
 
 pub mod body;
 mod c2n;
 pub mod connection;
+mod host_loss;
 pub mod isolation;
 pub mod key;
 mod map;
 mod misc;
 pub mod noise;
+pub mod offered_services;
 pub mod redial;
 mod refused_keys;
 pub mod register;
 pub mod reports;
+mod route_pacing;
 mod session;
 mod set_dns;
 mod ssh;
@@ -83,6 +89,9 @@ pub struct Control {
     pub entropy: Entropy,
     pub limits: ServerLimits,
     pub metrics: Metrics,
+    /// Whether routers, service hosts and app connectors are probed.
+    has_probes: bool,
+    route_pacing: route_pacing::RoutePacing,
     pub(crate) proxies: Arc<TrustedProxies>,
     refused_keys: refused_keys::RefusedPreAuthKeys,
     /// Cancelled when the member shuts down.
@@ -115,6 +124,7 @@ pub struct ControlDependencies {
     pub entropy: Entropy,
     pub limits: ServerLimits,
     pub metrics: Metrics,
+    pub has_probes: bool,
     pub trusted_proxies: Vec<ipnet::IpNet>,
     pub name: String,
     pub noise_private: Zeroizing<[u8; 32]>,
@@ -175,6 +185,8 @@ impl Control {
             entropy: parts.entropy,
             limits: parts.limits,
             metrics: parts.metrics,
+            has_probes: parts.has_probes,
+            route_pacing: route_pacing::RoutePacing::default(),
             proxies: Arc::new(TrustedProxies::new(parts.trusted_proxies)),
             refused_keys: refused_keys::RefusedPreAuthKeys::default(),
             name: parts.name,

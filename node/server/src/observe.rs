@@ -273,7 +273,7 @@ impl Metrics {
             )?,
             router_probes_failed: counter(
                 "hsraft_router_probes_failed_total",
-                "Number of probes that timed out for subnet routers that have a standby.",
+                "Number of probes that timed out for subnet routers, service hosts and app connectors that have a standby.",
             )?,
             node_duplicated: gauges(
                 "hsraft_node_duplicated",

@@ -96,7 +96,7 @@ pub struct Options {
     pub relay_runtime: Option<tokio::runtime::Handle>,
 }
 
-/// How subnet routers that have a standby are probed (`node.routes.ha`).
+/// How subnet routers, service hosts and app connectors that have a standby are probed (`node.routes.ha`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RouterProbes {
     /// Zero: not at all.

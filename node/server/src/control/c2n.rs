@@ -1,20 +1,22 @@
-//! `/machine/c2n/…`: responses of nodes to requests of the server, here for their health.
+//! `/machine/c2n/…`: responses of nodes to requests of the server.
 //!
-//! A request replaces a keep-alive, so that no device is woken for it, and phones are not asked at all. The response
-//! may arrive at any member: it names the node, and Noise authenticates the sender. Its warnings become part of the
-//! node's row.
+//! A response may arrive at any member: its URL names the node and the question, and Noise authenticates the sender.
+//!
+//! The request for a node's health replaces a keep-alive, so that no device is woken for it, and phones are not asked
+//! at all. The warnings become part of the node's row.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use h2::RecvStream;
 use http::{Request, StatusCode};
-use serde::Deserialize;
-use state_machine::{Feature, Node, NodeId, NodeReport, codes};
+use serde::{Deserialize, de::DeserializeOwned};
+use state_machine::{Feature, Node, NodeId, NodeReport, State, codes};
 use tailcfg::PingRequest;
 
 use super::{
     Control, NoisePeer,
     body::{ControlResponse, empty, error_response},
+    offered_services,
 };
 
 /// Clients know the question from here on (1.90; `ipn/ipnlocal/c2n.go`, `/debug/health`).
@@ -40,13 +42,18 @@ impl HealthPolls {
         self.keep_alives = self.keep_alives.wrapping_add(1);
         let state = control.cluster.latest();
         let asked = state.node(node).filter(|node| is_due && is_asked(node))?;
-        state.has(Feature::ClientDiagnostics).then(|| PingRequest {
-            // A URL that was seen before is not answered.
-            url: format!("https://unused/machine/c2n/{}/health/{:016x}", asked.id, control.entropy.u64()),
-            types: "c2n".to_owned(),
-            payload: b"GET /debug/health HTTP/1.1\r\nHost: c2n\r\n\r\n".to_vec(),
-            ..PingRequest::default()
-        })
+        state.has(Feature::ClientDiagnostics).then(|| question(control, asked.id, "health", "/debug/health"))
+    }
+}
+
+/// Asks a node for `path`. The URL of the answer contains `topic`.
+pub fn question(control: &Control, node: NodeId, topic: &str, path: &str) -> PingRequest {
+    PingRequest {
+        // A URL that was seen before is not answered.
+        url: format!("https://unused/machine/c2n/{node}/{topic}/{:016x}", control.entropy.u64()),
+        types: "c2n".to_owned(),
+        payload: format!("GET {path} HTTP/1.1\r\nHost: c2n\r\n\r\n").into_bytes(),
+        ..PingRequest::default()
     }
 }
 
@@ -69,12 +76,22 @@ pub async fn answered(
     let (id, what) = (words.next().and_then(|id| id.parse().ok()).map(NodeId), words.next());
     let state = control.state_with(|state| id.is_some_and(|id| state.node(id).is_some())).await;
     let node = id.and_then(|id| state.node(id)).filter(|node| node.machine_key == peer.machine_key);
-    let (Some(node), Some("health")) = (node, what) else {
+    let (Some(node), Some(topic @ ("health" | offered_services::TOPIC))) = (node, what) else {
         return error_response(StatusCode::NOT_FOUND, &codes::NOT_FOUND, "no such request was sent to this node");
     };
     peer.slot.proved();
+    match topic {
+        offered_services::TOPIC => {
+            offered_services::take_answer(control, node.id, words.next().unwrap_or_default(), &body).await;
+        }
+        _ => take_health(control, &state, node, &body).await,
+    }
+    empty(StatusCode::NO_CONTENT)
+}
+
+async fn take_health(control: &Control, state: &State, node: &Node, response: &[u8]) {
     // An older client answers that it does not know the question.
-    let Some(health) = health_from_wire(&body) else { return empty(StatusCode::NO_CONTENT) };
+    let Some(health) = health_from_wire(response) else { return };
     if health != node.health && state.has(Feature::ClientDiagnostics) {
         let report =
             NodeReport { node: node.id, node_key: node.node_key, health: Some(health), ..NodeReport::default() };
@@ -82,10 +99,16 @@ pub async fn answered(
             tracing::debug!(node = %node.id, %error, "cannot record a node's health warnings");
         }
     }
-    empty(StatusCode::NO_CONTENT)
 }
 
-/// The warnings in an HTTP response, as the client put it into one piece (`health.State`).
+/// The body of a successful HTTP response, as the client put it into one piece.
+pub fn json_of<T: DeserializeOwned>(response: &[u8]) -> Option<T> {
+    let end = response.windows(4).position(|four| four == b"\r\n\r\n")?;
+    let is_good = response.starts_with(b"HTTP/1.1 200 ") || response.starts_with(b"HTTP/1.0 200 ");
+    serde_json::from_slice(&response[end + 4..]).ok().filter(|_| is_good)
+}
+
+/// The warnings in a response (`health.State`).
 fn health_from_wire(response: &[u8]) -> Option<BTreeMap<String, String>> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
@@ -99,10 +122,8 @@ fn health_from_wire(response: &[u8]) -> Option<BTreeMap<String, String>> {
         title: String,
         text: String,
     }
-    let end = response.windows(4).position(|four| four == b"\r\n\r\n")?;
-    let is_good = response.starts_with(b"HTTP/1.1 200 ") || response.starts_with(b"HTTP/1.0 200 ");
     // `null`: it watches nothing.
-    let state: Option<State> = serde_json::from_slice(&response[end + 4..]).ok().filter(|_| is_good)?;
+    let state: Option<State> = json_of(response)?;
     // What we told it ourselves (`DisplayMessages`) is no news.
     let is_news = |(name, _): &(String, Warning)| !name.starts_with("control-health");
     let warnings =

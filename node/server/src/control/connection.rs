@@ -59,6 +59,7 @@ struct SharedLink {
     may_redial: bool,
     is_go: AtomicBool,
     wants_ping: AtomicBool,
+    is_sent_away: AtomicBool,
     wishes: Mutex<Wishes>,
     wished: Notify,
     answered: Notify,
@@ -75,6 +76,7 @@ impl ClientLink {
             may_redial,
             is_go: AtomicBool::new(false),
             wants_ping: AtomicBool::new(false),
+            is_sent_away: AtomicBool::new(false),
             wishes: Mutex::new(Wishes { heard_at: Instant::now(), retire: false }),
             wished: Notify::new(),
             answered: Notify::new(),
@@ -106,6 +108,16 @@ impl ClientLink {
     pub fn retire(&self) {
         self.wishes().retire = self.can_move();
         self.0.wished.notify_one();
+    }
+
+    /// Notes that this member is about to end the connection.
+    pub fn mark_sent_away(&self) {
+        self.0.is_sent_away.store(true, Ordering::Release);
+    }
+
+    /// Whether this member ends the connection, as opposed to the client or the network.
+    pub fn is_sent_away(&self) -> bool {
+        self.0.is_sent_away.load(Ordering::Acquire)
     }
 
     fn wishes(&self) -> MutexGuard<'_, Wishes> {

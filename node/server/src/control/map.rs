@@ -6,7 +6,7 @@ use h2::RecvStream;
 use http::{Request, Response, StatusCode, header};
 use state_machine::{Node, SessionId, State, codes};
 use tailcfg::{MapRequest, MapRequestKind, Omission, from_client_json};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 use super::{
     CAPABILITY_VERSION_MIN, Control, NoisePeer,
@@ -78,6 +78,11 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
     }
 }
 
+/// Whether the node advertises more routes than are stored.
+fn has_many_routes(node: &Node) -> bool {
+    Omission::all_in(&node.hostinfo.raw).iter().any(Omission::is_routes)
+}
+
 /// Once for each stream, and when a report first exceeds a limit.
 fn log_omissions(node: &Node, request: &MapRequest) {
     if request.kind() == MapRequestKind::Stream || Omission::all_in(&node.hostinfo.raw).is_empty() {
@@ -92,6 +97,13 @@ async fn update(control: &Arc<Control>, node: &Node, request: &MapRequest) -> Co
     if control.drain.is_cancelled() {
         return leaving();
     }
+    let has_other_routes = |hostinfo: &tailcfg::Hostinfo| hostinfo.routable_ips != node.hostinfo.routable_ips;
+    // Beyond the limit nothing is written, but reading such requests back to back would keep a core busy.
+    if request.hostinfo.as_ref().is_some_and(has_other_routes) || has_many_routes(node) {
+        control.route_pacing.turn(node.id).await;
+    }
+    let state = control.cluster.latest();
+    let node = state.node(node.id).filter(|now| now.node_key == node.node_key).map_or(node, |now| now);
     let Some(report) = reports::changed_fields(node, request) else { return empty(StatusCode::OK) };
     match control.reports.submit(report).await {
         Ok(()) => empty(StatusCode::OK),
@@ -107,7 +119,8 @@ fn stream(control: &Arc<Control>, peer: NoisePeer, node: Arc<Node>, request: Map
     let (frames, body) = mpsc::channel(1);
     let leaving = peer.leaving.child_token();
     let id = SessionId(control.entropy.u64());
-    let open = OpenStream { link: peer.link.clone(), leaving: leaving.clone() };
+    let node_changed = Arc::new(Notify::new());
+    let open = OpenStream { link: peer.link.clone(), leaving: leaving.clone(), node_changed: node_changed.clone() };
     let Some(entry) = control.streams.add(node.id, id, open) else {
         let message =
             "too many machines use this node's keys; stop tailscaled, delete tailscaled.state and log in again";
@@ -123,6 +136,7 @@ fn stream(control: &Arc<Control>, peer: NoisePeer, node: Arc<Node>, request: Map
         frames,
         leaving: leaving.clone(),
         link: peer.link,
+        node_changed,
     };
     if let Some(report) = reports::changed_fields(&node, &request) {
         // The stream does not wait: maps are served while the cluster has no leader.

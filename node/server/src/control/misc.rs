@@ -37,7 +37,7 @@ const UNSUPPORTED: [(&str, &str); 6] = [
     ),
     (
         "/machine/set-device-attr",
-        "this server does not store device attributes; tag the node and use the tag in the policy",
+        "a node cannot set its own posture attributes; an administrator sets them with `hsraft nodes attributes set`",
     ),
     (
         "/machine/audit-log",

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, time::Duration};
 use api::terminal::{clean_line, is_control};
 use raft::Cluster;
 use state_machine::{Command, Feature, Node, NodeReport};
-use tailcfg::MapRequest;
+use tailcfg::{MapRequest, only_omits_slightly_more};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
@@ -102,12 +102,14 @@ async fn batch(cluster: Cluster, by: String, metrics: Metrics, mut waiting: mpsc
 
 /// What the cluster can hold of a report while older programs may still be members; `None`: nothing.
 fn holds(cluster: &Cluster, mut report: NodeReport) -> Option<NodeReport> {
-    if report.debug_flags.is_none() && report.health.is_none() {
+    if report.debug_flags.is_none() && report.health.is_none() && report.services.is_none() {
         return Some(report);
     }
-    if !cluster.latest().has(Feature::ClientDiagnostics) {
+    let state = cluster.latest();
+    if !state.has(Feature::ClientDiagnostics) {
         (report.debug_flags, report.health) = (None, None);
     }
+    report.services = report.services.filter(|_| state.has(Feature::Services));
     let nothing = NodeReport { node: report.node, node_key: report.node_key, ..NodeReport::default() };
     (report != nothing).then_some(report)
 }
@@ -117,7 +119,9 @@ fn weight(report: &NodeReport) -> usize {
     let hostinfo = report.hostinfo.as_ref().map_or(0, |hostinfo| hostinfo.raw.len() + 64 * hostinfo.routable_ips.len());
     let remarks = report.debug_flags.iter().flatten().map(String::len).sum::<usize>()
         + report.health.iter().flatten().map(|(name, text)| name.len() + text.len()).sum::<usize>();
-    256 + hostinfo + remarks + report.endpoints.as_ref().map_or(0, |endpoints| 32 * endpoints.len())
+    let offers = report.services.iter().flat_map(|offered| &offered.services);
+    let services: usize = offers.map(|(name, offer)| 32 + name.len() + 20 * offer.ports.len()).sum();
+    256 + hostinfo + remarks + services + report.endpoints.as_ref().map_or(0, |endpoints| 32 * endpoints.len())
 }
 
 /// What a request says that the state does not know yet. `None`: nothing; then nothing is written.
@@ -137,7 +141,8 @@ pub fn changed_fields(node: &Node, request: &MapRequest) -> Option<NodeReport> {
         report.endpoints = Some(endpoints);
     }
     if let Some(hostinfo) = &request.hostinfo {
-        if *hostinfo.raw != *node.hostinfo.raw {
+        // An app connector beyond the limit would otherwise cause a write for each route that is ignored.
+        if *hostinfo.raw != *node.hostinfo.raw && !only_omits_slightly_more(&node.hostinfo.raw, &hostinfo.raw) {
             report.hostinfo = Some(hostinfo_from_wire(hostinfo));
         }
         let is_name = !hostinfo.hostname.is_empty() && !hostinfo.hostname.contains(is_control);
@@ -243,6 +248,21 @@ mod tests {
             None,
             "a stream's silence about the home region is no news"
         );
+    }
+
+    #[test]
+    fn routes_beyond_the_limit_cause_few_writes_and_displace_none() {
+        let route = |nth: u32| format!("{}/32", std::net::Ipv4Addr::from(0xc612_ffff - nth));
+        let (mut node, mut writes) = (node(), 0);
+        for count in (1_024..1_060).chain((1_100..=10_000).step_by(100)) {
+            let routes = serde_json::json!((0..count).map(route).collect::<Vec<_>>());
+            if let Some(report) = changed_fields(&node, &request(&format!(r#","Hostinfo":{{"RoutableIPs":{routes}}}"#)))
+            {
+                (node.hostinfo, writes) = (report.hostinfo.unwrap(), writes + 1);
+            }
+        }
+        assert!((2..=15).contains(&writes), "{writes}");
+        assert_eq!(node.hostinfo.routable_ips, (0..1_024).map(|nth| route(nth).parse().unwrap()).collect());
     }
 
     #[test]

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use netmap::{Atlas, Delta, MapFrame};
 use state_machine::{NodeId, SessionId, mutants};
 use tokio::{
-    sync::{OwnedSemaphorePermit, mpsc, oneshot, watch},
+    sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot, watch},
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
@@ -18,6 +18,8 @@ use super::{
     Control,
     c2n::HealthPolls,
     connection::ClientLink,
+    host_loss,
+    offered_services::ServicePolls,
     streams::StreamEntry,
     wire::{EncodedFrame, FrameEncoding, WRITE_BYTES_MAX},
 };
@@ -38,6 +40,7 @@ pub struct Session {
     pub leaving: CancellationToken,
     pub link: ClientLink,
     pub entry: StreamEntry,
+    pub node_changed: Arc<Notify>,
 }
 
 /// Why a session ended.
@@ -91,23 +94,44 @@ impl Session {
     pub async fn run(self) {
         let control = self.control.clone();
         control.metrics.sessions.inc();
-        let _over = self.leaving.clone().drop_guard();
+        let over = self.leaving.clone().drop_guard();
         let ended = self.serve().await;
         control.metrics.sessions.dec();
         control.metrics.sessions_ended.with_label_values(&[ended.label()]).inc();
         tracing::debug!(node = %self.node, reason = ended.label(), "map stream ended");
+        let (node, id) = (self.node, self.id);
+        // `leaving` is also cancelled when the client closes the whole connection.
+        let is_by_client = matches!(ended, SessionEnd::HungUp | SessionEnd::Drained)
+            && !self.link.is_sent_away()
+            && !*control.isolation.is_isolated().borrow();
+        drop((over, self));
+        if is_by_client && control.has_probes && control.cluster.latest().is_service_host(node) {
+            control.drain.run_until_cancelled(Box::pin(host_loss::report_unless_back(&control, node, id))).await;
+        }
+    }
+
+    /// Whether this may be a host whose last stream has just ended. It must not lose its clients while it waits behind
+    /// others for its first map.
+    fn is_returning_host(&self) -> bool {
+        let state = self.control.cluster.latest();
+        state.is_service_host(self.node)
+            && state.presence(self.node).is_some_and(|presence| presence.online && !presence.unresponsive)
     }
 
     async fn serve(&self) -> SessionEnd {
         let mut atlas = self.control.paced_atlas.clone();
         // The request was answered from a state; the first map must not be older.
         let revision = self.control.cluster.latest().revision();
+        let announce = || {
+            let open = PresenceGuard { control: self.control.clone(), node: self.node, id: self.id };
+            (open, PresenceState::Proposed(self.control.presence.opened(self.node, self.id)))
+        };
+        let announced = self.is_returning_host().then(announce);
         let mut known = match Box::pin(self.first_map(revision)).await {
             Ok(first) => first,
             Err(ended) => return ended,
         };
-        let _open = PresenceGuard { control: self.control.clone(), node: self.node, id: self.id };
-        let mut presence_state = PresenceState::Proposed(self.control.presence.opened(self.node, self.id));
+        let (_open, mut presence_state) = announced.unwrap_or_else(announce);
         // Keep-alives are spread, so that clients that connected together do not stay in step.
         let spread_secs = (self.control.limits.keep_alive.as_secs() / 5).max(1);
         let spread = Duration::from_secs(self.control.entropy.below(spread_secs));
@@ -115,7 +139,8 @@ impl Session {
         // Registered once: most wake-ups are about changes that do not concern this node.
         let mut keep_alive_at = pin!(tokio::time::sleep_until(next_keep_alive()));
         let (mut leaving, mut closed) = (pin!(self.leaving.cancelled()), pin!(self.frames.closed()));
-        let mut questions = HealthPolls::default();
+        let (mut questions, mut service_polls) = (HealthPolls::default(), ServicePolls::default());
+        let mut services_due = pin!(self.until_node_changed_or(Some(Instant::now())));
         loop {
             // Why the loop continues.
             let wake = tokio::select! { biased;
@@ -125,6 +150,7 @@ impl Session {
                     true => WakeReason::Presence,
                     false => return SessionEnd::Superseded,
                 },
+                () = &mut services_due => WakeReason::Services,
                 moved = atlas.changed() => match moved {
                     Ok(()) => WakeReason::Atlas,
                     Err(_) => return SessionEnd::Stopped,
@@ -137,6 +163,11 @@ impl Session {
             let sent = match wake {
                 WakeReason::Presence => Ok(false),
                 WakeReason::KeepAlive => self.keep_alive(&mut questions).await,
+                WakeReason::Services => {
+                    let sent = self.ask_for_services(&mut service_polls).await;
+                    services_due.set(self.until_node_changed_or(service_polls.again_at()));
+                    sent
+                }
                 WakeReason::Atlas => self.next_delta(&mut atlas, &mut known).await,
             };
             match sent {
@@ -229,6 +260,20 @@ impl Session {
         }
         self.hand_over(permit, self.coding.keep_alive().into(), "keep_alive");
         Ok(true)
+    }
+
+    async fn ask_for_services(&self, polls: &mut ServicePolls) -> Result<bool, SessionEnd> {
+        let Some(question) = polls.question(&self.control, self.node) else { return Ok(false) };
+        let permit = self.permit().await?;
+        self.send(permit, &netmap::wire::ping(&question, &self.control.moment()).into(), "question")?;
+        Ok(true)
+    }
+
+    async fn until_node_changed_or(&self, deadline: Option<Instant>) {
+        match deadline {
+            Some(deadline) => _ = tokio::time::timeout_at(deadline, self.node_changed.notified()).await,
+            None => self.node_changed.notified().await,
+        }
     }
 
     /// Room for one frame.
@@ -324,6 +369,7 @@ impl Session {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum WakeReason {
     Presence,
+    Services,
     Atlas,
     KeepAlive,
 }

@@ -1,13 +1,13 @@
 //! The map streams that are open at this member, for the tasks that probe clients or move them.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use state_machine::{NodeId, SessionId};
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::connection::ClientLink;
@@ -16,6 +16,8 @@ use super::connection::ClientLink;
 const STREAMS_PER_NODE_MAX: usize = 16;
 /// A node whose streams are replaced twice within this time may be on two machines.
 const REPLACED_AGAIN: Duration = Duration::from_secs(60);
+/// So many streams that end within a moment have a common cause.
+const MANY_ENDS: usize = 32;
 
 /// Cheap to clone.
 #[derive(Clone, Default)]
@@ -27,6 +29,8 @@ struct Table {
     duplicated: BTreeSet<(NodeId, SessionId)>,
     /// When a newer stream of the node last replaced one at this member.
     replaced_at: BTreeMap<NodeId, Instant>,
+    /// When the last [`MANY_ENDS`] streams ended.
+    ended_at: VecDeque<Instant>,
 }
 
 #[derive(Clone)]
@@ -34,6 +38,8 @@ pub struct OpenStream {
     pub link: ClientLink,
     /// Ends the stream.
     pub leaving: CancellationToken,
+    /// Notified when the node's row has changed.
+    pub node_changed: Arc<Notify>,
 }
 
 /// Lists a stream until it is dropped.
@@ -61,6 +67,14 @@ impl OpenStreams {
         self.table().streams.get(&(node, id)).map(|stream| stream.link.clone())
     }
 
+    pub fn notify_node_changed(&self, node: NodeId) {
+        self.table().of(node).for_each(|stream| stream.node_changed.notify_one());
+    }
+
+    pub fn have_many_ended_since(&self, since: Instant) -> bool {
+        self.table().ended_at.iter().filter(|at| **at >= since).count() == MANY_ENDS
+    }
+
     /// The streams whose clients can be sent to another member.
     pub fn movable(&self) -> Vec<(NodeId, CancellationToken)> {
         let table = self.table();
@@ -84,7 +98,11 @@ impl OpenStreams {
 
 impl Table {
     fn count(&self, node: NodeId) -> usize {
-        self.streams.range((node, SessionId(0))..=(node, SessionId(u64::MAX))).count()
+        self.of(node).count()
+    }
+
+    fn of(&self, node: NodeId) -> impl Iterator<Item = &OpenStream> {
+        self.streams.range((node, SessionId(0))..=(node, SessionId(u64::MAX))).map(|(_, stream)| stream)
     }
 }
 
@@ -106,6 +124,8 @@ impl Drop for StreamEntry {
         let mut table = self.all.table();
         table.streams.remove(&self.key);
         table.duplicated.remove(&self.key);
+        table.ended_at.truncate(MANY_ENDS - 1);
+        table.ended_at.push_front(Instant::now());
     }
 }
 
@@ -114,7 +134,8 @@ mod tests {
     use super::*;
 
     fn add(streams: &OpenStreams, node: u64, id: u64) -> Option<StreamEntry> {
-        let stream = OpenStream { link: ClientLink::new(true), leaving: CancellationToken::new() };
+        let stream =
+            OpenStream { link: ClientLink::new(true), leaving: CancellationToken::new(), node_changed: Arc::default() };
         streams.add(NodeId(node), SessionId(id), stream)
     }
 
@@ -126,6 +147,18 @@ mod tests {
         assert!(add(&streams, 2, 0).is_some());
         open.pop();
         assert!(add(&streams, 1, 100).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn streams_that_end_together_are_noticed() {
+        let (streams, start) = (OpenStreams::default(), Instant::now());
+        for ended in 1..100 {
+            drop(add(&streams, 1, 0));
+            assert_eq!(streams.have_many_ended_since(start), ended >= MANY_ENDS);
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        drop(add(&streams, 1, 0));
+        assert!(!streams.have_many_ended_since(Instant::now()));
     }
 
     #[tokio::test(start_paused = true)]

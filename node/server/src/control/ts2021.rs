@@ -181,6 +181,7 @@ async fn serve_http2(
         }
         // All clients of a member that shuts down reconnect elsewhere at once; this spreads them.
         tokio::time::sleep(control.entropy.jitter(control.spread())).await;
+        peer.link.mark_sent_away();
         leaving.cancel();
     };
     let answer = |request| control.clone().answer(peer.clone(), request);

@@ -84,6 +84,7 @@ impl ServerParts {
         self.run("presence", propose);
         let (reports, batch) = Reports::start(cluster.clone(), name.clone(), metrics.clone());
         self.run("reports", batch);
+        let has_probes = !self.options.router_probes.interval.is_zero();
         let control = Arc::new(Control::new(ControlDependencies {
             cluster: cluster.clone(),
             atlas,
@@ -95,6 +96,7 @@ impl ServerParts {
             entropy: world.entropy.clone(),
             limits: self.options.limits,
             metrics: metrics.clone(),
+            has_probes,
             trusted_proxies: self.options.trusted_proxies.clone(),
             name: name.clone(),
             noise_private,
@@ -103,7 +105,8 @@ impl ServerParts {
         self.run("draining", tasks::draining::watch(cluster.clone(), control.clone()));
         self.run("isolation", crate::control::isolation::run(control.clone()));
         self.run("duplicated nodes", tasks::duplicated_nodes::run(control.clone()));
-        if !self.options.router_probes.interval.is_zero() {
+        self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
+        if has_probes {
             self.run("router probes", tasks::router_probes::run(control.clone(), self.options.router_probes));
         }
         control
@@ -282,6 +285,11 @@ impl ServerParts {
             send_test_event: Arc::new(move |webhook, by| {
                 let sender = sender.clone();
                 Box::pin(async move { tasks::webhooks::test(&sender, &webhook, &by).await })
+            }),
+            issuers: Arc::new(crate::issuers::IssuerHttp {
+                cluster: control.cluster.clone(),
+                world: world.clone(),
+                authorities: tasks::authorities(options),
             }),
             random: Arc::new(move |bytes: &mut [u8]| entropy.fill(bytes)),
             now: Arc::new(move || Timestamp(clock.now_ms())),

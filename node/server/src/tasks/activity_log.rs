@@ -132,6 +132,12 @@ fn describe_change(state: &State, change: &Value) -> Option<String> {
             Some(name) => format!("{object} {id} ({name})"),
             None => format!("{object} {id}"),
         },
+        "service" => format!("service {}", clean(id)),
+        "attribute" => {
+            let (node, name) = id.split_once('/')?;
+            let row = state.node(state_machine::NodeId(node.parse().ok()?));
+            format!("attribute {} of node {}", clean(name), name_or(row.map(|row| &row.given_name), None, node))
+        }
         "settings" => "the cluster's settings".to_owned(),
         "cluster" => "the cluster".to_owned(),
         // Secrets change with what they belong to; sign-ins end as a node, or where they were refused.
@@ -181,6 +187,7 @@ fn clean(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
     use state_machine::{ClientRegistration, Command, LogEntry, Member, PreAuthKey, Revision, Settings, Timestamp};
     use tailcfg::{MachineKey, NodeKey};
 
@@ -246,6 +253,21 @@ mod tests {
                 "cli: policy 1 is now active",
                 "cli: node laptop of ann was deleted",
             ]
+        );
+    }
+
+    #[test]
+    fn services_and_attributes_are_named() {
+        let line = |object: &str, id: &str, before: Value, after: Value| {
+            let change = json!({"object": object, "id": id, "before": before, "after": after});
+            describe_change(&State::default(), &change).unwrap()
+        };
+        let hosts = |ids: &[&str]| json!({"approved_hosts": ids});
+        assert_eq!(line("service", "svc:web", Value::Null, hosts(&[])), "service svc:web was created");
+        assert_eq!(line("service", "svc:web", hosts(&[]), hosts(&["7"])), "service svc:web changed: approved hosts");
+        assert_eq!(
+            line("attribute", "7/custom:oncall", json!({"value": true}), Value::Null),
+            "attribute custom:oncall of node 7 was deleted"
         );
     }
 

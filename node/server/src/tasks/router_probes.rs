@@ -1,8 +1,9 @@
-//! Finds subnet routers that have failed while a standby could take their routes.
+//! Finds subnet routers, service hosts and app connectors that have failed while a standby could take over. All three
+//! are called routers here, as in the configuration and the metrics.
 //!
 //! The member that holds a router's map stream pings it on that connection. The leader looks after the routers that no
 //! member can ping: those without a stream, and those whose member is silent. `state-machine/src/primaries.rs` moves
-//! the routes.
+//! the routes. A host that closes its stream is noticed sooner, by `control/host_loss.rs`.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -21,23 +22,26 @@ pub async fn run(control: Arc<Control>, probes: RouterProbes) {
     tokio::join!(ping_own_routers(&control, probes), watch_unreachable_routers(&control, probes));
 }
 
-/// The routers with a standby, each with its stream and whether it counts as responding.
-fn routers(state: &State) -> Vec<(NodeId, Option<Session>, bool)> {
+/// The routers with a standby, each with its stream and whether it counts as responding. One that was `probed` and has
+/// failed stays in the list when its standby leaves, so that it can recover.
+fn routers(state: &State, probed: impl Iterator<Item = NodeId>) -> Vec<(NodeId, Option<Session>, bool)> {
     if !state.has(Feature::HealthProbes) {
         return Vec::new();
     }
     let router = |node| state.presence(node).map(|presence| (node, presence.session, !presence.unresponsive));
-    state.routers_with_standby().into_iter().filter_map(router).collect()
+    let mut nodes = state.nodes_to_probe();
+    nodes.extend(probed.filter(|node| state.presence(*node).is_some_and(|presence| presence.unresponsive)));
+    nodes.into_iter().filter_map(router).collect()
 }
 
 async fn ping_own_routers(control: &Control, probes: RouterProbes) {
-    let mut answers_in_a_row: BTreeMap<SessionId, u32> = BTreeMap::new();
+    let mut answers_in_a_row: BTreeMap<(NodeId, SessionId), u32> = BTreeMap::new();
     loop {
         let next = Instant::now() + probes.interval;
         let ping = |(node, session, responded): (NodeId, Option<Session>, bool)| {
             let session = session?.id;
             let link = control.streams.link(node, session)?;
-            let before = answers_in_a_row.get(&session).copied().unwrap_or_default();
+            let before = answers_in_a_row.get(&(node, session)).copied().unwrap_or_default();
             Some(async move {
                 let responds = timeout(probes.timeout, link.ping()).await.is_ok();
                 let answers = if responds { before.saturating_add(1) } else { 0 };
@@ -47,10 +51,11 @@ async fn ping_own_routers(control: &Control, probes: RouterProbes) {
                 if responds != responded && (!responds || answers >= ANSWERS_TO_RECOVER) {
                     report(control, node, Some(session), responds);
                 }
-                (session, answers)
+                ((node, session), answers)
             })
         };
-        let pings: Vec<_> = routers(&control.cluster.latest()).into_iter().filter_map(ping).collect();
+        let probed = answers_in_a_row.keys().map(|(node, _)| *node);
+        let pings: Vec<_> = routers(&control.cluster.latest(), probed).into_iter().filter_map(ping).collect();
         answers_in_a_row = join_all(pings).await.into_iter().collect();
         sleep_until(next).await;
     }
@@ -64,7 +69,7 @@ async fn watch_unreachable_routers(control: &Control, probes: RouterProbes) {
             unreachable = UnreachableRouters::default();
             continue;
         }
-        let routers = routers(&control.cluster.latest());
+        let routers = routers(&control.cluster.latest(), std::iter::empty());
         for (node, session) in unreachable.overdue(&routers, &control.cluster.status(), probes, Instant::now()) {
             report(control, node, session, false);
         }
@@ -97,16 +102,23 @@ impl UnreachableRouters {
 }
 
 /// Does not wait: without a quorum the next probe finds the same again.
-fn report(control: &Control, node: NodeId, session: Option<SessionId>, responds: bool) {
+pub fn report(control: &Control, node: NodeId, session: Option<SessionId>, responds: bool) {
     if !control.cluster.quorum().can_commit() {
         return;
     }
+    let state = control.cluster.latest();
+    let Some(row) = state.node(node) else { return };
+    let (role, what_moves) = match (state.is_service_host(node), row.hostinfo.is_app_connector()) {
+        (true, _) => ("a service host", "clients"),
+        (false, true) => ("an app connector", "domains and routes"),
+        (false, false) => ("a subnet router", "routes"),
+    };
     let (cluster, by) = (control.cluster.clone(), control.name.clone());
     control.tasks.spawn(control.drain.clone().run_until_cancelled_owned(async move {
         match cluster.propose(&by, Command::RouterHealth { node, session, responds }).await {
-            Ok(_) if responds => tracing::info!(%node, "a subnet router is responding again"),
-            Ok(_) => tracing::warn!(%node, "a subnet router does not respond; its routes move to a healthy standby"),
-            Err(error) => tracing::debug!(%node, %error, "cannot record the result of a subnet router probe"),
+            Ok(_) if responds => tracing::info!(%node, "{role} is responding again"),
+            Ok(_) => tracing::warn!(%node, "{role} does not respond; its {what_moves} move to a healthy standby"),
+            Err(error) => tracing::debug!(%node, %error, "cannot record the result of a probe"),
         }
     }));
 }

@@ -17,7 +17,7 @@ use crate::{
 
 const LONG: Duration = Duration::from_secs(60);
 
-async fn until(member: &Member, wanted: impl Fn(&State) -> bool) {
+pub async fn until(member: &Member, wanted: impl Fn(&State) -> bool) {
     within(member.server.cluster().watch().wait_for(|state: &Arc<State>| wanted(state))).await.unwrap();
 }
 

@@ -16,6 +16,7 @@ mod old_keys;
 mod one_member;
 mod policy_file;
 mod relay;
+mod services;
 mod settings_file;
 mod setup_pages;
 mod sign_in;
