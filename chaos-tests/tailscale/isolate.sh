@@ -1,15 +1,34 @@
 #!/usr/bin/env bash
-# Runs a command in a new network namespace that has nothing but a loopback interface: isolate.sh COMMAND [ARGUMENT…]
+# Runs a command in a new network namespace that has nothing but a loopback interface:
 #
-# A user other than root gets it through a user namespace, where the kernel allows that, and keeps the same user id.
-# If there can be no namespace, the command is not run.
+#     isolate.sh [--own-internet] COMMAND [ARGUMENT…]
+#
+# With --own-internet, the command can listen on any port of 203.0.113.0/24 (RFC 5737), and its /etc/resolv.conf names
+# 203.0.113.53. The machine's own file stays as it is.
+#
+# A user other than root gets the namespace through a user namespace, where the kernel allows that, and keeps the same
+# user id. If there can be no namespace, the command is not run.
 set -euo pipefail
 
 PATH=$PATH:/usr/sbin:/sbin
-begin='ip link set lo up && exec "$@"'
+namespaces=(--net)
+begin='set -e; ip link set lo up'
+if [ "${1:-}" = --own-internet ]; then
+    shift
+    namespaces+=(--mount)
+    # shellcheck disable=SC2016 # The shell in the namespace expands the variable.
+    begin+='
+        ip route add local 203.0.113.0/24 dev lo
+        echo 0 > /proc/sys/net/ipv4/ip_unprivileged_port_start
+        file=$(mktemp)
+        echo "nameserver 203.0.113.53" > "$file"
+        mount --no-mtab --bind "$file" /etc/resolv.conf
+        rm "$file"'
+fi
+begin+='; exec "$@"'
 if [ "$(id -u)" -eq 0 ]; then
-    exec unshare --net sh -c "$begin" sh "$@"
+    exec unshare "${namespaces[@]}" sh -c "$begin" sh "$@"
 fi
 PATH=$(cd "$(dirname "$0")" && pwd)/unprivileged:$PATH
-# The capabilities are needed only to bring the interface up.
-exec unshare --net --map-current-user --keep-caps sh -c "$begin" sh setpriv --inh-caps=-all --ambient-caps=-all "$@"
+# The capabilities are needed only to set the namespace up.
+exec unshare "${namespaces[@]}" --map-current-user --keep-caps sh -c "$begin" sh setpriv --inh-caps=-all --ambient-caps=-all "$@"
