@@ -21,7 +21,7 @@ mod permission;
 mod properties;
 mod rights;
 #[cfg(test)]
-mod sample;
+pub(crate) mod sample;
 mod self_service;
 #[cfg(test)]
 mod table;

@@ -16,7 +16,8 @@ use api::{
 use futures::future::BoxFuture;
 use raft::{DrillController, DrillError, Fault};
 use state_machine::{
-    Command, CommandResult, LogEntry, Member, MemberId, RequestId, Revision, Settings, State, Timestamp,
+    Command, CommandResult, Hostinfo, LogEntry, Member, MemberId, NodeId, NodeReport, OfferedService, OfferedServices,
+    RequestId, Revision, Settings, State, Timestamp,
 };
 
 use crate::{
@@ -99,6 +100,31 @@ impl FakeCluster {
         answer
     }
 
+    /// A Linux node reports its services, each as `svc:web=tcp:80,tcp:443`; a leading `-` means drained.
+    pub fn offer(&self, node: NodeId, services: &[&str]) -> CommandResult {
+        let hash = hex::encode(key_format::hash(&services.join(" ")));
+        let raw = serde_json::json!({ "OS": "linux", "IPNVersion": "1.102.5-t1234", "ServicesHash": hash }).to_string();
+        let hostinfo = Hostinfo {
+            os: "linux".into(),
+            ipn_version: "1.102.5-t1234".into(),
+            raw: raw.into(),
+            ..Hostinfo::default()
+        };
+        let services = services.iter().map(|text| {
+            let (name, ports) = text.split_once('=').unwrap();
+            let ports = ports.split_terminator(',').map(str::to_owned).collect();
+            (name.trim_start_matches('-').to_owned(), OfferedService { ports, active: !name.starts_with('-') })
+        });
+        let report = NodeReport {
+            node,
+            node_key: self.latest().node(node).unwrap().node_key,
+            hostinfo: Some(hostinfo),
+            services: Some(OfferedServices { hash, services: services.collect(), omitted: 0 }),
+            ..NodeReport::default()
+        };
+        self.apply(Command::Report { reports: vec![report] })
+    }
+
     /// Lets time pass.
     pub fn advance(&self, span: Duration) {
         self.now.fetch_add(span.as_millis() as u64, Ordering::Relaxed);
@@ -119,6 +145,7 @@ impl FakeCluster {
                     is_there.then_some(axum::http::StatusCode::ACCEPTED).ok_or("it answers 404 Not Found".into());
                 Box::pin(std::future::ready(answer))
             }),
+            issuers: Arc::new(crate::federation::tests::FakeIssuer::default()),
             random: Arc::new(move |bytes| for_rng.roll(bytes)),
             now: Arc::new(move || Timestamp(for_clock.now.load(Ordering::Relaxed))),
             noise_key: format!("mkey:{}", "07".repeat(32)),

@@ -8,7 +8,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `users`, `nodes`, `logins`, `keys`, `policies`, `settings` | the resources of the tailnet |
+//! | `users`, `nodes`, `services`, `logins`, `keys`, `policies`, `settings` | the resources of the tailnet |
 //! | `cluster`, `health.rs` | members, join tokens, backups, the audit log and events; health checks |
 //! | `transfer.rs` | rows of a Headscale into the cluster and back |
 //! | `route.rs`, `v2.rs` | how a route is declared; the router and the errors of Tailscale's API |
@@ -16,6 +16,7 @@
 //! | `console` | the files of the web console, and its sessions |
 //! | `access` | what each role may do, and the check of each request and change |
 //! | `auth.rs`, `throttle.rs`, `refused_keys.rs` | API keys, how often one may fail, and the log line when it does |
+//! | `federation` | access tokens for workloads that present an OIDC token |
 //! | `openapi` | OpenAPI, Swagger and a page, derived from the routes and the types of their handlers |
 //! | `request`, `idempotency.rs` | reading requests; one that is sent twice changes once |
 //! | `prefixes.rs` | prefixes with host bits |
@@ -32,6 +33,7 @@ mod console;
 mod cors;
 #[cfg(test)]
 mod fake_cluster;
+mod federation;
 mod grpc;
 mod health;
 mod idempotency;
@@ -47,6 +49,7 @@ mod request;
 mod route;
 #[cfg(test)]
 mod script_tests;
+mod services;
 mod settings;
 pub mod stale;
 mod status;
@@ -58,6 +61,7 @@ mod v2;
 pub use auth::verify_bcrypt;
 pub use cluster::view::{Verdict, verdict};
 pub use console::session;
+pub use federation::IssuerClient;
 
 use std::{sync::Arc, time::Duration};
 
@@ -93,6 +97,8 @@ pub struct RouterOptions {
     pub random: Random,
     /// How webhooks are tried.
     pub send_test_event: SendTestEvent,
+    /// Fetches the public keys of the issuers of federated identities.
+    pub issuers: Arc<dyn IssuerClient>,
     /// The time of day: the world's clock.
     pub now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
     /// `mkey:…`: the key clients know the cluster by.
@@ -167,13 +173,14 @@ struct Api {
     backend: Arc<dyn Backend>,
     options: Arc<RouterOptions>,
     guard: Arc<AuthState>,
+    federation: Arc<federation::FederationState>,
     /// Limits the states that handlers read.
     reader: Option<Arc<access::Rights>>,
 }
 
 impl Api {
     fn new(backend: Arc<dyn Backend>, options: RouterOptions) -> Api {
-        Api { backend, options: Arc::new(options), guard: Arc::default(), reader: None }
+        Api { backend, options: Arc::new(options), guard: Arc::default(), federation: Arc::default(), reader: None }
     }
 
     fn seen_by(&self, caller: &auth::Caller) -> Api {

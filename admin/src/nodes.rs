@@ -8,12 +8,15 @@
 //! | `search.rs`, `details.rs`, `routes.rs` | what the console shows: a filtered page, one node, routes by prefix |
 //! | `change.rs` | one change to many nodes, and its undo |
 //! | `addresses.rs` | addresses and approval |
-//! | `warnings.rs` | what clients report about their machines |
+//! | `attributes.rs` | posture attributes |
+//! | `warnings.rs`, `offer_warnings.rs` | problems of nodes, and of the services and apps that they offer |
 
 mod addresses;
+mod attributes;
 mod change;
 mod details;
 pub(crate) mod legacy;
+mod offer_warnings;
 pub(crate) mod pages;
 mod routes;
 mod search;
@@ -21,6 +24,8 @@ pub(crate) mod v1;
 mod v2;
 pub mod warnings;
 
+pub(crate) use addresses::parse_addresses;
+pub(crate) use details::region_name;
 pub(crate) use v1::{find, parse_routes, reply, view};
 
 use crate::{
@@ -41,6 +46,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/node/{nodeId}/rename/{newName}" => v1::rename, write(Devices).own(), "RenameNode", "Rename a node";
     POST "/api/v1/node/{nodeId}/note" => v1::set_note, write(Devices).delegated(), "SetNodeNote", "Set the note of a node; an empty note removes it";
     POST "/api/v1/node/{nodeId}/user" => v1::move_to_user, write(Devices).delegated(), "MoveNode", "Move a node to another user";
+    GET "/api/v1/node/{nodeId}/posture" => attributes::posture, read(DeviceAttributes), "GetNodePosture", "Show the posture attributes of a node, and the postures that it meets";
     POST "/api/v1/node/backfillips" => v1::backfill, write(Devices), "BackfillNodeIPs", "Assign addresses to nodes that lack one";
     GET "/api/v1/cluster/routes" => routes::list, read(Routes), "ListRoutes", "List routes by prefix, with the nodes that advertise and serve them";
     GET "/api/v1/cluster/nodes" => search::list, read(Devices).own(), "FindNodes", "Search nodes, with filters, sorting, pages and counts";
@@ -60,5 +66,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v2/device/{deviceId}/expire" => v2::expire, write(Devices).delegated(), "V2ExpireDevice", "Expire the key of a device now";
     GET "/api/v2/device/{deviceId}/routes" => v2::routes, read(Routes).delegated(), "V2GetDeviceRoutes", "List the advertised and enabled routes of a device";
     POST "/api/v2/device/{deviceId}/routes" => v2::set_routes, write(Routes), "V2SetDeviceRoutes", "Set the enabled routes of a device";
-    GET "/api/v2/device/{deviceId}/attributes" => v2::attributes, read(DeviceAttributes).or(Devices).delegated(), "V2GetDeviceAttributes", "List the attributes of a device";
+    GET "/api/v2/device/{deviceId}/attributes" => attributes::list, read(DeviceAttributes).or(Devices).delegated(), "V2GetDeviceAttributes", "List the posture attributes of a device";
+    POST "/api/v2/device/{deviceId}/attributes/{name}" => attributes::set, write(DeviceAttributes), "V2SetDeviceAttribute", "Set a custom posture attribute of a device, optionally with an expiry";
+    DELETE "/api/v2/device/{deviceId}/attributes/{name}" => attributes::delete, write(DeviceAttributes), "V2DeleteDeviceAttribute", "Delete a custom posture attribute of a device";
 };

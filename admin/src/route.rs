@@ -3,7 +3,8 @@
 use axum::{Router, routing::MethodRouter};
 
 use crate::{
-    Api, access::Permission, cluster, keys, logins, nodes, openapi::Signature, policies, settings, transfer, users, v2,
+    Api, access::Permission, cluster, keys, logins, nodes, openapi::Signature, policies, services, settings, transfer,
+    users,
 };
 
 /// Headscale's API, and ours below `/cluster`.
@@ -56,13 +57,13 @@ pub(crate) use routes;
 const TABLES: [&[Route]; 9] = [
     users::ROUTES,
     nodes::ROUTES,
+    services::ROUTES,
     logins::ROUTES,
     keys::ROUTES,
     policies::ROUTES,
     settings::ROUTES,
     cluster::ROUTES,
     transfer::ROUTES,
-    v2::ROUTES,
 ];
 
 /// The routes that need a credential, without those that Headscale has removed.

@@ -156,6 +156,11 @@ fn happen(cluster: &Arc<FakeCluster>, deed: &str) -> String {
                 ..NodeReport::default()
             }],
         }),
+        ["serves", node, ref services @ ..] => cluster.offer(NodeId(node.parse().unwrap()), services),
+        ["policy", ..] => {
+            cluster.apply(Command::SetPolicy { text: words[1..].join(" ").into(), author: "test".into() })
+        }
+        ["elapse"] => cluster.apply(Command::Elapse),
         ["online", node] => {
             let node = NodeId(node.parse().unwrap());
             let change = PresenceChange { node, session: SessionId(node.0), here: true };

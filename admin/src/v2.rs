@@ -18,10 +18,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::{
-    Api,
-    access::{self, Scope::Services, read},
+    Api, access,
     keys::oauth,
-    route::{self, Route, V2, routes},
+    route::{self, V2},
     status::ApiError,
 };
 
@@ -29,18 +28,13 @@ use crate::{
 const UNSUPPORTED: &[&str] = &[
     "aws-external-id",
     "contacts",
+    "device-attributes",
     "device-invites",
     "logging",
     "posture",
-    "services",
     "user-invites",
-    "vip-services",
     "webhooks",
 ];
-
-pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/api/v2/tailnet/{tailnet}/vip-services" => no_services, read(Services), "V2ListServices", "List services; the list is always empty, because services are not supported";
-};
 
 /// Every path below `/api/v2`.
 pub(crate) fn router(api: &Api) -> Router<Api> {
@@ -50,18 +44,6 @@ pub(crate) fn router(api: &Api) -> Router<Api> {
         .layer(middleware::from_fn_with_state(api.clone(), access::middleware::check_v2))
         .merge(route::router(V2, oauth::ROUTES))
         .layer(middleware::map_response(as_tailscale_error))
-}
-
-/// Services are not supported, so the list is always empty.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct ServiceList {
-    vip_services: [Empty; 0],
-}
-
-/// Tailscale's Kubernetes operator checks its credentials with this list.
-async fn no_services() -> Reply<ServiceList> {
-    Reply(ServiceList { vip_services: [] })
 }
 
 async fn unknown_path(uri: Uri) -> ApiError {

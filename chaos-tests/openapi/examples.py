@@ -3,6 +3,7 @@
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 from typing import Any
 
 from client import Client
@@ -17,6 +18,7 @@ POLICY = {
     "acls": [{"action": "accept", "proto": "tcp", "src": ["ann@"], "dst": ["tag:web:443", "office:*"]}],
     "grants": [{"src": ["tag:web"], "dst": ["ann@"], "ip": ["22"], "app": {"example.com/cap/a": [{"b": 1}]}}],
     "ssh": [{"action": "check", "src": ["ann@"], "dst": ["tag:web"], "users": ["root"], "checkPeriod": "1h"}],
+    "postures": {"posture:oncall": ["custom:oncall == true"], "posture:linux": ["node:os == 'linux'"]},
     "nodeAttrs": [{"target": ["*"], "attr": ["drive:share"]}],
     "autoApprovers": {"routes": {"10.1.0.0/16": ["tag:web"]}, "exitNode": ["tag:web"]},
     "tests": [{"src": "ann@", "accept": ["tag:web:443"]}],
@@ -26,7 +28,8 @@ FUTURE = "2099-01-01T00:00:00Z"
 
 
 def call_every_operation(api: Client) -> None:
-    for part in (users, policy, nodes, devices, questions, keys, settings, reports, webhooks, drills, cluster):
+    tailnet = (users, policy, nodes, devices, services, questions, keys, settings)
+    for part in (*tailnet, reports, webhooks, drills, cluster):
         part(api)
 
 
@@ -103,12 +106,32 @@ def devices(api: Client) -> None:
     api.call("V2SetDeviceKey", "device", body={"keyExpiryDisabled": False})
     api.call("V2SetDeviceRoutes", "device", body={"routes": ["10.0.0.0/24"]})
     api.call("V2TagDevice", "device", body={"tags": ["tag:db"]})
+    api.call("V2SetDeviceAttribute", "device", "custom:oncall", body={"value": True, "expiry": FUTURE})
+    api.call("GetNodePosture", "device")
     api.call("V2ListDevices", "-", fields="all")
     for operation in ("V2GetDevice", "V2GetDeviceRoutes", "V2GetDeviceAttributes", "V2ExpireDevice"):
         api.call(operation, "device")
+    api.call("V2DeleteDeviceAttribute", "device", "custom:oncall")
     api.call("V2RenameDevice", "device", body={"name": "renamed"})
     api.call("V2DeleteDevice", "renamed")
-    api.call("V2ListServices", "-")
+
+
+def services(api: Client) -> None:
+    definition = {"ports": ["tcp:443"], "tags": ["tag:web"], "annotations": {"example.com/owner": "ann"}}
+    for kind, name in (("Service", "svc:shop"), ("VipService", "svc:wiki")):
+        api.call(f"V2Get{kind}", "-", name, status=404)
+        api.call(f"V2Set{kind}", "-", name, body=definition)
+        api.call(f"V2Get{kind}", "-", name)
+    api.call("V2SetServiceApproval", "-", "svc:shop", "web", body={"approved": True})
+    api.call("V2GetServiceApproval", "-", "svc:shop", "web")
+    assert api.call("V2ListServiceHosts", "-", "svc:shop")["hosts"]
+    for operation in ("V2ListServices", "V2ListServiceDefinitions"):
+        api.call(operation, "-")
+    api.call("ListServices")
+    for operation in ("GetService", "RebalanceService"):
+        api.call(operation, "svc:shop")
+    api.call("V2DeleteService", "-", "svc:shop")
+    api.call("V2DeleteVipService", "-", "svc:wiki")
 
 
 def questions(api: Client) -> None:
@@ -126,6 +149,12 @@ def keys(api: Client) -> None:
     client = api.call("V2CreateKey", "-", body={"keyType": "client", "scopes": ["auth_keys"], "tags": ["tag:web"]})
     api.call("CreateAccessToken", body={"client_secret": client["key"]})
     api.call("CreateAccessToken", body={"grant_type": "password"}, status=400)
+    signed = json.loads((Path(__file__).parents[2] / "admin/tests/rsa_id_tokens.json").read_text())
+    rules = {"issuer": "https://issuer.example.com", "subject": "repo:acme/*", "audience": "hsraft"}
+    request = {"keyType": "federated", "scopes": ["dns"], "jwks": json.dumps(signed["jwks"]), **rules}
+    identity = api.call("V2CreateKey", "-", body=request)
+    api.call("ExchangeIdToken", body={"client_id": identity["id"], "jwt": signed["tokens"][0]})
+    api.call("ExchangeIdToken", body={"client_id": identity["id"], "jwt": "unsigned"}, status=401)
     api.call("V2ChangeKey", "-", client["id"], body={"scopes": ["dns"]})
     auth_key = api.call("V2CreateKey", "-", body={"capabilities": {"devices": {"create": {"tags": ["tag:web"]}}}})
     api.call("V2GetKey", "-", auth_key["id"])

@@ -161,6 +161,9 @@ pub struct ClusterStatus {
     pub users: u64,
     pub nodes: u64,
     pub nodes_online: u64,
+    pub services: u64,
+    /// The number of services that have a serving host.
+    pub services_available: u64,
     pub members: Vec<MemberInfo>,
     /// The network link between each pair of members.
     pub links: Vec<MemberLink>,

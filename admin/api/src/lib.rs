@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `types.rs` | the objects of REST v1, with Headscale's names |
 //! | `cluster.rs`, `certificates.rs`, `policy.rs`, `transfer.rs` | our own objects below `/api/v1/cluster` |
+//! | `services.rs`, `posture.rs` | services and their hosts; the attributes of a node |
 //! | `formats.rs` | how ids and times are written |
 //! | `client.rs` | HTTP over the local member's socket, or to a remote member |
 //! | `problem.rs` | why a command failed, and its exit code |
@@ -20,8 +21,10 @@ pub mod files;
 mod formats;
 pub mod key_format;
 pub mod policy;
+pub mod posture;
 pub mod problem;
 pub mod secrets;
+pub mod services;
 pub mod systemd;
 pub mod terminal;
 pub mod transfer;

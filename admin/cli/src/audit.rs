@@ -219,6 +219,19 @@ fn change(change: &Value) -> String {
         Value::Array(items) => items.iter().map(|item| item.as_str().unwrap_or_default()).collect::<Vec<_>>().join(","),
         other => other.to_string(),
     };
+    let summary = |fields: &serde_json::Map<String, Value>| {
+        let field = |name: &str| fields.get(name).filter(|value| !value.is_null() && *value != "").map(plain);
+        match change["object"].as_str() {
+            // Their ids are their names.
+            Some("service") => field("addresses").unwrap_or_default(),
+            Some("attribute") => {
+                let value = format!("= {}", field("value").unwrap_or_default());
+                let until = field("expires").map(|at| format!(" until {at}")).unwrap_or_default();
+                value + &until + &field("comment").map(|comment| format!(" ({comment})")).unwrap_or_default()
+            }
+            _ => field("name").or_else(|| field("prefix")).unwrap_or_default(),
+        }
+    };
     match (change["before"].as_object(), change["after"].as_object()) {
         (Some(before), Some(after)) => {
             let fields = after.iter().map(|(name, new)| {
@@ -226,14 +239,8 @@ fn change(change: &Value) -> String {
             });
             format!("{object} {}", fields.collect::<Vec<_>>().join(", "))
         }
-        (None, Some(after)) => {
-            let name = after.get("name").or_else(|| after.get("prefix")).map(plain).unwrap_or_default();
-            format!("+{object} {name}").trim_end().to_owned()
-        }
-        (Some(before), None) => {
-            let name = before.get("name").or_else(|| before.get("prefix")).map(plain).unwrap_or_default();
-            format!("-{object} {name}").trim_end().to_owned()
-        }
+        (None, Some(after)) => format!("+{object} {}", summary(after)).trim_end().to_owned(),
+        (Some(before), None) => format!("-{object} {}", summary(before)).trim_end().to_owned(),
         (None, None) => object.to_owned(),
     }
 }

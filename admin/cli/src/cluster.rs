@@ -307,10 +307,14 @@ pub fn page(status: &ClusterStatus, now: Timestamp) -> String {
     let leader = status.leader.as_deref().unwrap_or("none");
     let ClusterStatus { cluster_id, server_url, me, users, nodes, nodes_online, applied, committed, last_log, .. } =
         status;
+    let services = match status.services {
+        0 => String::new(),
+        count => format!(" · {}, {} available", counted(count, "service"), status.services_available),
+    };
     let mut page = format!(
         "{verdict} · cluster {cluster_id} · {server_url}\n\
          leader {leader} · answered by {me} · log {last_log}, committed {committed}, applied {applied}\n\
-         {} · {}, {nodes_online} online\n\n",
+         {} · {}, {nodes_online} online{services}\n\n",
         counted(users, "user"),
         counted(nodes, "node")
     );

@@ -8,6 +8,7 @@
 //! database or a member in this process is carried out by the program `hsraft`, which has its arguments from here.
 
 mod api_keys;
+mod attributes;
 mod audit;
 pub mod backup;
 mod bundle;
@@ -17,6 +18,7 @@ pub mod context;
 mod debug;
 pub mod drill;
 pub mod duration;
+mod federated_identities;
 mod go_format;
 mod help_groups;
 pub mod init;
@@ -34,6 +36,7 @@ mod pre_auth_keys;
 pub mod program;
 mod routes;
 mod server;
+mod services;
 mod shell;
 mod ssh;
 pub mod table;
@@ -142,6 +145,9 @@ pub enum CliCommand {
     /// Manage nodes, the machines of the tailnet
     #[command(subcommand, alias = "node", aliases = ["machines", "machine"])]
     Nodes(nodes::NodeCommand),
+    /// Manage services, which have their own name and are served by any healthy host
+    #[command(subcommand, aliases = ["service", "svc"])]
+    Services(services::ServiceCommand),
     /// Manage pre-auth keys, which register nodes without a login
     #[command(subcommand, name = "preauthkeys", aliases = ["preauthkey", "authkey", "pre"])]
     PreAuthKeys(pre_auth_keys::PreAuthKeyCommand),
@@ -151,6 +157,9 @@ pub enum CliCommand {
     /// Manage OAuth clients, which obtain tokens for the Tailscale API
     #[command(subcommand, name = "oauth-clients", aliases = ["oauth-client", "oauthclients", "oauthclient", "oauth"])]
     OauthClients(oauth_clients::OauthClientCommand),
+    /// Manage federated identities, with which CI jobs and pods join without a secret
+    #[command(subcommand, name = "federated-identities", aliases = ["federated-identity", "federated"])]
+    FederatedIdentities(federated_identities::FederatedIdentityCommand),
     /// Manage the access control policy
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
@@ -406,9 +415,11 @@ pub async fn call_member(command: CliCommand, ctx: &CommandContext) -> Result<i3
     let done = match command {
         CliCommand::Users(command) => users::run(command, ctx).await,
         CliCommand::Nodes(command) => nodes::run(command, ctx).await,
+        CliCommand::Services(command) => services::run(command, ctx).await,
         CliCommand::PreAuthKeys(command) => pre_auth_keys::run(command, ctx).await,
         CliCommand::ApiKeys(command) => api_keys::run(command, ctx).await,
         CliCommand::OauthClients(command) => oauth_clients::run(command, ctx).await,
+        CliCommand::FederatedIdentities(command) => federated_identities::run(command, ctx).await,
         CliCommand::Policy(command) => return policy::run(command, ctx).await,
         CliCommand::Auth(command) => nodes::run_auth(command, ctx).await,
         CliCommand::Ssh(command) => ssh::run(command, ctx).await,

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use state_machine::{Timestamp, counted};
 
 use super::{
+    attributes,
     context::CommandContext,
     logins,
     output::{Format, Output},
@@ -143,6 +144,9 @@ pub enum NodeCommand {
         #[command(flatten)]
         node: NodeSelector,
     },
+    /// Manage the posture attributes of a node
+    #[command(subcommand, aliases = ["attribute", "attrs"])]
+    Attributes(attributes::AttributeCommand),
     /// Assign addresses to nodes that lack one
     #[command(name = "backfillips", after_help = "Example:\n  hsraft nodes backfillips --force")]
     BackfillIps,
@@ -286,6 +290,7 @@ pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem>
             change(ctx, cluster_path(&node, "approval"), json!({ "approved": false }), "Node approval withdrawn\n")
                 .await
         }
+        NodeCommand::Attributes(command) => attributes::run(command, ctx).await,
         NodeCommand::BackfillIps => {
             let question = "Are you sure that you want to assign/remove IPs to/from nodes?";
             if !ctx.is_confirmed(question) {

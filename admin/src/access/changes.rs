@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use state_machine::{
-    ApiKey, ApiKeyRole, Command, Creator, Delegation, Feature, ImportedRows, Node, NodeId, PreAuthKey, Role, Settings,
-    State, Timestamp, User, UserId,
+    ApiKey, ApiKeyRole, Command, Creator, Delegation, Feature, ImportedRows, Node, NodeId, PreAuthKey, Role,
+    ServiceSpec, Settings, State, Timestamp, User, UserId,
 };
 
 use super::{Rights, Scope, Scopes, require, self_service};
@@ -49,6 +49,12 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::ApproveSshCheck { .. }
         | Command::RejectSshCheck { .. } => check.scope(Scope::Devices),
         Command::ApproveRoutes { .. } => check.scope(Scope::Routes),
+        Command::SetNodeAttribute { node, .. } | Command::DeleteNodeAttribute { node, .. } => check.attributes(*node),
+
+        Command::PutService { service, .. } => check.service_definition(service),
+        Command::DeleteService { name }
+        | Command::SetServiceApproval { name, .. }
+        | Command::RebalanceService { name } => check.service(name),
 
         Command::CreateUser { .. } | Command::SetUserRanges { .. } => check.scope(Scope::Users),
         // The policy gives rules by name, so a delegation does not include names.
@@ -230,6 +236,37 @@ impl Check<'_> {
         self.user(scope, id)?;
         let Some(user) = self.find_user(id) else { return Ok(()) };
         require("act-for-user", self.covers_role(user.role), || outranks(user))
+    }
+
+    /// A service's tags decide who reaches it and which nodes host it. A client that could retag another's service
+    /// would have its own nodes approved, and receive that service's traffic.
+    fn service(&self, name: &str) -> Checked {
+        self.scope(Scope::Services)?;
+        let Some(service) = self.state.service(name) else { return Ok(()) };
+        let tags = service.tags.iter().cloned().collect();
+        let forbidden = self.forbidden_tags(Scope::Services, &tags).join(", ");
+        require("service", forbidden.is_empty(), || {
+            ApiError::forbidden(format!(
+                "{name} has the tags [{forbidden}]; the caller can change only services with its own tags and the tags \
+                 that those own in tagOwners"
+            ))
+        })
+    }
+
+    fn service_definition(&self, service: &ServiceSpec) -> Checked {
+        self.service(&service.name)?;
+        self.key_tags(Scope::Services, &service.tags.iter().cloned().collect())
+    }
+
+    /// Attributes grant access under any rule of the policy, so neither owning a node nor a delegation is enough.
+    fn attributes(&self, id: NodeId) -> Checked {
+        self.scope(Scope::DeviceAttributes)?;
+        require("own-attributes", self.find_node(id).is_none_or(|node| !self.rights.owns_node(node)), || {
+            ApiError::forbidden(
+                "you cannot change the attributes of your own node, because they grant access; ask another \
+                 administrator, or run hsraft nodes attributes on a member's host",
+            )
+        })
     }
 
     fn owner_if(&self, concerns_owner: bool) -> Checked {

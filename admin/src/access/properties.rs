@@ -8,7 +8,7 @@ use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
 use imbl::{OrdMap, ordmap::DiffItem};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use state_machine::{ApiKey, ApiKeyRole, Node, PreAuthKey, Role, Role::*, Settings, State, User, UserId};
+use state_machine::{ApiKey, ApiKeyRole, Node, PreAuthKey, Role, Role::*, Service, Settings, State, User, UserId};
 
 use super::sample::{NOTE, Sample, USERS, credential};
 use crate::backend::Backend;
@@ -31,6 +31,10 @@ struct Limits {
     /// All nodes and pre-auth keys, or those of `staging` and `tag:stage`.
     nodes: bool,
     staging: bool,
+    attributes: bool,
+    /// Services with any tags, or only with those in `tags`.
+    all_services: bool,
+    tagged_services: bool,
     own: Option<u64>,
     tags: &'static [&'static str],
     /// Roles that it may give, and whose users it may act for.
@@ -49,6 +53,8 @@ fn callers() -> Vec<Limits> {
     let admin = Limits {
         network: true,
         admin: true,
+        attributes: true,
+        all_services: true,
         users: true,
         nodes: true,
         tags: &TAGS,
@@ -62,6 +68,7 @@ fn callers() -> Vec<Limits> {
         Limits { caller: "mia", own: Some(7), ..none },
         Limits {
             caller: "ivan",
+            attributes: true,
             users: true,
             nodes: true,
             own: Some(4),
@@ -74,6 +81,7 @@ fn callers() -> Vec<Limits> {
         },
         Limits {
             caller: "nina",
+            all_services: true,
             network: true,
             own: Some(3),
             keys: &[ApiKeyRole::NetworkAdmin, ApiKeyRole::ReadOnly],
@@ -82,6 +90,7 @@ fn callers() -> Vec<Limits> {
         },
         Limits {
             caller: "operator",
+            tagged_services: true,
             nodes: true,
             tags: &["tag:operator", "tag:proxy"],
             roles: &[Member],
@@ -155,6 +164,21 @@ fn steps(sample: &Sample) -> Vec<Step> {
         add("POST", keys.into(), json!({ "capabilities": { "devices": { "create": { "tags": [tag] } } } }));
         add("POST", keys.into(), json!({ "keyType": "client", "scopes": ["auth_keys"], "tags": [tag] }));
     }
+    for (service, other_tag) in [("prod", "tag:proxy"), ("proxy", "tag:prod"), ("new", "tag:prod")] {
+        let path = format!("v2/tailnet/-/services/svc:{service}");
+        add("PUT", path.clone(), json!({ "tags": [other_tag] }));
+        add("PUT", path.clone(), json!({ "comment": "without tags" }));
+        add("POST", format!("{path}/device/10/approved"), json!({ "approved": true }));
+        add("DELETE", path.clone(), json!({}));
+        add("GET", path, json!({}));
+    }
+    for node in [2, 4, 5, 7, 8, 10] {
+        add("POST", format!("v2/device/{node}/attributes/custom:trusted"), json!({ "value": true }));
+        add("DELETE", format!("v2/device/{node}/attributes/custom:blocked"), json!({}));
+        add("GET", format!("v2/device/{node}/attributes"), json!({}));
+        add("GET", format!("v1/node/{node}/posture"), json!({}));
+    }
+    add("GET", "v1/service".into(), json!({}));
     for scope in SCOPES {
         add("POST", keys.into(), json!({ "keyType": "client", "scopes": [scope] }));
     }
@@ -221,6 +245,11 @@ impl Limits {
         if self.network {
             same.approved_routes.clone_from(&new.approved_routes);
         }
+        // A node that gets another owner loses its attributes, as if it had been deleted and registered again.
+        let is_reset = new.attributes.is_empty() && (old.user, &old.tags) != (new.user, &new.tags);
+        if is_reset || (self.attributes && !self.is_own(old.user, &old.tags)) {
+            same.attributes.clone_from(&new.attributes);
+        }
         if self.is_own(old.user, &old.tags) {
             let is_sooner = new.expiry.is_some_and(|end| old.expiry.is_none_or(|before| end <= before));
             (same.given_name, same.renamed) = (new.given_name.clone(), new.renamed);
@@ -229,9 +258,20 @@ impl Limits {
         let gets_user = new.tags.is_empty() && (old.is_tagged() || old.user != new.user);
         same == *new
             || (administers
-                && same.approved_routes == new.approved_routes
+                && (&same.approved_routes, &same.attributes) == (&new.approved_routes, &new.attributes)
                 && (old.tags == new.tags || self.gives(&new.tags))
                 && (!gets_user || self.acts_for(state, new.user)))
+    }
+
+    fn allows_service(&self, before: &State, after: &State, old: Option<&Service>, new: Option<&Service>) -> bool {
+        // An approval that ends because its node changed is judged by the row of the node.
+        let only_lost_hosts = old.zip(new).is_some_and(|(old, new)| {
+            old.spec() == new.spec()
+                && new.approved_hosts.is_subset(&old.approved_hosts)
+                && old.approved_hosts.difference(&new.approved_hosts).all(|id| before.node(*id) != after.node(*id))
+        });
+        let gives = |service: &Service| self.gives(&service.tags.iter().cloned().collect());
+        only_lost_hosts || self.all_services || (self.tagged_services && old.into_iter().chain(new).all(gives))
     }
 
     fn allows_user(&self, old: Option<&User>, new: Option<&User>) -> bool {
@@ -299,6 +339,11 @@ impl Limits {
                 changed(before.nodes(), after.nodes())
                     .all(|(old, new)| old.is_some_and(|old| self.allows_node(after, old, new))),
             ),
+            (
+                "service",
+                changed(before.services(), after.services())
+                    .all(|(old, new)| self.allows_service(before, after, old, new)),
+            ),
             ("user", changed(before.users(), after.users()).all(|(old, new)| self.allows_user(old, new))),
             (
                 "pre-auth key",
@@ -344,6 +389,9 @@ async fn search(base: &Sample, seed: u8, removed: &[&str]) -> Result<usize, Stri
                 let (status, reply) = sample.ask(key, step.method, &step.path, step.body.clone()).await;
                 let after = sample.cluster.latest();
                 let fail = |what| format!("seed {seed}, {}: {what}, by {step:?}: {status} {reply}", limits.caller);
+                // A key for a program is not its creator, and may set attributes on that person's node as on any other.
+                let is_program = *key != keys[0] && step.path.contains("/attributes/");
+                let limits = Limits { own: limits.own.filter(|_| !is_program), ..limits };
                 limits.violation(&before, &after, step, status, &reply).map_or(Ok(()), |what| Err(fail(what)))?;
                 changes += usize::from(status == 200 && step.method != "GET");
                 keys.extend(credential(&reply));
@@ -363,6 +411,14 @@ async fn search(base: &Sample, seed: u8, removed: &[&str]) -> Result<usize, Stri
 async fn base() -> Sample {
     let sample = Sample::new().await;
     sample.done("POST", "/api/v1/cluster/nodes/7/approval", json!({ "approved": false })).await;
+    for name in ["prod", "proxy"] {
+        let path = format!("/api/v2/tailnet/-/services/svc:{name}");
+        sample.done("PUT", &path, json!({ "tags": [format!("tag:{name}")] })).await;
+    }
+    for node in [2, 4, 5, 7, 8, 10] {
+        let path = format!("/api/v2/device/{node}/attributes/custom:blocked");
+        sample.done("POST", &path, json!({ "value": NOTE })).await;
+    }
     sample
 }
 

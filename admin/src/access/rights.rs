@@ -165,7 +165,7 @@ impl Rights {
         self.own.is_some() && key.user == self.own && key.tags.is_empty()
     }
 
-    /// The state as the caller may read it: other objects do not exist there.
+    /// The state as the caller may read it: other objects, services and custom attributes do not exist there.
     pub fn view(&self, state: Arc<State>) -> Arc<State> {
         if !self.is_limited() {
             return state;

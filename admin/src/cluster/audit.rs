@@ -34,7 +34,7 @@ pub(crate) struct AuditQuery {
     what: Option<String>,
     /// Text to find in the kind or id of a changed object. With `id`, the exact kind.
     object: Option<String>,
-    /// The exact id of a changed object.
+    /// The exact id of a changed object. The changes of a node include those of its attributes.
     id: Option<String>,
     /// Text to find anywhere in the entry.
     search: Option<String>,
@@ -55,8 +55,11 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<AuditQuery>) -> 
     let filters: Vec<(&str, String)> =
         filters.filter_map(|(name, text)| Some((name, text.as_ref()?.to_lowercase()))).collect();
     let changed = |record: &serde_json::Value, id: &str| {
-        let is_it =
-            |change: &serde_json::Value| change["id"] == id && object.is_none_or(|object| change["object"] == object);
+        let is_it = |change: &serde_json::Value| {
+            let [kind, own] = ["object", "id"].map(|field| change[field].as_str().unwrap_or_default());
+            (own == id && object.is_none_or(|object| kind == object))
+                || (object == Some("node") && names::node_of_attribute(kind, own) == Some(id))
+        };
         record["changes"].as_array().is_some_and(|changes| changes.iter().any(is_it))
     };
     let has_name = |record: &serde_json::Value, wanted: &str| {

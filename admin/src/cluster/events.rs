@@ -38,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     Api,
-    cluster::live::{EventKinds, LiveEvents, NodeIds, StatusEvent, Waiting, keep_alive},
+    cluster::live::{EventKinds, LiveEvents, NodeIds, ServiceNames, StatusEvent, Waiting, keep_alive},
     openapi::{Output, Signature},
     request::{Query, Shared, number},
     status::ApiError,
@@ -77,6 +77,7 @@ impl Output for Events {
             "status": signature.schema::<StatusEvent>(),
             "waiting": signature.schema::<Waiting>(),
             "nodes": signature.schema::<NodeIds>(),
+            "services": signature.schema::<ServiceNames>(),
         });
         signature.reply::<String>(StatusCode::OK, "text/event-stream")["x-events"] = events;
     }

@@ -5,6 +5,7 @@
 //! | `status` | first; when the verdict, the leader or the state of a member or link changed; every five seconds | as `/cluster/status`, and `relays` |
 //! | `waiting` | behind the first; when a number changed | logins, nodes and SSH connections that wait |
 //! | `nodes` | at most once a second | ids of nodes whose own reports, or what members found out about them, changed what lists show |
+//! | `services` | at most once a second | names of services whose offers or hosts changed without an entry in the audit log |
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -23,7 +24,7 @@ use serde::Serialize;
 use state_machine::{MemberState, Node, NodeId, SshCheckResult, State, Timestamp};
 use tokio::time::{Instant, sleep_until};
 
-use crate::{Api, cluster::view, logins::waiting as logins, status::ApiError};
+use crate::{Api, cluster::view, logins::waiting as logins, services, status::ApiError};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const STATUS_EVERY: Duration = Duration::from_secs(5);
@@ -31,7 +32,7 @@ const STATUS_EVERY: Duration = Duration::from_secs(5);
 const ALIVE_SECS: u64 = 15;
 const ALIVE_SECS_MAX: u64 = 60;
 
-const KINDS: [&str; 7] = ["change", "online", "presence", "reset", "status", "waiting", "nodes"];
+const KINDS: [&str; 8] = ["change", "online", "presence", "reset", "status", "waiting", "nodes", "services"];
 
 /// Which events a client wants; by default those of the log.
 #[derive(Clone, Debug)]
@@ -66,7 +67,7 @@ impl EventKinds {
 
     /// Whether there are some that [`LiveEvents`] makes.
     pub fn are_live(&self) -> bool {
-        ["status", "waiting", "nodes"].iter().any(|kind| self.has(kind))
+        ["status", "waiting", "nodes", "services"].iter().any(|kind| self.has(kind))
     }
 }
 
@@ -117,6 +118,12 @@ struct StatusMark {
 #[derive(Serialize, JsonSchema)]
 pub(super) struct NodeIds {
     pub nodes: Vec<String>,
+}
+
+/// A list of service names.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ServiceNames {
+    services: BTreeSet<String>,
 }
 
 /// The cluster status, as sent in the event stream.
@@ -242,6 +249,12 @@ impl LiveEvents {
             self.duplicated = duplicated;
             if !changed.is_empty() {
                 self.push_event("nodes", &NodeIds { nodes: changed.iter().map(ToString::to_string).collect() });
+            }
+        }
+        if self.kinds.has("services") {
+            let services = services::with_changed_hosts(&self.seen, &state);
+            if !services.is_empty() {
+                self.push_event("services", &ServiceNames { services });
             }
         }
         self.seen = state;

@@ -1,6 +1,6 @@
 //! The addresses of a node, and its approval.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use api::types::{Nodes, OneNode};
 use axum::{Extension, Json as Reply};
@@ -30,8 +30,16 @@ pub(crate) async fn set_addresses(
     Path(id): Path<String>,
     Json(request): StrictJson<SetAddressesRequest>,
 ) -> Result<Reply<OneNode>, ApiError> {
+    let (ipv4, ipv6) = parse_addresses("node", &request.addresses)?;
+    let node = nodes::find(&*api.current().await?, &id)?.id;
+    api.propose(&caller, Command::SetNodeAddresses { node, ipv4, ipv6 }).await?;
+    nodes::reply(&api.latest(), node)
+}
+
+/// The addresses that a node or a service shall get: at most one of each family, in any order.
+pub(crate) fn parse_addresses(owner: &str, texts: &[String]) -> Result<(Option<Ipv4Addr>, Option<Ipv6Addr>), ApiError> {
     let (mut ipv4, mut ipv6) = (None, None);
-    for text in &request.addresses {
+    for text in texts {
         let address: IpAddr = text.trim().parse().map_err(|_| {
             ApiError::invalid(format!("{text:?} is not an IP address; use an address such as 100.64.0.7"))
         })?;
@@ -40,12 +48,10 @@ pub(crate) async fn set_addresses(
             IpAddr::V6(address) => ipv6.replace(address).is_some(),
         };
         if twice {
-            return Err(ApiError::invalid("a node can have only one IPv4 and one IPv6 address"));
+            return Err(ApiError::invalid(format!("a {owner} can have only one IPv4 and one IPv6 address")));
         }
     }
-    let node = nodes::find(&*api.current().await?, &id)?.id;
-    api.propose(&caller, Command::SetNodeAddresses { node, ipv4, ipv6 }).await?;
-    nodes::reply(&api.latest(), node)
+    Ok((ipv4, ipv6))
 }
 
 /// Whether the node is approved.

@@ -100,12 +100,12 @@ fn details(state: &State, node: &Node, row: NodeRow) -> NodeDetails {
                 kind: ENDPOINT_KINDS.get(usize::from(endpoint.kind)).unwrap_or(&ENDPOINT_KINDS[0]),
             })
             .collect(),
-        warning_texts: warnings::of(node),
+        warning_texts: warnings::of(state, node),
     }
 }
 
 /// The member whose region it is, or the name of one outside.
-fn region_name(state: &State, id: u32) -> String {
+pub(crate) fn region_name(state: &State, id: u32) -> String {
     let member = state.members().values().find(|member| member.region_id == id).map(|member| member.name.clone());
     member.or_else(|| state.derp_regions().get(&id).map(|region| region.name.clone())).unwrap_or_default()
 }

@@ -402,24 +402,3 @@ pub async fn set_routes(
     let state = api.latest();
     Ok(Reply(reported(nodes::find(&state, &id)?)))
 }
-
-/// The attributes that a device reports.
-#[derive(Serialize, JsonSchema)]
-pub struct DeviceAttributes {
-    /// `node:os` and `node:tsVersion`.
-    attributes: BTreeMap<&'static str, String>,
-    /// Always empty, because these attributes do not expire.
-    expiries: Empty,
-}
-
-/// `GET device/{id}/attributes`: what is known of a machine; nothing else can be attached to one.
-pub async fn attributes(
-    Shared(api): Shared<Api>,
-    Path(id): Path<String>,
-    query: Query,
-) -> Result<Reply<DeviceAttributes>, ApiError> {
-    let state = api.read(&query).await?;
-    let node = nodes::find(&state, &id)?;
-    let attributes = [("node:os", node.hostinfo.os.clone()), ("node:tsVersion", node.hostinfo.ipn_version.clone())];
-    Ok(Reply(DeviceAttributes { attributes: attributes.into(), expiries: Empty {} }))
-}

@@ -9,13 +9,14 @@ use state_machine::{ApiKeyId, MemberId, NodeId, PreAuthKeyId, State, UserId};
 use crate::users;
 
 /// Fields that hold ids, and the kind of object that they refer to.
-const REFERENCES: [(&str, &str); 7] = [
+const REFERENCES: [(&str, &str); 8] = [
     ("user", "user"),
     ("created_by_user", "user"),
     ("manages_users", "user"),
     ("pre_auth_key", "pre-auth key"),
     ("source", "node"),
     ("target", "node"),
+    ("approved_hosts", "node"),
     ("used_by", "member"),
 ];
 
@@ -55,12 +56,13 @@ pub(super) fn contain(state: &State, record: &AuditRecord, wanted: &str) -> bool
 
 /// The kinds and ids in a record that can have a name.
 fn mentioned(record: &AuditRecord) -> Vec<(String, String)> {
-    let prefix = record.by.strip_prefix("api key ").or(record.by.strip_prefix("oauth client "));
+    let prefix = state_machine::Creator::key_prefix(&record.by);
     let mut found: Vec<(&str, &str)> = prefix.map(|prefix| ("caller", prefix)).into_iter().collect();
     for change in &record.changes {
         if ["user", "node", "pre-auth key", "api key", "member"].contains(&change.object.as_str()) {
             found.push((&change.object, &change.id));
         }
+        found.extend(node_of_attribute(&change.object, &change.id).map(|node| ("node", node)));
         for fields in change.before.iter().chain(&change.after) {
             for (field, kind) in REFERENCES {
                 let Some(value) = fields.get(field) else { continue };
@@ -70,6 +72,11 @@ fn mentioned(record: &AuditRecord) -> Vec<(String, String)> {
         }
     }
     found.into_iter().map(|(kind, id)| (kind.to_owned(), id.to_owned())).collect()
+}
+
+/// The id of an attribute is that of its node, a slash, and its name.
+pub(super) fn node_of_attribute<'a>(object: &str, id: &'a str) -> Option<&'a str> {
+    id.split_once('/').filter(|_| object == "attribute").map(|(node, _)| node)
 }
 
 /// None if the object does not exist; empty for a caller without a description.
