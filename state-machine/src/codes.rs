@@ -47,7 +47,7 @@ macro_rules! table {
 
 table! {
     NOT_FOUND 1001, "the object was not found", "it was never created, it was deleted, or its name is misspelled", "list the existing objects (hsraft users list, nodes list, members, …) and use a name or ID from the list";
-    TAKEN 1002, "the name, prefix or key is already in use", "names of users, members and keys must be unique", "choose another name, or rename or delete the object that uses it";
+    TAKEN 1002, "the name, prefix or key is already in use", "names of users, members and keys must be unique, and nodes, services and extra DNS records share one set of names", "choose another name, or rename or delete the object that uses it";
     INVALID 1003, "a value is invalid", "the message describes the rule that the value violates", "correct the value and try again; nothing was changed";
     USER_HAS_NODES 1004, "the user still has nodes", "a user who owns nodes cannot be deleted", "delete or move the nodes first; to list them, run: hsraft nodes list --user NAME";
     KEY_UNKNOWN 1005, "the pre-auth key is unknown", "the key is mistyped, was deleted, or belongs to another cluster", "create a new key: hsraft preauthkeys create";
@@ -60,9 +60,9 @@ table! {
     POLICY_REJECTED 1012, "the policy was rejected", "it has a syntax error, is inconsistent, or fails one of its tests", "the message shows the line and the rule; to test a fix, run: hsraft policy check --file FILE";
     ALREADY_FOUNDED 1013, "the cluster already exists", "a cluster can be created only once", "no action is needed";
     NOT_FOUNDED 1014, "the cluster has not been created yet", "the first member is still starting", "try again in a moment";
-    ADDRESS_TAKEN 1015, "the address is in use by another node", "an address can belong to only one node at a time", "choose another address, or change the other node's address first: hsraft nodes set-ip";
+    ADDRESS_TAKEN 1015, "the address is in use by another node or service", "an address has only one owner at a time", "choose another address, or change the address of its owner first; for a node, run: hsraft nodes set-ip";
     ADDRESS_UNFIT 1016, "the address or range cannot be used", "the message shows whether it is outside prefixes.v4 and prefixes.v6, or is reserved", "choose one inside the prefixes; if none is left, see HSR-1010";
-    NAME_NOT_OWN 1017, "the name does not belong to the node", "a node can get certificates only for its own name", "request the name that tailscale status shows; if the node was just renamed, wait a moment";
+    NAME_NOT_OWN 1017, "the name does not belong to the node", "a node can get certificates only for its own name and for the services that it is approved to host", "request the name that tailscale status shows; if the node was just renamed, wait a moment";
     TOO_MANY_RECORDS 1018, "the node has reached the limit of TXT records", "the node requested certificates repeatedly, and each record is kept for ten minutes", "wait ten minutes, and find out why the CA rejects the requests; see docs/tailnet/https-certificates.md";
     CHANGED 1020, "the object changed since you read it", "someone else changed it, and your change would have overwritten theirs", "read it again, apply your change to the new version, and retry; nothing was changed";
     NOT_HERE 1021, "this server does not support the operation", "it is available only in Tailscale's hosted service", "omit it from the request; /api/v1/docs lists the supported operations";

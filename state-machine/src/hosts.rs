@@ -64,7 +64,7 @@ impl Indexes {
     }
 
     fn approval_of_host(&self, service: &Service, node: &Node) -> HostApproval {
-        if service.approved_hosts.contains(&node.id) {
+        if service.approved_hosts.contains(&node.id) || mutants::is_active("host-needs-no-approval") {
             return HostApproval::Manual;
         }
         let rules = self.policy.get().zip(self.policy_services.get(&service.name)).filter(|_| node.is_tagged());
@@ -152,11 +152,13 @@ impl State {
         let eligible: Vec<_> = self.indexes.eligible_hosts.keys().collect();
         let shared = eligible.chunk_by(|one, next| one.0 == next.0).filter(|hosts| hosts.len() > 1 || hosts[0].1);
         nodes.extend(shared.flatten().map(|(_, _, node)| *node));
-        let policy = self.policy_in_force().filter(|_| self.has(Feature::AppConnectors));
-        for app in policy.iter().flat_map(|policy| policy.connector_apps()) {
-            let is_of_app = |node: &&Arc<Node>| app.connectors.iter().any(|tag| tag == "*" || node.tags.contains(tag));
-            let connectors = self.indexes.connectors.keys().filter_map(|id| self.node(*id)).filter(is_of_app);
-            let online: Vec<NodeId> = connectors.map(|node| node.id).filter(|id| self.is_online(*id)).collect();
+        let Some(policy) = self.policy_in_force().filter(|_| self.has(Feature::AppConnectors)) else { return nodes };
+        let connectors =
+            self.indexes.connectors.keys().filter(|id| self.is_online(**id)).filter_map(|id| self.node(*id));
+        let connectors: Vec<_> =
+            connectors.map(|node| policy::PolicyNode { app_connector: true, ..policy_input::owner(node) }).collect();
+        for app in policy.connector_apps() {
+            let online: Vec<_> = connectors.iter().filter(|it| app.has_connector(it)).map(|it| NodeId(it.id)).collect();
             if online.len() > 1 {
                 nodes.extend(online);
             }

@@ -25,6 +25,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("address-given-twice", "the address of a living node is given again"),
     ("service-address-given-twice", "the address of a service is given again"),
     ("service-takes-node-address", "a service may choose the address of a node"),
+    ("host-needs-no-approval", "every tagged node that offers a service is its host"),
     ("placement-not-updated", "viewers stay with a host that no longer serves"),
     ("late-goodbye", "the end of an old stream ends a newer one"),
     ("goodbye-lost", "the end of a stream is not reported"),

@@ -11,13 +11,16 @@ mod generator;
 #[allow(dead_code, reason = "shared with scripts.rs")]
 mod story;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use generator::Generator;
 use state_machine::*;
 
 const SEEDS: u64 = 24;
-const COMMANDS: usize = 250;
+const COMMANDS: usize = 350;
 
 fn replay(entries: &[(Revision, LogEntry)]) -> State {
     let mut state = State::default();
@@ -61,6 +64,28 @@ fn invariants_hold_and_refusals_change_nothing() {
     }
     // A generator whose commands are always refused, or never, would prove nothing.
     assert!(done > refused && refused > done / 20, "{done} done, {refused} refused");
+}
+
+/// Commands that the generator does not produce, each with the reason.
+const NOT_GENERATED: [(&str, &str); 1] = [("refound", "it is never in a log; placement.rs and a script apply it")];
+
+/// The other properties say nothing about a command that is missing from the logs, or is always refused.
+#[test]
+fn every_command_is_generated_and_succeeds() {
+    let (mut succeeded, mut served) = (BTreeSet::new(), 0);
+    for seed in 0..SEEDS * 4 {
+        let (mut state, mut generator) = (State::default(), Generator::new(seed));
+        for _ in 0..COMMANDS {
+            let (revision, entry) = generator.next(&state);
+            if state.apply_entry(revision, &entry).is_ok() {
+                succeeded.insert(entry.command.name());
+            }
+            served += usize::from(!state.placements().is_empty());
+        }
+    }
+    let missing: Vec<&str> = Command::names().iter().copied().filter(|name| !succeeded.contains(*name)).collect();
+    assert_eq!(missing, NOT_GENERATED.map(|(name, _)| name), "add it to common/generator.rs, or to NOT_GENERATED");
+    assert!(served > 1_000, "a service had a serving host after only {served} commands");
 }
 
 #[test]

@@ -341,9 +341,15 @@ impl State {
             self.record_claimed_tags();
         }
         self.enter_level(level);
-        // With `Feature::Services`, nodes that are online get their affinity.
-        let online = self.presences().clone().into_iter().filter(|(_, it)| it.online && it.affinity.is_none());
-        online.for_each(|(id, presence)| self.put_presence(id, (*presence).clone()));
+        if self.has(Feature::Services) {
+            // Nodes that are online get their affinity.
+            let online = self.presences().clone().into_iter().filter(|(_, presence)| presence.online);
+            online.for_each(|(id, presence)| self.put_presence(id, (*presence).clone()));
+        }
+        if self.has(Feature::AppConnectors) {
+            // The fixed routes of apps are approved from now on.
+            self.approve_by_policy(self.indexes.connectors.keys().filter_map(|id| self.node(*id).cloned()).collect());
+        }
         Ok(Outcome::Done)
     }
 

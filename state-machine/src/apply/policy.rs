@@ -69,15 +69,19 @@ impl State {
             self.tables.policies.remove(&oldest);
         }
         self.forget_ssh_approvals();
-        let advertising: Vec<_> =
-            self.nodes().values().filter(|node| !node.hostinfo.routable_ips.is_empty()).cloned().collect();
-        for node in advertising {
+        let advertising = self.nodes().values().filter(|node| !node.hostinfo.routable_ips.is_empty());
+        self.approve_by_policy(advertising.cloned().collect());
+        Ok(Outcome::Policy(number))
+    }
+
+    /// After the policy, or its meaning, has changed.
+    pub(super) fn approve_by_policy(&mut self, nodes: Vec<Arc<Node>>) {
+        for node in nodes {
             let approved = self.with_approvals((*node).clone());
             if approved != *node {
                 self.put_node(approved);
             }
         }
-        Ok(Outcome::Policy(number))
     }
 
     /// The edition of the policy language at this feature level.

@@ -97,7 +97,9 @@ impl State {
         self.check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         // A tag that the policy has dropped since must not block other changes.
         tags.retain(|tag| known.is_none_or(|known| !known.tags.contains(tag)));
-        self.check_tags_exist(&tags)?;
+        if let Some(tag) = tags.iter().find(|tag| self.policy_in_force().is_some_and(|policy| !policy.has_tag(tag))) {
+            return Err(invalid(ObjectKind::Tag, format!("{tag} is not defined; add it to tagOwners in the policy")));
+        }
         if known.is_none() {
             self.check_room_for_service(spec.name.trim_start_matches(Service::PREFIX))?;
         }

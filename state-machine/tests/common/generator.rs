@@ -1,5 +1,8 @@
 //! Random logs from seeds: commands that mostly make sense in the current state.
 
+#[path = "generator_extras.rs"]
+mod extras;
+
 use std::collections::BTreeSet;
 
 use state_machine::*;
@@ -107,6 +110,17 @@ impl Generator {
         if !state.is_founded() {
             return self.found();
         }
+        // Below their level they are refused, which needs no more than a few.
+        if self.rng.often(if state.has(Feature::Services) { 30 } else { 2 }) {
+            return self.service_command(state);
+        }
+        match self.rng.below(100) {
+            0..10 => return self.rare_command(state),
+            10..13 => return self.certificates(state),
+            13..18 => return self.beyond(state),
+            18..23 => return self.sign_in(state),
+            _ => {}
+        }
         let rng = &mut self.rng;
         match rng.below(100) {
             0..=5 => Command::CreateUser {
@@ -208,10 +222,11 @@ impl Generator {
 
     /// Addresses, approval, webhooks and TXT records.
     fn beyond(&mut self, state: &State) -> Command {
-        let id = format!("{:08x}", self.rng.below(3));
-        match self.rng.below(16) {
-            12..=15 => self.access(state),
-            8..=11 => self.text_record(state),
+        let known = state.webhooks().keys().next().filter(|_| self.rng.often(70)).cloned();
+        let id = known.unwrap_or_else(|| format!("{:08x}", self.rng.below(3)));
+        match self.rng.below(20) {
+            14..=19 => self.access(state),
+            9..=13 => self.text_record(state),
             0..=1 => {
                 let ranges = ["100.64.0.8/29", "100.64.0.16/28", "10.0.0.0/8", "fd7a:115c:a1e0::10/124"];
                 let ranges =
@@ -236,7 +251,7 @@ impl Generator {
                 let secret = SealedSecret { key_id: 1, nonce: vec![0; 12], ciphertext: vec![1; 40] };
                 Command::CreateWebhook { webhook, secret }
             }
-            _ if self.rng.often(30) => Command::DeleteWebhook { id },
+            _ if self.rng.often(40) => Command::DeleteWebhook { id },
             _ => {
                 let through = self.rng.below(60);
                 let node_event = if state.has(Feature::WebhookAlerts) { through / 8 } else { 0 };
@@ -255,7 +270,7 @@ impl Generator {
             _ => {
                 let (machine_key, node_key) = self.keys_of_a_node(state);
                 let own = state.node_by_key(&node_key).map(|node| node.given_name.clone()).unwrap_or_default();
-                let label = if self.rng.often(90) { own } else { "laptop".to_owned() };
+                let label = if self.rng.often(70) { own } else { self.rng.pick(&["laptop", "web"]).to_owned() };
                 let name = format!("_acme-challenge.{label}.law.example");
                 let value = self.rng.pick(&["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "."]).repeat(43);
                 Command::SetTextRecord { machine_key, node_key, name, value }
@@ -266,7 +281,8 @@ impl Generator {
     /// Replacement of certificates and secrets.
     fn certificates(&mut self, state: &State) -> Command {
         let sealed = |key_id| SealedSecret { key_id, nonce: vec![0; 12], ciphertext: vec![1; 40] };
-        let name = self.rng.pick(&["a.example.com", "b.example.com", "not ours"]).to_owned();
+        let known = state.certificates().keys().next().filter(|_| self.rng.often(60)).cloned();
+        let name = known.unwrap_or_else(|| self.rng.pick(&["a.example.com", "b.example.com", "not ours"]).to_owned());
         let der = |number: u64| DerBytes(vec![number as u8; 4]);
         let generation = state.authority_generation();
         let member = self.member(state);
@@ -304,7 +320,7 @@ impl Generator {
     fn sign_in(&mut self, state: &State) -> Command {
         let index = self.rng.below(state.sign_ins().len() as u64 + 1) as usize;
         let open = state.sign_ins().keys().nth(index).cloned();
-        let word = [self.rng.below(2) as u8; 32];
+        let word = [u8::from(self.rng.often(15)); 32];
         match (open, self.rng.below(3)) {
             (None, _) | (_, 0) => Command::BeginSignIn {
                 id: format!("{:064x}", self.rng.roll()),
@@ -335,6 +351,7 @@ impl Generator {
             allocation: self.rng.pick(&[AddressAllocation::Sequential, AddressAllocation::Random]),
             node_expiry_secs: self.rng.pick(&[0, 300]),
             ephemeral_inactivity_secs: 120,
+            node_certificates: self.rng.pick(&[NodeCertificateMode::Answered, NodeCertificateMode::Updated]),
             base_domain: "law.example".into(),
             ..Settings::default()
         };

@@ -1,5 +1,8 @@
 //! The language of the scripts: one line in, one command, a few lines of output.
 
+#[path = "story_services.rs"]
+mod services;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     str::FromStr,
@@ -373,7 +376,7 @@ impl Story {
                 seed: 0,
             },
             "elapse" => Command::Elapse,
-            verb => return Err(format!("unknown verb {verb:?}")),
+            _ => self.service_command(words)?,
         })
     }
 
@@ -631,7 +634,7 @@ impl Story {
                 state.revision(),
                 state.feature_level()
             )),
-            table => return Err(format!("unknown table {table:?}")),
+            table => lines = self.service_table(table)?,
         }
         match lines.is_empty() {
             true => Ok("(nothing)\n".into()),
