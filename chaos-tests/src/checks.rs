@@ -19,7 +19,7 @@ pub mod log_matching;
 pub mod majority_commits;
 pub mod members_agree;
 pub mod mirrors_equal_full_map;
-pub mod one_address_one_node;
+pub mod one_address_one_owner;
 pub mod one_use_keys;
 pub mod planned_restarts;
 pub mod policy_is_obeyed;
@@ -28,6 +28,7 @@ pub mod reads_are_current;
 pub mod relays_are_distinct;
 pub mod revocations_arrive;
 pub mod rollback_is_noticed;
+pub mod services_stay_hidden;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -89,13 +90,14 @@ pub fn checkers() -> Vec<Box<dyn Checker>> {
         Box::new(election_safety::ElectionSafety::default()),
         Box::new(log_matching::LogMatching::default()),
         Box::new(members_agree::MembersAgree::default()),
-        Box::new(one_address_one_node::OneAddressOneNode::default()),
+        Box::new(one_address_one_owner::OneAddressOneOwner::default()),
         Box::new(ids_never_reused::IdsNeverReused::default()),
         Box::new(one_use_keys::OneUseKeys::default()),
         Box::new(applied_once::AppliedOnce),
         Box::new(reads_are_current::ReadsAreCurrent),
         Box::new(deltas_gap_free::DeltasGapFree),
         Box::new(policy_is_obeyed::PolicyIsObeyed::default()),
+        Box::new(services_stay_hidden::ServicesStayHidden::default()),
         Box::new(revocations_arrive::RevocationsArrive::default()),
         Box::new(rollback_is_noticed::RollbackIsNoticed),
         Box::new(invariants_hold::InvariantsHold::default()),

@@ -40,6 +40,8 @@ pub struct Identity {
     pub node_key: NodeKey,
     pub disco_key: DiscoKey,
     pub hostname: String,
+    /// `Hostinfo.ServicesHash`; empty if it hosts no service.
+    pub services_hash: String,
 }
 
 impl Identity {
@@ -50,14 +52,19 @@ impl Identity {
             node_key: NodeKey(entropy.bytes()),
             disco_key: DiscoKey(entropy.bytes()),
             hostname: hostname.to_string(),
+            services_hash: String::new(),
         }
     }
 
     fn hostinfo(&self) -> Value {
-        json!({
+        let mut hostinfo = json!({
             "IPNVersion": "1.80.0", "OS": "linux", "OSVersion": "6.1", "Hostname": self.hostname,
             "GoArch": "amd64", "Services": [], "RequestTags": [], "NetInfo": null,
-        })
+        });
+        if !self.services_hash.is_empty() {
+            hostinfo["ServicesHash"] = self.services_hash.as_str().into();
+        }
+        hostinfo
     }
 }
 
@@ -229,6 +236,16 @@ impl Connection {
         Ok(MapStream::new(response.into_body(), compress))
     }
 
+    /// Answers a c2n question of the server, at the URL of its `PingRequest`.
+    pub async fn answer(&self, url: &str, answer: &Value) -> Result<()> {
+        let response = format!("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n\r\n{answer}");
+        let url: http::Uri = url.parse()?;
+        let sent = tokio::time::timeout(self.timeout(), self.send_bytes(url.path(), response.into()));
+        let status = sent.await.context("the answer was not taken in time")??.status();
+        ensure!(status.is_success(), "the answer was refused with {status}");
+        Ok(())
+    }
+
     async fn post_for_json(&self, path: &str, request: &Value) -> Result<Value> {
         let body = self.post(path, request).await?;
         serde_json::from_slice(&body).with_context(|| format!("{path} did not answer JSON"))
@@ -248,7 +265,10 @@ impl Connection {
     }
 
     async fn send(&self, path: &str, request: &Value) -> Result<Response<h2::RecvStream>> {
-        let body = Bytes::from(serde_json::to_vec(request)?);
+        self.send_bytes(path, serde_json::to_vec(request)?.into()).await
+    }
+
+    async fn send_bytes(&self, path: &str, body: Bytes) -> Result<Response<h2::RecvStream>> {
         let mut head = Request::post(format!("https://{}{path}", self.authority)).body(())?;
         if self.is_go {
             head.headers_mut().insert(http::header::USER_AGENT, http::HeaderValue::from_static("Go-http-client/2.0"));

@@ -2,6 +2,7 @@
 
 pub mod device;
 pub mod operator;
+pub mod services;
 
 use std::{
     cell::{Cell, RefCell},
@@ -53,6 +54,8 @@ pub struct SimulationContext {
     pub snapshot_every: u64,
     /// Maintenance that was done, and how often.
     pub upkeep: RefCell<BTreeMap<&'static str, u64>>,
+    /// What happened with services, attributes and federated identities, and how often.
+    pub features: RefCell<BTreeMap<String, u64>>,
     /// Machines that were restored to an earlier state; `true` once their member refused to start.
     pub rolled_back: RefCell<BTreeMap<u64, bool>>,
 }
@@ -60,6 +63,11 @@ pub struct SimulationContext {
 impl SimulationContext {
     pub fn restarts_of(&self, machine: u64) -> u64 {
         self.restarts.borrow().get(&machine).copied().unwrap_or_default()
+    }
+
+    /// Counts a command or event that not every run has.
+    pub fn count_feature(&self, what: String) {
+        *self.features.borrow_mut().entry(what).or_default() += 1;
     }
 
     /// Counts a maintenance task.
@@ -79,6 +87,8 @@ pub struct SharedObjects {
     pub empty_handed: BTreeSet<u64>,
     /// Owners of nodes: a user and a key that every device of it may use.
     pub owners: Vec<(UserId, AuthKey)>,
+    /// The tagged key of the devices that host services.
+    pub host_key: Option<AuthKey>,
     /// Users whose names are registers; the index in the list is the register's number.
     pub registers: Vec<UserId>,
     /// The last number written to any register.
@@ -94,6 +104,15 @@ pub struct SharedObjects {
 /// The users that own devices. No policy names the last one.
 pub const OWNERS: [&str; 3] = ["east", "west", "alone"];
 
+/// Of six devices in a row, two are tagged hosts of services without a user, and one belongs to "alone".
+pub fn owner_of(device: u64) -> Option<&'static str> {
+    match device % 6 {
+        3 | 4 => None,
+        5 => Some(OWNERS[2]),
+        place => Some(OWNERS[place as usize % 2]),
+    }
+}
+
 impl SharedObjects {
     /// Withdraws the shared join token from one machine; false: the machine has its own, or none.
     pub fn withdraw_shared_token(&mut self, machine: u64) -> bool {
@@ -101,13 +120,10 @@ impl SharedObjects {
         shared && self.join_tokens.remove(&machine).is_some()
     }
 
-    /// The key of a device's owner: of six devices in a row one belongs to "alone".
+    /// The key with which a device registers.
     pub fn key_for(&self, device: u64) -> Option<AuthKey> {
-        let owner = match device % 6 {
-            5 => 2,
-            place => place % 2,
-        };
-        self.owners.get(owner as usize).map(|(_, key)| key.clone())
+        let Some(owner) = owner_of(device) else { return self.host_key.clone() };
+        self.owners.iter().zip(OWNERS).find(|(_, name)| *name == owner).map(|((_, key), _)| key.clone())
     }
 }
 

@@ -59,7 +59,7 @@ pub struct RunOptions {
     /// Processes at a time; 0: as many as there are processors.
     #[arg(long, default_value_t = 0, global = true)]
     jobs: usize,
-    #[arg(long, default_value_t = 4, global = true)]
+    #[arg(long, default_value_t = 6, global = true)]
     devices: u64,
     /// Simulated seconds in which faults are injected.
     #[arg(long, default_value_t = 20, global = true)]

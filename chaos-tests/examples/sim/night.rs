@@ -183,7 +183,7 @@ impl Night {
             _ = writeln!(page, "| {fault} | {} |", row.collect::<Vec<_>>().join(" | "));
         }
         let done = upkeep.iter().map(|((_, what), count)| format!("{what} {count}"));
-        _ = writeln!(page, "\nMaintenance: {}.", done.collect::<Vec<_>>().join(", "));
+        _ = writeln!(page, "\nMaintenance and features: {}.", done.collect::<Vec<_>>().join(", "));
     }
 }
 

@@ -8,8 +8,8 @@ use std::{
 
 use raft::{LogEntryInfo, RaftStatus};
 use state_machine::{
-    ApplyContext, ClientRegistration, Command, Member, MemberId, Outcome, PreAuthKey, Revision, Settings, State,
-    Timestamp,
+    ApplyContext, ClientRegistration, Command, Member, MemberId, Outcome, PreAuthKey, Revision, ServiceSpec, Settings,
+    State, Timestamp,
 };
 use tailcfg::{MachineKey, NodeKey};
 
@@ -96,6 +96,10 @@ pub fn create_user(state: &mut State, name: &str) -> state_machine::UserId {
         Outcome::User(id) => id,
         other => panic!("{other:?} instead of a user"),
     }
+}
+
+pub fn create_service(state: &mut State, name: &str) {
+    apply(state, Command::PutService { service: ServiceSpec { name: name.into(), ..ServiceSpec::default() }, seed: 0 });
 }
 
 /// Brings a node in with a key of its own; `number` makes it different from others.

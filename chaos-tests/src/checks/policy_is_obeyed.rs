@@ -3,7 +3,8 @@
 //! Maps are on their way for a while, and a member that is cut off serves the policy it knows. So a device may show a
 //! peer that the policy of some running member allowed within [`DELIVERY_LAG_MAX`]; all else is a violation. One user
 //! ("alone") is in no policy at all: no device may ever see its nodes. How long a device may stay with an old policy is
-//! the subject of `revocations_arrive.rs`.
+//! the subject of `revocations_arrive.rs`. Hosts of services are peers by approvals and postures as well:
+//! `services_stay_hidden.rs` checks what is learned through them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,9 +17,10 @@ use netmap::Atlas;
 use state_machine::{ApplyContext, Command, Node, NodeId, State};
 
 use super::{Checker, Observation};
+use crate::workload::owner_of;
 
 /// The longest a frame can be under way: links are held for five seconds at most, and a stalled stream is ended.
-const DELIVERY_LAG_MAX: Duration = Duration::from_secs(20);
+pub(super) const DELIVERY_LAG_MAX: Duration = Duration::from_secs(20);
 
 /// Remembers which device was last allowed to see which.
 #[derive(Default)]
@@ -112,7 +114,10 @@ impl Checker for PolicyIsObeyed {
                 continue;
             };
             for peer in device.mirror.peers().keys().map(|peer| NodeId(*peer)) {
-                if owners.contains_key(&peer) && !self.may_see((viewer, peer), sight.at) {
+                let Some(other) = owners.get(&peer) else { continue };
+                let users = [*number, *other].map(owner_of);
+                let is_by_service = users.contains(&None) && !users.contains(&Some("alone"));
+                if !is_by_service && !self.may_see((viewer, peer), sight.at) {
                     return Err(format!("device {number} (node {viewer}) was shown node {peer}"));
                 }
             }

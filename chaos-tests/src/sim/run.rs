@@ -545,6 +545,7 @@ impl Simulation<'_> {
     fn verdict(&self) -> SimulationReport {
         let mut coverage = self.coverage.clone();
         coverage.extend(self.shared.upkeep.borrow().iter().map(|(what, count)| (format!("upkeep / {what}"), *count)));
+        coverage.extend(self.shared.features.borrow().iter().map(|(what, count)| (format!("upkeep / {what}"), *count)));
         if self.rolling.restarted > 0 {
             coverage.insert("upkeep / restarted as planned".into(), self.rolling.restarted);
         }
@@ -588,6 +589,7 @@ impl Simulation<'_> {
             ("certain reads", verdict.reads, 20),
             ("registrations", verdict.registrations, self.plan.devices + 5),
             ("map frames", verdict.frames, 20),
+            ("changes of services and attributes", self.shared.features.borrow().values().sum(), 10),
         ];
         if self.plan.class == SeedClass::Patient {
             owed.push(("map frames after the watchdog", self.frames_after_watchdog(), HEARD_AFTER_WATCHDOG));

@@ -2,7 +2,7 @@
 //!
 //! Odd ones behave as `tailscaled` does, even ones as the crate `tailscale`; their timers are the true ones.
 
-use std::{net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
+use std::{collections::VecDeque, net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, anyhow, bail};
 use netmap::client_map::ClientMap;
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use world::World;
 
-use super::SimulationContext;
+use super::{SimulationContext, owner_of, services};
 use crate::{
     client::{Connection, Identity, RegisterOutcome, back_off, dial, fetch_key_over, go::GoClient},
     sim::trace,
@@ -26,6 +26,8 @@ const RESTARTS_WITHIN: Duration = Duration::from_secs(5);
 const NEW_DEVICE: Duration = Duration::from_secs(10);
 /// A system retransmits unacknowledged data at least so often in the first seconds (RFC 6298, section 5).
 const REPEATED: Duration = Duration::from_secs(1);
+/// Far more frames than arrive between two observations.
+const FRAMES_KEPT: usize = 64;
 
 /// What a device has in memory; it outlives its connections.
 #[derive(Default)]
@@ -45,9 +47,21 @@ pub struct DeviceState {
     pub off: bool,
     /// How often it lost it.
     pub power_losses: u64,
+    /// The latest frames as they arrived, numbered from 1.
+    pub received: VecDeque<(u64, String)>,
+    /// It is a host, and does not advertise its services at the moment.
+    pub drained: bool,
 }
 
 impl DeviceState {
+    pub fn keep_frame(&mut self, frame: &[u8]) {
+        let number = self.received.back().map_or(1, |(last, _)| last + 1);
+        self.received.push_back((number, String::from_utf8_lossy(frame).into_owned()));
+        if self.received.len() > FRAMES_KEPT {
+            self.received.pop_front();
+        }
+    }
+
     /// The map in memory is lost with the power; the identity stays on its disk.
     pub fn switch_off(&mut self) {
         self.off = true;
@@ -83,6 +97,16 @@ enum Transport<'a> {
 impl SimulatedClient {
     fn is_go(&self) -> bool {
         is_go(self.number)
+    }
+
+    /// With the hash of what it offers now, if it is a host.
+    fn current_identity(&self) -> Identity {
+        let hash = if owner_of(self.number).is_none() { services::offers_hash(self.is_drained()) } else { "" };
+        Identity { services_hash: hash.into(), ..self.identity.clone() }
+    }
+
+    fn is_drained(&self) -> bool {
+        self.shared.devices.borrow()[&self.number].drained
     }
 
     /// Connects, listens, and connects again, until the simulation ends.
@@ -179,13 +203,14 @@ impl SimulatedClient {
     async fn session(&self, transport: &Transport<'_>) -> Result<()> {
         if self.shared.devices.borrow()[&self.number].node.is_none() {
             let Some(key) = self.shared.objects.borrow().key_for(self.number) else { bail!("no key on the board yet") };
-            let register = async |connection: &Connection| connection.register(&self.identity, Some(&key.text())).await;
+            let register =
+                async |connection: &Connection| connection.register(&self.current_identity(), Some(&key.text())).await;
             match self.request(transport, register).await?.1 {
                 RegisterOutcome::Accepted => {}
                 other => bail!("not let in: {other:?}"),
             }
         }
-        let poll = async |connection: &Connection| connection.stream(&self.identity, self.is_go()).await;
+        let poll = async |connection: &Connection| connection.stream(&self.current_identity(), self.is_go()).await;
         let (connection, mut stream) = self.request(transport, poll).await?;
         let (server, restarts) = (machine(connection.server()), self.restarts_of(connection.server()));
         let mut probe_at = Instant::now() + TCP_KEEP_ALIVE.0;
@@ -193,6 +218,7 @@ impl SimulatedClient {
         let period = Duration::from_millis(700 + self.world.entropy.below(2500));
         let mut next_news = Instant::now();
         let mut telling = None;
+        let mut answering = None;
         let mut heard_at = Instant::now();
         loop {
             tokio::select! { biased;
@@ -201,11 +227,14 @@ impl SimulatedClient {
                     self.remember(&frame.context("the stream fell silent")??, first, server, restarts)?;
                     (first, heard_at) = (false, Instant::now());
                     probe_at = heard_at + TCP_KEEP_ALIVE.0;
+                    if let Some(url) = self.latest_question() {
+                        answering = Some(Box::pin(self.answer(transport, url)));
+                    }
                 }
                 () = sleep_until(probe_at), if self.is_go() => {
                     if self.restarts_of(connection.server()) != restarts {
                         // An update that is dialling holds the pool.
-                        drop(telling);
+                        drop((telling, answering));
                         return Err(transport.reset(&connection).await);
                     }
                     probe_at += TCP_KEEP_ALIVE.1;
@@ -218,6 +247,9 @@ impl SimulatedClient {
                         let error: anyhow::Error = error;
                         tracing::debug!(device = self.number, %error, "an update failed");
                     }
+                }
+                () = async { answering.as_mut().expect("looked at only while there is one").await }, if answering.is_some() => {
+                    answering = None;
                 }
                 () = sleep_until(next_news), if telling.is_none() && self.may_tell(first) => {
                     telling = Some(Box::pin(self.report(transport)));
@@ -240,11 +272,15 @@ impl SimulatedClient {
             device.streams += 1;
             (device.connected, device.server_restarts) = (server, restarts);
         }
+        device.keep_frame(frame);
         if let Err(violation) = device.mirror.apply(frame) {
             history.gap(self.number, &violation.to_string());
             bail!("a frame makes no sense: {violation}");
         }
         history.counts.frames += 1;
+        if String::from_utf8_lossy(frame).contains("vault") && owner_of(self.number).is_some() {
+            self.shared.count_feature("service shown by posture".into());
+        }
         if let Some(node) = device.mirror.node().and_then(|node| node["ID"].as_u64()).map(NodeId)
             && device.node != Some(node)
         {
@@ -258,8 +294,30 @@ impl SimulatedClient {
         let rng = self.world.entropy.u64();
         let endpoint = SocketAddr::from(([192, 0, 2, rng as u8], 1024 + (rng >> 8) as u16 % 50_000));
         let home = 901 + (rng >> 32) as u32 % 3;
-        let update = async |connection: &Connection| connection.update(&self.identity, &[endpoint], home).await;
+        if owner_of(self.number).is_none() {
+            // Drained for about one report in five.
+            let mut devices = self.shared.devices.borrow_mut();
+            devices.get_mut(&self.number).expect("entered before it runs").drained = (rng >> 40).is_multiple_of(5);
+        }
+        let update =
+            async |connection: &Connection| connection.update(&self.current_identity(), &[endpoint], home).await;
         self.request(transport, update).await.map(drop)
+    }
+
+    /// The URL of the server's last question. Clients of this version are asked only for their services.
+    fn latest_question(&self) -> Option<String> {
+        let ping = self.shared.devices.borrow_mut().get_mut(&self.number)?.mirror.take_pings().pop()?;
+        ping["URL"].as_str().filter(|_| ping["Types"] == "c2n").map(str::to_owned)
+    }
+
+    /// An answer that is lost is asked for again.
+    async fn answer(&self, transport: &Transport<'_>, url: String) {
+        let drained = self.is_drained();
+        let offers = services::offers(drained);
+        match self.request(transport, async |connection: &Connection| connection.answer(&url, &offers).await).await {
+            Ok(_) => self.shared.count_feature(if drained { "host drained" } else { "host advertised" }.into()),
+            Err(error) => tracing::debug!(device = self.number, %error, "an answer failed"),
+        }
     }
 
     fn streams(&self) -> u64 {

@@ -11,23 +11,26 @@ use state_machine::{
 use tailcfg::{MachineKey, NodeKey};
 use world::Entropy;
 
-use super::{AuthKey, OWNERS, SimulationContext, pause};
+use super::{AuthKey, OWNERS, SimulationContext, pause, services};
 use crate::history::{Existence, ExpectedUser, OperationKind};
 
 /// Milliseconds between two things that an operator does, at most and for each member that votes: five operators do as
 /// much as three. With twice as much work a seed found no more mutants, and took half as long
 /// again.
-const REST_MAX_MS: u64 = 120;
+const REST_MAX_MS: u64 = 104;
 /// How many one-use keys all operators try at the same time.
 const SHARED_KEYS_MAX: usize = 4;
 /// Registers that all operators read and write.
 const REGISTERS: u64 = 3;
-/// Policies that come and go. None names "alone".
-const POLICIES: [&str; 4] = [
-    r#"{"acls":[{"action":"accept","src":["east@"],"dst":["east@:*"]},{"action":"accept","src":["west@"],"dst":["west@:*"]}]}"#,
-    r#"{"acls":[{"action":"accept","src":["east@","west@"],"dst":["east@:*","west@:*"]}]}"#,
-    r#"{"acls":[{"action":"accept","src":["west@"],"dst":["west@:22,80"]}]}"#,
-    r#"{"acls":[]}"#,
+/// The `acls` of the policies that come and go, and whether they grant access to services. None names "alone".
+const POLICIES: [(&str, bool); 4] = [
+    (
+        r#"{"action":"accept","src":["east@"],"dst":["east@:*"]},{"action":"accept","src":["west@"],"dst":["west@:*"]}"#,
+        true,
+    ),
+    (r#"{"action":"accept","src":["east@","west@"],"dst":["east@:*","west@:*"]}"#, true),
+    (r#"{"action":"accept","src":["west@"],"dst":["west@:22,80"]}"#, true),
+    ("", false),
 ];
 
 /// One operator.
@@ -53,7 +56,7 @@ impl Operator {
             }
             names += 1;
             let name = format!("user-{}-{}-{names}", self.member, self.life);
-            match self.entropy.below(100) {
+            match self.entropy.below(116) {
                 0..17 => self.create_user(name, &mut mine).await,
                 17..25 => self.rename_user(name, &mine).await,
                 25..31 => self.delete_user(&mut mine).await,
@@ -64,7 +67,8 @@ impl Operator {
                 64..70 => self.log_in_with_approval(names).await,
                 70..75 => self.change_policy().await,
                 75..91 => self.write_register().await,
-                _ => self.read_register().await,
+                91..100 => self.read_register().await,
+                _ => self.change_services().await,
             }
         }
     }
@@ -92,12 +96,40 @@ impl Operator {
             }
             self.shared.objects.borrow_mut().owners.push((user, key));
         }
-        while !matches!(self.ask(set_policy(POLICIES[1])).await, Some(Ok(_))) {
+        while !matches!(self.ask(set_policy(&policy(1))).await, Some(Ok(_))) {
             pause(&self.entropy, 10, 50).await;
         }
+        self.create_services().await;
         for register in 0..REGISTERS {
             let user = self.create_user_until_done(&register_name(register, 0)).await;
             self.shared.objects.borrow_mut().registers.push(user);
+        }
+    }
+
+    async fn create_services(&self) {
+        let key = AuthKey::new(&self.entropy);
+        let row = PreAuthKey {
+            prefix: key.prefix.clone(),
+            secret_sha256: key.secret_sha256(),
+            tags: [services::HOST_TAG.to_owned()].into(),
+            reusable: true,
+            ..PreAuthKey::default()
+        };
+        let defined = services::NAMES.map(|name| services::define(name, &self.entropy));
+        let commands = defined.into_iter().map(|(service, seed)| Command::PutService { service, seed });
+        for command in commands.chain([Command::CreatePreAuthKey { key: row }]) {
+            while self.ask(command.clone()).await.is_none() {
+                pause(&self.entropy, 10, 50).await;
+            }
+        }
+        self.shared.objects.borrow_mut().host_key = Some(key);
+    }
+
+    async fn change_services(&self) {
+        let Some(command) = services::command(&self.cluster.latest(), &self.shared, &self.entropy) else { return };
+        let name = command.name().replace('_', " ");
+        if let Some(Ok(_)) = self.ask(command).await {
+            self.shared.count_feature(name);
         }
     }
 
@@ -224,8 +256,8 @@ impl Operator {
     }
 
     async fn change_policy(&self) {
-        let text = POLICIES[self.entropy.below(POLICIES.len() as u64) as usize];
-        if let Some(Ok(_)) = self.ask(set_policy(text)).await {
+        let text = policy(self.entropy.below(POLICIES.len() as u64) as usize);
+        if let Some(Ok(_)) = self.ask(set_policy(&text)).await {
             self.shared.history.borrow_mut().counts.policies += 1;
         }
     }
@@ -321,8 +353,9 @@ impl Operator {
 /// hides a change that was missed.
 pub async fn set_final_policy(cluster: &Cluster, shared: &SimulationContext) -> Result<(), String> {
     let before = cluster.latest().policy().map(|policy| policy.text.to_string());
-    let other = POLICIES.iter().find(|text| Some(**text) != before.as_deref()).expect("there are several policies");
-    let applied = cluster.propose("operator", set_policy(other)).await.map_err(|error| error.to_string())?;
+    let other =
+        (0..POLICIES.len()).map(policy).find(|text| Some(text) != before.as_ref()).expect("there are several policies");
+    let applied = cluster.propose("operator", set_policy(&other)).await.map_err(|error| error.to_string())?;
     applied.answer.map_err(|refusal| refusal.to_string())?;
     shared.last_word.set(true);
     Ok(())
@@ -332,12 +365,17 @@ pub async fn set_final_policy(cluster: &Cluster, shared: &SimulationContext) -> 
 pub async fn set_large_policy(cluster: &Cluster, machine: u64, bytes: usize, seed: u64, shared: &SimulationContext) {
     let mut comment = vec![0; bytes * 3 / 4];
     SmallRng::seed_from_u64(seed).fill_bytes(&mut comment);
-    let text = format!("// {}\n{}", BASE64_STANDARD.encode(comment), POLICIES[1]);
+    let text = format!("// {}\n{}", BASE64_STANDARD.encode(comment), policy(1));
     let begun = shared.history.borrow_mut().moment();
     match cluster.propose("operator", set_policy(&text)).await {
         Ok(applied) => drop(applied.answer.expect("the policy is valid")),
         Err(_) => shared.history.borrow_mut().give_up(machine, begun),
     }
+}
+
+fn policy(index: usize) -> String {
+    let (acls, has_grants) = POLICIES[index];
+    format!(r#"{{"acls":[{acls}],{},{}}}"#, services::TAG_OWNERS, if has_grants { services::GRANTS } else { "" })
 }
 
 fn register_name(register: u64, value: u64) -> String {
