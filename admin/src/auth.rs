@@ -37,7 +37,7 @@ use crate::{
 /// Who makes a request.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// `cli`, `api key <prefix> from <address>` or `oidc <person> from <address>`.
+    /// `cli`, or a name such as `api key <prefix>` or `oidc <person>` followed by `from <address>`.
     pub by: String,
     /// When the request began.
     pub rights: Arc<Rights>,
@@ -115,6 +115,11 @@ pub fn record_failure(api: &Api, from: Option<IpAddr>) -> AuthError {
     AuthError::InvalidKey
 }
 
+/// Logs why the ID token of a workload was refused.
+pub fn record_refused_token(api: &Api, reason: &'static str, identity: Option<&str>, from: Option<IpAddr>) {
+    api.guard.refused_keys.record_token(reason, identity, from);
+}
+
 /// The key that a text proves, whatever it may do, and who calls with it. `kind` and `path` are for the log.
 pub async fn authenticate(
     api: &Api,
@@ -172,7 +177,8 @@ async fn known_key(api: &Api, text: &str, from: Option<IpAddr>) -> Result<ApiKey
         let confirmed = tokio::time::timeout(CATCH_UP, api.backend.confirm()).await;
         state = confirmed.ok().and_then(Result::ok).ok_or(KeyFault::Unconfirmed)?;
     }
-    let key = state.api_key_by_prefix(prefix).ok_or(KeyFault::Unknown)?;
+    // A federated identity has no secret, whatever its row says.
+    let key = state.api_key_by_prefix(prefix).filter(|key| key.federation.is_none()).ok_or(KeyFault::Unknown)?;
     let is_expired = key.is_expired(api.now());
     match key.bcrypt.as_ref().filter(|_| key.secret_sha256 == [0; 32]) {
         // Not worth the slow hash: no secret opens it.
@@ -224,7 +230,7 @@ pub fn basic(headers: &HeaderMap) -> Option<(String, String)> {
 }
 
 /// Records the last use of the key in the background, at most every `TOUCH_EVERY`.
-fn touch(api: &Api, key: &ApiKey) {
+pub fn touch(api: &Api, key: &ApiKey) {
     let seen = key.last_seen.is_some_and(|seen| (api.options.now)().since(seen) < TOUCH_EVERY);
     let now = Instant::now();
     let mut touched = api.guard.touched.lock().expect("nothing panics under this lock");

@@ -1,4 +1,4 @@
-//! Pre-auth keys, API keys and OAuth clients.
+//! Pre-auth keys, API keys, OAuth clients and federated identities.
 
 pub(crate) mod api_keys;
 pub(crate) mod appended_attributes;
@@ -24,9 +24,9 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/apikey" => api_keys::create, write(ApiKeys), "CreateApiKey", "Create an API key; it is shown only once";
     POST "/api/v1/apikey/expire" => api_keys::expire, write(ApiKeys), "ExpireApiKey", "Expire an API key now, by prefix or id";
     DELETE "/api/v1/apikey/{prefix}" => api_keys::delete, write(ApiKeys), "DeleteApiKey", "Delete an API key by prefix, or by id if the prefix is -";
-    GET "/api/v2/tailnet/{tailnet}/keys" => v2::list, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2ListKeys", "List the auth keys, OAuth clients and API keys that the caller's scopes allow";
-    POST "/api/v2/tailnet/{tailnet}/keys" => v2::create, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2CreateKey", "Create an auth key, or an OAuth client if keyType is client";
+    GET "/api/v2/tailnet/{tailnet}/keys" => v2::list, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2ListKeys", "List the auth keys, OAuth clients, federated identities and API keys that the caller's scopes allow";
+    POST "/api/v2/tailnet/{tailnet}/keys" => v2::create, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2CreateKey", "Create an auth key, an OAuth client or a federated identity, as keyType says";
     GET "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::one, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2GetKey", "Show a key, without its secret";
-    PUT "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::change, write(AuthKeys).or(OauthClients).or(ApiKeys), "V2ChangeKey", "Update an OAuth client without changing its secret";
+    PUT "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::change, write(AuthKeys).or(OauthClients).or(ApiKeys), "V2ChangeKey", "Update a federated identity, or an OAuth client without changing its secret";
     DELETE "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::delete, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2DeleteKey", "Delete a key";
 };

@@ -60,6 +60,14 @@ impl RefusedKeyLog {
         tracing::warn!(reason, from, path, "{what} refused");
     }
 
+    /// A refused ID token is no guess, so its line is one that fail2ban does not match: jobs share their addresses.
+    pub(crate) fn record_token(&self, reason: &'static str, identity: Option<&str>, from: Option<IpAddr>) {
+        if self.has_room(KeyFault::Unconfirmed, from, Instant::now()) {
+            let from = from.map(|from| tracing::field::display(from.to_canonical()));
+            tracing::warn!(reason, from, identity, "ID token refused");
+        }
+    }
+
     fn has_room(&self, fault: KeyFault, from: Option<IpAddr>, now: Instant) -> bool {
         let lines = if fault == KeyFault::Unknown { &self.guesses } else { &self.others };
         let has_room = lines.wait(from, now).is_none();

@@ -122,7 +122,7 @@ pub struct ApiKey {
 }
 
 fn api_key_roles() -> Vec<&'static str> {
-    ApiKeyRole::ALL.into_iter().map(ApiKeyRole::name).chain(["oauth_client"]).collect()
+    ApiKeyRole::ALL.into_iter().map(ApiKeyRole::name).chain(["oauth_client", "federated_identity"]).collect()
 }
 
 /// A node.

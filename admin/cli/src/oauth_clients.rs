@@ -61,7 +61,7 @@ struct Clients {
     keys: Vec<Client>,
 }
 
-const PATH: &str = "/api/v2/tailnet/-/keys";
+pub(super) const PATH: &str = "/api/v2/tailnet/-/keys";
 
 pub async fn run(word: OauthClientCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {

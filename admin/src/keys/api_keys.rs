@@ -26,13 +26,15 @@ use crate::{
 const LIFE: Duration = Duration::from_secs(90 * 24 * 3600);
 
 fn view(state: &State, key: &state_machine::ApiKey) -> ApiKey {
+    let client = if key.federation.is_some() { "federated_identity" } else { "oauth_client" };
+    let role = if key.scopes.is_empty() { key.role.name() } else { client };
     ApiKey {
         id: key.id.0,
         prefix: format!("{API}{}", key.prefix),
         expiration: key.expiration,
         created_at: Some(key.created_at),
         last_seen: key.last_seen,
-        role: if key.scopes.is_empty() { key.role.name() } else { "oauth_client" }.into(),
+        role: role.into(),
         person: key.person().map(Into::into),
         user: key.user.and_then(|id| state.user(id)).map(|user| user.name.clone()),
         scopes: key.scopes.iter().cloned().collect(),
@@ -145,7 +147,7 @@ pub(crate) async fn remove(
 
 /// Names the keys that were created with one that has ended, also through other keys.
 pub(super) fn with_descendants(state: &State, prefix: &str) -> WithWarnings<Empty> {
-    let parent = |creator: &Creator| creator.name.rsplit(' ').next().unwrap_or_default().to_owned();
+    let parent = |creator: &Creator| Creator::key_prefix(&creator.name).unwrap_or_default().to_owned();
     let mut ancestors = BTreeSet::from([prefix.to_owned()]);
     // In the order of their ids, so parents come first.
     for key in state.api_keys().values() {

@@ -3,6 +3,7 @@
 //! A token is not written down anywhere: it carries the client's id, its end and its scopes, and an HMAC over them under a
 //! key that every member derives from the cluster's own, together with the hash of the client's secret. So a token made
 //! at one member is good at every other at once, making one costs the log nothing, and it ends with its client.
+//! Federated identities get the same tokens, for an ID token instead of a secret (`federation`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,6 +28,7 @@ use crate::{
     Api,
     access::{Rights, Scopes},
     auth::{self, AuthError, Caller},
+    federation::{self, Workload},
     openapi::{Input, Output, Signature},
     refused_keys::KeyKind,
     request::{RemoteAddress, Shared, Text, from_pairs, not_understood, pairs, parsed},
@@ -63,11 +65,15 @@ struct Claims {
     /// Tags; empty for all that the client has.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     t: BTreeSet<String>,
+    /// Who presented an ID token, if the client is a federated identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    w: Option<Workload>,
 }
 
 /// Needs no scope: its caller has no token yet.
 pub(crate) const ROUTES: &[Route<()>] = routes! {
     POST "/api/v2/oauth/token" => token, (), "CreateAccessToken", "Exchange client credentials for a token that is valid for an hour";
+    POST "/api/v2/oauth/token-exchange" => federation::exchange::exchange, (), "ExchangeIdToken", "Exchange the OIDC token of a workload for a token of a federated identity";
 };
 
 /// An OAuth token request. The client credentials may be sent in the `Authorization` header instead.
@@ -100,11 +106,22 @@ impl<S: Sync> FromRequest<S> for TokenRequest {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
-        let mut fields = pairs(request.uri().query().unwrap_or_default());
-        let Text(body) = Text::from_request(request, state).await?;
-        fields.extend(if body.trim_start().starts_with('{') { parsed(body.as_bytes(), false)? } else { pairs(&body) });
-        from_pairs(&fields)
+        let mut all = pairs(request.uri().query().unwrap_or_default());
+        all.extend(fields(request, state).await?);
+        from_pairs(&all)
     }
+}
+
+/// The fields of a body that is a form or JSON.
+pub(crate) async fn fields<S: Sync>(request: Request, state: &S) -> Result<BTreeMap<String, String>, ApiError> {
+    let Text(body) = Text::from_request(request, state).await?;
+    if body.trim_start().starts_with('{') { parsed(body.as_bytes(), false) } else { Ok(pairs(&body)) }
+}
+
+/// An unknown field may be meant as a restriction.
+pub(crate) fn refuse_unknown(unknown: &BTreeMap<String, IgnoredAny>) -> Result<(), TokenError> {
+    let refusal = |name: &String| TokenError::bad_request("invalid_request", not_understood("field", name).message());
+    unknown.keys().next().map(refusal).map_or(Ok(()), Err)
 }
 
 impl Input for TokenRequest {
@@ -116,7 +133,7 @@ impl Input for TokenRequest {
 
 /// An access token, as defined in RFC 6749, section 5.1.
 #[derive(Serialize, JsonSchema)]
-struct AccessToken {
+pub(crate) struct AccessToken {
     access_token: String,
     /// Always `Bearer`.
     token_type: &'static str,
@@ -135,17 +152,17 @@ struct OauthProblem {
     status: u16,
 }
 
-enum TokenError {
+pub(crate) enum TokenError {
     Refused(StatusCode, &'static str, String),
     RateLimited(Duration),
 }
 
 impl TokenError {
-    fn bad_request(error: &'static str, why: impl Into<String>) -> TokenError {
+    pub fn bad_request(error: &'static str, why: impl Into<String>) -> TokenError {
         TokenError::Refused(StatusCode::BAD_REQUEST, error, why.into())
     }
 
-    fn invalid_client(why: &str) -> TokenError {
+    pub fn invalid_client(why: &str) -> TokenError {
         TokenError::Refused(StatusCode::UNAUTHORIZED, "invalid_client", why.into())
     }
 }
@@ -164,7 +181,7 @@ impl IntoResponse for TokenError {
 
 impl Output for TokenError {
     fn describe(signature: &mut Signature<'_>) {
-        for status in [StatusCode::BAD_REQUEST, StatusCode::UNAUTHORIZED] {
+        for status in [StatusCode::BAD_REQUEST, StatusCode::UNAUTHORIZED, StatusCode::SERVICE_UNAVAILABLE] {
             signature.reply::<OauthProblem>(status, "application/json");
         }
     }
@@ -173,16 +190,16 @@ impl Output for TokenError {
 type NoStore = [(HeaderName, &'static str); 1];
 const NO_STORE: NoStore = [(header::CACHE_CONTROL, "no-store")];
 
+pub(crate) type TokenReply = (NoStore, Reply<AccessToken>);
+
 /// `POST /oauth/token`.
 async fn token(
     Shared(api): Shared<Api>,
     headers: HeaderMap,
     RemoteAddress(from): RemoteAddress,
     request: TokenRequest,
-) -> Result<(NoStore, Reply<AccessToken>), TokenError> {
-    if let Some(name) = request.unknown.keys().next() {
-        return Err(TokenError::bad_request("invalid_request", not_understood("field", name).message()));
-    }
+) -> Result<TokenReply, TokenError> {
+    refuse_unknown(&request.unknown)?;
     if !matches!(request.grant_type.as_str(), "" | "client_credentials") {
         let why = "only grant_type client_credentials is supported";
         return Err(TokenError::bad_request("unsupported_grant_type", why));
@@ -206,11 +223,22 @@ async fn token(
                    key directly";
         return Err(TokenError::bad_request("unauthorized_client", why));
     }
-    let scopes = granted_scopes(&request.scope, &key, &caller.rights)?;
-    let tags = granted_tags(&api, &request.tags, &key, &scopes)?;
+    grant(&api, &key, &caller.rights, (&request.scope, &request.tags), None)
+}
+
+/// A token for a client that has proved itself, with the requested part of its scopes and tags.
+pub(crate) fn grant(
+    api: &Api,
+    key: &ApiKey,
+    rights: &Rights,
+    (scopes, tags): (&str, &str),
+    workload: Option<Workload>,
+) -> Result<TokenReply, TokenError> {
+    let scopes = granted_scopes(scopes, key, rights)?;
+    let tags = granted_tags(api, tags, key, &scopes)?;
     let scope = scopes.iter().cloned().collect::<Vec<_>>().join(" ");
-    let claims = Claims { k: key.prefix.clone(), e: api.now().after(LIFE).0, s: scopes, t: tags };
-    let access_token = made(&api, &key, &claims);
+    let claims = Claims { k: key.prefix.clone(), e: api.now().after(LIFE).0, s: scopes, t: tags, w: workload };
+    let access_token = made(api, key, &claims);
     Ok((NO_STORE, Reply(AccessToken { access_token, token_type: "Bearer", expires_in: LIFE.as_secs(), scope })))
 }
 
@@ -276,7 +304,8 @@ fn made(api: &Api, key: &ApiKey, claims: &Claims) -> String {
 
 /// What the HMAC covers: another secret under the same id, and the token is void.
 fn signed(claims: &str, key: &ApiKey) -> Vec<u8> {
-    [claims.as_bytes(), b".", &key.secret_sha256].concat()
+    let rules = key.federation.as_ref().map(federation::bound_rules).unwrap_or_default();
+    [claims.as_bytes(), b".", &key.secret_sha256, &rules].concat()
 }
 
 fn hmac_key(api: &Api) -> hmac::Key {
@@ -287,9 +316,14 @@ fn hmac_key(api: &Api) -> hmac::Key {
 pub(crate) async fn prove(api: &Api, text: &str, from: Option<IpAddr>) -> Result<Caller, AuthError> {
     let Some((key, claims)) = read(api, text, from).await else { return Err(auth::record_failure(api, from)) };
     let rights = Rights::of_valid_key(&api.backend.latest(), &key, api.now()).ok_or(AuthError::InvalidKey)?;
+    let name = match (&key.federation, &claims.w) {
+        (None, None) => format!("oauth client {}", key.prefix),
+        (Some(federation), Some(workload)) if workload.is_accepted_by(federation) => workload.caller_name(&key.prefix),
+        _ => return Err(AuthError::InvalidKey),
+    };
     let by = match from {
-        Some(from) => format!("oauth client {} from {}", key.prefix, from.to_canonical()),
-        None => format!("oauth client {}", key.prefix),
+        Some(from) => format!("{name} from {}", from.to_canonical()),
+        None => name,
     };
     // A client never has more than its key, whatever the token says.
     let mut rights = rights.limited_to(&Rights::of_scopes(&claims.s));

@@ -1,6 +1,9 @@
-//! Keys that let nodes in, and OAuth clients.
+//! Keys that let nodes in, OAuth clients and federated identities.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use api::{
     Empty,
@@ -10,7 +13,7 @@ use api::{
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{ApiKey, ApiKeyRole, Command, Feature, PreAuthKey, State, Timestamp};
+use state_machine::{ApiKey, ApiKeyRole, Command, Creator, Feature, Federation, PreAuthKey, State, Timestamp};
 
 use super::{
     api_keys::with_descendants,
@@ -22,6 +25,7 @@ use crate::{
     Api,
     access::{Scope, Scopes, write},
     auth::Caller,
+    federation::{rules, spent_keys},
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
 };
@@ -32,13 +36,13 @@ const LIFE_SECS: u64 = 90 * 24 * 3600;
 /// How much of an unknown id an error shows: no kind of key has its secret that early.
 const SHOWN_CHARS: usize = API.len() + api::key_format::PREFIX_LEN;
 
-/// An auth key, OAuth client or API key.
+/// An auth key, OAuth client, federated identity or API key.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "TailscaleKey")]
 pub struct Key {
     id: String,
-    #[schemars(extend("enum" = ["auth", "client", "api"]))]
+    #[schemars(extend("enum" = ["auth", "client", "federated", "api"]))]
     key_type: &'static str,
     /// The secret. It is returned only when the key is created.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -63,6 +67,21 @@ pub struct Key {
     tags: BTreeSet<String>,
     #[serde(skip_serializing_if = "String::is_empty")]
     user_id: String,
+    /// The issuer whose ID tokens a federated identity accepts.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    issuer: String,
+    /// The pattern for the `sub` claim of those tokens.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    subject: String,
+    /// The value that their `aud` claim must have.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    audience: String,
+    /// Patterns for their other claims, by name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    custom_claim_rules: Option<BTreeMap<String, String>>,
+    /// Not in Tailscale: the issuer's public keys as the text of a JWK set, if they are not fetched.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    jwks: Option<String>,
     /// Not in Tailscale: the creator of the key.
     #[serde(skip_serializing_if = "Option::is_none")]
     created_by: Option<KeyCreator>,
@@ -97,8 +116,8 @@ struct Create {
     tags: BTreeSet<String>,
 }
 
-/// Programs write `null` for an empty list.
-fn or_none<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<BTreeSet<String>, D::Error> {
+/// Programs write `null` for an empty list or map.
+fn or_none<'de, D: serde::Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
@@ -137,9 +156,15 @@ fn of_auth(state: &State, key: &PreAuthKey, now: Timestamp) -> Key {
 }
 
 fn of_api(state: &State, key: &ApiKey, now: Timestamp) -> Key {
+    let of_type = match key.federation.clone() {
+        Some(Federation { issuer, subject, audience, claims, keys }) => {
+            let custom_claim_rules = Some(claims);
+            Key { key_type: "federated", issuer, subject, audience, custom_claim_rules, jwks: keys, ..Key::default() }
+        }
+        None => Key { key_type: if key.scopes.is_empty() { "api" } else { "client" }, ..Key::default() },
+    };
     Key {
         id: key.prefix.clone(),
-        key_type: if key.scopes.is_empty() { "api" } else { "client" },
         description: key.description.clone(),
         created: key.created_at.to_string(),
         expires: key.expiration.map(|expiration| expiration.to_string()),
@@ -148,7 +173,7 @@ fn of_api(state: &State, key: &ApiKey, now: Timestamp) -> Key {
         tags: key.tags.clone(),
         user_id: key.user.map(|user| user.to_string()).unwrap_or_default(),
         created_by: new_keys::creator(state, &key.creator),
-        ..Key::default()
+        ..of_type
     }
 }
 
@@ -160,7 +185,7 @@ fn is_over(expiration: Option<Timestamp>, now: Timestamp) -> bool {
 fn may_see(caller: &Caller, key: &Key) -> bool {
     let scope = match key.key_type {
         "auth" => Scope::AuthKeys,
-        "client" => Scope::OauthClients,
+        "client" | "federated" => Scope::OauthClients,
         _ => Scope::ApiKeys,
     };
     caller.rights.is_limited() || caller.rights.read.has(scope)
@@ -232,22 +257,31 @@ pub async fn delete(
     Ok(Reply(with_descendants(&api.latest(), &id)))
 }
 
-/// `PUT keys/{id}`: scopes, tags and description of an OAuth client. Its tokens lose at once what it loses.
+/// `PUT keys/{id}`: replaces the options of an OAuth client or federated identity. Its tokens lose at once what it loses.
 pub async fn change(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path((_, id)): Path<(String, String)>,
     Json(request): StrictJson<CreateKeyRequest>,
 ) -> Result<Reply<Key>, ApiError> {
-    let known = find(&*api.current().await?, &id, api.now()).filter(|key| may_see(&caller, key));
-    if known.ok_or_else(|| missing(&id))?.key_type != "client" {
+    let state = api.current().await?;
+    let known = find(&state, &id, api.now()).filter(|key| may_see(&caller, key)).ok_or_else(|| missing(&id))?;
+    if !["client", "federated"].contains(&known.key_type) {
         return Err(ApiError::invalid(format!(
-            "only OAuth clients can be changed: create another key, then delete {id}"
+            "only OAuth clients and federated identities can be changed: create another key, then delete {id}"
         )));
     }
+    let stored = state.api_key_by_prefix(&id).and_then(|key| key.federation.as_ref());
+    let is_other_type = !request.key_type.is_empty() && (request.key_type == "federated") != stored.is_some();
+    refuse_if(is_other_type, "keyType", "the type of a key cannot be changed; create another key")?;
+    let federation = match stored {
+        Some(stored) => Some(request.federation(stored)?),
+        None => request.refuse_federation().map(|()| None)?,
+    };
     refuse_if(request.expiry_seconds != 0, "expirySeconds", "the expiry of a client cannot be changed")?;
     let ApiKey { role, scopes, tags, description, .. } = requested_client(&caller, request)?;
-    api.propose(&caller, Command::UpdateApiKey { prefix: id.clone(), role, scopes, tags, description }).await?;
+    api.propose(&caller, Command::UpdateApiKey { prefix: id.clone(), role, scopes, tags, description, federation })
+        .await?;
     shown(&api, &id, String::new())
 }
 
@@ -255,7 +289,7 @@ pub async fn change(
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CreateKeyRequest {
-    /// `auth` (the default) or `client`.
+    /// `auth` (the default), `client` or `federated`.
     key_type: String,
     capabilities: Capabilities,
     #[schemars(range(min = 0))]
@@ -267,6 +301,45 @@ pub struct CreateKeyRequest {
     #[serde(deserialize_with = "or_none")]
     #[schemars(with = "Option<Vec<String>>")]
     tags: BTreeSet<String>,
+    /// For a federated identity: the `iss` claim of its ID tokens, an https URL unless `jwks` is set.
+    issuer: String,
+    /// A pattern for the `sub` claim, in which `*` matches any characters.
+    subject: String,
+    /// The value that the `aud` claim must have. If empty, it is generated, or kept in an update.
+    audience: String,
+    /// Patterns for other claims, by name. Dots in a name also select nested claims.
+    #[serde(deserialize_with = "or_none")]
+    #[schemars(with = "Option<BTreeMap<String, String>>")]
+    custom_claim_rules: BTreeMap<String, String>,
+    /// Not in Tailscale: the issuer's public keys as the text of a JWK set, which are then not fetched. An update keeps
+    /// the keys if this is absent, and removes them if it is empty.
+    jwks: Option<String>,
+}
+
+impl CreateKeyRequest {
+    /// Tailscale's API library knows nothing of `jwks`, so its updates must not remove the keys.
+    fn federation(&self, stored: &Federation) -> Result<Federation, ApiError> {
+        rules::checked(Federation {
+            issuer: self.issuer.clone(),
+            subject: self.subject.clone(),
+            audience: if self.audience.is_empty() { &stored.audience } else { &self.audience }.clone(),
+            claims: self.custom_claim_rules.clone(),
+            keys: self.jwks.clone().or_else(|| stored.keys.clone()).filter(|keys| !keys.is_empty()),
+        })
+    }
+
+    /// On a key with a secret these fields would restrict nothing.
+    fn refuse_federation(&self) -> Result<(), ApiError> {
+        let fields = [
+            ("issuer", self.issuer.is_empty()),
+            ("subject", self.subject.is_empty()),
+            ("audience", self.audience.is_empty()),
+            ("customClaimRules", self.custom_claim_rules.is_empty()),
+            ("jwks", self.jwks.as_ref().is_none_or(String::is_empty)),
+        ];
+        let why = "only a key with the keyType federated has this field";
+        fields.into_iter().try_for_each(|(field, is_empty)| refuse_if(!is_empty, field, why))
+    }
 }
 
 /// `POST keys`.
@@ -276,14 +349,17 @@ pub async fn create(
     attributes: AppendedAttributes,
     Json(request): StrictJson<CreateKeyRequest>,
 ) -> Result<Reply<Key>, ApiError> {
+    if request.key_type != "federated" {
+        request.refuse_federation()?;
+    }
     match request.key_type.as_str() {
         "" | "auth" => create_auth(&api, &caller, request, attributes).await,
-        "client" if attributes != AppendedAttributes::default() => {
+        "client" | "federated" if attributes != AppendedAttributes::default() => {
             Err(ApiError::invalid("ephemeral and preauthorized apply to auth keys, not to OAuth clients; omit them"))
         }
         "client" => create_client(&api, &caller, request).await,
-        "federated" => Err(ApiError::not_implemented("federated identities are not supported; create a client")),
-        other => Err(ApiError::invalid(format!("keyType is {other:?}; it must be auth or client"))),
+        "federated" => create_federated(&api, &caller, request).await,
+        other => Err(ApiError::invalid(format!("keyType is {other:?}; it must be auth, client or federated"))),
     }
 }
 
@@ -336,6 +412,9 @@ async fn create_auth(
         ..PreAuthKey::default()
     };
     let fresh = new_keys::create_pre_auth_key(api, caller, key).await?;
+    if caller.name().starts_with(Creator::FEDERATED) {
+        spent_keys::sweep(api);
+    }
     shown(api, &fresh.prefix, fresh.text)
 }
 
@@ -374,6 +453,21 @@ async fn create_client(api: &Api, caller: &Caller, request: CreateKeyRequest) ->
         key.auth_key = format!("{}?baseURL={server}", fresh.text.replacen(API, CLIENTS_OWN, 1));
     }
     Ok(Reply(key))
+}
+
+/// Whoever may create an OAuth client with these scopes and tags may create it.
+async fn create_federated(api: &Api, caller: &Caller, request: CreateKeyRequest) -> Result<Reply<Key>, ApiError> {
+    let defaults = Federation { audience: unique_audience(api), ..Federation::default() };
+    let (federation, expiry_secs) = (request.federation(&defaults), request.expiry_seconds);
+    let client = requested_client(caller, request)?;
+    let key = ApiKey { federation: Some(federation?), expiration: expiration(api, expiry_secs)?, ..client };
+    // The secret is never shown, and never accepted.
+    shown(api, &new_keys::create_api_key(api, caller, key).await?.prefix, String::new())
+}
+
+/// An audience of its own makes the tokens for one identity useless for every other identity and service.
+fn unique_audience(api: &Api) -> String {
+    format!("hsraft/{}", api::key_format::letters(api::key_format::PREFIX_LEN, &*api.options.random))
 }
 
 fn shown(api: &Api, id: &str, text: String) -> Result<Reply<Key>, ApiError> {

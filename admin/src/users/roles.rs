@@ -139,7 +139,8 @@ pub(crate) fn program_keys(state: &State, is_meant: impl Fn(&Creator, Option<Use
     let api_keys =
         state.api_keys().values().filter(|key| !key.is_expired(state.now()) && is_meant(&key.creator, key.user));
     let api_keys = api_keys.map(|key| {
-        row(if key.scopes.is_empty() { "API key" } else { "OAuth client" }, key.id.0, &key.prefix, &key.description)
+        let client = if key.federation.is_some() { "federated identity" } else { "OAuth client" };
+        row(if key.scopes.is_empty() { "API key" } else { client }, key.id.0, &key.prefix, &key.description)
     });
     let keys =
         state.pre_auth_keys().values().filter(|key| key.is_usable(state.now()) && is_meant(&key.creator, key.user));

@@ -286,7 +286,7 @@ async fn keys_come_and_go() {
     ok(&cluster, by, "DELETE", &format!("{keys}/{id}"), Value::Null).await;
     no(&cluster, by, "GET", &format!("{keys}/{id}"), Value::Null, 404).await;
     no(&cluster, by, "DELETE", &format!("{keys}/{id}"), Value::Null, 404).await;
-    no(&cluster, By::Socket, "POST", keys, json!({ "keyType": "federated" }), 501).await;
+    no(&cluster, By::Socket, "POST", keys, json!({ "keyType": "federated" }), 400).await;
     no(
         &cluster,
         By::Socket,

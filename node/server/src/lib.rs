@@ -39,6 +39,7 @@ pub mod control;
 #[cfg(feature = "failpoints")]
 pub mod failpoints;
 mod fetch;
+mod issuers;
 pub mod journal;
 mod keys;
 mod listen;

@@ -146,7 +146,7 @@ async fn restart_on_panic(what: &'static str, panics: IntCounterVec, begin: Task
 }
 
 /// A PEM file to trust instead of the system's.
-fn authorities(options: &Options) -> Option<std::path::PathBuf> {
+pub fn authorities(options: &Options) -> Option<std::path::PathBuf> {
     let named = options.client_acme.as_ref().and_then(|acme| acme.authorities.clone());
     named.or_else(|| options.derp.authorities.clone())
 }
