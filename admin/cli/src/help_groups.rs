@@ -56,7 +56,9 @@ mod tests {
     #[test]
     fn the_help_has_the_groups_and_all_options() {
         let help = crate::command().render_help().to_string();
-        for text in ["\nBack up and recover:\n  snapshot              Save, list", "--config", "--socket", "Start here:"] {
+        for text in
+            ["\nBack up and recover:\n  snapshot              Save, list", "--config", "--socket", "Start here:"]
+        {
             assert!(help.contains(text), "{text:?} is not in {help}");
         }
         assert!(!help.contains("Commands:"), "{help}");
