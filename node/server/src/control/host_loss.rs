@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::Control;
 use crate::tasks::router_probes;
 
-/// A client that lost only its connection dials again within 15 ms, and needs four round trips for a new stream. The
-/// move takes about a second more, and should be over within two.
-const RECONNECT: Duration = Duration::from_millis(750);
+/// A client that lost only its connection needs four round trips for a new stream, and half a second more if port 80
+/// does not answer (`controlhttp/client.go`, `httpsFallbackDelay`). The move should be over within two seconds.
+const RECONNECT: Duration = Duration::from_millis(900);
 /// After an election, the member that has the new stream may repeat its report so much later than this one.
 const AFTER_COMMIT: Duration = Duration::from_millis(400);
 /// If the end of the stream is not committed by then, the next leader decides.

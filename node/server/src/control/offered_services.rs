@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use imbl::ordmap::DiffItem;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use state_machine::{Feature, Node, NodeId, NodeReport, OfferedService, OfferedServices, State};
 use tailcfg::PingRequest;
@@ -20,6 +20,8 @@ pub const TOPIC: &str = "services";
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 /// So many questions without a result take half a minute, which is longer than an election.
 const WARN_AFTER: u32 = 5;
+/// Trying each service costs the square of their number. A node with more ports than this is asked instead.
+const INFERRED_PORTS_MAX: usize = 128;
 /// Between two comparisons of states.
 const GAP: Duration = Duration::from_millis(10);
 
@@ -125,6 +127,36 @@ pub async fn take_answer(control: &Control, node: NodeId, asked: &str, response:
     }
 }
 
+/// The list with this hash, if it is `stored` with one service, or all, drained or advertised.
+///
+/// This spares a drain the question, the connection for its answer and a second commit: six round trips. If a client
+/// computes its hash in another way, nothing matches and it is asked.
+pub fn infer(stored: &OfferedServices, hash: &str) -> Option<OfferedServices> {
+    let ports: usize = stored.services.values().map(|offer| offer.ports.len().max(1)).sum();
+    if hash.is_empty() || stored.is_for(hash) || !(1..=INFERRED_PORTS_MAX).contains(&ports) {
+        return None;
+    }
+    let with = |is_active: &dyn Fn(&String, bool) -> bool| {
+        let mut services = stored.services.clone();
+        services.iter_mut().for_each(|(name, offer)| offer.active = is_active(name, offer.active));
+        OfferedServices { hash: hash.to_owned(), services, omitted: 0 }
+    };
+    let all = [false, true].into_iter().map(|active| with(&|_, _| active));
+    let one = stored.services.keys().map(|toggled| with(&|name, active| active != (name == toggled)));
+    all.chain(one).find(|candidate| client_hash(candidate) == hash)
+}
+
+/// The hash that a client reports for a list (`ipn/ipnlocal/serve.go`, `vipServiceHash`).
+fn client_hash(offered: &OfferedServices) -> String {
+    let to_wire = |(name, offer): (&String, &OfferedService)| WireService {
+        name: name.clone(),
+        ports: Some(offer.ports.clone()).filter(|ports| !ports.is_empty()),
+        active: offer.active,
+    };
+    let list: Vec<_> = offered.services.iter().map(to_wire).collect();
+    hex::encode(Sha256::digest(serde_json::to_string(&list).expect("text and booleans make JSON") + "\n"))
+}
+
 /// `tailcfg.C2NVIPServicesResponse`.
 #[derive(Deserialize)]
 struct Answer {
@@ -135,7 +167,7 @@ struct Answer {
 }
 
 /// `tailcfg.VIPService`.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct WireService {
     name: String,
@@ -167,6 +199,28 @@ mod tests {
         let later = [Some("b"), Some("b"), None, Some("b"), None].map(|hash| is_asked(hash, 200));
         assert_eq!(later, [true, false, false, true, false]);
         assert_eq!(polls.again_at(), None);
+    }
+
+    #[test]
+    fn a_drain_is_inferred_from_the_hash_and_other_changes_are_not() {
+        let list = |offers: &[(&str, &str, bool)]| {
+            let offer = |&(name, port, active): &(&str, &str, bool)| {
+                (name.to_owned(), OfferedService { ports: vec![port.to_owned()], active })
+            };
+            let offered = OfferedServices { services: offers.iter().map(offer).collect(), ..Default::default() };
+            OfferedServices { hash: client_hash(&offered), ..offered }
+        };
+        // As reported by tailscaled 1.102.
+        assert!(list(&[("svc:web", "tcp:7", true)]).hash.starts_with("fcaacd14"));
+
+        let three = |[a, b, c]: [bool; 3]| list(&[("svc:a", "*", a), ("svc:b", "tcp:80", b), ("svc:c", "tcp:1-9", c)]);
+        let stored = three([true, true, false]);
+        for next in [[true, false, false], [true; 3], [false; 3]].map(three) {
+            assert_eq!(infer(&stored, &next.hash), Some(next));
+        }
+        for hash in [&stored.hash, &three([true, false, true]).hash, &list(&[("svc:a", "*", true)]).hash, ""] {
+            assert_eq!(infer(&stored, hash), None);
+        }
     }
 
     #[test]

@@ -143,7 +143,9 @@ pub fn changed_fields(node: &Node, request: &MapRequest) -> Option<NodeReport> {
     if let Some(hostinfo) = &request.hostinfo {
         // An app connector beyond the limit would otherwise cause a write for each route that is ignored.
         if *hostinfo.raw != *node.hostinfo.raw && !only_omits_slightly_more(&node.hostinfo.raw, &hostinfo.raw) {
-            report.hostinfo = Some(hostinfo_from_wire(hostinfo));
+            let hostinfo = hostinfo_from_wire(hostinfo);
+            report.services = super::offered_services::infer(&node.offered, &hostinfo.services_hash());
+            report.hostinfo = Some(hostinfo);
         }
         let is_name = !hostinfo.hostname.is_empty() && !hostinfo.hostname.contains(is_control);
         if is_name && hostinfo.hostname != node.hostname {
