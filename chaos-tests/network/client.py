@@ -51,12 +51,12 @@ class Client:
         (self._folder / "etc/resolv.conf").write_text(f"nameserver {lab.network.gateway}\n")
         (self._folder / "etc/passwd").write_text("root:x:0:0::/:\n")
         self._daemon: subprocess.Popen[bytes] | None = None
-        cleanup.callback(self._stop)
+        cleanup.callback(self.kill)
         self.restart()
 
     def restart(self, state_of: "Client | None" = None) -> None:
         """Kills the daemon and starts it again, if wanted with a copy of another client's state file."""
-        self._stop()
+        self.kill()
         if state_of is not None:
             shutil.copy(state_of._folder / "tailscaled.state", self._folder)
         environment = [
@@ -132,7 +132,8 @@ class Client:
     def reaches(self, address: str, within_secs: int) -> bool:
         return attempt(*self._in_namespace, "ping", "-qc1", f"-w{within_secs}", address).returncode == 0
 
-    def _stop(self) -> None:
+    def kill(self) -> None:
+        """Sends the daemon SIGKILL."""
         if self._daemon is not None:
             end(self._daemon)
         self._socket.unlink(missing_ok=True)

@@ -1,5 +1,6 @@
 """Real TCP connections through the tailnet, which show what its clients do rather than what they were told."""
 
+import itertools
 import math
 import socket
 import threading
@@ -16,6 +17,8 @@ from system import inside, wait_until
 ATTEMPT_SECS = 0.95
 INTERVAL_SECS = 0.2
 BLOCKED_ATTEMPTS = 3
+# The kernel may soon choose a port again that the other side still has in TIME_WAIT, and that attempt would fail.
+SOURCE_PORTS = itertools.cycle(range(10_000, 30_000))
 
 
 @contextmanager
@@ -53,6 +56,7 @@ class Probe:
             connection = socket.socket()
         with connection:
             connection.settimeout(ATTEMPT_SECS)
+            connection.bind(("", next(SOURCE_PORTS)))
             try:
                 connection.connect((self.address, self.port))
                 return connection.recv(64).decode() or None
@@ -66,7 +70,7 @@ class Probe:
         what = f"{self.source.name} reaches {client.name} at {self.address}:{self.port}"
         wait_until(what, obstacle, within_secs, every_secs=0.05)
 
-    def first_answer(self, client: Client, within_secs: float) -> float:
+    def first_answer(self, client: Client, within_secs: float, every_secs: float = INTERVAL_SECS) -> float:
         """The moment at which that client first answers, or infinity. Attempts overlap, so timeouts add nothing."""
         moments: list[float] = []
 
@@ -78,7 +82,7 @@ class Probe:
         with ThreadPoolExecutor(max_workers=16) as pool:
             while not moments and time.monotonic() < deadline:
                 pool.submit(attempt)
-                time.sleep(INTERVAL_SECS)
+                time.sleep(every_secs)
         return min(moments, default=math.inf)
 
     def first_blocked(self, witness: "Probe", within_secs: float) -> float:

@@ -35,6 +35,7 @@ from scenarios import (
     monitoring,
     round_trip,
     routers,
+    services,
     slow_links,
     upgrade,
 )
@@ -46,6 +47,8 @@ from system import ScenarioError
 SCENARIOS: dict[str, Callable[[Context], None]] = {
     **in_all_variants("vanished-host", lost_member.vanish),
     **in_all_variants("subnet-router", routers.lose_primary),
+    **in_all_variants("service-failover", services.lose_host),
+    **in_all_variants("service-affinity", services.keep_host),
     **in_all_variants("isolated-member", lost_member.isolate),
     **in_all_variants("idle-client", client_cost.idle),
     **in_all_variants("exit-node", routers.lose_exit_node),
