@@ -118,8 +118,15 @@ groups:
         expr: sum(increase(hsraft_router_probes_failed_total[30m])) > 5
         labels: { severity: warning }
         annotations:
-          summary: "Health probes of subnet routers are failing"
+          summary: "Health probes of routers, service hosts or app connectors are failing"
           runbook: "incidents/alerts.md#hsraftrouterprobesfail"
+      - alert: HsraftServiceUnavailable
+        expr: max by (name) (hsraft_service_hosts_serving unless on (instance) hsraft_raft_leader == 0) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "No host serves {{ $labels.name }}"
+          runbook: "incidents/alerts.md#hsraftserviceunavailable"
       - alert: HsraftRelayRefuses
         expr: sum by (instance) (rate(derp_refused[5m])) > 1
         for: 10m

@@ -475,7 +475,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: "Health probes of subnet routers are failing"
+              summary: "Health probes of routers, service hosts or app connectors are failing"
               runbook: "incidents/alerts.md#hsraftrouterprobesfail"
       - { eval_time: 11m, alertname: HsraftExternalRelayDown }
       - eval_time: 13m
@@ -485,6 +485,24 @@ tests:
             exp_annotations:
               summary: "External DERP region fra was removed from the DERP map"
               runbook: "incidents/alerts.md#hsraftexternalrelaydown"
+  # One of two services loses its last host. A member without a quorum does not know it.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_raft_leader{instance="hs1"}', values: "1x30" }
+      - { series: 'hsraft_raft_leader{instance="hs2"}', values: "0x30" }
+      - { series: 'hsraft_service_hosts_serving{instance="hs1", name="svc:db"}', values: "2x9 1x20" }
+      - { series: 'hsraft_service_hosts_serving{instance="hs1", name="svc:web"}', values: "1x9 0x9 1x10" }
+      - { series: 'hsraft_service_hosts_serving{instance="hs2", name="svc:web"}', values: "1x30" }
+    alert_rule_test:
+      - { eval_time: 11m, alertname: HsraftServiceUnavailable }
+      - eval_time: 13m
+        alertname: HsraftServiceUnavailable
+        exp_alerts:
+          - exp_labels: { name: "svc:web", severity: warning }
+            exp_annotations:
+              summary: "No host serves svc:web"
+              runbook: "incidents/alerts.md#hsraftserviceunavailable"
+      - { eval_time: 21m, alertname: HsraftServiceUnavailable }
   # Two of four nodes go offline. No member sends node metrics in minute 13, and the alerts do not start over.
   - interval: 1m
     input_series:
