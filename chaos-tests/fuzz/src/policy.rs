@@ -13,7 +13,8 @@ pub fn check(input: &[u8]) -> bool {
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let seed = |number: u8| {
-        let text = rng::TestRng::new(u64::from(number)).policy().to_string();
+        let mut rng = rng::TestRng::new(u64::from(number));
+        let text = if number.is_multiple_of(2) { rng.policy() } else { rng.third_edition_policy() }.to_string();
         [&[number], text.as_bytes()].concat()
     };
     (1..=60).map(seed).filter(|seed| check(seed)).collect()

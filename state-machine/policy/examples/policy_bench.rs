@@ -3,13 +3,17 @@
 //! P1: 21 rules, 5 groups, 10 users, 5 tags, 40 % of the nodes tagged. P3: 1,000 rules, 200 groups, 400 users, 100 tags,
 //! 40 % tagged, 20 subnet routers. A policy must be compiled before any node gets a map; templates of a class are
 //! rendered when the first node of the class needs them, and are measured separately.
+//!
+//! P1+ and P3+ add 200 services with two hosts each, 5 postures that one node in eleven fails in part, and an app connector with
+//! 1,000 routes. `report` is a node with a new version, and `learn` a router with one more route.
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures real time; nothing else runs in this process")]
 
 use std::{hint::black_box, sync::Arc, time::Instant};
 
-use policy::{CompiledPolicy, Policy, PolicyNode, PolicyUser, Tailnet, UserRole};
+use policy::{CompiledPolicy, Policy, PolicyNode, PolicyService, PolicyUser, PostureAttributes, Tailnet, UserRole};
 use serde_json::{Value, json};
 
+#[derive(Clone, Copy)]
 struct Shape {
     name: &'static str,
     rules: usize,
@@ -17,17 +21,34 @@ struct Shape {
     users: u64,
     tags: usize,
     routers: u64,
+    /// Whether it has services, postures and an app connector.
+    extended: bool,
 }
 
-const SHAPES: [Shape; 2] = [
-    Shape { name: "P1", rules: 21, groups: 5, users: 10, tags: 5, routers: 0 },
-    Shape { name: "P3", rules: 1000, groups: 200, users: 400, tags: 100, routers: 20 },
-];
+const P1: Shape = Shape { name: "P1", rules: 21, groups: 5, users: 10, tags: 5, routers: 0, extended: false };
+const P3: Shape = Shape { name: "P3", rules: 1000, groups: 200, users: 400, tags: 100, routers: 20, extended: false };
+const SHAPES: [Shape; 4] =
+    [P1, Shape { name: "P1+", extended: true, ..P1 }, P3, Shape { name: "P3+", extended: true, ..P3 }];
+
+const SERVICES: u64 = 200;
+/// A node with `tag:t0`.
+const CONNECTOR: u64 = 500;
 
 fn main() {
     println!(
-        "{:<4} {:>7} {:>8} {:>11} {:>11} {:>12} {:>12} {:>12} {:>12} {:>12}",
-        "", "nodes", "classes", "parse", "compile", "join", "leave", "new class", "write all", "one filter"
+        "{:<4} {:>7} {:>8} {:>11} {:>11} {:>12} {:>12} {:>12} {:>12} {:>12} {:>12} {:>12}",
+        "",
+        "nodes",
+        "classes",
+        "parse",
+        "compile",
+        "join",
+        "leave",
+        "report",
+        "learn",
+        "new class",
+        "write all",
+        "one filter"
     );
     for shape in &SHAPES {
         for nodes in [1_000, 10_000] {
@@ -52,19 +73,28 @@ fn measure(shape: &Shape, nodes: u64) {
     let join = median(201, || _ = black_box(compiled.moved(joined.clone(), &[fresh])));
     let with = compiled.moved(joined.clone(), &[fresh]);
     let leave = median(201, || _ = black_box(with.moved(tailnet.clone(), &[fresh])));
+    let changed = |id: u64, change: &dyn Fn(&mut PolicyNode)| {
+        let mut changed = tailnet.clone();
+        change(Arc::make_mut(&mut changed.nodes[&id]));
+        median(31, || _ = black_box(compiled.moved(changed.clone(), &[id])))
+    };
+    let report = changed(nodes - 1, &|node| node.posture = attributes("1.104.0"));
+    let learn = changed(CONNECTOR, &|node| node.routes.push("9.0.0.1/32".parse().expect("a prefix")));
     let mut router = tailnet.clone();
     let routes = vec!["10.250.0.0/16".parse().expect("a prefix")];
     router.nodes.insert(fresh, Arc::new(PolicyNode { routes, ..node(shape, fresh, 1) }));
     let new_class = median(31, || _ = black_box(compiled.moved(router.clone(), &[fresh])));
     let filter = median(31, || _ = black_box(compiled.filter(nodes / 2)));
     println!(
-        "{:<4} {nodes:>7} {:>8} {:>11} {:>11} {:>12} {:>12} {:>12} {:>12} {:>12}",
+        "{:<4} {nodes:>7} {:>8} {:>11} {:>11} {:>12} {:>12} {:>12} {:>12} {:>12} {:>12} {:>12}",
         shape.name,
         compiled.classes(),
         show(parse),
         show(compile),
         show(join),
         show(leave),
+        show(report),
+        show(learn),
         show(new_class),
         show(write),
         show(filter)
@@ -95,11 +125,27 @@ fn policy(shape: &Shape) -> Value {
         }
         _ => json!({"action": "accept", "src": [group(n)], "dst": [format!("10.{}.0.0/16:*", n % 20)]}),
     };
-    json!({
+    let mut policy = json!({
         "groups": Value::Object(groups.collect()),
         "tagOwners": Value::Object(owners.collect()),
         "acls": (0..shape.rules).map(rule).collect::<Vec<_>>(),
-    })
+    });
+    if shape.extended {
+        let grant = |n: usize| {
+            let services: Vec<String> = (n..SERVICES as usize).step_by(20).map(|n| format!("svc:s{n}")).collect();
+            json!({"src": [group(n)], "dst": services, "ip": ["443"]})
+        };
+        let internet = json!({"src": ["autogroup:member"], "dst": ["autogroup:internet"], "ip": ["443"]});
+        policy["grants"] = (0..20).map(grant).chain([internet]).collect();
+        for n in 0..5 {
+            let name = format!("posture:p{n}");
+            policy["postures"][&name] = json!(["node:os IN ['linux', 'macos']", format!("node:tsVersion >= '1.9{n}'")]);
+            policy["grants"][n]["srcPosture"] = json!([name]);
+        }
+        let app = json!({"connectors": [tag(0)], "domains": ["example.org"]});
+        policy["nodeAttrs"] = json!([{"target": ["*"], "app": {"tailscale.com/app-connectors": [app]}}]);
+    }
+    policy
 }
 
 fn tailnet(shape: &Shape, nodes: u64) -> Tailnet {
@@ -118,7 +164,31 @@ fn tailnet(shape: &Shape, nodes: u64) -> Tailnet {
         }
         tailnet.nodes.insert(id, Arc::new(row));
     }
+    if shape.extended {
+        extend(&mut tailnet);
+    }
     tailnet
+}
+
+fn extend(tailnet: &mut Tailnet) {
+    for n in 0..SERVICES {
+        let name = format!("svc:s{n}");
+        for host in [n * 5 + 1, n * 5 + 5] {
+            Arc::make_mut(&mut tailnet.nodes[&host]).hosts.push(name.clone());
+        }
+        let service =
+            PolicyService { name: name.clone(), ipv4: Some([100, 99, 0, n as u8].into()), ..PolicyService::default() };
+        tailnet.services.insert(name, Arc::new(service));
+    }
+    let connector = Arc::make_mut(&mut tailnet.nodes[&CONNECTOR]);
+    connector.app_connector = true;
+    connector.routes =
+        (0..1000).map(|n| std::net::IpAddr::from([8, 0, (n / 250) as u8, (n % 250) as u8]).into()).collect();
+    tailnet.primaries.extend(connector.routes.iter().map(|route| (*route, CONNECTOR)));
+}
+
+fn attributes(version: &str) -> PostureAttributes {
+    PostureAttributes::new(&json!({"OS": "linux", "IPNVersion": version}).to_string(), Default::default())
 }
 
 fn node(shape: &Shape, id: u64, owner: u64) -> PolicyNode {
@@ -131,6 +201,7 @@ fn node(shape: &Shape, id: u64, owner: u64) -> PolicyNode {
         ipv6: Some(std::net::Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, (id >> 16) as u16, id as u16)),
         routes: vec![],
         online: true,
+        posture: attributes(if id.is_multiple_of(11) { "1.92.0" } else { "1.102.5" }),
         ..PolicyNode::default()
     }
 }

@@ -70,6 +70,9 @@ impl Inner {
 
     /// The lists for the source sets of a later table: those that list no node of the `touched` classes are kept.
     fn sources_for(&self, table: &Arc<ClassRelations>, touched: &BitSet) -> SourceLists {
+        if touched.is_empty() {
+            return self.sources.clone();
+        }
         let own = self.table.source_sets.iter().zip(self.sources.iter());
         if Arc::ptr_eq(table, &self.table) {
             return own.map(|(set, list)| if set.lists(touched) { Arc::default() } else { list.clone() }).collect();

@@ -238,13 +238,14 @@ pub(crate) fn match_rule(document: &Document, tailnet: &Tailnet, rule: &Rule, co
         via: rule.via.is_empty(),
         ..RuleMatch::default()
     };
-    for traffic in &rule.traffic {
-        let protocol = fits_protocol(traffic, connection.protocols);
+    // A grant of capabilities alone is compared once, and fits no protocol.
+    for traffic in rule.traffic.iter().map(Some).chain(rule.traffic.is_empty().then_some(None)) {
+        let protocol = traffic.is_some_and(|traffic| fits_protocol(traffic, connection.protocols));
         for target in &rule.targets {
             let own = || connection.source.shares_user(connection.target);
             let meant =
                 if target.alias == Alias::SelfNodes { own() } else { connection.target.is(names, &target.alias) };
-            let port = meant && fits_port(traffic, target, connection.port);
+            let port = meant && traffic.is_none_or(|traffic| fits_port(traffic, target, connection.port));
             let via = is_routed_via(document, tailnet, &rule.via, &target.alias, connection);
             let this = RuleMatch { source: fit.source, target: meant, port, protocol, via, fails_posture: false };
             if this.count() > fit.count() {

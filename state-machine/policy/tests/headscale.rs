@@ -99,7 +99,7 @@ fn errors_that_convert_corrects_name_it() {
 fn every_entry_without_effect_gets_a_warning() {
     let table = [
         (attributes(r#""attr": ["funnel"]"#), "\"funnel\" has no effect in hsraft"),
-        (attributes(r#""attr": ["service-host"]"#), "Services are not supported"),
+        (attributes(r#""attr": ["service-host"]"#), "approve hosts with autoApprovers.services"),
         (attributes(r#""attr": ["drive:shar"]"#), "did you mean \"drive:share\"?"),
         (attributes(r#""attr": ["Disable-IPv4 "]"#), "did you mean \"disable-ipv4\"?"),
         (attributes(r#""attr": ["file-sharing"]"#), "did you mean \"https://tailscale.com/cap/file-sharing\"?"),
@@ -108,8 +108,8 @@ fn every_entry_without_effect_gets_a_warning() {
         (attributes(r#""attr": ["nextdns:kids"]"#), "is not a valid NextDNS profile"),
         (attributes(r#""attr": ["nextdns:bb22", "nextdns:aa11"]"#), "one profile, and aa11"),
         (
-            attributes(r#""app": {"tailscale.com/app-connectors": [{"routes": ["10.0.0.1/8"]}]}"#),
-            "app connectors are not",
+            attributes(r#""app": {"tailscale.com/app-connectors": [{"routes": ["10.0.0.0/8"]}]}"#),
+            "it has no connectors",
         ),
         (attributes(r#""app": {"tailscale.com/cap/drive": []}"#), "move it to a grant"),
         (r#""nodeAttrs": [{"attr": ["drive:share"]}]"#.into(), "it has no target"),

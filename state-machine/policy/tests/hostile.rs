@@ -6,6 +6,7 @@ mod fuzz;
 mod rng;
 
 use policy::{Policy, Tailnet};
+use serde_json::json;
 
 fn complaint(text: &str) -> String {
     Policy::parse(text).expect_err("it must be refused").to_string()
@@ -46,6 +47,25 @@ fn the_largest_policy_is_compiled() {
     let text = format!("{{\"groups\":{{{groups}}},\"acls\":[{rules}]}}");
     assert!(text.len() < policy::hujson::BYTES_MAX, "{}", text.len());
     assert!(fuzz::survive(text.as_bytes(), 7));
+}
+
+#[test]
+fn the_most_postures_services_and_apps_are_compiled() {
+    let posture = |n: usize| {
+        let conditions = [format!("custom:score > {}", n % 100), format!("node:tsVersion > '1.{n}'")];
+        (format!("posture:{n}"), json!([&conditions[..], &conditions[..]].concat()))
+    };
+    let grant = |n: usize| {
+        let postures = [n % 500, n / 500].map(|n| format!("posture:{n}"));
+        json!({"src": ["*"], "dst": [format!("svc:s{n}"), format!("8.8.{}.0/24", n % 250)], "ip": ["*"], "srcPosture": postures})
+    };
+    let app = |n: usize| json!({"connectors": ["*"], "domains": (0..10).map(|label| format!("{label}.{n}.example")).collect::<Vec<_>>()});
+    let policy = json!({
+        "postures": (0..500).map(posture).collect::<serde_json::Map<_, _>>(),
+        "grants": (0..2000).map(grant).collect::<Vec<_>>(),
+        "nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": (0..1000).map(app).collect::<Vec<_>>()}}],
+    });
+    assert!(fuzz::survive(policy.to_string().as_bytes(), 7));
 }
 
 #[test]

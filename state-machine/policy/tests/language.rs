@@ -54,9 +54,8 @@ fn complaints_say_what_is_wrong() {
         (r#"{"acls":[{"action":"accept","proto":"icmp","src":["*"],"dst":["*:80"]}]}"#, "protocol icmp has no ports"),
         (
             r#"{"acls":[{"action":"accept","srcPosture":["posture:x"],"src":["*"],"dst":["*:*"]}]}"#,
-            "device postures are not supported",
+            r#"srcPosture: posture not found: "posture:x""#,
         ),
-        (r#"{"postures":{"posture:x":[]}}"#, "device postures are not supported"),
         (
             r#"{"grants":[{"src":["*"],"dst":["0.0.0.0/0"],"ip":["*"]}]}"#,
             r#"dst "0.0.0.0/0": to allow all IP addresses, use "*" or "autogroup:internet""#,

@@ -9,17 +9,24 @@ mod rng;
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use naive::Naive;
-use policy::{CompiledPolicy, FilterRule, Policy, PolicyPorts, Tailnet};
-use rng::{TestRng, elect, put};
+use policy::{CompiledPolicy, FilterRule, Policy, PolicyNode, PolicyPorts, Tailnet};
+use rng::{SERVICES, TestRng, elect, put};
 use serde_json::{Value, json};
 
-const CASES: u64 = 2500;
+const CASES: u64 = 3000;
+
+/// Every second case has services, postures and app connectors.
+fn case(rng: &mut TestRng, seed: u64) -> (Tailnet, Value) {
+    match seed % 2 {
+        0 => (rng.tailnet(), rng.policy()),
+        _ => (rng.third_edition_tailnet(), rng.third_edition_policy()),
+    }
+}
 
 #[test]
 fn classes_say_what_pairs_say() {
     for seed in 1..=CASES {
-        let mut rng = TestRng::new(seed);
-        let (tailnet, text) = (rng.tailnet(), rng.policy());
+        let (tailnet, text) = case(&mut TestRng::new(seed), seed);
         let policy = Policy::parse(&text.to_string()).unwrap_or_else(|why| panic!("seed {seed}: {why}\n{text}")).policy;
         agree(seed, &CompiledPolicy::compile(&policy, tailnet.clone()), Some(&text), &tailnet);
     }
@@ -28,7 +35,7 @@ fn classes_say_what_pairs_say() {
 #[test]
 fn without_a_policy_everybody_reaches_everybody() {
     for seed in 1..=200 {
-        let tailnet = TestRng::new(seed).tailnet();
+        let (tailnet, _) = case(&mut TestRng::new(seed), seed);
         agree(seed, &CompiledPolicy::unset(tailnet.clone()), None, &tailnet);
     }
 }
@@ -37,16 +44,21 @@ fn without_a_policy_everybody_reaches_everybody() {
 fn changes_say_what_compiling_anew_says() {
     for seed in 1..=CASES / 10 {
         let mut rng = TestRng::new(seed ^ 0xabcd);
-        let (mut tailnet, text) = (rng.tailnet(), rng.policy());
+        let (mut tailnet, text) = case(&mut rng, seed);
         let policy = Policy::parse(&text.to_string()).unwrap_or_else(|why| panic!("seed {seed}: {why}\n{text}")).policy;
         let mut compiled = CompiledPolicy::compile(&policy, tailnet.clone());
         for _ in 0..12 {
             // Cached results must not survive an update.
             let asked = tailnet.nodes.keys().next().copied().unwrap_or(0);
             _ = (compiled.filter(asked), compiled.ssh(asked), compiled.attributes(asked));
-            let moved = change(&mut rng, &mut tailnet);
-            compiled = compiled.moved(tailnet.clone(), &moved);
-            agree(seed, &compiled, Some(&text), &tailnet);
+            let moved = match seed % 2 == 1 && rng.roll(3) > 0 {
+                true => third_edition_change(&mut rng, &mut tailnet),
+                false => change(&mut rng, &mut tailnet),
+            };
+            let next = compiled.moved(tailnet.clone(), &moved);
+            agree(seed, &next, Some(&text), &tailnet);
+            keeps_its_promises(seed, &compiled, &next, &moved);
+            compiled = next;
         }
     }
 }
@@ -54,12 +66,11 @@ fn changes_say_what_compiling_anew_says() {
 /// `policy why` agrees with the packet filter of the target, also for rules with `via`.
 #[test]
 fn why_says_what_filters_do() {
-    let mut through_routers = 0;
+    let (mut through_routers, mut to_services, mut by_posture) = (0, 0, 0);
     for seed in 1..=CASES / 5 {
-        let mut rng = TestRng::new(seed ^ 0x5eed);
-        let (tailnet, text) = (rng.tailnet(), rng.policy());
+        let (tailnet, text) = case(&mut TestRng::new(seed ^ 0x5eed), seed);
         let compiled = CompiledPolicy::compile(&Policy::parse(&text.to_string()).unwrap().policy, tailnet.clone());
-        let subnet: IpAddr = "10.1.2.3".parse().unwrap();
+        let behind_routers: [IpAddr; 2] = [[10, 1, 2, 3].into(), [8, 8, 8, 8].into()];
         for (id, target) in &tailnet.nodes {
             let filter = compiled.filter(*id);
             let own = IpAddr::V4(target.ipv4.unwrap());
@@ -68,16 +79,78 @@ fn why_says_what_filters_do() {
                 let asked = |to| compiled.why(from, to, Some(443), Some(6));
                 let context = || format!("seed {seed}: {other} to {id}\npolicy {text}\ntailnet {:#?}", tailnet.nodes);
                 assert_eq!(asked(own).allowed, lets_in(&filter, from, own), "{:?}, {}", asked(own), context());
-                let is_routed =
-                    compiled.routes(*other, *id).iter().any(|route| !is_exit(route) && route.contains(&subnet));
-                if is_routed && lets_in(&filter, from, subnet) {
-                    assert!(asked(subnet).allowed, "{:?}, {}", asked(subnet), context());
-                    through_routers += 1;
+                for rule in asked(own).rules {
+                    assert_eq!(rule.misses.contains(&"posture"), !rule.posture_failures.is_empty(), "{}", context());
+                    by_posture += usize::from(rule.misses == ["posture"]);
+                }
+                for behind in behind_routers {
+                    let is_routed =
+                        compiled.routes(*other, *id).iter().any(|route| !is_exit(route) && route.contains(&behind));
+                    if is_routed && lets_in(&filter, from, behind) {
+                        assert!(asked(behind).allowed, "{:?}, {}", asked(behind), context());
+                        through_routers += 1;
+                    }
+                }
+                for service in target.hosts.iter().map(|name| &tailnet.services[name]) {
+                    let to = IpAddr::V4(service.ipv4.unwrap());
+                    assert_eq!(asked(to).allowed, lets_in(&filter, from, to), "{:?}, {}", asked(to), context());
+                    if asked(to).allowed {
+                        let listed = compiled.services_of_class(compiled.class_of(*other).unwrap());
+                        assert!(listed.contains(service) && compiled.sees(*other, *id), "{}", context());
+                        to_services += 1;
+                    }
                 }
             }
         }
     }
-    assert!(through_routers > 50, "{through_routers}");
+    assert!(
+        through_routers > 50 && to_services > 50 && by_posture > 50,
+        "{through_routers} {to_services} {by_posture}"
+    );
+}
+
+/// The policy's own tests, which are evaluated by class, agree with `policy why`.
+#[test]
+fn tests_say_what_why_says() {
+    for seed in 1..=CASES / 10 {
+        let mut rng = TestRng::new(seed ^ 0x7e57);
+        let (tailnet, mut text) = (rng.third_edition_tailnet(), rng.third_edition_policy());
+        let compiled = CompiledPolicy::compile(&Policy::parse(&text.to_string()).unwrap().policy, tailnet.clone());
+        let nodes =
+            tailnet.nodes.values().map(|node| (node.ipv4.unwrap().to_string(), node.addresses().take(1).collect()));
+        let services = tailnet.services.values().map(|service| (service.name.clone(), service.addresses().collect()));
+        let targets: Vec<(String, Vec<IpAddr>)> = nodes.chain(services).collect();
+        let test = |source: &Arc<PolicyNode>| {
+            let from = IpAddr::V4(source.ipv4.unwrap());
+            let words = |wanted: bool| -> Vec<String> {
+                let is_allowed = |to: &IpAddr| compiled.why(from, *to, Some(443), Some(6)).allowed;
+                let matching = targets.iter().filter(|(_, addresses)| addresses.iter().any(is_allowed) == wanted);
+                matching.map(|(name, _)| format!("{name}:443")).collect()
+            };
+            let attributes = source.posture.all();
+            json!({"src": from, "srcPostureAttrs": attributes, "proto": "tcp", "accept": words(true), "deny": words(false)})
+        };
+        text["tests"] = tailnet.nodes.values().map(test).collect();
+        // Tests assume a router for a tag of `via` that no node has; `why` does not.
+        let has_nodes = |tag: &str| tailnet.nodes.values().any(|node| node.tags.iter().any(|own| own == tag));
+        let mut via = text["grants"].as_array().into_iter().flatten().filter_map(|grant| grant["via"].as_array());
+        if via.all(|tags| tags.is_empty() || tags.iter().filter_map(Value::as_str).any(has_nodes)) {
+            let outcome = Policy::parse(&text.to_string()).unwrap().policy.run_tests(&tailnet);
+            assert_eq!(outcome, Ok(()), "seed {seed}\npolicy {text}\ntailnet {tailnet:#?}");
+        }
+    }
+}
+
+/// What `same_numbers` and `same_routing` let callers skip has not changed.
+fn keeps_its_promises(seed: u64, before: &CompiledPolicy, after: &CompiledPolicy, moved: &[u64]) {
+    let others = || after.tailnet().nodes.keys().copied().filter(|node| !moved.contains(node));
+    for viewer in others().filter(|_| before.same_numbers(after)) {
+        assert_eq!(before.class_of(viewer), after.class_of(viewer), "seed {seed}");
+        assert!(others().all(|peer| before.sees(viewer, peer) == after.sees(viewer, peer)), "seed {seed}");
+        for router in after.tailnet().nodes.keys().filter(|_| before.same_routing(after)) {
+            assert_eq!(before.routes(viewer, *router), after.routes(viewer, *router), "seed {seed}");
+        }
+    }
 }
 
 fn is_exit(route: &ipnet::IpNet) -> bool {
@@ -127,20 +200,46 @@ fn change(rng: &mut TestRng, tailnet: &mut Tailnet) -> Vec<u64> {
     }
 }
 
+/// The same for services, attributes and learned routes.
+fn third_edition_change(rng: &mut TestRng, tailnet: &mut Tailnet) -> Vec<u64> {
+    let id = rng.one(&tailnet.nodes.keys().copied().collect::<Vec<u64>>());
+    let mut node = (*tailnet.nodes[&id]).clone();
+    let name = rng.one(&SERVICES[..2]);
+    match rng.roll(8) {
+        0 => _ = tailnet.services.remove(name),
+        1 | 2 => _ = tailnet.services.insert(name.to_owned(), Arc::new(rng.service(name))),
+        3 | 4 => node.posture = rng.attributes(),
+        5 | 6 => rng.learn(&mut node),
+        _ => node = rng.third_edition_node(id, tailnet),
+    }
+    let moved = if node == *tailnet.nodes[&id] { vec![] } else { vec![id] };
+    put(tailnet, node);
+    moved
+}
+
 fn agree(seed: u64, compiled: &CompiledPolicy, text: Option<&Value>, tailnet: &Tailnet) {
     let naive = Naive { policy: text, tailnet };
-    let context = || format!("seed {seed}\npolicy {}\ntailnet {:#?}", text.unwrap_or(&Value::Null), tailnet.nodes);
+    let context = || format!("seed {seed}\npolicy {}\ntailnet {tailnet:#?}", text.unwrap_or(&Value::Null));
     for (id, node) in &tailnet.nodes {
         let (mut got, mut expected) = (filter(compiled, *id), naive.filter(node));
         // `*` lists the subnet routes. The reference merges a rule that repeats one of them with a rule that does not;
-        // the compiler keeps both, which allows the same.
-        if text.is_some_and(has_subnet_beside_wildcard) {
+        // the compiler keeps both, which allows the same. So it is with two lists that only a posture makes equal.
+        if text.is_some_and(|text| has_subnet_beside_wildcard(text) || text["postures"].is_object()) {
             (got, expected) = (merged(&got), merged(&expected));
         }
         assert_eq!(got, expected, "filter of {id}, {}", context());
         assert_eq!(shells(compiled, *id), naive.ssh(node), "shells of {id}, {}", context());
         let attributes: BTreeSet<String> = compiled.attributes(*id).keys().cloned().collect();
         assert_eq!(attributes, naive.attributes(node), "attributes of {id}, {}", context());
+        let class = compiled.class_of(*id).unwrap();
+        let services: Vec<String> =
+            compiled.services_of_class(class).iter().map(|service| service.name.clone()).collect();
+        assert_eq!(services, naive.services(node), "services of {id}, {}", context());
+        let apps: Vec<_> =
+            compiled.apps_of_class(class).iter().map(|(app, nodes)| (app.name.clone(), nodes.clone())).collect();
+        assert_eq!(apps, naive.apps(node), "apps of {id}, {}", context());
+        assert_eq!(compiled.is_connector_class(class), naive.is_connector(node), "connector {id}, {}", context());
+        assert_eq!(compiled.posture_failures(*id), naive.posture_failures(node), "postures of {id}, {}", context());
         for (other, peer) in &tailnet.nodes {
             assert_eq!(compiled.sees(*id, *other), naive.sees(node, peer), "{id} sees {other}, {}", context());
             if id != other {
@@ -191,6 +290,7 @@ fn merged(rules: &[Value]) -> Vec<Value> {
             Some(known) => {
                 known.extend(rule["dst"].as_array().unwrap().iter().cloned());
                 known.sort_by(|a, b| a.as_str().cmp(&b.as_str()));
+                known.dedup_by(|a, b| a == b && ["0.0.0.0:53", "2000:::53"].iter().any(|probe| a == probe));
             }
             None => merged.push(rule.clone()),
         }

@@ -156,7 +156,8 @@ impl FilterBuilder<'_> {
         if !is_empty && opens_resolver(rule, role) && draft.resolving.insert(set) {
             let port = PolicyPorts { first: DNS_PORT, last: DNS_PORT };
             let entries = RESOLVER_PROBES.map(|address| (DestinationTemplate::Net(address.into()), port));
-            self.network(draft, role, (number, RESOLVER_RULE_AT), set, entries.into(), Some(6));
+            let at = RESOLVER_RULE_AT + if rule.own_first { OWN_NODE_RULES_AT } else { 0 };
+            self.network(draft, role, (number, at), set, entries.into(), Some(6));
         }
         // Capabilities are also granted to sources that match no node yet, but not where a rule has no sources.
         let names_sources = self.program.written(rule).is_some_and(|written| !written.sources.is_empty());

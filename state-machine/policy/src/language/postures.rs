@@ -122,11 +122,11 @@ fn on_failure(reader: &mut PolicyReader, value: &LocatedValue, posture: &mut Pos
     }
     if let Some(value) = fields.take("showAlerts")? {
         let alerts = texts(value, "showAlerts")?;
-        for &(alert, at) in alerts.iter().filter(|(alert, _)| !CLIENT_ALERTS.contains(alert)) {
-            if alert != CONSOLE_ALERT {
-                return Err(ReadError::new(at, format!("showAlerts: unknown alert {:?}", shortened(alert)))
-                    .hint(format!("use {} or {CONSOLE_ALERT}", CLIENT_ALERTS.join(", "))));
-            }
+        if let Some((alert, at)) =
+            alerts.iter().find(|(alert, _)| !CLIENT_ALERTS.contains(alert) && *alert != CONSOLE_ALERT)
+        {
+            return Err(ReadError::new(*at, format!("showAlerts: unknown alert {:?}", shortened(alert)))
+                .hint(format!("use {} or {CONSOLE_ALERT}", CLIENT_ALERTS.join(", "))));
         }
         posture.warns_client = alerts.iter().any(|(alert, _)| CLIENT_ALERTS.contains(alert));
     }

@@ -14,13 +14,22 @@ pub fn survive(bytes: &[u8], seed: u64) -> bool {
             return false;
         }
     };
-    assert!(parsed.warnings.len() <= 200);
-    let tailnet = TestRng::new(seed).tailnet();
+    assert!(parsed.warnings.len() <= 201);
+    let tailnet = TestRng::new(seed).third_edition_tailnet();
     let _ = parsed.policy.check(&tailnet);
     let _ = parsed.policy.check(&policy::Tailnet::default());
+    let _ = parsed.policy.absent(&tailnet);
     let compiled = CompiledPolicy::compile(&parsed.policy, tailnet.clone());
     for (id, node) in &tailnet.nodes {
         let _ = (compiled.filter(*id), compiled.ssh(*id), compiled.attributes(*id), parsed.policy.tags().count());
+        let class = compiled.class_of(*id).expect("every node has a class");
+        let _ = (compiled.services_of_class(class), compiled.apps_of_class(class), compiled.posture_failures(*id));
+        let _ = parsed.policy.postures_of(&node.posture);
+        for service in tailnet.services.values() {
+            let _ = parsed.policy.approves_service_host(service, node);
+            let _ =
+                node.addresses().zip(service.addresses()).map(|(from, to)| compiled.why(from, to, None, None)).count();
+        }
         for (other, peer) in &tailnet.nodes {
             let _ = (compiled.routes(*id, *other), compiled.ssh_check_period(*id, *other, "root"));
             let ends = (node.addresses().next(), peer.addresses().next());
@@ -38,7 +47,7 @@ pub fn survive(bytes: &[u8], seed: u64) -> bool {
 
 /// A valid policy with some changed bytes and words.
 pub fn mutated(seed: u64) -> Vec<u8> {
-    const PIECES: [&str; 24] = [
+    const PIECES: [&str; 32] = [
         "\"",
         "{",
         "}",
@@ -62,12 +71,21 @@ pub fn mutated(seed: u64) -> Vec<u8> {
         "\"\\ud800\"",
         "\u{feff}",
         "é",
+        "'",
+        " NOT IN ",
+        " >= ",
+        "99999999999999999999",
+        "\"svc:web\"",
+        "\"posture:a\"",
+        "\"srcPosture\":[\"posture:b\"],",
+        "\"routes\":[\"8.8.0.0/16\"],",
         "\"checkPeriod\":\"9999999h\"",
     ];
     let mut rng = TestRng::new(seed);
+    let policy = if rng.roll(2) == 0 { rng.policy() } else { rng.third_edition_policy() };
     let mut bytes = match rng.roll(4) {
-        0 => serde_json::to_string_pretty(&rng.policy()).unwrap_or_default().into_bytes(),
-        _ => rng.policy().to_string().into_bytes(),
+        0 => serde_json::to_string_pretty(&policy).unwrap_or_default().into_bytes(),
+        _ => policy.to_string().into_bytes(),
     };
     for _ in 0..rng.roll(5) {
         let at = rng.roll(bytes.len() as u64 + 1) as usize;

@@ -4,6 +4,9 @@
 //! Reads the policies from `rng.rs`: valid ones in the current spelling, with one address or prefix per host.
 #![allow(dead_code, reason = "each test uses its own part")]
 
+#[path = "naive_extensions.rs"]
+mod extensions;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
@@ -12,6 +15,8 @@ use std::{
 use ipnet::IpNet;
 use policy::{PolicyNode, PolicyUser, Tailnet};
 use serde_json::{Value, json};
+
+const FILE_SEND: &str = "https://tailscale.com/cap/file-send";
 
 pub struct Naive<'a> {
     /// `None`: no policy is set.
@@ -28,6 +33,7 @@ struct Rule<'a> {
     ip: Vec<(Option<u8>, Vec<&'a str>)>,
     app: BTreeMap<String, Value>,
     via: Vec<&'a str>,
+    postures: Vec<&'a str>,
 }
 
 fn words<'a>(value: &'a Value, field: &str) -> Vec<&'a str> {
@@ -64,6 +70,7 @@ impl<'a> Naive<'a> {
             ip: vec![(None, vec![ports])],
             app: BTreeMap::new(),
             via: vec![],
+            postures: vec![],
         };
         let Some(policy) = self.policy else { return vec![all("*")] };
         if policy.get("acls").is_none() && policy.get("grants").is_none() {
@@ -79,15 +86,32 @@ impl<'a> Naive<'a> {
                     None => ip.push((protocol(name), vec![ports])),
                 }
             }
-            let app = grant["app"].as_object().into_iter().flatten().map(|(name, value)| (name.clone(), value.clone()));
+            let app = grant["app"].as_object().into_iter().flatten().map(|(name, value)| {
+                let is_taildrop = name.contains("tailscale.com/cap/file-");
+                (if is_taildrop { FILE_SEND.to_owned() } else { name.clone() }, value.clone())
+            });
             let dst = words(grant, "dst").into_iter().map(|word| (word, None)).collect();
-            rules.push(Rule { src: words(grant, "src"), dst, ip, app: app.collect(), via: words(grant, "via") });
+            rules.push(Rule {
+                src: words(grant, "src"),
+                dst,
+                ip,
+                app: app.collect(),
+                via: words(grant, "via"),
+                postures: self.postures_of(grant),
+            });
         }
         for acl in policy["acls"].as_array().into_iter().flatten() {
             let dst = words(acl, "dst").into_iter().map(|word| word.rsplit_once(':').unwrap());
             let dst = dst.map(|(word, ports)| (word, Some(ports))).collect();
             let ip = vec![(acl["proto"].as_str().and_then(protocol), vec![])];
-            rules.push(Rule { src: words(acl, "src"), dst, ip, app: BTreeMap::new(), via: vec![] });
+            rules.push(Rule {
+                src: words(acl, "src"),
+                dst,
+                ip,
+                app: BTreeMap::new(),
+                via: vec![],
+                postures: self.postures_of(acl),
+            });
         }
         rules
     }
@@ -132,6 +156,10 @@ impl<'a> Naive<'a> {
     }
 
     fn is_source(&self, rule: &Rule, node: &PolicyNode) -> bool {
+        self.is_named(rule, node) && self.meets(&rule.postures, node)
+    }
+
+    fn is_named(&self, rule: &Rule, node: &PolicyNode) -> bool {
         rule.src.iter().any(|word| self.means(word, node))
     }
 
@@ -145,27 +173,32 @@ impl<'a> Naive<'a> {
     }
 
     /// Whether a rule covers a part of a route.
-    fn leads(&self, rule: &Rule, route: &IpNet) -> bool {
+    fn leads(&self, rule: &Rule, router: &PolicyNode, route: &IpNet) -> bool {
         rule.dst.iter().any(|(word, _)| match (self.literal(word), *word) {
             (Some(net), _) if is_exit(route) => is_exit(&net),
             (Some(net), _) => touches(&net, route),
             (None, "*") => true,
-            (None, "autogroup:internet") => is_exit(route),
+            (None, "autogroup:internet") => is_exit(route) || (is_public(route) && self.is_connector(router)),
             _ => false,
         })
     }
 
     fn comes_in(&self, rule: &Rule, node: &PolicyNode) -> bool {
-        self.is_source(rule, node) || node.routes.iter().any(|route| self.holds(rule, route))
+        self.is_source(rule, node) || self.subnets(node).iter().any(|route| self.holds(rule, route))
     }
 
     fn goes_out(&self, rule: &Rule, node: &PolicyNode) -> bool {
         if !rule.via.is_empty() {
             let tagged = node.tags.iter().any(|tag| rule.via.contains(&tag.as_str()));
-            return tagged && node.routes.iter().any(|route| self.leads(rule, route));
+            let will_learn =
+                self.is_connector(node) && rule.dst.iter().any(|(word, _)| ["*", "autogroup:internet"].contains(word));
+            return tagged && (will_learn || node.routes.iter().any(|route| self.leads(rule, node, route)));
+        }
+        if rule.dst.iter().any(|(word, _)| !self.hosted_addresses(word, node).is_empty()) {
+            return true;
         }
         rule.dst.iter().any(|(word, _)| match (self.literal(word), *word) {
-            (_, "autogroup:internet") => node.routes.iter().any(is_exit),
+            (_, "autogroup:internet") => node.routes.iter().any(is_exit) || self.is_connector(node),
             (Some(net), _) => {
                 self.means(word, node)
                     || node
@@ -195,17 +228,20 @@ impl<'a> Naive<'a> {
     pub fn routes(&self, viewer: &PolicyNode, router: &PolicyNode) -> Vec<IpNet> {
         let rules = self.rules();
         let offered = router.routes.iter().filter(|route| {
+            let is_app_route = self.is_app_route(router, route);
             let plain = rules.iter().filter(|rule| rule.via.is_empty()).any(|rule| {
-                (self.comes_in(rule, viewer) && self.leads(rule, route))
-                    || (self.holds(rule, route) && self.goes_out(rule, viewer))
+                (self.comes_in(rule, viewer) && self.leads(rule, router, route))
+                    || (!is_app_route && self.holds(rule, route) && self.goes_out(rule, viewer))
             });
-            let plain = plain || (!is_exit(route) && viewer.routes.contains(route));
+            let plain = plain || (!is_app_route && self.subnets(viewer).contains(route));
             let steering = rules
                 .iter()
-                .filter(|rule| !rule.via.is_empty() && self.comes_in(rule, viewer) && self.leads(rule, route));
+                .filter(|rule| !rule.via.is_empty() && self.comes_in(rule, viewer) && self.leads(rule, router, route));
             let tags: BTreeSet<&str> = steering.flat_map(|rule| rule.via.iter().copied()).collect();
             let steered = |node: &PolicyNode| {
-                node.routes.contains(route) && node.tags.iter().any(|tag| tags.contains(tag.as_str()))
+                node.routes.contains(route)
+                    && self.is_app_route(node, route) == is_app_route
+                    && node.tags.iter().any(|tag| tags.contains(tag.as_str()))
             };
             if is_exit(route) {
                 return plain || steered(router);
@@ -233,8 +269,8 @@ impl<'a> Naive<'a> {
             if *word == "*" {
                 let tailnet = ["100.64.0.0-100.115.91.255", "100.115.94.0-100.127.255.255", "fd7a:115c:a1e0::/48"];
                 list.extend(tailnet.map(str::to_owned));
-                let routes = self.tailnet.nodes.values().flat_map(|node| &node.routes);
-                list.extend(routes.filter(|route| !is_exit(route)).map(spell));
+                let routes = self.tailnet.nodes.values().flat_map(|node| self.subnets(node));
+                list.extend(routes.map(|route| spell(&route)));
             } else if let Some(net) = self.literal(word) {
                 list.insert(spell(&net));
             } else {
@@ -246,9 +282,9 @@ impl<'a> Naive<'a> {
         list
     }
 
-    fn own_list(&self, rule: &Rule, user: u64) -> BTreeSet<String> {
+    fn own_list(&self, user: u64, keep: impl Fn(&PolicyNode) -> bool) -> BTreeSet<String> {
         let own = self.tailnet.nodes.values().filter(|node| node.tags.is_empty() && node.user == Some(user));
-        let sources = own.filter(|node| self.is_source(rule, node));
+        let sources = own.filter(|node| keep(node));
         sources.flat_map(|node| node.addresses()).map(|address| address.to_string()).collect()
     }
 
@@ -273,32 +309,43 @@ impl<'a> Naive<'a> {
     /// The rules for all targets except `autogroup:self`.
     fn other_rules(&self, rule: &Rule, node: &PolicyNode, list: &mut Vec<NaiveRule>) {
         let own: Vec<String> = node.addresses().map(|address| address.to_string()).collect();
-        let sources = self.listed(&rule.src, |_| true);
+        let sources =
+            if rule.postures.is_empty() { self.listed(&rule.src, |_| true) } else { self.listed_under_posture(rule) };
         let routed = |net: &IpNet| {
             node.routes.iter().any(|route| if is_exit(route) { is_public(net) } else { touches(net, route) })
         };
-        let through = rule.via.is_empty() || node.tags.iter().any(|tag| rule.via.contains(&tag.as_str()));
+        let through = rule.via.is_empty() || self.goes_out(rule, node);
         let only_own = !rule.dst.is_empty() && rule.dst.iter().all(|(word, _)| *word == "autogroup:self");
         for (protocol, ports) in &rule.ip {
             let mut targets = Vec::new();
             for (word, own_ports) in rule.dst.iter().filter(|_| through) {
                 let ports: Vec<&str> = own_ports.map_or(ports.clone(), |ports| ports.split(',').collect());
-                let ips: Vec<String> = match (self.literal(word), *word) {
+                let mut ips: Vec<String> = match (self.literal(word), *word) {
                     (Some(net), _) => {
                         let mine = rule.via.is_empty() && self.means(word, node);
                         (mine || routed(&net)).then(|| spell(&net)).into_iter().collect()
                     }
                     (None, "*") => vec!["*".into()],
-                    (None, "autogroup:internet") if node.routes.iter().any(is_exit) => vec!["internet".into()],
+                    (None, "autogroup:internet") if node.routes.iter().any(is_exit) || self.is_connector(node) => {
+                        vec!["internet".into()]
+                    }
                     _ if rule.via.is_empty() && self.means(word, node) => own.clone(),
                     _ => vec![],
                 };
+                if rule.via.is_empty() && *word != "*" {
+                    ips.extend(self.hosted_addresses(word, node).iter().map(ToString::to_string));
+                }
                 targets.extend(ips.iter().flat_map(|ip| ports.iter().map(move |ports| format!("{ip}:{ports}"))));
             }
             // Such rules have no position in filters that they do not concern.
             if !targets.is_empty() || (rule.via.is_empty() && !only_own) {
                 join(list, &sources, *protocol, targets);
             }
+        }
+        let probes = ["0.0.0.0:53", "2000:::53"].map(str::to_owned);
+        let has_probes = |known: &NaiveRule| matches!(known, NaiveRule::Network(src, _, dst) if *src == sources && dst.contains(&probes[0]));
+        if self.resolves_for(rule, node) && !list.iter().any(has_probes) {
+            join(list, &sources, Some(6), probes.into());
         }
         if !rule.app.is_empty() && rule.via.is_empty() {
             let inside = |net: &IpNet| node.addresses().filter(|ip| net.contains(ip)).map(IpNet::from).collect();
@@ -317,9 +364,10 @@ impl<'a> Naive<'a> {
             };
             let targets: Vec<&str> = rule.dst.iter().map(|(word, _)| *word).collect();
             // Also for sources that match no node yet.
-            grant(list, &sources, nets(&targets, true), rule.app.clone());
+            let hosted = targets.iter().flat_map(|word| self.hosted_addresses(word, node)).map(IpNet::from);
+            grant(list, &sources, hosted.chain(nets(&targets, true)).collect(), rule.app.clone());
             let back = self.listed(&targets, |_| true);
-            if !back.is_empty() {
+            if !back.is_empty() && self.meets(&rule.postures, node) {
                 counterparts(list, rule, &back, &nets(&rule.src, false));
             }
         }
@@ -333,26 +381,32 @@ impl<'a> Naive<'a> {
         if own_targets.clone().next().is_none() {
             return;
         }
-        let sources = self.own_list(rule, user);
+        let sources = self.own_list(user, |own| self.is_source(rule, own));
         for (protocol, ports) in &rule.ip {
             let ports =
                 own_targets.clone().flat_map(|(_, own)| own.map_or(ports.clone(), |own| own.split(',').collect()));
             let targets: Vec<String> =
                 ports.flat_map(|ports| own.iter().map(move |ip| format!("{ip}:{ports}"))).collect();
-            let targets = if self.is_source(rule, node) { targets } else { vec![] };
+            let targets = if self.is_named(rule, node) { targets } else { vec![] };
             join(list, &sources, *protocol, targets);
         }
-        if !rule.app.is_empty() && rule.via.is_empty() && self.is_source(rule, node) {
+        if !rule.app.is_empty() && rule.via.is_empty() && self.is_named(rule, node) && !sources.is_empty() {
             let mine: Vec<IpNet> = node.addresses().map(IpNet::from).collect();
             grant(list, &sources, mine.clone(), rule.app.clone());
-            counterparts(list, rule, &sources, &mine);
+            if self.is_source(rule, node) {
+                counterparts(list, rule, &self.own_list(user, |own| self.is_named(rule, own)), &mine);
+            }
         }
     }
 
     pub fn attributes(&self, node: &PolicyNode) -> BTreeSet<String> {
         let entries = self.policy.and_then(|policy| policy["nodeAttrs"].as_array()).into_iter().flatten();
         let given = entries.filter(|entry| words(entry, "target").iter().any(|word| self.means(word, node)));
-        given.flat_map(|entry| words(entry, "attr")).map(str::to_owned).collect()
+        let names = |entry: &'a Value| {
+            let apps = entry["app"].as_object().into_iter().flatten().map(|(name, _)| name.as_str());
+            words(entry, "attr").into_iter().chain(apps)
+        };
+        given.flat_map(names).map(str::to_owned).collect()
     }
 
     /// Rules as `{"from", "users", "check"}`.
@@ -365,6 +419,7 @@ impl<'a> Naive<'a> {
                 .values()
                 .map(|node| &**node)
                 .filter(|source| words(rule, "src").iter().any(|word| self.means(word, source)))
+                .filter(|source| self.meets(&self.postures_of(rule), source))
                 .collect();
             let names = words(rule, "users");
             let local: Vec<&str> = names.iter().filter_map(|name| name.strip_prefix("localpart:*@")).collect();
@@ -465,6 +520,10 @@ fn counterparts(list: &mut Vec<NaiveRule>, rule: &Rule, back: &BTreeSet<String>,
         if rule.app.contains_key(&format!("tailscale.com/cap/{name}")) {
             grant(list, back, mine.to_vec(), BTreeMap::from([(format!("tailscale.com/cap/{other}"), json!([]))]));
         }
+    }
+    if rule.app.contains_key(FILE_SEND) {
+        let name = "https://tailscale.com/cap/file-sharing-target".to_owned();
+        grant(list, back, mine.to_vec(), BTreeMap::from([(name, json!([]))]));
     }
 }
 

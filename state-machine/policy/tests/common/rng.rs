@@ -3,13 +3,32 @@
 
 use std::sync::Arc;
 
-use policy::{PolicyNode, PolicyUser, Tailnet, UserRole};
+use policy::{AttributeValue, PolicyNode, PolicyService, PolicyUser, PostureAttributes, Tailnet, UserRole};
 use serde_json::{Map, Value, json};
 
 pub struct TestRng(u64);
 
 const TAGS: [&str; 4] = ["tag:web", "tag:db", "tag:router", "tag:exit"];
 const ROUTES: [&str; 5] = ["10.1.0.0/16", "10.1.2.0/24", "10.2.0.0/16", "192.168.1.0/24", "fd00:1::/64"];
+/// The last is never defined.
+pub const SERVICES: [&str; 3] = ["svc:db", "svc:web", "svc:gone"];
+const APP_ROUTES: [&str; 5] = ["8.8.8.8/32", "8.8.4.4/32", "8.8.0.0/16", "10.1.2.3/32", "2001:db8::1/128"];
+const POSTURES: [&str; 3] = ["posture:a", "posture:b", "posture:c"];
+const CONDITIONS: [&str; 13] = [
+    "node:os == 'linux'",
+    "node:os != 'windows'",
+    "node:os IN ['macos', 'linux']",
+    "node:os NOT IN ['macos']",
+    "node:tsVersion >= '1.98'",
+    "node:tsVersion < '1.100.0'",
+    "node:tsReleaseTrack == 'stable'",
+    "custom:managed == true",
+    "custom:managed != false",
+    "custom:managed IS SET",
+    "custom:managed NOT SET",
+    "custom:score > 50",
+    "custom:score <= 50",
+];
 
 impl TestRng {
     pub fn new(seed: u64) -> TestRng {
@@ -214,6 +233,137 @@ impl TestRng {
             policy["nodeAttrs"] = (0..self.roll(3)).map(|_| entry(self)).collect();
         }
         policy
+    }
+
+    /// A policy that also has services, postures, app connectors and Taildrop. Older editions refuse it.
+    pub fn third_edition_policy(&mut self) -> Value {
+        let mut policy = self.policy();
+        if self.roll(4) > 0 {
+            let mut grants = policy["grants"].as_array().cloned().unwrap_or_default();
+            grants.extend((0..=self.roll(4)).map(|_| self.third_edition_grant()));
+            policy["grants"] = json!(grants);
+            let dst = format!("{}:{}", self.one(&SERVICES), self.one(&["443", "*"]));
+            let acl = json!({"action": "accept", "src": self.sources(false), "dst": [dst]});
+            if let Some(acls) = policy.get_mut("acls").and_then(Value::as_array_mut) {
+                acls.push(acl);
+            }
+        }
+        if self.roll(3) > 0 {
+            self.add_postures(&mut policy);
+        }
+        let mut entries = policy["nodeAttrs"].as_array().cloned().unwrap_or_default();
+        for name in ["git", "wiki"].into_iter().take(self.roll(3) as usize) {
+            let connectors = self.some(&["tag:router", "tag:exit", "*"], 2);
+            let app = json!({"name": name, "connectors": connectors, "domains": [format!("*.{name}.example.org")]});
+            let target = self.one(&["*", "*", "autogroup:tagged", "tag:router"]);
+            entries.push(json!({"target": [target], "app": {"tailscale.com/app-connectors": [app]}}));
+        }
+        policy["nodeAttrs"] = json!(entries);
+        let key = self.one(&["svc:web", "svc:db", "tag:web"]);
+        policy["autoApprovers"] = json!({"services": {key: self.some(&["tag:web", "tag:db", "autogroup:tagged"], 2)}});
+        policy
+    }
+
+    fn third_edition_grant(&mut self) -> Value {
+        let own = self.roll(6) == 0;
+        let mut grant = json!({"src": self.sources(own)});
+        let ip = self.some(&["*", "tcp:443", "udp:53"], 2);
+        match self.roll(6) {
+            _ if own => grant["dst"] = json!(["autogroup:self"]),
+            0..=2 => grant["dst"] = json!([self.one(&SERVICES), self.one(&["svc:web", "100.64.1.0/24", "tag:db"])]),
+            3 => {
+                grant["dst"] = json!([self.one(&["tag:router", "autogroup:member", "8.8.8.0/24", "10.1.2.0/24", "*"])])
+            }
+            through => {
+                let via = if through == 4 { vec![] } else { self.some(&["tag:router", "tag:exit"], 2) };
+                let dst = self.one(&["autogroup:internet", "autogroup:internet", "8.8.8.0/24"]);
+                return json!({"src": grant["src"], "dst": [dst], "ip": ip, "via": via});
+            }
+        }
+        let taildrop = ["tailscale.com/cap/file-send", "https://tailscale.com/cap/file-sharing-target"];
+        match self.roll(4) {
+            0 => grant["app"] = json!({self.one(&taildrop): [{}]}),
+            1 => grant["app"] = json!({"example.com/cap/x": [{}]}),
+            _ => grant["ip"] = json!(ip),
+        }
+        grant
+    }
+
+    fn add_postures(&mut self, policy: &mut Value) {
+        for name in POSTURES {
+            let conditions = self.some(&CONDITIONS, 2);
+            policy["postures"][name] = match self.roll(6) {
+                0 => json!({"assertions": conditions, "onFailure": {"endUserMessage": "Ask the help desk."}}),
+                1 => json!({"assertions": conditions, "onFailure": {"showAlerts": []}}),
+                _ => json!(conditions),
+            };
+        }
+        if self.roll(3) == 0 {
+            policy["defaultSrcPosture"] = json!(self.some(&POSTURES, 2));
+        }
+        for section in ["grants", "acls", "ssh"] {
+            for rule in policy.get_mut(section).and_then(Value::as_array_mut).into_iter().flatten() {
+                if self.roll(2) == 0 {
+                    rule["srcPosture"] = json!(self.some(&POSTURES, 2));
+                }
+            }
+        }
+    }
+
+    /// A tailnet that also has services, their hosts, connectors and attributes.
+    pub fn third_edition_tailnet(&mut self) -> Tailnet {
+        let mut tailnet = self.tailnet();
+        for name in &SERVICES[..2] {
+            tailnet.services.insert((*name).to_owned(), Arc::new(self.service(name)));
+        }
+        for id in 1..=tailnet.nodes.len() as u64 {
+            let node = self.third_edition_node(id, &tailnet);
+            put(&mut tailnet, node);
+        }
+        tailnet
+    }
+
+    pub fn service(&mut self, name: &str) -> PolicyService {
+        let low = if name == SERVICES[0] { 1 } else { 2 };
+        PolicyService {
+            name: name.to_owned(),
+            tags: self.some(&TAGS, 2).into_iter().skip(self.roll(2) as usize).map(str::to_owned).collect(),
+            ipv4: Some([100, 64, self.one(&[1, 2]), low].into()),
+            ipv6: Some(std::net::Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, 1, low.into())),
+        }
+    }
+
+    pub fn third_edition_node(&mut self, id: u64, tailnet: &Tailnet) -> PolicyNode {
+        let mut node = self.node(id, tailnet);
+        if node.is_tagged() {
+            node.hosts = SERVICES[..2].iter().filter(|_| self.roll(3) == 0).map(ToString::to_string).collect();
+        }
+        node.app_connector = self.roll(2) == 0;
+        if node.app_connector {
+            self.learn(&mut node);
+        }
+        node.posture = self.attributes();
+        node
+    }
+
+    /// Changes the routes that a node has as a connector.
+    pub fn learn(&mut self, node: &mut PolicyNode) {
+        node.routes.retain(|route| !APP_ROUTES.contains(&route.to_string().as_str()));
+        let learned = APP_ROUTES.iter().filter(|_| self.roll(3) == 0);
+        node.routes.extend(learned.map(|route| route.parse::<ipnet::IpNet>().unwrap()));
+        node.routes.sort();
+    }
+
+    pub fn attributes(&mut self) -> PostureAttributes {
+        let os = self.one(&["linux", "linux", "macOS", "windows", ""]);
+        let hostinfo = json!({"OS": os, "IPNVersion": self.one(&["1.96.4-t1", "1.98.0", "1.99.7-dev", "1.102.5", ""])});
+        let managed =
+            self.one(&[json!(true), json!(true), json!(false), json!("true"), Value::Null].each_ref()).clone();
+        let custom = [("custom:managed", managed), ("custom:score", json!(self.one(&[9, 50, 100])))];
+        let value = |(name, value): (&str, Value)| {
+            Some((name.to_owned(), serde_json::from_value::<AttributeValue>(value).ok()?))
+        };
+        PostureAttributes::new(&hostinfo.to_string(), custom.into_iter().filter_map(value).collect())
     }
 }
 

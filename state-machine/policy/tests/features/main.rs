@@ -1,0 +1,160 @@
+//! Services, app connectors, device postures and Taildrop, by example. `oracle.rs` covers their combinations.
+
+mod connectors;
+mod postures;
+mod services;
+mod taildrop;
+
+use std::{net::IpAddr, sync::Arc};
+
+use policy::{CompiledPolicy, FilterRule, Policy, PolicyEdition, PolicyNode, PolicyUser, Ranges, Tailnet};
+use serde_json::{Value, json};
+
+const ALICE: u64 = 1;
+const BOB: u64 = 2;
+const SERVER: u64 = 3;
+const ALICE_PHONE: u64 = 4;
+
+fn tailnet() -> Tailnet {
+    let mut tailnet = Tailnet::default();
+    for (id, name) in [(1, "alice"), (2, "bob")] {
+        tailnet.users.insert(id, Arc::new(PolicyUser { id, name: name.into(), ..PolicyUser::default() }));
+    }
+    for (id, user) in [(ALICE, Some(1)), (BOB, Some(2)), (SERVER, None), (ALICE_PHONE, Some(1))] {
+        let tags = if user.is_none() { vec!["tag:server".to_owned()] } else { vec![] };
+        let ipv4 = Some([100, 64, 0, id as u8].into());
+        tailnet.nodes.insert(id, Arc::new(PolicyNode { id, user, tags, ipv4, online: true, ..PolicyNode::default() }));
+    }
+    tailnet
+}
+
+fn change(tailnet: &mut Tailnet, node: u64, edit: impl FnOnce(&mut PolicyNode)) {
+    edit(Arc::make_mut(&mut tailnet.nodes[&node]));
+}
+
+/// Makes the server the primary of these routes.
+fn advertise(tailnet: &mut Tailnet, routes: &[&str]) {
+    let mut routes: Vec<ipnet::IpNet> = routes.iter().map(|route| route.parse().unwrap()).collect();
+    routes.sort();
+    tailnet.primaries = routes.iter().map(|route| (*route, SERVER)).collect();
+    change(tailnet, SERVER, |server| server.routes = routes);
+}
+
+fn text(sections: &Value) -> String {
+    let mut policy = sections.clone();
+    policy["tagOwners"] = json!({"tag:server": [], "tag:prod": []});
+    policy.to_string()
+}
+
+fn parse(sections: &Value) -> Policy {
+    Policy::parse(&text(sections)).unwrap_or_else(|error| panic!("{error}\n{sections}")).policy
+}
+
+fn compile(sections: &Value, tailnet: &Tailnet) -> CompiledPolicy {
+    CompiledPolicy::compile(&parse(sections), tailnet.clone())
+}
+
+fn grant(source: &str, destination: &str) -> Value {
+    json!({"src": [source], "dst": [destination], "ip": ["tcp:443"]})
+}
+
+#[track_caller]
+fn assert_refused(sections: &Value, expected: &str) {
+    let outcome = Policy::parse(&text(sections)).and_then(|parsed| parsed.policy.check(&tailnet()));
+    let error = outcome.err().unwrap_or_else(|| panic!("accepted: {sections}")).to_string();
+    assert!(error.contains(expected), "{sections}\n  said     {error}\n  expected {expected}");
+}
+
+#[track_caller]
+fn assert_warnings(sections: &Value, expected: &[&str]) {
+    let warnings = Policy::parse(&text(sections)).unwrap().warnings;
+    let fit = warnings.iter().zip(expected).all(|(warning, part)| warning.message.contains(part));
+    assert!(fit && warnings.len() == expected.len(), "{sections}\n  said     {warnings:?}\n  expected {expected:?}");
+}
+
+fn address(node: u64) -> String {
+    format!("100.64.0.{node}")
+}
+
+/// Whether the filter of a node passes TCP.
+fn passes(compiled: &CompiledPolicy, node: u64, from: &str, (to, port): (&str, u16)) -> bool {
+    let (from, to): (IpAddr, IpAddr) = (from.parse().unwrap(), to.parse().unwrap());
+    compiled.filter(node).iter().any(|rule| match rule {
+        FilterRule::Network { sources, destinations, protocol } => {
+            protocol.is_none_or(|protocol| protocol == 6)
+                && Ranges::of_words(sources.words()).contains(from)
+                && destinations.iter().any(|(word, ports)| {
+                    ports.contains(port) && Ranges::of_words(std::slice::from_ref(word)).contains(to)
+                })
+        }
+        FilterRule::Application { .. } => false,
+    })
+}
+
+/// The capabilities that the filter of a node gives to a source at an address.
+fn capabilities(compiled: &CompiledPolicy, node: u64, from: &str, to: &str) -> Vec<String> {
+    let (from, to): (IpAddr, IpAddr) = (from.parse().unwrap(), to.parse().unwrap());
+    let granted = compiled.filter(node).into_iter().flat_map(|rule| match rule {
+        FilterRule::Application { sources, destinations, capabilities }
+            if Ranges::of_words(sources.words()).contains(from) && Ranges::of(&destinations).contains(to) =>
+        {
+            capabilities.keys().cloned().collect()
+        }
+        _ => Vec::new(),
+    });
+    granted.collect()
+}
+
+/// Members of different releases store these texts, so they must stay as they are.
+#[test]
+fn released_editions_keep_their_errors() {
+    let table = [
+        (
+            r#"{"postures":{"posture:a":[]}}"#,
+            "line 1, column 13: postures: device postures are not supported (leave the section out: a rule that needs a \
+             posture would let nobody through)",
+        ),
+        (
+            r#"{"grants":[{"ip":["*"],"srcPosture":["posture:a"]}]}"#,
+            "line 1, column 38: srcPosture: device postures are not supported (leave it out only if the rule may hold \
+             without it)",
+        ),
+        (
+            r#"{"tests":[{"srcPostureAttrs":{}}]}"#,
+            "line 1, column 30: srcPostureAttrs: device postures are not supported",
+        ),
+        (r#"{"grants":[{"dst":["svc:a"]}]}"#, r#"line 1, column 20: dst="svc:a": "svc:a": services are not supported"#),
+        (
+            r#"{"grants":[{"app":{"tailscale.com/cap/file-send":[]}}]}"#,
+            r#"line 1, column 20: "tailscale.com/cap/file-send": capability name must not be in the tailscale.com domain"#,
+        ),
+        (
+            r#"{"ssh":[{"srcPosture":[],"action":"accept","users":["root"]}]}"#,
+            "line 1, column 10: unknown field \"srcPosture\" (known here: action, users, src, dst, checkPeriod, \
+             acceptEnv, recorder, enforceRecorder)",
+        ),
+        (
+            r#"{"sshTests":[{"srcPostureAttrs":{}}]}"#,
+            "line 1, column 15: unknown field \"srcPostureAttrs\" (known here: src, dst, accept, deny, check)",
+        ),
+    ];
+    for edition in [PolicyEdition::First, PolicyEdition::Second] {
+        for (text, expected) in table {
+            assert_eq!(Policy::parse_as(edition, text).unwrap_err().stored_text(), expected);
+        }
+    }
+}
+
+#[test]
+fn what_released_editions_ignored_still_loads() {
+    for (sections, expected) in [
+        (json!({"autoApprovers": {"services": 7}}), &["services must be an object", "approves no host"][..]),
+        (json!({"nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": [7]}}]}), &["an app must be"]),
+        (json!({"postures": [], "defaultSrcPosture": {}, "grants": [{"ip": ["*"], "srcPosture": []}]}), &[]),
+    ] {
+        Policy::parse_as(PolicyEdition::Second, &text(&sections)).unwrap();
+        let stored = Policy::parse_stored(&text(&sections)).unwrap();
+        let fit = stored.outdated().iter().zip(expected).all(|(warning, part)| warning.message.contains(part));
+        assert!(fit && stored.outdated().len() == expected.len(), "{:?}", stored.outdated());
+    }
+}
