@@ -2,7 +2,7 @@
 
 use api::transfer::{ExportedTailnet, ImportTarget, Imported};
 use axum::{Extension, Json as Reply};
-use state_machine::{Command, ImportedRows, Outcome};
+use state_machine::{Command, ImportedRows, Outcome, Service, State};
 
 use crate::{
     Api,
@@ -33,6 +33,7 @@ async fn place(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ImportTar
         nodes: state.nodes().len() as u64,
         policy: state.policy().map(|policy| policy.text.to_string()),
         policy_from_file: api.options.policy_file,
+        services: services(&state),
         feature_level: state.feature_level(),
     }))
 }
@@ -51,7 +52,10 @@ async fn import(
 }
 
 async fn export(Shared(api): Shared<Api>) -> Result<Reply<ExportedTailnet>, ApiError> {
-    let state = api.current().await?;
+    Ok(Reply(exported(&*api.current().await?)))
+}
+
+pub(crate) fn exported(state: &State) -> ExportedTailnet {
     let seen = |id| state.presence(id).and_then(|presence| presence.last_seen);
     let rows = ImportedRows {
         users: state.users().values().map(|user| (**user).clone()).collect(),
@@ -60,5 +64,10 @@ async fn export(Shared(api): Shared<Api>) -> Result<Reply<ExportedTailnet>, ApiE
         nodes: state.nodes().values().map(|node| (**node).clone()).collect(),
         last_seen: state.nodes().keys().filter_map(|id| Some((*id, seen(*id)?))).collect(),
     };
-    Ok(Reply(ExportedTailnet { rows, policy: state.policy().map(|policy| policy.text.to_string()) }))
+    let policy = state.policy().map(|policy| policy.text.to_string());
+    ExportedTailnet { rows, policy, services: services(state), feature_level: state.feature_level() }
+}
+
+fn services(state: &State) -> Vec<Service> {
+    state.services().values().map(|service| (**service).clone()).collect()
 }

@@ -138,6 +138,7 @@ fn inspect(file: &Path, names: bool, output: &Output, world: &World) -> Result<(
         "state_hash": hex::encode(&head.state_hash.0),
         "users": state.users().len(),
         "nodes": state.nodes().len(),
+        "services": state.services().len(),
         "members": state.members().len(),
         "recovery_key": state.secrets().contains_key(raft::backup::RECOVERY_SECRET),
     });

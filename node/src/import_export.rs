@@ -60,6 +60,7 @@ pub async fn import(args: ImportArgs, global: &GlobalOptions, output: Output) ->
         false => Some(connect.await?),
     };
     let target = cluster.as_ref().map(|(_, target)| target.clone());
+    let services = target.as_ref().map(|target| target.services.clone()).unwrap_or_default();
     let mut plan = plan::plan(database, &ImportOptions { target, ..options(policy, &file, args.access) })?;
     let verdict = if args.access.accept_wider_access { Ok(()) } else { plan.access.check_not_wider() };
     let mut changed = None;
@@ -80,6 +81,11 @@ pub async fn import(args: ImportArgs, global: &GlobalOptions, output: Output) ->
         access: &plan.access,
     };
     output.show_native(&report, || human(&report))?;
+    if args.dry_run
+        && let Err(why) = headscale::merge::check_services(&rows.nodes, &services)
+    {
+        output.notice(&format!("the import would stop: {why}"));
+    }
     if args.dry_run && verdict.is_err() {
         output.notice(WOULD_STOP);
         return Ok(());
@@ -261,7 +267,7 @@ fn check_noise_key(ctx: &CommandContext, file: &Path, place: &ImportTarget) -> R
 pub async fn export(args: ExportArgs, ctx: &CommandContext) -> Result<(), Problem> {
     let holdings: ExportedTailnet = ctx.client.post("/api/v1/cluster/export", json!({})).await?;
     let left = write::file(&args.db, &holdings, ctx.now).map_err(|why| Problem::of(&codes::EXPORT_FAILED, why))?;
-    let nodes = holdings.rows.nodes.iter().filter(|node| !node.unapproved).count();
+    let nodes = holdings.rows.nodes.iter().filter(|node| !node.is_excluded()).count();
     let report = json!({
         "users": holdings.rows.users.len(),
         "nodes": nodes,

@@ -1,6 +1,8 @@
 //! The program itself, as a process: signals and exit codes.
 #![allow(clippy::disallowed_methods, reason = "the test plays the operator, who writes files for another process")]
 
+#[path = "process/backup.rs"]
+mod backup;
 #[path = "process/check.rs"]
 mod check;
 #[path = "process/language.rs"]

@@ -2,15 +2,18 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::ImportedRows;
+use state_machine::{ImportedRows, Service};
 
-/// The cluster's data that a Headscale database can store.
+/// The cluster's data for an export to Headscale.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ExportedTailnet {
     pub rows: ImportedRows,
     /// The current policy.
     pub policy: Option<String>,
+    /// Headscale has no services, so the export names them and removes their addresses from the policy.
+    pub services: Vec<Service>,
+    pub feature_level: u32,
 }
 
 /// Information about the cluster that an importer needs before it starts.
@@ -26,6 +29,8 @@ pub struct ImportTarget {
     pub policy: Option<String>,
     /// Whether the policy is read from a file and therefore cannot be set.
     pub policy_from_file: bool,
+    /// Imported nodes cannot have the names or addresses of these services.
+    pub services: Vec<Service>,
     pub feature_level: u32,
 }
 

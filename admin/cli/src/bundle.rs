@@ -25,6 +25,7 @@ const ENDPOINTS: &[&str] = &[
     "/api/v1/cluster/ssh-checks",
     "/api/v1/user",
     "/api/v1/node",
+    "/api/v1/service",
     "/api/v1/preauthkey",
     "/api/v1/apikey",
     "/api/v1/policy",

@@ -52,6 +52,7 @@ pub async fn import_rows(
     let here: ExportedTailnet = client.post("/api/v1/cluster/export", json!({})).await?;
     let mut rows = repaired.rows.clone();
     let repairs = merge::merge(&mut rows, &here.rows).map_err(|why| Problem::of(&codes::IMPORT_OTHERS, why))?;
+    merge::check_services(&rows.nodes, &target.services).map_err(|why| Problem::of(&codes::IMPORT_OTHERS, why))?;
     let mut outcome = ImportOutcome { repairs, ..ImportOutcome::default() };
     let imported: BTreeSet<_> = repaired.rows.nodes.iter().map(|node| node.id).collect();
     let others = here.rows.nodes.iter().filter(|node| !imported.contains(&node.id)).count();

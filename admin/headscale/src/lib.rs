@@ -13,9 +13,11 @@
 //! | `merge.rs` | compares an import with the rows of the cluster |
 //! | `import.rs` | sends the rows to a member |
 //! | `write.rs` | rows of ours as a SQLite file that Headscale 0.29 opens |
+//! | `export_policy.rs`, `export_policy/` | a policy of ours as one that Headscale loads, and that allows no more |
 
 pub mod access;
 pub mod causes;
+mod export_policy;
 pub mod import;
 mod keep;
 pub mod merge;

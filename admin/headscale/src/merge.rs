@@ -4,9 +4,14 @@
 //! changes, and an import can be repeated. Only the ids of API keys may be changed: an administrator may have created a
 //! key before the import.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
-use state_machine::{ApiKeyId, ImportedRows};
+use state_machine::{ApiKeyId, ImportedRows, Node, Service};
+
+use crate::access::some_of;
 
 /// Takes rows away that are in the cluster, and gives API keys free numbers. What was done otherwise than in the
 /// database is the answer; a row that is another one there is an error, and then nothing may be sent.
@@ -62,6 +67,30 @@ pub fn merge(rows: &mut ImportedRows, here: &ImportedRows) -> Result<Vec<String>
         key.id = ApiKeyId(last);
     }
     Ok(repairs)
+}
+
+/// Fails if new nodes have the names or addresses of services, which nodes and services share.
+pub fn check_services(nodes: &[Node], services: &[Service]) -> Result<(), String> {
+    let addresses = |ipv4: Option<_>, ipv6: Option<_>| ipv4.map(IpAddr::V4).into_iter().chain(ipv6.map(IpAddr::V6));
+    let by_name: BTreeMap<&str, _> = services.iter().map(|it| (api::services::label(&it.name), &it.name)).collect();
+    let by_address: BTreeMap<IpAddr, _> =
+        services.iter().flat_map(|it| addresses(it.ipv4, it.ipv6).map(|address| (address, &it.name))).collect();
+    let mut conflicts = Vec::new();
+    for node in nodes {
+        let name = by_name.get(node.given_name.as_str()).map(|service| format!("the name of {service}"));
+        let taken = addresses(node.ipv4, node.ipv6)
+            .filter_map(|address| Some(format!("the address {address} of {}", by_address.get(&address)?)));
+        let conflict = |what| format!("node {} ({}) has {what}", node.id, node.given_name);
+        conflicts.extend(name.into_iter().chain(taken).map(conflict));
+    }
+    if conflicts.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "imported nodes conflict with services: {}; nothing was changed. Delete these services with hsraft services \
+         delete, and create them again after the import",
+        some_of(&conflicts)
+    ))
 }
 
 fn other(what: &str, id: impl std::fmt::Display, theirs: &str, ours: &str) -> String {

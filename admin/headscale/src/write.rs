@@ -1,12 +1,15 @@
 //! Writes our rows to a SQLite file that Headscale 0.29 opens. Everything that cannot be exported is listed as a
 //! sentence.
 
-use std::path::Path;
+use std::{collections::BTreeSet, path::Path};
 
 use api::transfer::ExportedTailnet;
+use ipnet::IpNet;
 use rusqlite::{Connection, params};
 use serde_json::Value;
-use state_machine::{ImportedRows, RegisterMethod, Timestamp};
+use state_machine::{ApiKeyRole, ImportedRows, Node, RegisterMethod, Timestamp, counted};
+
+use crate::{access::some_of, export_policy};
 
 /// The tables and indexes of release 0.29; that server compares them with its own at the start.
 const SCHEMA: &str = "
@@ -72,14 +75,27 @@ pub fn file(path: &Path, holdings: &ExportedTailnet, now: Timestamp) -> Result<V
         return Err(format!("{} already exists; choose another name", path.display()));
     }
     let wrong = |error: rusqlite::Error| format!("cannot write {}: {error}", path.display());
+    let policy = holdings.policy.as_ref().map(|text| export_policy::convert(text, holdings)).transpose();
+    let policy = policy.map_err(|why| format!("cannot convert the policy for Headscale: {why}"))?;
     let mut connection = Connection::open(path).map_err(wrong)?;
     let transaction = connection.transaction().map_err(wrong)?;
-    let left = fill(&transaction, holdings, now).map_err(wrong)?;
+    let public_routes = policy.as_ref().map(|policy| policy.public_routes.clone()).unwrap_or_default();
+    let mut left = fill(&transaction, holdings, &public_routes, now).map_err(wrong)?;
+    if let Some(policy) = policy {
+        let insert = "INSERT INTO policies(data, created_at, updated_at) VALUES (?1, ?2, ?2)";
+        transaction.execute(insert, params![policy.text, now.to_string()]).map_err(wrong)?;
+        left.extend(policy.notes);
+    }
     transaction.commit().map_err(wrong)?;
     Ok(left)
 }
 
-fn fill(to: &Connection, holdings: &ExportedTailnet, now: Timestamp) -> rusqlite::Result<Vec<String>> {
+fn fill(
+    to: &Connection,
+    holdings: &ExportedTailnet,
+    public_routes: &BTreeSet<(u64, IpNet)>,
+    now: Timestamp,
+) -> rusqlite::Result<Vec<String>> {
     let mut left = Vec::new();
     to.execute_batch(SCHEMA)?;
     for migration in MIGRATIONS.iter().chain(&["SCHEMA_INIT"]) {
@@ -90,12 +106,14 @@ fn fill(to: &Connection, holdings: &ExportedTailnet, now: Timestamp) -> rusqlite
     insert_users(to, rows, &mut left)?;
     insert_pre_auth_keys(to, rows, now, &mut left)?;
     insert_api_keys(to, rows, &mut left)?;
-    insert_nodes(to, rows, &mut left)?;
-    if let Some(policy) = &holdings.policy {
-        to.execute(
-            "INSERT INTO policies(data, created_at, updated_at) VALUES (?1, ?2, ?2)",
-            params![policy, now.to_string()],
-        )?;
+    insert_nodes(to, rows, public_routes, &mut left)?;
+    for service in &holdings.services {
+        let approved = rows.nodes.iter().filter(|node| service.approved_hosts.contains(&node.id));
+        let approvals = match Vec::from_iter(approved.map(|node| node.given_name.clone())) {
+            names if names.is_empty() => String::new(),
+            names => format!(", nor are its host approvals ({})", some_of(&names)),
+        };
+        left.push(format!("service {} is not exported{approvals}: Headscale has no services", service.name));
     }
     Ok(left)
 }
@@ -141,8 +159,7 @@ fn insert_pre_auth_keys(
     now: Timestamp,
     left: &mut Vec<String>,
 ) -> rusqlite::Result<()> {
-    let suspended: std::collections::BTreeSet<_> =
-        rows.users.iter().filter(|user| user.suspended).map(|user| user.id).collect();
+    let suspended: BTreeSet<_> = rows.users.iter().filter(|user| user.suspended).map(|user| user.id).collect();
     for key in &rows.pre_auth_keys {
         if key.bcrypt.is_none() {
             left.push(format!(
@@ -177,6 +194,22 @@ fn insert_pre_auth_keys(
 
 fn insert_api_keys(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) -> rusqlite::Result<()> {
     for key in &rows.api_keys {
+        if let Some(federation) = &key.federation {
+            left.push(format!(
+                "federated identity {} (subject {}) is not exported: Headscale has no workload identity federation",
+                key.prefix,
+                api::terminal::clean_line(&federation.subject)
+            ));
+            continue;
+        }
+        if !key.scopes.is_empty() {
+            left.push(format!("OAuth client {} is not exported: Headscale has no OAuth clients", key.prefix));
+            continue;
+        }
+        if key.bcrypt.is_some() && key.role != ApiKeyRole::Admin {
+            left.push(format!("API key {} is not exported: Headscale would make it an administrator's key", key.id));
+            continue;
+        }
         let Some(hash) = &key.bcrypt else {
             left.push(format!(
                 "API key {} was created here and its secret is unknown, so it is not exported; create a new one in \
@@ -200,7 +233,12 @@ fn insert_api_keys(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>)
     Ok(())
 }
 
-fn insert_nodes(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) -> rusqlite::Result<()> {
+fn insert_nodes(
+    to: &Connection,
+    rows: &ImportedRows,
+    public_routes: &BTreeSet<(u64, IpNet)>,
+    left: &mut Vec<String>,
+) -> rusqlite::Result<()> {
     for node in &rows.nodes {
         if node.suspended {
             left.push(format!(
@@ -230,6 +268,23 @@ fn insert_nodes(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) ->
                 node.id
             ));
         }
+        if !node.attributes.is_empty() {
+            left.push(format!(
+                "the custom attributes of node {} ({}) are not exported: Headscale has no device postures",
+                node.id,
+                some_of(&Vec::from_iter(node.attributes.keys().cloned()))
+            ));
+        }
+        let routes = exported_routes(node, left).into_iter();
+        let (public, routes): (Vec<_>, Vec<_>) = routes.partition(|it| public_routes.contains(&(node.id.0, *it)));
+        if !public.is_empty() {
+            left.push(format!(
+                "the public routes of node {} ({}) are exported without approval: Headscale would open them to \
+                 everyone who may use autogroup:internet",
+                node.id,
+                some_of(&Vec::from_iter(public.iter().map(ToString::to_string)))
+            ));
+        }
         let raw = if node.hostinfo.raw.is_empty() { "{}" } else { &*node.hostinfo.raw };
         to.execute(
             "INSERT INTO nodes(id, machine_key, node_key, disco_key, endpoints, host_info, ipv4, ipv6, hostname, \
@@ -253,12 +308,29 @@ fn insert_nodes(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) ->
                 node.pre_auth_key.map(|key| key.0 as i64),
                 rows.last_seen.get(&node.id).map(|moment| moment.to_string()),
                 node.expiry.map(|moment| moment.to_string()),
-                json(node.approved_routes.iter()),
+                json(routes.iter()),
                 node.created_at.to_string()
             ],
         )?;
     }
     Ok(())
+}
+
+/// Without split DNS a connector learns nothing new, and would keep attracting the traffic of outdated addresses.
+/// Headscale would also count its routes among the sources that `*` matches.
+fn exported_routes(node: &Node, left: &mut Vec<String>) -> Vec<IpNet> {
+    let is_connector = node.hostinfo.is_app_connector();
+    let is_public = |route: &IpNet| route.prefix_len() > 0 && policy::internet().contains(route.addr());
+    let is_learned = |route: &IpNet| is_connector && (route.prefix_len() == route.max_prefix_len() || is_public(route));
+    let (learned, routes): (Vec<_>, Vec<_>) = node.approved_routes.iter().copied().partition(is_learned);
+    if is_connector {
+        left.push(format!(
+            "node {} is an app connector, which Headscale does not support: it is exported without its {}",
+            node.id,
+            counted(learned.len(), "app route")
+        ));
+    }
+    routes
 }
 
 fn json(values: impl Iterator<Item = impl ToString>) -> String {

@@ -296,7 +296,7 @@ async fn keys_of_a_suspended_user_are_exported_as_expired() {
     let key = rows.pre_auth_keys.iter_mut().find(|key| key.bcrypt.is_some()).unwrap();
     (key.expiration, key.user, rows.users[0].suspended) = (None, Some(rows.users[0].id), true);
     let (id, now) = (key.id, state_machine::Timestamp(1_800_000_000_000));
-    let left = write::file(&second, &ExportedTailnet { rows, policy: None }, now).unwrap();
+    let left = write::file(&second, &ExportedTailnet { rows, ..ExportedTailnet::default() }, now).unwrap();
     assert!(left[0].contains("is suspended"), "{left:?}");
     let keys = repair::repaired(read::file(&second).unwrap()).rows.pre_auth_keys;
     assert_eq!(keys.iter().find(|key| key.id == id).unwrap().expiration, Some(now));
@@ -338,6 +338,25 @@ async fn an_import_meets_what_is_there() {
     let why = headscale::merge::merge(&mut rows, &here).unwrap_err();
     assert!(why.starts_with("user 1 is \"alice\" in the database and \"bob\" in the cluster"), "{why}");
     assert_eq!(rows, taken.rows);
+}
+
+#[tokio::test]
+async fn nodes_with_the_name_or_address_of_a_service_stop_the_import() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("db.sqlite");
+    make(&path, Age::Today);
+    let taken = repair::repaired(read::file(&path).unwrap());
+    let cluster = FakeCluster::new();
+    for (name, host) in [("svc:server", 200), ("svc:web", 1)] {
+        let (ipv4, ipv6) = (Some([100, 64, 0, host].into()), format!("fd7a:115c:a1e0::1:{host}").parse().ok());
+        let service = state_machine::ServiceSpec { name: name.into(), ipv4, ipv6, ..Default::default() };
+        cluster.apply(Command::PutService { service, seed: 1 }).unwrap();
+    }
+    let target = cluster.client().get("/api/v1/cluster/import").await.unwrap();
+    let why = import::import_rows(&cluster.client(), &target, &taken).await.unwrap_err().to_string();
+    assert!(why.contains("node 1 (laptop) has the address 100.64.0.1 of svc:web"), "{why}");
+    assert!(why.contains("node 2 (server) has the name of svc:server"), "{why}");
+    assert!(cluster.latest().users().is_empty());
 }
 
 #[tokio::test]

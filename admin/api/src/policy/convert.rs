@@ -1,6 +1,7 @@
 //! Converts an older policy to current syntax: YAML, `user:NAME`, users without `@`, `users` and `ports`, `0.0.0.0/0`,
 //! SSH to `*`. No rewrite allows more than the old text did.
 
+mod rewrite;
 mod ssh;
 mod text;
 
@@ -11,7 +12,7 @@ use policy::FLOW_LOGS;
 use serde_json::Value;
 
 use self::text::{LocatedText, Span, Step, place, quoted};
-pub use self::{ssh::InexpressibleSsh, text::is_key};
+pub use self::{rewrite::Part, ssh::InexpressibleSsh, text::is_key};
 
 /// The converted policy.
 #[derive(Debug, PartialEq)]
@@ -465,6 +466,23 @@ mod tests {
         let old =
             format!(r#"{{"nodeAttrs": [{{"target": ["*"], "attr": ["{FLOW_LOGS}", "randomize-client-port"]}}]}}"#);
         assert_eq!(valid(&old)["nodeAttrs"][0]["attr"], Value::from(["randomize-client-port"]));
+    }
+
+    #[test]
+    fn services_postures_connectors_and_taildrop_grants_are_kept() {
+        let text = r#"{
+  "tagOwners": {"tag:web": [], "tag:conn": []},
+  "postures": {"posture:new": ["node:tsVersion >= '1.98'"], "posture:jit": {"assertions": ["custom:jit == true"]}},
+  "defaultSrcPosture": ["posture:new"],
+  "acls": [{"action": "accept", "src": ["ann@"], "dst": ["svc:web:443"], "srcPosture": ["posture:jit"]}],
+  "grants": [{"src": ["ann@"], "dst": ["bob@"], "app": {"https://tailscale.com/cap/file-send": []}}],
+  "autoApprovers": {"services": {"svc:web": ["tag:web"]}, "routes": {"0.0.0.0/0": ["tag:conn"]}},
+  "nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": [
+    {"name": "git", "connectors": ["tag:conn"], "domains": ["example.com"]}]}}],
+  "tests": [{"src": "ann@", "srcPostureAttrs": {"custom:jit": true}, "accept": ["svc:web:443"]}],
+}"#;
+        assert_eq!(convert(text).unwrap(), Converted { text: text.to_owned(), notes: Vec::new() });
+        valid(text);
     }
 
     #[test]

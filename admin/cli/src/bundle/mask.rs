@@ -52,7 +52,7 @@ impl KnownSecrets {
 pub fn mask_text(text: &str) -> String {
     let text = replace(text, private_keys(text), "(private key removed)");
     let text = replace(&text, named_values(&text), REMOVED);
-    let hidden = [prefixed_words(&text), old_keys(&text), url_credentials(&text)].concat();
+    let hidden = [prefixed_words(&text), old_keys(&text), web_tokens(&text), url_credentials(&text)].concat();
     replace(&text, hidden, "…")
 }
 
@@ -327,6 +327,15 @@ fn old_keys(text: &str) -> Vec<Range<usize>> {
     words(text).filter_map(secret_part).collect()
 }
 
+/// Whoever has the OIDC token of a workload can exchange it until it expires. Its header is `{"` in base64.
+fn web_tokens(text: &str) -> Vec<Range<usize>> {
+    let token = |word: Range<usize>| {
+        let start = word.start + text[word.clone()].find("eyJ")?;
+        (text[start..word.end].matches('.').count() >= 2).then_some(start..word.end)
+    };
+    words(text).filter_map(token).collect()
+}
+
 /// `user:password` in `scheme://user:password@host`.
 fn url_credentials(text: &str) -> Vec<Range<usize>> {
     let credentials = |(at, mark): (usize, &str)| {
@@ -379,6 +388,8 @@ mod tests {
                 r#"{"k": "-----BEGIN PRIVATE KEY-----\ncanary\n-----END PRIVATE KEY-----"}"#,
                 r#"{"k": "(private key removed)"}"#,
             ),
+            ("POST client_id=k1&jwt=eyJhbGciOiJSUzI1NiJ9.canary.can-ary_ 401", "POST client_id=k1&jwt=… 401"),
+            ("tailscale up --id-token canary --client-id k1", "tailscale up --id-token (removed) --client-id k1"),
             ("canary\n", "(removed)\n"),
         ];
         for (text, expected) in table {

@@ -65,6 +65,11 @@ impl<'a> LocatedText<'a> {
         serde_json::from_str(&self.plain[span.bytes.clone()]).ok()
     }
 
+    /// The value that a span holds.
+    pub fn value(&self, span: &Span) -> Value {
+        serde_json::from_str(&self.plain[span.bytes.clone()]).unwrap_or_default()
+    }
+
     /// The value of a section.
     pub fn section(&self, name: &str) -> Option<&Span> {
         self.spans.iter().rfind(|span| !span.is_key && matches!(span.path.as_slice(), [key] if key.is(name)))
