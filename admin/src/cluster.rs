@@ -11,7 +11,7 @@ pub(crate) mod live;
 mod members;
 mod raft_backend;
 mod relays;
-mod tailnet_warnings;
+pub(crate) mod tailnet_warnings;
 pub mod tokens;
 mod tolerance;
 pub mod upgrade;

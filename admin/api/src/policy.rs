@@ -5,8 +5,10 @@ pub mod convert;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use state_machine::Timestamp;
 
 pub use self::access::{Access, AccessKind, AddressFamily, Place, PlaceKind};
+use crate::types::Moment;
 
 /// The result of checking a policy.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -20,7 +22,8 @@ pub struct PolicyCheckReply {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AccessExplanation {
-    /// Whether the clients' routes and packet filters allow the connection when both nodes are online.
+    /// Whether the clients' routes and packet filters allow the connection when both nodes are online. A service
+    /// also needs a host that serves the port, and a domain needs a connector that is online.
     pub allowed: bool,
     pub source: ConnectionEnd,
     pub destination: ConnectionEnd,
@@ -29,8 +32,15 @@ pub struct AccessExplanation {
     /// The rules that allow the connection or, if there are none, the closest rules.
     pub rules: Vec<MatchedRule>,
     /// The subnet router that forwards the traffic, or the exit nodes that forward it when the source selects one of
-    /// them.
+    /// them. For a service, the host that this source uses. For a domain, its connectors.
     pub through: Vec<String>,
+    /// The apps of the app connectors that are involved.
+    pub apps: Vec<String>,
+    /// The application capabilities that the source has at the destination, such as that of Taildrop.
+    pub capabilities: Vec<String>,
+    /// When `allowed` or `capabilities` changes because a custom attribute of the source expires. Null if neither does.
+    #[serde(with = "Moment")]
+    pub until: Option<Timestamp>,
     /// Conditions outside the policy that affect the connection, such as offline nodes, expired keys and routes that no
     /// node serves.
     pub notes: Vec<String>,
@@ -40,8 +50,9 @@ pub struct AccessExplanation {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConnectionEnd {
-    /// The node's name. Empty for an address outside the tailnet.
+    /// The name of the node, service or domain. Empty for an address outside the tailnet.
     pub name: String,
+    /// Empty for a domain, and for a service that is not defined.
     pub address: String,
 }
 
@@ -54,9 +65,32 @@ pub struct MatchedRule {
     /// The rule's line in the policy, or 0 if unknown.
     pub line: usize,
     pub shown: String,
-    /// The parts that do not match: `source`, `destination`, `port`, `protocol` or `via`. `route` means that all parts
-    /// match, but the packets do not reach a node that has the rule. Empty if the rule allows the connection.
+    /// The parts that do not match: `source`, `destination`, `port`, `protocol`, `via` or `posture`. `route` means that
+    /// all parts match, but the packets do not reach a node that has the rule, and `host` that no host of the service
+    /// serves them. Empty if the rule allows the connection.
     pub misses: Vec<String>,
+    /// With `posture` in `misses`: the rule's postures, any one of which would be enough.
+    pub postures: Vec<FailedPosture>,
+}
+
+/// A device posture that the source does not meet.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FailedPosture {
+    pub posture: String,
+    /// The posture's message for the user, if it has one.
+    pub message: Option<String>,
+    pub conditions: Vec<FailedCondition>,
+}
+
+/// A condition of a posture that does not hold.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FailedCondition {
+    /// The condition as it is written in the policy.
+    pub condition: String,
+    /// The source's value of the attribute, with text in single quotes. Null if it is not set.
+    pub actual: Option<String>,
 }
 
 /// The access changes that a policy would cause.
@@ -78,8 +112,8 @@ pub struct AccessChange {
     pub sources: NodeGroup,
     /// Where the packets come from: the sources themselves, or addresses behind them.
     pub from: Place,
-    /// The nodes that receive the packets: the router for a subnet, or the exit node for the internet. Empty for
-    /// attributes and approvals, which affect only the sources.
+    /// The nodes that receive the packets: the router for a subnet, or the exit node for the internet. Services are
+    /// listed by name, such as `svc:web`, and never together with nodes. Empty for changes that affect only the sources.
     pub destinations: NodeGroup,
     /// `gained` as English text: `443`, `tcp:22`, `10.0.0.0/8 *`, `internet *`, `ssh as root`.
     pub gains: Vec<String>,

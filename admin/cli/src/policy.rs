@@ -89,13 +89,13 @@ pub enum PolicyCommand {
     },
     /// Show which rule allows a connection, or the closest rule; exits with code 1 if the connection is not allowed
     #[command(
-        after_help = "Examples:\n  hsraft policy why laptop web1:443\n  hsraft policy why alice@example.com 10.1.2.3:22 --proto tcp"
+        after_help = "Examples:\n  hsraft policy why laptop web1:443\n  hsraft policy why laptop svc:web:443\n  hsraft policy why alice@example.com 10.1.2.3:22 --proto tcp"
     )]
     Why {
         /// Source: a node, an address, or a user or tag (its first node is used)
         #[arg(value_name = "SRC")]
         source: String,
-        /// Destination, in the same forms as the source, optionally with :PORT
+        /// Destination: the same forms as the source, a service, or a domain of an app connector; optionally with :PORT
         #[arg(value_name = "DST[:PORT]")]
         destination: String,
         /// Protocol: tcp, udp, icmp or a number [default: tcp or udp]
@@ -104,7 +104,7 @@ pub enum PolicyCommand {
     },
     /// Show what each node of a scenario would receive; works offline
     #[command(
-        after_help = "Example:\n  hsraft policy preview --scenario scenario.json -o json\n\nA scenario is a JSON object: \"policy\" (the text), \"users\" (id, name, email), \"nodes\" by name (user or tags, ipv4, ipv6,\nadvertised_routes, approved_routes) and \"creation_order\" (names, oldest first)."
+        after_help = "Example:\n  hsraft policy preview --scenario scenario.json -o json\n\nA scenario is a JSON object: \"policy\" (the text), \"users\" (id, name, email), \"nodes\" by name (user or tags, ipv4, ipv6,\nadvertised_routes, approved_routes) and \"creation_order\" (names, oldest first).\nIt may have \"services\" by name (ipv4, ipv6, tags, ports, approved_hosts). A node may have \"services\" (those that it\noffers), \"app_connector\", and for postures \"hostinfo\" and \"attributes\"."
     )]
     Preview {
         /// Scenario file; - reads standard input
@@ -138,6 +138,9 @@ pub struct CheckArgs {
     /// With --offline: file with the output of hsraft nodes list -o json
     #[arg(long, value_name = "FILE", requires = "offline", requires = "users")]
     nodes: Option<PathBuf>,
+    /// With --offline: file with the output of hsraft services list -o json
+    #[arg(long, value_name = "FILE", requires = "nodes")]
+    services: Option<PathBuf>,
     #[command(flatten)]
     bypass: Bypass,
 }
@@ -298,8 +301,8 @@ async fn diff(ctx: &CommandContext, from: Option<u64>, to: Option<u64>, file: Op
 }
 
 fn why_text(answer: &AccessExplanation) -> String {
-    let end = |end: &api::policy::ConnectionEnd| match end.name.is_empty() {
-        true => end.address.clone(),
+    let end = |end: &api::policy::ConnectionEnd| match end.name.is_empty() || end.address.is_empty() {
+        true => format!("{}{}", end.name, end.address),
         false => format!("{} ({})", end.name, end.address),
     };
     let port = answer.port.map(|port| format!(" port {port}")).unwrap_or_default();
@@ -311,12 +314,22 @@ fn why_text(answer: &AccessExplanation) -> String {
     let mut text = format!("{} → {}{port} {verdict}\n", end(&answer.source), end(&answer.destination));
     for rule in &answer.rules {
         let line = if rule.line > 0 { format!(", line {}", rule.line) } else { String::new() };
-        let misses = match rule.misses.is_empty() {
-            true => String::new(),
-            false => format!("; does not match: {}", rule.misses.join(", ")),
+        let misses = match &rule.misses[..] {
+            [] => String::new(),
+            [only] if only == "host" => "; matches, but no host serves the connection".to_owned(),
+            misses => format!("; does not match: {}", misses.join(", ")),
         };
         text += &format!("  {}{line}: {}{misses}\n", rule.rule, rule.shown);
+        // The postures of a rule about another destination explain nothing.
+        for posture in rule.postures.iter().filter(|_| !rule.misses.iter().any(|part| part == "destination")) {
+            for failed in &posture.conditions {
+                let actual = failed.actual.as_ref().map_or("not set".to_owned(), |value| format!("actual: {value}"));
+                let line = format!("{} requires {} ({actual})", posture.posture, failed.condition);
+                text += &format!("    {}\n", api::terminal::clean_line(&line));
+            }
+        }
     }
+    answer.capabilities.iter().for_each(|name| text += &format!("  capability: {}\n", api::terminal::clean_line(name)));
     answer.notes.iter().for_each(|note| text += &format!("  note: {}\n", api::terminal::clean_line(note)));
     text
 }

@@ -1,8 +1,9 @@
-//! Warnings of `hsraft status` about nodes and relays that the members have found to be faulty.
+//! Warnings of `hsraft status` about nodes, relays, services and apps that do not work.
 
-use state_machine::State;
+use state_machine::{Feature, State};
 
 use super::view::RaftView;
+use crate::{nodes::warnings::first_few, policies::warnings::inactive_connectors};
 
 pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     let duplicated = raft_view.duplicated_nodes().into_iter().filter_map(|id| state.node(id)).map(|node| {
@@ -21,7 +22,32 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
             api::terminal::clean_line(&region.code)
         )
     });
-    duplicated.chain(regions).chain(no_relay(state)).collect()
+    duplicated.chain(regions).chain(no_relay(state)).chain(unserved_services(state)).chain(apps(state)).collect()
+}
+
+pub(crate) fn unserved_services(state: &State) -> Vec<String> {
+    let is_served = |name: &String| state.placements().get(name).is_some_and(|it| !it.serving().is_empty());
+    let unserved = state.services().keys().filter(|name| !is_served(name));
+    first_few(unserved.map(|name| format!("no host serves {name}; see: hsraft services show {name}")))
+}
+
+pub(crate) fn apps(state: &State) -> Vec<String> {
+    let Some(policy) = state.policy_in_force().filter(|it| !it.connector_apps().is_empty()) else { return Vec::new() };
+    if !state.has(Feature::AppConnectors) {
+        return Vec::from_iter(inactive_connectors(policy, state));
+    }
+    let nodes = state.nodes().values().filter(|node| node.hostinfo.is_app_connector() && !state.is_expired(node.id));
+    let working = nodes.filter(|node| state.is_online(node.id) && state.responds(node.id));
+    let working: Vec<_> = working.filter_map(|node| state.in_inventory(node)).collect();
+    let unserved = policy.connector_apps().iter().filter(|app| !working.iter().any(|node| app.has_connector(node)));
+    first_few(unserved.map(|app| {
+        format!(
+            "the app {} has no online connector; start one, or on a node that matches {}, run: tailscale set \
+             --advertise-connector",
+            api::terminal::clean_line(&app.name),
+            app.connectors.join(" or ")
+        )
+    }))
 }
 
 fn no_relay(state: &State) -> Option<String> {

@@ -96,7 +96,7 @@ impl NodeRow {
             served_routes: if expired { BTreeSet::new() } else { primary.chain(exit).collect() },
             unresponsive: state.is_online(node.id) && state.presence(node.id).is_some_and(|it| it.unresponsive),
             duplicated: duplicated.contains(&node.id),
-            warnings: warnings::of(node).len(),
+            warnings: warnings::of(state, node).len(),
         }
     }
 }

@@ -71,7 +71,7 @@ pub(super) fn view_with(state: &State, node: &state_machine::Node, primary: impl
         tags,
         valid_tags: Vec::new(),
         invalid_tags: Vec::new(),
-        warnings: warnings::of(node),
+        warnings: warnings::of(state, node),
         note: node.note.clone(),
     }
 }

@@ -5,6 +5,8 @@ use std::{collections::BTreeMap, net::IpAddr};
 use state_machine::{DnsNames, Node, State};
 use tailcfg::Omission;
 
+use super::offer_warnings;
+
 /// Flags of `tailcfg.MapRequest.DebugFlags`, with what to do about them.
 const FLAGS: [(&str, &str); 3] = [
     (
@@ -29,14 +31,19 @@ fn in_words(flag: &str) -> &str {
 }
 
 /// A sentence each.
-pub fn of(node: &Node) -> Vec<String> {
+pub fn of(state: &State, node: &Node) -> Vec<String> {
     // Everything with a flag is also in the client's own list of warnings.
     let is_new = |name: &str| !node.debug_flags.contains(&format!("warn-{name}"));
     let health = node.health.iter().filter(|(name, _)| is_new(name)).map(|(_, text)| text.clone());
-    node.debug_flags.iter().map(|flag| in_words(flag).to_owned()).chain(health).chain(found_by_server(node)).collect()
+    node.debug_flags
+        .iter()
+        .map(|flag| in_words(flag).to_owned())
+        .chain(health)
+        .chain(found_by_server(state, node))
+        .collect()
 }
 
-fn found_by_server(node: &Node) -> impl Iterator<Item = String> + use<> {
+fn found_by_server(state: &State, node: &Node) -> Vec<String> {
     let conflict = node.ipv4.zip(node.conflicting_cloud_service()).map(|(address, service)| {
         format!(
             "its address {address} is also used by {service}, so its peers there cannot reach that service; assign \
@@ -44,7 +51,8 @@ fn found_by_server(node: &Node) -> impl Iterator<Item = String> + use<> {
             node.id
         )
     });
-    Omission::all_in(&node.hostinfo.raw).into_iter().map(|omission| omission.to_string()).chain(conflict)
+    let omissions = Omission::all_in(&node.hostinfo.raw).into_iter().map(|it| offer_warnings::omission(node, &it));
+    omissions.chain(conflict).chain(offer_warnings::of(state, node)).collect()
 }
 
 /// `hsraft status` shows no more warnings of one kind.
@@ -53,12 +61,14 @@ const IN_STATUS_MAX: usize = 5;
 /// The warnings of `hsraft status` about what the server finds.
 pub(crate) fn for_status(state: &State) -> Vec<String> {
     let of_nodes = state.nodes().values().flat_map(|node| {
-        found_by_server(node).map(move |warning| format!("node {} ({}): {warning}", node.id, node.given_name))
+        found_by_server(state, node)
+            .into_iter()
+            .map(move |warning| format!("node {} ({}): {warning}", node.id, node.given_name))
     });
     [first_few(of_nodes), first_few(dns_warnings(state).into_iter())].concat()
 }
 
-fn first_few(mut warnings: impl Iterator<Item = String>) -> Vec<String> {
+pub(crate) fn first_few(mut warnings: impl Iterator<Item = String>) -> Vec<String> {
     let mut shown: Vec<String> = warnings.by_ref().take(IN_STATUS_MAX).collect();
     if let (Some(last), more @ 1..) = (shown.last_mut(), warnings.count()) {
         *last += &format!(" (and {more} more like this)");
@@ -112,15 +122,15 @@ mod tests {
                 .into(),
             ..Node::default()
         };
-        assert_eq!(of(&node), [FLAGS[0].1, "warn-new", "DNS is slow"]);
+        assert_eq!(of(&State::default(), &node), [FLAGS[0].1, "warn-new", "DNS is slow"]);
     }
 
     #[test]
     fn the_server_adds_what_it_finds() {
         let mut node = Node { ipv4: Some([100, 100, 2, 136].into()), ..Node::default() };
         node.hostinfo.raw = r#"{"OmittedByServer":{"RoutableIPs":76},"OS":"linux"}"#.into();
-        let warnings = of(&node);
-        assert!(warnings[0].starts_with("the server ignores 76 of the advertised routes"), "{warnings:?}");
+        let warnings = of(&State::default(), &node);
+        assert!(warnings[0].starts_with("the server ignores at least 76 of the advertised routes"), "{warnings:?}");
         assert!(warnings[1].contains("Alibaba Cloud's DNS resolvers"), "{warnings:?}");
         let shown = first_few((0..8).map(|number| number.to_string()));
         assert_eq!(shown, ["0", "1", "2", "3", "4 (and 3 more like this)"]);

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use api::posture::AttributeValueSchema;
 use schemars::JsonSchema;
 use serde_json::Value;
 
@@ -16,6 +17,8 @@ pub(super) struct PolicyDocument {
     hosts: Option<BTreeMap<String, String>>,
     ipsets: Option<BTreeMap<String, Option<Vec<String>>>>,
     tag_owners: Option<BTreeMap<String, Option<Vec<String>>>>,
+    postures: Option<BTreeMap<String, PolicyPosture>>,
+    default_src_posture: Option<Vec<String>>,
     acls: Option<Vec<PolicyAcl>>,
     grants: Option<Vec<PolicyGrant>>,
     ssh: Option<Vec<PolicySshRule>>,
@@ -35,6 +38,26 @@ struct PolicyAcl {
     src: Option<Vec<String>>,
     dst: Option<Vec<String>>,
     proto: Option<Protocol>,
+    src_posture: Option<Vec<String>>,
+}
+
+/// The conditions of a posture, alone or with a message for users who fail them.
+#[derive(JsonSchema)]
+#[schemars(untagged)]
+enum PolicyPosture {
+    Conditions(Vec<String>),
+    #[schemars(rename_all = "camelCase", extend("required" = []))]
+    WithMessage {
+        assertions: Option<Vec<String>>,
+        on_failure: Option<PolicyPostureFailure>,
+    },
+}
+
+#[derive(JsonSchema)]
+#[schemars(rename_all = "camelCase", extend("required" = []))]
+struct PolicyPostureFailure {
+    end_user_message: Option<String>,
+    show_alerts: Option<Vec<String>>,
 }
 
 /// A protocol name or number.
@@ -53,6 +76,7 @@ struct PolicyGrant {
     ip: Option<Vec<String>>,
     app: Option<BTreeMap<String, Vec<Value>>>,
     via: Option<Vec<String>>,
+    src_posture: Option<Vec<String>>,
 }
 
 #[derive(JsonSchema)]
@@ -66,6 +90,7 @@ struct PolicySshRule {
     accept_env: Option<Vec<String>>,
     recorder: Option<Vec<String>>,
     enforce_recorder: Option<bool>,
+    src_posture: Option<Vec<String>>,
 }
 
 #[derive(JsonSchema)]
@@ -82,12 +107,14 @@ struct PolicyNodeAttributes {
 struct PolicyAutoApprovers {
     routes: Option<BTreeMap<String, Option<Vec<String>>>>,
     exit_node: Option<Vec<String>>,
+    services: Option<BTreeMap<String, Option<Vec<String>>>>,
 }
 
 #[derive(JsonSchema)]
 #[schemars(rename_all = "camelCase", extend("required" = []))]
 struct PolicyTest {
     src: Option<String>,
+    src_posture_attrs: Option<BTreeMap<String, AttributeValueSchema>>,
     proto: Option<String>,
     accept: Option<Vec<String>>,
     deny: Option<Vec<String>>,
@@ -97,6 +124,7 @@ struct PolicyTest {
 #[schemars(rename_all = "camelCase", extend("required" = []))]
 struct PolicySshTest {
     src: Option<String>,
+    src_posture_attrs: Option<BTreeMap<String, AttributeValueSchema>>,
     dst: Option<Vec<String>>,
     accept: Option<Vec<String>>,
     check: Option<Vec<String>>,
@@ -110,8 +138,7 @@ mod tests {
     use super::*;
 
     /// Old spellings, and what is read only to be refused or reported as having no effect.
-    const UNDOCUMENTED: &str = "users user ports protocol allow postures defaultSrcPosture srcPosture srcPostureAttrs \
-                                derpMap extraDNSRecords OneCGNATRoute services";
+    const UNDOCUMENTED: &str = "users user ports protocol allow derpMap extraDNSRecords OneCGNATRoute";
 
     /// The parser lists the fields that it knows when it meets `x`.
     fn compare<T: JsonSchema>(policy: &str) {

@@ -1,10 +1,11 @@
 //! `/api/v1/cluster/policy`: questions about policies that Headscale has no path for.
 //!
 //! `why`, `reach` and `impact` answer from one model of what clients do with their maps: `network` for routes and peers,
-//! `inbound` for packet filters and SSH rules.
+//! `inbound` for packet filters and SSH rules, `services` and `domains` for destinations that are not nodes.
 
 mod delivery;
 mod difference;
+mod domains;
 mod groups;
 mod impact;
 mod inbound;
@@ -12,6 +13,9 @@ mod link;
 mod network;
 mod places;
 mod reach;
+mod rules;
+mod service_notes;
+mod services;
 #[cfg(test)]
 mod tests;
 mod why;
@@ -29,6 +33,7 @@ use tokio::{
     sync::Semaphore,
 };
 
+pub(crate) use self::network::compiled_in_force;
 use self::{network::Network, reach::NodeReach};
 use super::v1;
 use crate::{
@@ -77,7 +82,7 @@ pub(crate) fn warnings(state: &State) -> Vec<String> {
 pub(crate) struct WhyQuery {
     /// A node or an address.
     src: String,
-    /// A node or an address, with or without a port.
+    /// A node, an address, a service or a domain of an app connector, with or without a port.
     dst: String,
     proto: Option<String>,
 }

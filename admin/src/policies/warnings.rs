@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use policy::{ParsedPolicy, Policy, PolicyWarning, TailnetSettings, UnmatchedKind, UnmatchedName, is_exit_route};
-use state_machine::{Settings, State};
+use state_machine::{Feature, Settings, State};
 
 use crate::cluster::upgrade::loss_warning;
 
@@ -22,8 +22,15 @@ pub(crate) fn policy_warnings(parsed: &ParsedPolicy, state: &State) -> Vec<Strin
         .chain(&exit_node_warnings(&parsed.policy, state))
         .map(ToString::to_string)
         .chain(shown(&absent))
+        .chain(inactive_connectors(&parsed.policy, state))
         .chain(loss_warning(state, &parsed.policy))
         .collect()
+}
+
+/// Earlier releases accept apps in a policy, and route nothing for them.
+pub(crate) fn inactive_connectors(policy: &Policy, state: &State) -> Option<String> {
+    (!policy.connector_apps().is_empty() && !state.has(Feature::AppConnectors))
+        .then(|| "the policy's app connectors have no effect until you run hsraft upgrade finalize".to_owned())
 }
 
 /// Only in a tailnet that has an exit node.

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 pub struct Access {
     pub kind: AccessKind,
-    /// Whether the access takes effect only when other routers fail or this router comes back online.
+    /// Whether the access takes effect only when other routers fail, this router comes back online, or a host begins to
+    /// serve the service.
     pub standby: bool,
     /// The destination, for `traffic`, `app`, `route` and `approval`.
     pub to: Place,
@@ -20,7 +21,7 @@ pub struct Access {
     /// For `traffic`: `*`, or ports and ranges such as `22,80-90`.
     pub ports: String,
     /// The capability of `app`, the name of an `attribute`, or the local user of `ssh`, where `*` is any user except
-    /// root.
+    /// root. The service of `hosting`, or the app of `connector`.
     pub name: String,
     /// For `ssh` as `*`: additional users that are excluded.
     pub except: Vec<String>,
@@ -32,7 +33,7 @@ pub struct Access {
     pub enforced: bool,
     /// For `ssh`: the environment variables that are accepted.
     pub environment: Vec<String>,
-    /// For `app` and `attribute`: one value as JSON, if it has any.
+    /// For `app` and `attribute`: one value as JSON, if it has any. For `connector`: the domains.
     pub value: String,
 }
 
@@ -56,6 +57,10 @@ pub enum AccessKind {
     Attribute,
     /// `autoApprovers` approves a route that the sources advertise.
     Approval,
+    /// `autoApprovers` makes the sources hosts of a service that they offer.
+    Hosting,
+    /// The sources resolve the domains of an app through its connectors.
+    Connector,
 }
 
 /// A set of addresses on a node or behind it.
@@ -75,7 +80,7 @@ pub struct Place {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum PlaceKind {
-    /// The node's own addresses.
+    /// The own addresses of the node or service.
     #[default]
     Node,
     /// Addresses behind a subnet router.
@@ -132,6 +137,8 @@ impl fmt::Display for Access {
             AccessKind::Peer => vec!["visibility".to_owned()],
             AccessKind::Attribute => vec![format!("attribute {name}"), value],
             AccessKind::Approval => vec![format!("approved route to {to}")],
+            AccessKind::Hosting => vec![format!("hosting of {name}")],
+            AccessKind::Connector => vec![format!("connectors of {name}"), value],
         };
         words.extend(self.standby.then(|| "(standby)".to_owned()));
         words.retain(|word| !word.is_empty());

@@ -1,8 +1,12 @@
 //! `policy check --offline`: checks a policy without a server, for review pipelines.
 
-use std::{net::IpAddr, path::Path, sync::Arc};
+use std::{
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    path::Path,
+    sync::Arc,
+};
 
-use ::policy::{Policy, PolicyError, PolicyNode, PolicyUser, Tailnet, UnmatchedKind};
+use ::policy::{Policy, PolicyError, PolicyNode, PolicyService, PolicyUser, Tailnet, UnmatchedKind};
 use api::types;
 use ipnet::IpNet;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -18,11 +22,18 @@ pub fn check(args: &CheckArgs, output: &Output) -> Result<(), Problem> {
     output.warn(&parsed.warnings.iter().map(ToString::to_string).collect::<Vec<_>>());
     match (&args.users, &args.nodes) {
         (Some(users), Some(nodes)) => {
-            let tailnet = tailnet(rows(users)?, rows(nodes)?);
+            let mut tailnet = tailnet(rows(users)?, rows(nodes)?);
+            let services: Option<ServiceList> = args.services.as_deref().map(rows).transpose()?;
+            for row in services.into_iter().flat_map(|list| list.services) {
+                let (ipv4, ipv6) = by_family(&row.addresses);
+                let service = PolicyService { name: row.name.clone(), tags: row.tags, ipv4, ipv6 };
+                tailnet.services.insert(row.name, Arc::new(service));
+            }
             parsed.policy.check(&tailnet).map_err(rejected)?;
             let mut absent = parsed.policy.absent(&tailnet);
             // The lists do not contain groups of the identity provider.
             absent.retain(|name| !matches!(name.kind, UnmatchedKind::Tag | UnmatchedKind::Directory));
+            absent.retain(|name| name.kind != UnmatchedKind::Service || args.services.is_some());
             output.warn(&absent.iter().map(ToString::to_string).collect::<Vec<_>>());
         }
         _ => {
@@ -37,9 +48,12 @@ pub fn check(args: &CheckArgs, output: &Output) -> Result<(), Problem> {
 }
 
 /// One of the lists of `-o json`.
-fn rows<T: DeserializeOwned>(file: &Path) -> Result<Vec<T>, Problem> {
+fn rows<T: DeserializeOwned>(file: &Path) -> Result<T, Problem> {
     let unfit = |error: serde_json::Error| {
-        let message = format!("{} is not the JSON output of hsraft users list or nodes list: {error}", file.display());
+        let message = format!(
+            "{} is not the JSON output of hsraft users list, nodes list or services list: {error}",
+            file.display()
+        );
         Problem::of(&codes::FILE_UNREADABLE, message)
     };
     serde_json::from_str(&read(file)?).map_err(unfit)
@@ -74,6 +88,27 @@ struct NodeRow {
     available_routes: Vec<IpNet>,
 }
 
+/// The output of `services list -o json`.
+#[derive(Deserialize)]
+struct ServiceList {
+    services: Vec<ServiceRow>,
+}
+
+#[derive(Deserialize)]
+struct ServiceRow {
+    name: String,
+    #[serde(default)]
+    addresses: Vec<IpAddr>,
+    #[serde(default)]
+    tags: Vec<String>,
+}
+
+fn by_family(addresses: &[IpAddr]) -> (Option<Ipv4Addr>, Option<Ipv6Addr>) {
+    let ipv4 = addresses.iter().find_map(|address| if let IpAddr::V4(ip) = address { Some(*ip) } else { None });
+    let ipv6 = addresses.iter().find_map(|address| if let IpAddr::V6(ip) = address { Some(*ip) } else { None });
+    (ipv4, ipv6)
+}
+
 fn tailnet(users: Vec<UserRow>, nodes: Vec<NodeRow>) -> Tailnet {
     let mut tailnet = Tailnet::default();
     for UserRow { id, name, email, provider_id, role } in users {
@@ -85,11 +120,9 @@ fn tailnet(users: Vec<UserRow>, nodes: Vec<NodeRow>) -> Tailnet {
         row.tags.sort();
         let user = row.user.filter(|_| row.tags.is_empty()).map(|user| user.id);
         let routes = row.approved_routes.iter().filter(|route| row.available_routes.contains(route)).copied().collect();
-        let ipv4 =
-            row.ip_addresses.iter().find_map(|address| if let IpAddr::V4(ip) = address { Some(*ip) } else { None });
-        let ipv6 =
-            row.ip_addresses.iter().find_map(|address| if let IpAddr::V6(ip) = address { Some(*ip) } else { None });
-        let node = PolicyNode { id: row.id, user, tags: row.tags, ipv4, ipv6, routes, online: true };
+        let (ipv4, ipv6) = by_family(&row.ip_addresses);
+        let node =
+            PolicyNode { id: row.id, user, tags: row.tags, ipv4, ipv6, routes, online: true, ..PolicyNode::default() };
         tailnet.nodes.insert(row.id, Arc::new(node));
     }
     tailnet

@@ -60,9 +60,13 @@ impl Group {
 /// Nodes by the order of their names.
 pub(super) fn named_nodes(state: &State, nodes: impl IntoIterator<Item = u64>) -> NodeGroup {
     let nodes = nodes.into_iter().filter_map(|id| state.node(NodeId(id)));
-    let mut names: Vec<&String> = nodes.map(|node| &node.given_name).collect();
-    names.sort();
-    NodeGroup { count: names.len(), names: names.into_iter().take(NAMES_MAX).cloned().collect() }
+    named(nodes.map(|node| node.given_name.as_str()).collect())
+}
+
+/// Nodes or services by the order of their names.
+pub(super) fn named(mut names: Vec<&str>) -> NodeGroup {
+    names.sort_unstable();
+    NodeGroup { count: names.len(), names: names.into_iter().take(NAMES_MAX).map(str::to_owned).collect() }
 }
 
 /// The nodes of several groups.
@@ -105,6 +109,7 @@ impl AddressCells {
         let mut of_nodes = Vec::new();
         for compiled in networks.iter().map(|network| &network.compiled) {
             prefixes.extend(compiled.named_prefixes());
+            of_nodes.extend(compiled.tailnet().services.values().flat_map(|it| it.addresses()).map(IpNet::from));
             for node in compiled.tailnet().nodes.values() {
                 prefixes.extend(&node.routes);
                 of_nodes.extend(node.addresses().map(IpNet::from));

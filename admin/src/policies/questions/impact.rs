@@ -14,6 +14,7 @@ use super::{
     link::{Link, Peering},
     network::{Client, Network, union},
     places,
+    services::{ServiceLink, ServiceReader, ServiceView},
 };
 
 /// Bounds the time of a comparison to some seconds. A step is about as long as one look at two classes.
@@ -45,13 +46,16 @@ pub(super) fn within(state: &State, text: &str, steps: usize) -> Result<PolicyIm
     for receiver in 0..groups.len() {
         comparison.compare_access_to(receiver)?;
     }
+    for (old, new) in ServiceReader::new(&old).views().zip(ServiceReader::new(&new).views()) {
+        comparison.compare_access_to_service([&old, &new])?;
+    }
     for group in 0..groups.len() {
         comparison.compare_maps_with(group)?;
         comparison.compare_own_map(group);
     }
     let omitted = state.nodes().keys().map(|id| id.0).filter(|id| !old.clients.contains_key(id));
     let omitted = groups::named_nodes(state, omitted);
-    Ok(PolicyImpact { changes: comparison.into_changes(), kinds: groups.len(), omitted })
+    Ok(PolicyImpact { changes: comparison.into_changes(state), kinds: groups.len(), omitted })
 }
 
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,8 +95,12 @@ struct Comparison<'a> {
     reader: FilterReader,
     /// A bit for each pair of groups between which access changes, in either direction.
     changed_pairs: Vec<u64>,
+    /// Groups with the services at which their access changes.
+    explained: BTreeSet<(usize, &'a str)>,
     /// Sources and their difference → destinations.
     changes: BTreeMap<(Vec<u32>, Place, Difference), Vec<usize>>,
+    /// The same for services. Nodes of one group may have different hosts, so the sources are nodes.
+    service_changes: BTreeMap<(Vec<u64>, Place, Difference), Vec<&'a str>>,
     /// A difference without destinations → the groups that have it.
     own_changes: BTreeMap<Difference, Vec<u32>>,
     steps_left: usize,
@@ -108,7 +116,9 @@ impl<'a> Comparison<'a> {
             behind: Vec::new(),
             reader: FilterReader::default(),
             changed_pairs: Vec::new(),
+            explained: BTreeSet::new(),
             changes: BTreeMap::new(),
+            service_changes: BTreeMap::new(),
             own_changes: BTreeMap::new(),
             steps_left,
         };
@@ -124,7 +134,7 @@ impl<'a> Comparison<'a> {
 
     fn spend(&mut self, steps: usize) -> Result<(), String> {
         self.steps_left = self.steps_left.saturating_sub(steps);
-        match self.steps_left > 0 && self.changes.len() <= CHANGES_MAX {
+        match self.steps_left > 0 && self.changes.len() + self.service_changes.len() <= CHANGES_MAX {
             true => Ok(()),
             false => Err(format!(
                 "the policies distinguish {} groups of nodes, with too many connections between them to compare; check \
@@ -213,6 +223,61 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
+    fn compare_access_to_service(&mut self, service: [&ServiceView<'a>; 2]) -> Result<(), String> {
+        let mut compared: BTreeMap<_, Difference> = BTreeMap::new();
+        let mut found: BTreeMap<(Place, Difference), Vec<u64>> = BTreeMap::new();
+        let rules: usize = service.iter().map(|it| it.filters[0].rules.len()).sum();
+        for sender in 0..self.groups.len() {
+            let from = self.firsts[sender];
+            if ![0, 1].into_iter().any(|side| service[side].is_open_to(from[side])) {
+                continue;
+            }
+            let mut by_hosts: BTreeMap<[Option<u64>; 2], Vec<u64>> = BTreeMap::new();
+            for id in &self.groups[sender].nodes {
+                let host = |side: usize| service[side].host_for(&self.networks[side].clients[id]).map(|host| host.id);
+                by_hosts.entry([0, 1].map(host)).or_default().push(*id);
+            }
+            let links = by_hosts.len() * (1 + self.behind[sender].len());
+            self.spend(self.groups[sender].nodes.len() * LINK_STEPS + links * (LINK_STEPS + rules * RULE_STEPS))?;
+            for (hosts, nodes) in by_hosts {
+                let mut behind: BTreeMap<(PlaceKind, Difference), Vec<Ranges>> = BTreeMap::new();
+                for origin in [&Origin::own(from[1])].into_iter().chain(&self.behind[sender]) {
+                    let links: [ServiceLink; 2] = [0, 1].map(|side| {
+                        let host = hosts[side].map(|host| &self.networks[side].clients[&host]);
+                        service[side].link(from[side], origin, host)
+                    });
+                    let difference =
+                        compared.entry((links, origin.families())).or_insert_with_key(|(links, families)| {
+                            let sides = [0, 1].map(|side| {
+                                let (service, ServiceLink { filter, link }) = (service[side], &links[side]);
+                                Permissions::of(&service.destination, &service.filters[*filter], link)
+                            });
+                            Difference::of(&sides, |here, there| here.beyond(there, *families))
+                        });
+                    if !difference.is_empty() {
+                        behind.entry((origin.kind, difference.clone())).or_default().push(origin.addresses.clone());
+                    }
+                }
+                for ((kind, difference), addresses) in behind {
+                    found.entry((places::of_sources(kind, &union(addresses)), difference)).or_default().extend(&nodes);
+                    self.explained.insert((sender, service[0].name()));
+                }
+            }
+        }
+        for ((place, difference), mut nodes) in found {
+            nodes.sort_unstable();
+            self.service_changes.entry((nodes, place, difference)).or_default().push(service[0].name());
+        }
+        Ok(())
+    }
+
+    /// Whether access from one group changes to a service that the other hosts.
+    fn is_explained_by_service(&self, viewer: usize, host: usize) -> bool {
+        let mut hosted =
+            self.networks.iter().flat_map(|it| &it.compiled.tailnet().nodes[&self.groups[host].nodes[0]].hosts);
+        hosted.any(|name| self.explained.contains(&(viewer, name.as_str())))
+    }
+
     /// Whether other groups see one, and their routes to it, where no change of access says so already.
     fn compare_maps_with(&mut self, peer: usize) -> Result<(), String> {
         let (networks, to) = (self.networks, self.firsts[peer]);
@@ -225,7 +290,11 @@ impl<'a> Comparison<'a> {
             let sides = [0, 1].map(|side| {
                 (networks[side].are_peers(from[side], to[side]), networks[side].routes(from[side], to[side]))
             });
-            if sides[0] != sides[1] {
+            let is_explained = || {
+                sides[0].1 == sides[1].1
+                    && (self.is_explained_by_service(viewer, peer) || self.is_explained_by_service(peer, viewer))
+            };
+            if sides[0] != sides[1] && !is_explained() {
                 let difference = Difference::of(&sides, |(sees, routes), (saw, other_routes)| {
                     let mut beyond = routes_beyond(AccessKind::Route, routes, other_routes);
                     beyond.extend((*sees && !*saw).then(|| Access { kind: AccessKind::Peer, ..Access::default() }));
@@ -241,18 +310,23 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    /// The attributes and the approved routes of a group.
+    /// The attributes, approvals and apps of a group.
     fn compare_own_map(&mut self, group: usize) {
         let sides = [0, 1].map(|side| {
-            let node = self.firsts[group][side];
-            let attributes = self.networks[side].compiled.attributes_of_class(node.class);
-            let routes = node.router.as_ref().map(|router| router.routes.as_slice()).unwrap_or_default();
-            (named_values(&attributes).collect::<BTreeSet<_>>(), routes)
+            let (node, compiled) = (self.firsts[group][side], &self.networks[side].compiled);
+            let named = |kind, (name, value)| Access { kind, name, value, ..Access::default() };
+            let attributes = compiled.attributes_of_class(node.class);
+            let mut all: BTreeSet<Access> =
+                named_values(&attributes).map(|it| named(AccessKind::Attribute, it)).collect();
+            let hosted = compiled.tailnet().nodes[&node.id].hosts.iter();
+            all.extend(hosted.map(|name| named(AccessKind::Hosting, (name.clone(), String::new()))));
+            let apps = compiled.apps_of_class(node.class);
+            let apps = apps.iter().filter(|(_, ids)| ids.iter().any(|id| self.networks[side].clients.contains_key(id)));
+            all.extend(apps.map(|(app, _)| named(AccessKind::Connector, (app.name.clone(), app.domains.join(" ")))));
+            (all, node.router.as_ref().map(|router| router.routes.as_slice()).unwrap_or_default())
         });
-        let difference = Difference::of(&sides, |(attributes, routes), (other_attributes, other_routes)| {
-            let attributes = attributes.difference(other_attributes).cloned();
-            let attribute = |(name, value)| Access { kind: AccessKind::Attribute, name, value, ..Access::default() };
-            attributes.map(attribute).chain(routes_beyond(AccessKind::Approval, routes, other_routes)).collect()
+        let difference = Difference::of(&sides, |(all, routes), (others, other_routes)| {
+            all.difference(others).cloned().chain(routes_beyond(AccessKind::Approval, routes, other_routes)).collect()
         });
         if !difference.is_empty() {
             self.own_changes.entry(difference).or_default().push(group as u32);
@@ -264,16 +338,26 @@ impl<'a> Comparison<'a> {
         self.changes.entry((senders, from, difference)).or_default().push(receiver);
     }
 
-    fn into_changes(self) -> Vec<AccessChange> {
+    fn into_changes(self, state: &State) -> Vec<AccessChange> {
         let texts = |all: &[Access]| all.iter().map(ToString::to_string).collect();
         let own = self.own_changes.into_iter().map(|(it, groups)| ((groups, Place::default(), it), Vec::new()));
-        let changes =
-            self.changes.into_iter().chain(own).map(|((senders, from, Difference { gained, lost }), receivers)| {
-                let sources = groups::joined(senders.iter().map(|group| &self.groups[*group as usize]));
-                let destinations = groups::joined(receivers.iter().map(|group| &self.groups[*group]));
-                AccessChange { sources, from, destinations, gains: texts(&gained), loses: texts(&lost), gained, lost }
-            });
-        let mut changes: Vec<AccessChange> = changes.collect();
+        let change = |sources, from, destinations, Difference { gained, lost }| AccessChange {
+            sources,
+            from,
+            destinations,
+            gains: texts(&gained),
+            loses: texts(&lost),
+            gained,
+            lost,
+        };
+        let at_nodes = self.changes.into_iter().chain(own).map(|((senders, from, difference), receivers)| {
+            let sources = groups::joined(senders.iter().map(|group| &self.groups[*group as usize]));
+            change(sources, from, groups::joined(receivers.iter().map(|group| &self.groups[*group])), difference)
+        });
+        let at_services = self.service_changes.into_iter().map(|((senders, from, difference), services)| {
+            change(groups::named_nodes(state, senders), from, groups::named(services), difference)
+        });
+        let mut changes: Vec<AccessChange> = at_nodes.chain(at_services).collect();
         changes.sort_by(|a, b| {
             (a.from.kind, &a.destinations, &a.sources).cmp(&(b.from.kind, &b.destinations, &b.sources))
         });

@@ -2,14 +2,17 @@
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
-use policy::{Capabilities, CompiledPolicy, FilterRule, PolicyPorts, Ranges, SourceList, SshRule};
+use policy::{Capabilities, CompiledPolicy, FilterRule, PolicyPorts, Ranges, RuleExplanation, SourceList, SshRule};
 
-use super::network::union;
+use super::{delivery::Packet, network::union};
 
 pub(super) const ICMP: u8 = 1;
 pub(super) const TCP: u8 = 6;
 pub(super) const UDP: u8 = 17;
 pub(super) const ICMPV6: u8 = 58;
+
+/// A rule for these addresses lets its sources send DNS queries to an app connector. No packet has them as destination.
+const DNS_MARKERS: [&str; 2] = ["0.0.0.0", "2000::"];
 
 /// What a node accepts.
 #[derive(PartialEq)]
@@ -47,11 +50,23 @@ impl FilterReader {
         Inbound { rules: compiled.filter(node).iter().map(|rule| self.rule(rule)).collect(), ssh: compiled.ssh(node) }
     }
 
+    /// The rules of the policy by which a node's filter accepts a packet.
+    pub fn accepting(&mut self, compiled: &CompiledPolicy, node: u64, packet: Packet) -> Vec<RuleExplanation> {
+        let protocols = packet.protocols();
+        let mut rules = compiled.filter_by_rule(node);
+        rules.retain(|(_, filter)| {
+            filter.iter().map(|rule| self.rule(rule)).any(|rule| {
+                protocols.iter().any(|protocol| rule.accepts(packet.from, packet.to, *protocol, packet.port))
+            })
+        });
+        rules.into_iter().map(|(rule, _)| rule).collect()
+    }
+
     pub fn rule(&mut self, rule: &FilterRule) -> InboundRule {
         let mut allows: BTreeMap<Service, Vec<Ranges>> = BTreeMap::new();
         let sources = match rule {
             FilterRule::Network { sources, destinations, protocol } => {
-                for (word, ports) in destinations {
+                for (word, ports) in destinations.iter().filter(|(word, _)| !DNS_MARKERS.contains(&word.as_str())) {
                     let service = Service::Ports { protocol: *protocol, ports: *ports };
                     allows.entry(service).or_default().push(Ranges::of_words(std::slice::from_ref(word)));
                 }
@@ -81,6 +96,14 @@ pub(super) fn named_values(capabilities: &Capabilities) -> impl Iterator<Item = 
 }
 
 impl InboundRule {
+    /// The names of the capabilities that it gives one address at another.
+    pub fn capabilities(&self, from: IpAddr, to: IpAddr) -> impl Iterator<Item = &String> {
+        self.allows.iter().filter_map(move |(service, at)| match service {
+            Service::App { name, .. } if self.sources.contains(from) && at.contains(to) => Some(name),
+            _ => None,
+        })
+    }
+
     /// Whether it lets such a packet in. Without a port: to any port.
     pub fn accepts(&self, from: IpAddr, to: IpAddr, protocol: u8, port: Option<u16>) -> bool {
         let allows = |(service, at): &(Service, Ranges)| service.accepts(protocol, port) && at.contains(to);

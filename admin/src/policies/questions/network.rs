@@ -3,7 +3,11 @@
 //! A packet arrives if the sender's map leads its destination to the receiver, the receiver's map leads its source to
 //! the sender, and the receiver's packet filter (`inbound.rs`) accepts it.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::LazyLock};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::LazyLock,
+};
 
 use ipnet::IpNet;
 use policy::{CompiledPolicy, DISABLE_IPV4, Policy, PolicyNode, Ranges, is_exit_route};
@@ -21,18 +25,20 @@ fn ranges(prefixes: &[&str]) -> Ranges {
 
 /// The nodes that can exchange packets, and the policy that their maps are made from.
 pub(super) struct Network {
+    state: State,
     pub compiled: CompiledPolicy,
     /// Without nodes that are expired, suspended or not approved.
     pub clients: BTreeMap<u64, Client>,
 }
 
 /// A node.
+#[derive(Default)]
 pub(super) struct Client {
     pub id: u64,
     pub class: u32,
     pub ipv4: Option<IpAddr>,
     pub ipv6: Option<IpAddr>,
-    hides_ipv4: bool,
+    pub hides_ipv4: bool,
     pub router: Option<Router>,
 }
 
@@ -94,7 +100,7 @@ impl Network {
             Some((node.id, client))
         });
         let clients = clients.collect();
-        Network { compiled, clients }
+        Network { state: state.clone(), compiled, clients }
     }
 
     /// Whether each is in the map of the other.
@@ -112,11 +118,25 @@ impl Network {
 
     /// What the map of `viewer` leads to `node`; `None` if they are not peers.
     pub fn peer(&self, viewer: &Client, node: &Client) -> Option<Peer> {
-        let only_ipv6 = node.ipv6.is_some() && (node.hides_ipv4 || viewer.hides_ipv4);
         self.are_peers(viewer, node).then(|| Peer {
-            own: Families { ipv4: node.ipv4.is_some() && !only_ipv6, ipv6: node.ipv6.is_some() },
+            own: node.families_at(viewer),
             routed: node.router.as_ref().map(|router| self.routed(viewer, node, router)).unwrap_or_default(),
         })
+    }
+
+    /// Whether the map of `viewer` has a service.
+    pub fn has_access(&self, viewer: &Client, service: &str) -> bool {
+        self.compiled.services_of_class(viewer.class).binary_search_by(|it| it.name.as_str().cmp(service)).is_ok()
+    }
+
+    /// The host to which the map of `viewer` leads a service. A host that serves it has no route to another.
+    pub fn host_for(&self, viewer: &Client, service: &str) -> Option<&Client> {
+        let host = self.clients.get(&self.state.host_for(service, NodeId(viewer.id))?.0)?;
+        (self.has_access(viewer, service) && self.are_peers(viewer, host)).then_some(host)
+    }
+
+    pub fn serving_hosts(&self, service: &str) -> BTreeSet<NodeId> {
+        self.state.placements().get(service).map(|placement| placement.serving()).unwrap_or_default()
     }
 
     fn routed(&self, viewer: &Client, node: &Client, router: &Router) -> Routed {
@@ -142,7 +162,7 @@ impl Network {
     }
 }
 
-fn compiled_in_force(state: &State) -> CompiledPolicy {
+pub(crate) fn compiled_in_force(state: &State) -> CompiledPolicy {
     match (state.policy_in_force(), state.policy()) {
         (Some(policy), _) => CompiledPolicy::compile(policy, state.inventory()),
         // An invalid policy allows nothing.
@@ -159,6 +179,16 @@ pub(super) fn union(sets: impl IntoIterator<Item = Ranges>) -> Ranges {
 }
 
 impl Client {
+    /// Which of its addresses the map of `viewer` has.
+    pub fn families_at(&self, viewer: &Client) -> Families {
+        let only_ipv6 = self.ipv6.is_some() && (self.hides_ipv4 || viewer.hides_ipv4);
+        Families { ipv4: self.ipv4.is_some() && !only_ipv6, ipv6: self.ipv6.is_some() }
+    }
+
+    pub fn uses_ipv4(&self) -> bool {
+        self.families_at(self).ipv4
+    }
+
     /// Its addresses in the tailnet.
     pub fn addresses(&self) -> Ranges {
         Ranges::of(&self.ipv4.into_iter().chain(self.ipv6).map(IpNet::from).collect::<Vec<_>>())

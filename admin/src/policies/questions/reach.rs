@@ -9,10 +9,11 @@ use state_machine::{NodeId, State};
 
 use super::{
     difference::Permissions,
-    groups::{self, Origin},
+    groups::{self, Group, Origin},
     inbound::{FilterReader, Inbound},
     link::{Link, Peering},
     network::{Client, Network},
+    services::{ServiceReader, ServiceView},
 };
 
 /// A node's inbound and outbound access, grouped by what is allowed.
@@ -20,6 +21,27 @@ use super::{
 pub(crate) struct NodeReach {
     from: Vec<AllowedServices>,
     to: Vec<AllowedServices>,
+    /// The services that the node may use.
+    services: Vec<UsableService>,
+    /// Who may use the services that the node hosts, whichever host serves them now.
+    hosted: Vec<ServiceUsers>,
+}
+
+/// A service and the traffic that is allowed to it.
+#[derive(Debug, Serialize, JsonSchema)]
+struct UsableService {
+    service: String,
+    /// The name of the host that serves it for this node. Empty if there is none.
+    host: String,
+    what: Vec<String>,
+}
+
+/// A group of nodes and the traffic that is allowed from them to a service.
+#[derive(Debug, Serialize, JsonSchema)]
+struct ServiceUsers {
+    service: String,
+    nodes: NodeGroup,
+    what: Vec<String>,
 }
 
 /// A group of nodes and the traffic that is allowed from or to them.
@@ -36,7 +58,8 @@ pub(super) fn of(state: &State, node: NodeId) -> NodeReach {
     let mut reader = FilterReader::default();
     let inbound = reader.inbound(&network.compiled, node.id);
     let (mut from, mut to) = (BTreeMap::new(), BTreeMap::new());
-    for group in groups::groups(state, &[&network]) {
+    let groups = groups::groups(state, &[&network]);
+    for group in &groups {
         let other = group.other_than(node.id).map(|id| &network.clients[&id]);
         let Some(other) = other.filter(|other| network.are_peers(node, other)) else { continue };
         let incoming = allowed(&network, other, node, &inbound);
@@ -48,13 +71,54 @@ pub(super) fn of(state: &State, node: NodeId) -> NodeReach {
             }
         }
     }
-    let view = |services: BTreeMap<Vec<String>, Vec<u64>>| {
-        let named = |(what, nodes): (_, Vec<u64>)| AllowedServices { nodes: groups::named_nodes(state, nodes), what };
-        let mut groups: Vec<AllowedServices> = services.into_iter().map(named).collect();
-        groups.sort_by_key(|group| std::cmp::Reverse(group.nodes.count));
-        groups
-    };
-    NodeReach { from: view(from), to: view(to) }
+    let mut reach = NodeReach { from: listed(state, from), to: listed(state, to), ..NodeReach::default() };
+    let hosts = &network.compiled.tailnet().nodes[&node.id].hosts;
+    for service in ServiceReader::new(&network).views() {
+        let name = || service.name().to_owned();
+        let what = allowed_at_service(&service, node, service.host_for(node));
+        if !what.is_empty() {
+            let host = state.host_for(service.name(), NodeId(node.id)).and_then(|host| state.node(host));
+            let host = host.map(|host| host.given_name.clone()).unwrap_or_default();
+            reach.services.push(UsableService { service: name(), host, what });
+        }
+        if hosts.iter().any(|hosted| hosted == service.name()) {
+            let users = listed(state, users_of(&network, &groups, &service, node)).into_iter();
+            reach.hosted.extend(users.map(|it| ServiceUsers { service: name(), nodes: it.nodes, what: it.what }));
+        }
+    }
+    reach
+}
+
+/// What is allowed → the nodes.
+type NodesByAccess = BTreeMap<Vec<String>, Vec<u64>>;
+
+fn listed(state: &State, nodes: NodesByAccess) -> Vec<AllowedServices> {
+    let named = |(what, nodes): (_, Vec<u64>)| AllowedServices { nodes: groups::named_nodes(state, nodes), what };
+    let mut groups: Vec<AllowedServices> = nodes.into_iter().map(named).collect();
+    groups.sort_by_key(|group| std::cmp::Reverse(group.nodes.count));
+    groups
+}
+
+fn users_of(network: &Network, groups: &[Group], service: &ServiceView, host: &Client) -> NodesByAccess {
+    let mut users = NodesByAccess::new();
+    for group in groups {
+        let Some(viewer) = group.other_than(host.id) else { continue };
+        let what = allowed_at_service(service, &network.clients[&viewer], Some(host));
+        if !what.is_empty() {
+            users.entry(what).or_default().extend(group.nodes.iter().filter(|id| **id != host.id));
+        }
+    }
+    users
+}
+
+/// What the policy allows a node, whether or not a host serves it.
+fn allowed_at_service(service: &ServiceView, viewer: &Client, host: Option<&Client>) -> Vec<String> {
+    let origin = Origin::own(viewer);
+    let mut way = service.link(viewer, &origin, host);
+    way.link.standby = false;
+    let filter = &service.filters[way.filter];
+    let [all, nothing] = [way.link, Link::default()].map(|link| Permissions::of(&service.destination, filter, &link));
+    all.beyond(&nothing, origin.families()).iter().map(ToString::to_string).collect()
 }
 
 /// What a node may do at another from its own addresses.

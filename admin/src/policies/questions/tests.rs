@@ -6,10 +6,15 @@
 //! | `generator.rs` | random tailnets and policies |
 //! | `clients.rs` | the oracle: passes packets between clients that know only the JSON of their maps |
 //! | `agreement.rs` | the property test |
-//! | `examples.rs` | single cases, with the texts that people see |
+//! | `services.rs` | its part about services and the domains of app connectors |
+//! | `export.rs` | the property test of exports to Headscale |
+//! | `examples.rs`, `offers.rs` | single cases, with the texts that people see |
 
 mod agreement;
 mod clients;
 mod examples;
+mod export;
 mod generator;
+mod offers;
+mod services;
 mod tailnet;

@@ -1,14 +1,19 @@
 //! Why a connection is let through, or not.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
-use api::policy::{AccessExplanation, ConnectionEnd, MatchedRule};
-use policy::{Policy, RuleExplanation};
-use state_machine::{Node, State};
+use api::policy::{AccessExplanation, ConnectionEnd};
+use state_machine::{ApplyContext, Command, Node, Service, State, Timestamp};
 
 use super::{
-    delivery::{Delivery, Packet, node_at},
+    delivery::{Delivery, Packet, node_at, service_at},
+    domains::{self, DomainQuestion},
     network::Network,
+    rules::located,
+    service_notes,
 };
 use crate::users;
 
@@ -22,69 +27,180 @@ pub(super) fn answer(
 ) -> Result<AccessExplanation, String> {
     let protocol = protocol.map(read_protocol).transpose()?;
     let (target, port) = split_port(target)?;
-    let target = find(state, target)?;
-    let source = find(state, source)?;
-    let packets = same_family(&source, &target).into_iter().map(|(from, to)| Packet { from, to, protocol, port });
-    // Programs try both families, so the first one that arrives is the answer.
-    let delivery = packets.map(|packet| Delivery::of(state, network, packet)).min_by_key(|it| it.rules.is_empty());
-    let Delivery { packet, mut rules, through, notes } =
-        delivery.ok_or("the source and the destination have no address family in common")?;
-    let allowed = !rules.is_empty();
-    if !allowed {
-        rules = network.compiled.why(packet.from, packet.to, port, protocol).rules;
-        rules.iter_mut().filter(|rule| rule.misses.is_empty()).for_each(|rule| rule.misses.push("route"));
+    let question =
+        Question { target: find_target(state, target)?, source: find_source(state, source)?, protocol, port };
+    let mut answer = question.answer(state, network)?;
+    if let Some((at, note)) = question.change_by_expiry(state, &answer) {
+        answer.until = Some(at);
+        answer.notes.push(note);
     }
-    let text = state.policy_in_force().map_or("", Policy::text);
-    Ok(AccessExplanation {
-        allowed,
-        source: source.end(packet.from),
-        destination: target.end(packet.to),
-        port,
-        rules: rules.into_iter().map(|rule| located(rule, text)).collect(),
-        through,
-        notes,
-    })
+    Ok(answer)
 }
 
-fn located(rule: RuleExplanation, text: &str) -> MatchedRule {
-    MatchedRule {
-        line: match rule.rule.contains('[') {
-            true => text.bytes().take(rule.at as usize).filter(|byte| *byte == b'\n').count() + 1,
-            false => 0,
-        },
-        rule: rule.rule,
-        shown: rule.shown,
-        misses: rule.misses.into_iter().map(ToOwned::to_owned).collect(),
+struct Question<'a> {
+    source: AccessParty<'a>,
+    target: Target<'a>,
+    protocol: Option<u8>,
+    port: Option<u16>,
+}
+
+enum Target<'a> {
+    Party(AccessParty<'a>),
+    UndefinedService(String),
+    /// Of an app connector.
+    Domain(String),
+}
+
+impl Question<'_> {
+    fn source_node<'s>(&self, state: &'s State) -> Option<&'s Node> {
+        node_at(state, *self.source.addresses().first()?)
+    }
+
+    fn answer(&self, state: &State, network: &Network) -> Result<AccessExplanation, String> {
+        let Question { protocol, port, .. } = *self;
+        match &self.target {
+            Target::Party(target) => self.follow(state, network, target),
+            Target::Domain(domain) => {
+                let source =
+                    self.source_node(state).ok_or("only nodes use app connectors; name a node as the source")?;
+                Ok(DomainQuestion { source, domain, protocol, port }.answer(state, network))
+            }
+            Target::UndefinedService(name) => Ok(AccessExplanation {
+                source: self.source.addresses().first().map(|it| self.source.end(*it)).unwrap_or_default(),
+                destination: ConnectionEnd { name: name.clone(), address: String::new() },
+                port,
+                notes: service_notes::undefined(state, name),
+                ..AccessExplanation::default()
+            }),
+        }
+    }
+
+    fn follow(&self, state: &State, network: &Network, target: &AccessParty) -> Result<AccessExplanation, String> {
+        let Question { protocol, port, .. } = *self;
+        let packets =
+            same_family(&self.source, target).into_iter().map(|(from, to)| Packet { from, to, protocol, port });
+        // Programs try both families, so the first one that arrives is the answer.
+        let deliveries = packets.map(|packet| Delivery::of(state, network, packet));
+        let Delivery { packet, mut rules, through, apps, capabilities, lacks_host, mut notes } = deliveries
+            .min_by_key(|it| (it.rules.is_empty(), it.capabilities.is_empty()))
+            .ok_or("the source and the destination have no address family in common")?;
+        let allowed = !rules.is_empty();
+        if !allowed {
+            rules = packet.closest_rules(network, if lacks_host { "host" } else { "route" });
+        }
+        if capabilities.contains(policy::FILE_SEND) && node_at(state, packet.to).is_some() {
+            notes.push(
+                "the source can send files to the destination with Taildrop, which needs no open port".to_owned(),
+            );
+        }
+        Ok(AccessExplanation {
+            allowed,
+            source: self.source.end(packet.from),
+            destination: target.end(packet.to),
+            port,
+            rules: located(state, rules, self.source_node(state)),
+            through,
+            apps: apps.into_iter().collect(),
+            capabilities: capabilities.into_iter().collect(),
+            until: None,
+            notes,
+        })
+    }
+
+    /// The first expiry of the source's attributes after which the answer is another, and a sentence about it.
+    fn change_by_expiry(&self, state: &State, now: &AccessExplanation) -> Option<(Timestamp, String)> {
+        let (source, policy) = (self.source_node(state)?, state.policy_in_force()?);
+        let met = |state: &State| {
+            let postures = policy.postures_of(&state.posture_attributes(state.node(source.id)?));
+            Some(postures.into_iter().map(|(_, failure)| failure.is_none()).collect::<Vec<_>>())
+        };
+        let expiries: BTreeSet<Timestamp> = source.attributes.values().filter_map(|it| it.expiry).collect();
+        let (mut later, context) = (state.clone(), ApplyContext { at: state.now(), revision: state.revision() });
+        for at in expiries {
+            let before = met(&later);
+            let expiring = source.attributes.iter().filter(|(_, attribute)| attribute.expiry == Some(at));
+            let names: Vec<&str> = expiring.map(|(name, _)| name.as_str()).collect();
+            for name in &names {
+                later
+                    .apply(context, Command::DeleteNodeAttribute { node: source.id, name: (*name).to_owned() })
+                    .ok()?;
+            }
+            // Most attributes decide no posture, and compiling the policy again is what costs.
+            if met(&later) == before {
+                continue;
+            }
+            let then = self.answer(&later, &Network::of(&later)).ok()?;
+            let change = match (now.allowed, then.allowed) {
+                (true, false) => "this access ends",
+                (false, true) => "this access begins",
+                _ if then.capabilities != now.capabilities => "the capabilities change",
+                _ => continue,
+            };
+            let second = Timestamp(at.0 - at.0 % 1000).to_string().replace('T', " ").replace('Z', " UTC");
+            return Some((at, format!("{change} at {second}, with the expiry of {}", names.join(", "))));
+        }
+        None
     }
 }
 
-/// A node or address that the user named.
+/// A node, service or address that the user named.
 enum AccessParty<'a> {
     Node(&'a Node),
+    /// With the address by which it was named, if any.
+    Service(&'a Service, Option<IpAddr>),
     Address(IpAddr),
 }
 
 impl AccessParty<'_> {
     fn addresses(&self) -> Vec<IpAddr> {
-        match self {
-            AccessParty::Node(node) => node.ipv4.map(IpAddr::V4).into_iter().chain(node.ipv6.map(IpAddr::V6)).collect(),
-            AccessParty::Address(address) => vec![*address],
-        }
+        let (ipv4, ipv6) = match self {
+            AccessParty::Node(node) => (node.ipv4, node.ipv6),
+            AccessParty::Service(service, None) => (service.ipv4, service.ipv6),
+            AccessParty::Service(_, Some(address)) | AccessParty::Address(address) => return vec![*address],
+        };
+        ipv4.map(IpAddr::V4).into_iter().chain(ipv6.map(IpAddr::V6)).collect()
     }
 
     fn end(&self, address: IpAddr) -> ConnectionEnd {
         let name = match self {
             AccessParty::Node(node) => node.given_name.clone(),
+            AccessParty::Service(service, _) => service.name.clone(),
             AccessParty::Address(_) => String::new(),
         };
         ConnectionEnd { name, address: address.to_string() }
     }
 }
 
-/// A node by address, id, name or full name; the first node of a user or tag; else an address outside.
+fn find_source<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
+    match find(state, word) {
+        Ok(party @ (AccessParty::Node(_) | AccessParty::Address(_))) => Ok(party),
+        Err(error) if !word.trim().starts_with("svc:") => Err(error),
+        _ => Err(format!("{word:?} is a service, which is never a source; name one of its hosts")),
+    }
+}
+
+fn find_target<'a>(state: &'a State, word: &str) -> Result<Target<'a>, String> {
+    let name = word.trim().trim_end_matches('.').to_lowercase();
+    find(state, word).map(Target::Party).or_else(|error| match &name {
+        _ if name.starts_with("svc:") => match policy::check_service_name(&name) {
+            Ok(()) => Ok(Target::UndefinedService(name)),
+            Err(why) => Err(format!("{word:?} is not a service: {why}")),
+        },
+        _ if !name.contains('.') || name.contains(['@', ':']) => Err(error),
+        _ if domains::apps_of(state, &name).is_empty() => Err(format!(
+            "{word:?} is not a node, a service or a domain of an app connector; for any other host, use its address"
+        )),
+        _ => Ok(Target::Domain(name)),
+    })
+}
+
+/// A node or service by address, name or full name; a node by id; the first node of a user or tag; else an address outside.
 fn find<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
     let word = word.trim().trim_matches(['[', ']']);
     if let Ok(address) = word.parse::<IpAddr>() {
+        if let Some(service) = service_at(state, address) {
+            return Ok(AccessParty::Service(service, Some(address)));
+        }
         // A requested address is used as it is.
         return Ok(node_at(state, address)
             .filter(|node| node.ipv4.is_none() || node.ipv6.is_none())
@@ -94,6 +210,9 @@ fn find<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
     let label = name.strip_suffix(&format!(".{}", state.settings().base_domain)).unwrap_or(&name);
     if let Some(node) = state.node_by_name(label) {
         return Ok(AccessParty::Node(node));
+    }
+    if let Some(service) = state.service_by_label(api::services::label(label)) {
+        return Ok(AccessParty::Service(service, None));
     }
     if let Some(node) = word.parse().ok().and_then(|id| state.node(state_machine::NodeId(id))) {
         return Ok(AccessParty::Node(node));
@@ -129,7 +248,7 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
         return Ok((text, None));
     }
     let (host, port) = match text.rsplit_once(':') {
-        Some((host, port)) if !text.ends_with(']') && host != "tag" => (host, port),
+        Some((host, port)) if !text.ends_with(']') && host != "tag" && host != "svc" => (host, port),
         _ => return Ok((text, None)),
     };
     if port == "*" {
@@ -178,6 +297,8 @@ mod tests {
             ("[fd7a::1]", "[fd7a::1]", None),
             ("tag:web", "tag:web", None),
             ("tag:web:443", "tag:web", Some(443)),
+            ("svc:web", "svc:web", None),
+            ("svc:web:443", "svc:web", Some(443)),
         ] {
             assert_eq!(split_port(text).unwrap(), (host, port), "{text}");
         }

@@ -13,16 +13,16 @@ use state_machine::{Command, Node, NodeId, State};
 use super::{
     super::{impact, network::Network, why},
     clients::{Clients, Path, is_tailnet, nets, span},
-    generator::{Generator, LOCAL_USERS, OUTSIDE, SERVICES},
+    generator::{Generator, LOCAL_USERS, OUTSIDE, SERVICES, seeds},
     tailnet::Tailnet,
 };
 
-const SEEDS: u64 = 250;
+const SEEDS: u64 = 800;
 /// Questions to `why` per seed.
 const QUESTIONS: usize = 24;
 
 /// What the generator must reach, each in several seeds.
-const CASES: [&str; 23] = [
+const CASES: [&str; 31] = [
     "a change at a node",
     "a change in a subnet",
     "a change in a part of a subnet",
@@ -46,13 +46,20 @@ const CASES: [&str; 23] = [
     "a longer route of another router",
     "why: allowed through a router",
     "why: a matching rule without a route",
+    "why: a rule that fails only by posture",
+    "a change at a service",
+    "a change at a service without a host",
+    "a change of hosts",
+    "a change of apps",
+    "why: allowed at a service",
+    "why: a port that the host does not offer",
+    "why: allowed at a domain",
 ];
 
 #[test]
 fn impact_why_and_the_maps_agree() {
-    let seeds = std::env::var("SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
     let mut reached: BTreeMap<&str, u64> = CASES.iter().map(|case| (*case, 0)).collect();
-    for seed in 1..=seeds {
+    for seed in seeds(SEEDS) {
         let mut generator = Generator::new(seed);
         let mut case = Case::new(seed, &mut generator);
         case.check_traffic();
@@ -60,6 +67,9 @@ fn impact_why_and_the_maps_agree() {
         case.check_maps();
         case.check_failover(&mut generator);
         case.check_why(&mut generator);
+        case.check_services();
+        case.check_why_of_services(&mut generator);
+        case.check_why_of_domains();
         case.reached.iter().for_each(|case| *reached.get_mut(case).unwrap() += 1);
     }
     println!("{reached:#?}");
@@ -67,12 +77,12 @@ fn impact_why_and_the_maps_agree() {
 }
 
 /// Arrays of two hold what belongs to the old and to the new policy.
-struct Case {
+pub struct Case {
     seed: u64,
-    tailnets: [Tailnet; 2],
-    clients: [Clients; 2],
-    impact: PolicyImpact,
-    paths: Vec<Path>,
+    pub tailnets: [Tailnet; 2],
+    pub clients: [Clients; 2],
+    pub impact: PolicyImpact,
+    pub paths: Vec<Path>,
     reached: BTreeSet<&'static str>,
 }
 
@@ -101,16 +111,16 @@ impl Case {
         }
     }
 
-    fn reach(&mut self, case: &'static str, is: bool) {
+    pub fn reach(&mut self, case: &'static str, is: bool) {
         self.reached.extend(is.then_some(case));
     }
 
-    fn node(&self, id: u64) -> &Node {
+    pub fn node(&self, id: u64) -> &Node {
         self.tailnets[1].state.node(NodeId(id)).unwrap()
     }
 
     /// All that is needed to understand a failure.
-    fn story(&self) -> String {
+    pub fn story(&self) -> String {
         let state = &self.tailnets[1].state;
         let mut lines = vec![format!("seed {}", self.seed)];
         lines.extend(self.tailnets.iter().map(|it| it.state.policy().map_or("no policy", |it| &*it.text).to_owned()));
@@ -119,7 +129,10 @@ impl Case {
             let (online, excluded) = (state.is_online(it.id), it.is_excluded() || state.is_expired(it.id));
             format!("{} {:?} {:?} {routes:?} online={online} excluded={excluded}", it.given_name, it.user, it.tags)
         }));
-        lines.push(format!("primaries {:?}", state.primaries()));
+        lines.extend(state.nodes().values().map(|it| {
+            format!("{} {} {:?} {:?}", it.given_name, it.hostinfo.raw, it.offered.services, it.attributes.keys())
+        }));
+        lines.push(format!("primaries {:?}, hosts {:?}", state.primaries(), state.hosts().keys().collect::<Vec<_>>()));
         lines.extend(self.impact.changes.iter().map(|it| {
             format!("{} {:?} → {:?} +{:?} -{:?}", it.from, it.sources.names, it.destinations.names, it.gains, it.loses)
         }));
@@ -216,7 +229,19 @@ impl Case {
             let clients = self.clients.each_ref().map(|clients| &clients.0[&node.id.0]);
             let own = self.impact.changes.iter().filter(|change| change.sources.names.contains(&node.given_name));
             let kinds: BTreeSet<_> = own.flat_map(|it| it.gained.iter().chain(&it.lost)).map(|it| it.kind).collect();
-            let attributes = clients[0].map["Node"]["CapMap"] != clients[1].map["Node"]["CapMap"];
+            let entries = |path: &str| {
+                clients
+                    .map(|client| client.map.pointer(path).and_then(|it| it.as_object()).cloned().unwrap_or_default())
+            };
+            let [old, new] = entries("/Node/CapMap/service-host/0");
+            let hosting = !old.keys().eq(new.keys());
+            assert_eq!(kinds.contains(&AccessKind::Hosting), hosting, "{}\n{}", node.id, self.story());
+            let resolves = clients.map(|client| !client.map["DNSConfig"]["Routes"]["example.com"].is_null());
+            let is_listed = kinds.contains(&AccessKind::Connector) || kinds.contains(&AccessKind::Attribute);
+            assert!(resolves[0] == resolves[1] || is_listed, "{}\n{}", node.id, self.story());
+            let mut capabilities = entries("/Node/CapMap");
+            capabilities.iter_mut().for_each(|all| all.retain(|name, _| !name.starts_with("service")));
+            let attributes = capabilities[0] != capabilities[1];
             assert_eq!(kinds.contains(&AccessKind::Attribute), attributes, "{}\n{}", node.id, self.story());
             let approved = clients.map(|client| routes(&nets(&client.map["Node"]["AllowedIPs"])));
             let approves = approved[0] != approved[1];
@@ -227,14 +252,24 @@ impl Case {
                 let (forth, back) = (|| self.between(node.id.0, peer.id.0), || self.between(peer.id.0, node.id.0));
                 let mut listed = forth().flat_map(|change| change.gained.iter().chain(&change.lost));
                 let is_named = listed.any(|access| matches!(access.kind, AccessKind::Route | AccessKind::Peer));
-                let is_right = if seen[0] == seen[1] { !is_named } else { forth().chain(back()).next().is_some() };
+                let is_listed = forth().chain(back()).next().is_some()
+                    || self.changes_at_service_of(node, peer)
+                    || self.changes_at_service_of(peer, node);
+                let is_right = if seen[0] == seen[1] { !is_named } else { is_listed };
                 assert!(is_right, "{} sees {} with {seen:?}\n{}", node.id, peer.id, self.story());
                 is_alone |= is_named;
             }
             self.reach("a change of peers or routes alone", is_alone);
             self.reach("a change of attributes", attributes);
             self.reach("an approved route", approves);
+            self.reach("a change of hosts", hosting);
+            self.reach("a change of apps", kinds.contains(&AccessKind::Connector));
         }
+    }
+
+    fn changes_at_service_of(&self, viewer: &Node, host: &Node) -> bool {
+        let changes = self.impact.changes.iter().filter(|change| change.sources.names.contains(&viewer.given_name));
+        changes.flat_map(|change| &change.destinations.names).any(|name| host.offered.services.contains_key(name))
     }
 
     /// With all other routers gone, what was listed as standby takes effect, and nothing that was not listed.
@@ -289,6 +324,9 @@ impl Case {
             let is_consistent = answer.rules.iter().all(|rule| rule.misses.is_empty() == answer.allowed);
             assert!(is_consistent && !(answer.allowed && answer.rules.is_empty()), "{answer:?}\n{}", self.story());
             self.reach("why: allowed through a router", !answer.through.is_empty());
+            let by_posture = answer.rules.iter().find(|rule| rule.misses == ["posture"]);
+            assert!(by_posture.is_none_or(|rule| !rule.postures.is_empty()), "{answer:?}");
+            self.reach("why: a rule that fails only by posture", by_posture.is_some());
             let is_live = |id| network.clients.contains_key(&id);
             let lacks_route = answer.rules.iter().any(|rule| rule.misses == ["route"]);
             self.reach("why: a matching rule without a route", lacks_route && is_live(asked.sender) && !is_tailnet(to));
@@ -307,7 +345,7 @@ impl Case {
 }
 
 /// From each node, and each outside address that it may send from, to each other node and to all outside addresses.
-fn paths(state: &State) -> Vec<Path> {
+pub fn paths(state: &State) -> Vec<Path> {
     let outside = OUTSIDE.map(|address| address.parse::<IpAddr>().unwrap());
     let own = |node: &Node| node.ipv4.map(IpAddr::V4).into_iter().chain(node.ipv6.map(IpAddr::V6));
     let mut paths = Vec::new();
@@ -349,7 +387,7 @@ fn kind_of(address: IpAddr) -> PlaceKind {
 }
 
 /// Reads a place as its documentation says.
-fn has(place: &Place, address: IpAddr) -> bool {
+pub fn has(place: &Place, address: IpAddr) -> bool {
     let is_in = |words: &[String]| words.iter().any(|word| span(word).contains(&address));
     let family = if address.is_ipv4() { AddressFamily::Ipv4 } else { AddressFamily::Ipv6 };
     match place.addresses.is_empty() {
@@ -366,12 +404,12 @@ fn has_service(access: &Access, (protocol, port): (u8, u16)) -> bool {
     access.protocols.contains(&policy::protocol_name(protocol)) && access.ports.split(',').any(has_port)
 }
 
-fn names(access: &Access, to: IpAddr, service: (u8, u16)) -> bool {
+pub fn names(access: &Access, to: IpAddr, service: (u8, u16)) -> bool {
     has(&access.to, to) && has_service(access, service)
 }
 
 /// Also what is not listed beside it: ICMP, and private IPv6 addresses beside the internet.
-fn implies(access: &Access, to: IpAddr, service: (u8, u16)) -> bool {
+pub fn implies(access: &Access, to: IpAddr, service: (u8, u16)) -> bool {
     let is_internet = access.to.kind == PlaceKind::Internet && access.to.addresses.is_empty();
     (has(&access.to, to) || (is_internet && kind_of(to) == PlaceKind::PrivateIpv6))
         && (service.0 == 1 || has_service(access, service))

@@ -37,6 +37,8 @@ pub struct Client {
     pub map: Value,
     addresses: Vec<IpNet>,
     advertised: BTreeSet<IpNet>,
+    /// The addresses of the services that it hosts.
+    hosted: Vec<IpAddr>,
     /// The `AllowedIPs` of the peers that have not expired.
     pub peers: BTreeMap<u64, Vec<IpNet>>,
     filter: Vec<Match>,
@@ -92,6 +94,12 @@ impl Clients {
 
     /// Tells for a protocol and a port whether packets arrive.
     pub fn deliver(&self, path: Path) -> impl Fn((u8, u16)) -> bool {
+        let (connects, accepts) = (self.connect(path), self.accept(path));
+        move |traffic| connects && accepts(traffic)
+    }
+
+    /// The same by the receiver's filter alone.
+    pub fn accept(&self, path: Path) -> impl Fn((u8, u16)) -> bool {
         let rules: Vec<&Match> = self.matches(path).collect();
         move |(protocol, port)| {
             rules.iter().any(|rule| {
@@ -108,6 +116,11 @@ impl Clients {
 
     /// Names and values; a name without values has an empty one.
     pub fn capabilities(&self, path: Path) -> BTreeSet<(String, String)> {
+        if self.connect(path) { self.grants(path) } else { BTreeSet::new() }
+    }
+
+    /// The same by the receiver's filter alone.
+    pub fn grants(&self, path: Path) -> BTreeSet<(String, String)> {
         let grants = self.matches(path).flat_map(|rule| &rule.grants);
         let mut found = BTreeSet::new();
         for (_, capabilities) in grants.filter(|(to, _)| to.iter().any(|net| net.contains(&path.to))) {
@@ -134,8 +147,10 @@ impl Clients {
     }
 
     fn matches(&self, path: Path) -> impl Iterator<Item = &Match> {
-        let rules = if self.connect(path) { &self.0[&path.receiver].filter[..] } else { &[] };
-        rules.iter().filter(move |rule| rule.sources.iter().any(|from| from.contains(&path.from)))
+        self.0[&path.receiver]
+            .filter
+            .iter()
+            .filter(move |rule| rule.sources.iter().any(|from| from.contains(&path.from)))
     }
 }
 
@@ -159,7 +174,9 @@ impl Client {
             }
         });
         let filter = filter.collect();
-        Client { addresses: nets(&map["Node"]["Addresses"]), advertised, peers, filter, map }
+        let hosted = map["Node"]["CapMap"]["service-host"][0].as_object().into_iter().flat_map(|it| it.values());
+        let hosted = hosted.flat_map(list).map(|address| address.as_str().unwrap().parse().unwrap()).collect();
+        Client { addresses: nets(&map["Node"]["Addresses"]), hosted, advertised, peers, filter, map }
     }
 
     /// The longest prefix wins. Exit nodes are not used for addresses of the tailnet.
@@ -172,6 +189,6 @@ impl Client {
     fn is_local(&self, address: IpAddr) -> bool {
         let is_forwarded = !is_tailnet(address) && !NOT_FORWARDED.iter().any(|net| net.contains(&address));
         let mut around = self.addresses.iter().chain(&self.advertised).filter(|net| net.contains(&address));
-        around.any(|net| net.prefix_len() > 0 || is_forwarded)
+        self.hosted.contains(&address) || around.any(|net| net.prefix_len() > 0 || is_forwarded)
     }
 }

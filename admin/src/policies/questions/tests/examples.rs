@@ -41,7 +41,7 @@ fn to(destinations: &[&str], ip: &str) -> Value {
 }
 
 /// A line for each change.
-fn changes(tailnet: &Tailnet, policy: &Value) -> Vec<String> {
+pub fn changes(tailnet: &Tailnet, policy: &Value) -> Vec<String> {
     let changes = impact::of(&tailnet.state, &policy.to_string()).unwrap().changes.into_iter().map(|change| {
         let (gains, loses) =
             (change.gains.iter().map(|it| format!("+{it}")), change.loses.iter().map(|it| format!("-{it}")));
@@ -52,7 +52,7 @@ fn changes(tailnet: &Tailnet, policy: &Value) -> Vec<String> {
     changes.collect()
 }
 
-fn ask(tailnet: &Tailnet, source: &str, target: &str) -> AccessExplanation {
+pub fn ask(tailnet: &Tailnet, source: &str, target: &str) -> AccessExplanation {
     why::answer(&tailnet.state, &Network::of(&tailnet.state), source, target, None).unwrap()
 }
 

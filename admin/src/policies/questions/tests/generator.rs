@@ -1,7 +1,7 @@
 //! Random tailnets and policies, the same for the same seed. Few names and prefixes, so that rules and routes meet.
 
 use serde_json::{Value, json};
-use state_machine::Command;
+use state_machine::{AttributeValue, Command, NodeId};
 
 use super::tailnet::{EXIT, Tailnet, prefixes};
 
@@ -9,7 +9,9 @@ const TAGS: [&str; 3] = ["tag:a", "tag:b", "tag:web"];
 const ROUTES: [&str; 7] =
     ["10.1.0.0/16", "10.1.0.0/16", "10.1.2.0/24", "10.1.2.0/28", "10.2.0.0/16", "203.0.113.0/24", "fd00:1::/64"];
 const PEOPLE: [&str; 5] = ["u1@", "u2@", "u3@example.com", "group:dev", "autogroup:member"];
-const NETS: [&str; 14] = [
+const SERVICE_NAMES: [&str; 3] = ["svc:web", "svc:db", "svc:undefined"];
+const POSTURES: [&str; 2] = ["posture:linux", "posture:managed"];
+const NETS: [&str; 15] = [
     "10.0.0.0/8",
     "10.1.0.0/16",
     "10.1.2.0/24",
@@ -20,6 +22,7 @@ const NETS: [&str; 14] = [
     "fd00:1::/64",
     "2001:db8::/32",
     "100.64.0.2",
+    "100.64.1.1",
     "100.64.0.0/30",
     "fd7a:115c:a1e0::3",
     "ipset:holed",
@@ -49,6 +52,13 @@ pub const SERVICES: [(u8, u16); 9] =
 
 /// `guest` is named by no rule.
 pub const LOCAL_USERS: [&str; 4] = ["root", "ubuntu", "u1", "guest"];
+
+/// The first `count` seeds, or those of the variable: `SEEDS=20000`, `SEEDS=30-30`.
+pub fn seeds(count: u64) -> std::ops::RangeInclusive<u64> {
+    let given = std::env::var("SEEDS").unwrap_or(count.to_string());
+    let (first, last) = given.split_once('-').unwrap_or(("1", &given));
+    first.parse().unwrap()..=last.parse().unwrap()
+}
 
 pub struct Generator(u64);
 
@@ -81,6 +91,8 @@ impl Generator {
     pub fn tailnet(&mut self) -> Tailnet {
         let mut tailnet = Tailnet::new();
         let users = ["u1", "u2", "u3"].map(|name| tailnet.user(name));
+        tailnet.define("svc:web", 1, &["tcp:443"], &["tag:web"]);
+        tailnet.define("svc:db", 2, &[], &[]);
         for number in 1..=4 + self.below(6) {
             let tags = if self.one_in(2) { self.some(2, |it| it.one(&TAGS)) } else { Vec::new() };
             let is_router = self.below(6) < if tags.is_empty() { 1 } else { 4 };
@@ -96,6 +108,13 @@ impl Generator {
             }
             routes.retain(|_| !self.one_in(7));
             tailnet.must(Command::ApproveRoutes { node, routes: prefixes(&routes) });
+            tailnet.describe(node, json!({"OS": self.one(&["linux", "linux", "windows"])}));
+            if self.one_in(2) {
+                tailnet.set_attribute(node, "custom:managed", AttributeValue::Bool(true), None);
+            }
+            if !tags.is_empty() {
+                self.add_offers(&mut tailnet, node);
+            }
             match self.below(25) {
                 0 => tailnet.expire(node),
                 1 => _ = tailnet.must(Command::SetNodeApproval { node, approved: false }),
@@ -108,6 +127,20 @@ impl Generator {
         tailnet
     }
 
+    fn add_offers(&mut self, tailnet: &mut Tailnet, node: NodeId) {
+        if self.one_in(2) {
+            tailnet.advertise_connector(node);
+        }
+        if self.one_in(3) {
+            return;
+        }
+        let offers = self.some(3, |it| (it.one(&SERVICE_NAMES), it.one(&["*", "*", "tcp:443"]), !it.one_in(6)));
+        tailnet.offer(node, &offers);
+        for name in ["svc:web", "svc:db"].into_iter().filter(|_| self.one_in(2)) {
+            tailnet.must(Command::SetServiceApproval { name: name.into(), node, approved: true });
+        }
+    }
+
     pub fn policy(&mut self) -> Value {
         let mut policy = json!({
             "groups": {"group:dev": ["u1@", "u2@"]},
@@ -117,6 +150,7 @@ impl Generator {
                 // Matches two nodes, each with another family.
                 "ipset:mixed": ["100.64.0.1", "fd7a:115c:a1e0::2"],
             },
+            "postures": {"posture:linux": ["node:os == 'linux'"], "posture:managed": ["custom:managed == true"]},
             "acls": [], "grants": [], "ssh": [], "nodeAttrs": [],
         });
         for _ in 0..2 + self.below(7) {
@@ -135,11 +169,14 @@ impl Generator {
             return policy;
         }
         let at = self.below(rules.len());
-        match (section, self.below(4)) {
+        match (section, self.below(5)) {
             (_, 0) => _ = rules.remove(at),
+            ("acls" | "grants", 4) => rules[at]["srcPosture"] = json!([self.one(&POSTURES)]),
             ("acls", _) => rules[at]["dst"] = json!(["autogroup:member:*", "autogroup:tagged:*"]),
             ("ssh", _) => rules[at] = self.ssh_rule(),
-            (_, 1) => rules[at]["via"] = json!(self.some(2, |it| it.one(&TAGS))),
+            (_, 1) if !rules[at]["dst"].to_string().contains("svc:") => {
+                rules[at]["via"] = json!(self.some(2, |it| it.one(&TAGS)))
+            }
             (_, 2) => rules[at]["ip"] = self.traffic(),
             _ => rules[at]["dst"] = json!([self.one(&NETS)]),
         }
@@ -147,7 +184,7 @@ impl Generator {
     }
 
     fn add_entry(&mut self, policy: &mut Value) {
-        let (section, entry) = match self.below(20) {
+        let (section, mut entry) = match self.below(27) {
             0 => ("acls", json!({"action": "accept", "src": ["*"], "dst": [self.one(&["*:*", "*:22"])]})),
             1..=3 => ("acls", self.acl()),
             4..=10 => ("grants", self.grant()),
@@ -166,11 +203,38 @@ impl Generator {
             }
             // Shows the exit nodes without giving their routes.
             17 => ("grants", json!({"src": ["autogroup:member"], "dst": ["8.8.8.0/24"], "ip": ["*"]})),
-            _ => {
-                policy["autoApprovers"] = json!({"routes": {"10.0.0.0/8": TAGS}, "exitNode": [self.one(&TAGS)]});
+            18 | 19 => {
+                policy["autoApprovers"]["routes"] = json!({"10.0.0.0/8": TAGS});
+                policy["autoApprovers"]["exitNode"] = json!([self.one(&TAGS)]);
                 return;
             }
+            20 => {
+                policy["autoApprovers"]["services"] = json!({self.one(&["svc:db", "tag:web"]): TAGS});
+                return;
+            }
+            21..=23 => {
+                let (source, service) = (self.one(&["*", "u1@", "autogroup:member"]), self.one(&SERVICE_NAMES));
+                ("grants", json!({"src": [source], "dst": [service], "ip": self.traffic()}))
+            }
+            24 | 25 => {
+                let browse = json!({"src": [self.one(&PEOPLE)], "dst": ["autogroup:internet"], "ip": self.traffic()});
+                policy["grants"].as_array_mut().unwrap().push(browse);
+                let name = format!("app{}", policy["nodeAttrs"].as_array().unwrap().len());
+                let app = json!({"name": name, "connectors": [self.one(&TAGS)], "domains": ["*.example.com"]});
+                ("nodeAttrs", json!({"target": ["*"], "app": {"tailscale.com/app-connectors": [app]}}))
+            }
+            _ if self.one_in(3) => {
+                policy["defaultSrcPosture"] = json!([self.one(&POSTURES)]);
+                return;
+            }
+            _ => {
+                let taildrop = json!({"https://tailscale.com/cap/file-send": []});
+                ("grants", json!({"src": [self.one(&PEOPLE)], "dst": [self.one(&PEOPLE)], "app": taildrop}))
+            }
         };
+        if matches!(section, "acls" | "grants") && self.one_in(6) {
+            entry["srcPosture"] = json!(self.some(2, |it| it.one(&POSTURES)));
+        }
         policy[section].as_array_mut().unwrap().push(entry);
     }
 

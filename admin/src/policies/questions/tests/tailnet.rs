@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ipnet::IpNet;
-use serde_json::Value;
+use serde_json::{Value, json};
 use state_machine::*;
 use tailcfg::{MachineKey, NodeKey};
 
@@ -86,6 +86,55 @@ impl Tailnet {
         self.connect(node);
         self.must(Command::ApproveRoutes { node, routes: prefixes(routes) });
         node
+    }
+
+    /// The node reports a changed Hostinfo, and perhaps its services.
+    pub fn report(&mut self, node: NodeId, services: Option<OfferedServices>, change: impl FnOnce(&mut Hostinfo)) {
+        let row = self.state.node(node).unwrap();
+        let (node_key, mut hostinfo) = (row.node_key, row.hostinfo.clone());
+        change(&mut hostinfo);
+        let mut raw: Value = serde_json::from_str(&hostinfo.raw).unwrap_or(json!({}));
+        raw["RoutableIPs"] = json!(hostinfo.routable_ips);
+        hostinfo.raw = raw.to_string().into();
+        let report = NodeReport { node, node_key, hostinfo: Some(hostinfo), services, ..NodeReport::default() };
+        self.must(Command::Report { reports: vec![report] });
+    }
+
+    /// Sets fields of the node's Hostinfo.
+    pub fn describe(&mut self, node: NodeId, fields: Value) {
+        self.report(node, None, |hostinfo| {
+            let mut raw: serde_json::Map<_, _> = serde_json::from_str(&hostinfo.raw).unwrap_or_default();
+            raw.extend(fields.as_object().unwrap().clone());
+            hostinfo.raw = Value::from(raw).to_string().into();
+        });
+    }
+
+    pub fn advertise_connector(&mut self, node: NodeId) {
+        self.describe(node, json!({"AppConnector": true, "Services": [{"Proto": "peerapi4", "Port": 4444}]}));
+    }
+
+    /// Each service with its port, and whether it is active.
+    pub fn offer(&mut self, node: NodeId, services: &[(&str, &str, bool)]) {
+        let hash = format!("{:x}", self.state.revision().0);
+        self.describe(node, json!({"ServicesHash": hash}));
+        let offer = |(name, port, active): &(&str, &str, bool)| {
+            ((*name).to_owned(), OfferedService { ports: vec![(*port).to_owned()], active: *active })
+        };
+        let services = OfferedServices { hash, services: services.iter().map(offer).collect(), ..Default::default() };
+        self.report(node, Some(services), |_| {});
+    }
+
+    /// A service at 100.64.1.`number`.
+    pub fn define(&mut self, name: &str, number: u8, ports: &[&str], tags: &[&str]) {
+        let (ipv4, ipv6) = (Some([100, 64, 1, number].into()), format!("fd7a:115c:a1e0::1:{number}").parse().ok());
+        let [ports, tags] = [ports, tags].map(|words| words.iter().map(|word| (*word).to_owned()).collect());
+        let service = ServiceSpec { name: name.into(), ipv4, ipv6, ports, tags, ..ServiceSpec::default() };
+        self.must(Command::PutService { service, seed: 1 });
+    }
+
+    pub fn set_attribute(&mut self, node: NodeId, name: &str, value: AttributeValue, expiry: Option<Timestamp>) {
+        let attribute = CustomAttribute { value, expiry, comment: String::new() };
+        self.must(Command::SetNodeAttribute { node, name: name.into(), attribute });
     }
 
     pub fn expire(&mut self, node: NodeId) {
