@@ -1,7 +1,7 @@
 //! Single cases about services, app connectors, postures and Taildrop, with the texts that people see.
 
 use serde_json::{Value, json};
-use state_machine::{AttributeValue, Command, NodeId, Role, Timestamp};
+use state_machine::{AttributeValue, NodeId, Role, Timestamp};
 
 use super::{
     super::{network::Network, reach, why},
