@@ -172,6 +172,7 @@ impl CompiledPolicy {
     pub fn same_routing(&self, other: &CompiledPolicy) -> bool {
         let (old, new) = (&*self.0, &*other.0);
         Arc::ptr_eq(&old.table, &new.table)
+            && Arc::ptr_eq(&old.services, &new.services)
             && old.tailnet.primaries.ptr_eq(&new.tailnet.primaries)
             && old.classes.routers().eq(new.classes.routers())
             && old.classes.routers().all(|router| old.tailnet.nodes.get(&router) == new.tailnet.nodes.get(&router))
@@ -340,7 +341,9 @@ impl CompiledPolicy {
     pub fn permitted_routes(&self, viewer: u32, router: u64) -> Vec<IpNet> {
         let inner = &*self.0;
         let router = inner.tailnet.nodes.get(&router);
-        router.map_or_else(Vec::new, |router| routes::permitted(&inner.table, &inner.classes, viewer as usize, router))
+        router.map_or_else(Vec::new, |router| {
+            routes::permitted(&inner.table, &inner.classes, &inner.tailnet, viewer as usize, router)
+        })
     }
 
     /// The routes a node may use through another, sorted.

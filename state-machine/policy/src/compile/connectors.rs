@@ -125,16 +125,16 @@ impl Covered {
     }
 }
 
-/// Whether a connector answers the queries of a rule's sources: the rule leads to the internet through it, or to its
-/// own DNS port. The latter serves apps with private addresses, whose clients need no access to the internet.
+/// Whether a connector answers the queries of a rule's sources: the rule allows TCP or UDP to the internet through it,
+/// or to its own DNS port. The latter serves apps with private addresses, whose clients need no access to the internet.
 pub(crate) fn opens_resolver(rule: &IndexedRule, role: &ClassKey) -> bool {
     let is_via = rule.via.as_ref().is_none_or(|tags| role.words.intersects(tags));
+    let traffic = || rule.traffic.iter().filter(|traffic| fits_protocol(traffic, &[6, 17]));
     role.is_connector()
         && rule.targets.iter().any(|target| match &target.what {
-            Destination::Anything | Destination::Internet => is_via && !rule.traffic.is_empty(),
+            Destination::Anything | Destination::Internet => is_via && traffic().next().is_some(),
             Destination::Owners(word) | Destination::Nets(word, _) => {
-                let traffic = rule.traffic.iter().filter(|traffic| fits_protocol(traffic, &[6, 17]));
-                let mut ports = traffic.flat_map(|traffic| traffic.ports.iter().chain(&target.ports));
+                let mut ports = traffic().flat_map(|traffic| traffic.ports.iter().chain(&target.ports));
                 rule.via.is_none() && role.words.contains(*word) && ports.any(|ports| ports.contains(DNS_PORT))
             }
             Destination::Own => false,

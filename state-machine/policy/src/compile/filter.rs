@@ -146,8 +146,12 @@ impl FilterBuilder<'_> {
             let mut entries = Vec::new();
             for target in &rule.targets {
                 let ports = if target.ports.is_empty() { &traffic.ports } else { &target.ports };
-                let hosted = service_entries(target, role).filter(|_| rule.via.is_none());
-                for entry in entries_of_target(target, role, rule.via.is_some()).into_iter().chain(hosted) {
+                let mut named = entries_of_target(target, role, rule.via.is_some());
+                match rule.via {
+                    None => named.extend(service_entries(target, role)),
+                    Some(_) => named = named.into_iter().flat_map(|entry| without_services(entry, role)).collect(),
+                }
+                for entry in named {
                     entries.extend(ports.iter().map(|ports| (entry.clone(), *ports)));
                 }
             }
@@ -286,6 +290,21 @@ fn service_entries(target: &IndexedTarget, role: &ClassKey) -> impl Iterator<Ite
         .iter()
         .flat_map(move |hosted| hosted.service.addresses().filter(move |address| is_named(hosted, address)));
     named.map(|address| DestinationTemplate::Net(address.into()))
+}
+
+/// A rule with `via` leads through a router, so it must not open the services that the router hosts.
+fn without_services(entry: DestinationTemplate, role: &ClassKey) -> Vec<DestinationTemplate> {
+    let all = match &entry {
+        DestinationTemplate::Anything => Ranges::of_words(&["*".to_owned()]),
+        DestinationTemplate::Net(net) => Ranges::of(&[*net]),
+        _ => return vec![entry],
+    };
+    let hosted = role.services.iter().flat_map(|hosted| hosted.service.addresses());
+    let hosted: Vec<IpNet> = hosted.filter(|address| all.contains(*address)).map(IpNet::from).collect();
+    match hosted.is_empty() {
+        true => vec![entry],
+        false => all.without(&Ranges::of(&hosted)).prefixes().into_iter().map(DestinationTemplate::Net).collect(),
+    }
 }
 
 /// An address or prefix concerns a node whose address it contains, or whose route it overlaps. If the alias consists of

@@ -5,6 +5,7 @@ use ipnet::IpNet;
 use super::{bit_set::BitSet, classes::NodeClasses, relations::ClassRelations};
 use crate::{
     app_connector::is_app_route,
+    posture::NODE_ADDRESSES,
     tailnet::{PolicyNode, Tailnet, is_exit_route},
 };
 
@@ -16,7 +17,7 @@ pub(crate) fn offered(
     viewer: usize,
     router: &PolicyNode,
 ) -> Vec<IpNet> {
-    permitted_where(table, classes, viewer, router, |route, steered| match steered {
+    permitted_where(table, classes, tailnet, viewer, router, |route, steered| match steered {
         _ if is_exit_route(route) => true,
         None => tailnet.primaries.get(route) == Some(&router.id),
         Some(steered) => steered_primary(classes, tailnet, steered, route) == Some(router.id),
@@ -27,10 +28,11 @@ pub(crate) fn offered(
 pub(crate) fn permitted(
     table: &ClassRelations,
     classes: &NodeClasses,
+    tailnet: &Tailnet,
     viewer: usize,
     router: &PolicyNode,
 ) -> Vec<IpNet> {
-    permitted_where(table, classes, viewer, router, |_, _| true)
+    permitted_where(table, classes, tailnet, viewer, router, |_, _| true)
 }
 
 /// The routers that rules with `via` demand.
@@ -44,6 +46,7 @@ struct Steered<'a> {
 fn permitted_where(
     table: &ClassRelations,
     classes: &NodeClasses,
+    tailnet: &Tailnet,
     viewer: usize,
     router: &PolicyNode,
     keep: impl Fn(&IpNet, Option<Steered>) -> bool,
@@ -52,6 +55,12 @@ fn permitted_where(
     let connector = classes.list[own].role.is_connector().then(|| table.connectors.access_of(viewer));
     let is_kept = |route: &&IpNet| {
         let app = connector.as_ref().filter(|_| is_app_route(route));
+        // Such a route would compete with the owner of the address. A connector learns whatever a DNS answer contains,
+        // so it gets no address that a node has or may get later.
+        let is_inside = route.prefix_len() == route.max_prefix_len() && NODE_ADDRESSES.contains(route.addr());
+        if is_inside && (app.is_some() || tailnet.service_at(route.addr()).is_some()) {
+            return false;
+        }
         if app.map_or_else(|| table.uses(viewer, route), |app| app.uses(route)) {
             return keep(route, None);
         }

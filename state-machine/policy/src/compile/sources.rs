@@ -23,7 +23,8 @@ pub struct SourceList {
 
 impl PartialEq for SourceList {
     fn eq(&self, other: &SourceList) -> bool {
-        std::ptr::eq(self, other) || self.words == other.words
+        // One comparison of bytes, instead of one for each of thousands of addresses.
+        std::ptr::eq(self, other) || (self.words.len() == other.words.len() && self.json() == other.json())
     }
 }
 

@@ -158,13 +158,13 @@ fn means_tag(alias: &Alias, tag: &str) -> bool {
 /// Whether a rule may let its sources use the connectors with this tag.
 fn opens(rule: &Rule, tag: &str) -> bool {
     let is_via = rule.via.is_empty() || rule.via.iter().any(|via| via == tag);
+    let traffic = || rule.traffic.iter().filter(|traffic| fits_protocol(traffic, &[6, 17]));
     rule.targets.iter().any(|target| match &target.alias {
-        Alias::Wildcard | Alias::Internet => is_via && !rule.traffic.is_empty(),
+        Alias::Wildcard | Alias::Internet => is_via && traffic().next().is_some(),
         alias => {
-            let mut traffic = rule.traffic.iter().filter(|traffic| fits_protocol(traffic, &[6, 17]));
             rule.via.is_empty()
                 && means_tag(alias, tag)
-                && traffic.any(|traffic| fits_port(traffic, target, Some(DNS_PORT)))
+                && traffic().any(|traffic| fits_port(traffic, target, Some(DNS_PORT)))
         }
     })
 }

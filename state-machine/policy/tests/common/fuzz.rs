@@ -27,8 +27,9 @@ pub fn survive(bytes: &[u8], seed: u64) -> bool {
         let _ = parsed.policy.postures_of(&node.posture);
         for service in tailnet.services.values() {
             let _ = parsed.policy.approves_service_host(service, node);
-            let _ =
-                node.addresses().zip(service.addresses()).map(|(from, to)| compiled.why(from, to, None, None)).count();
+            for (source, target) in node.addresses().zip(service.addresses()) {
+                let _ = compiled.why(source, target, None, None);
+            }
         }
         for (other, peer) in &tailnet.nodes {
             let _ = (compiled.routes(*id, *other), compiled.ssh_check_period(*id, *other, "root"));

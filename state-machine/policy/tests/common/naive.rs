@@ -256,7 +256,7 @@ impl<'a> Naive<'a> {
             let online = candidates.iter().find(|node| node.online);
             lasting.or(online).or(candidates.first()).is_some_and(|node| node.id == router.id)
         });
-        offered.copied().collect()
+        offered.filter(|route| !self.takes_an_address(router, route)).copied().collect()
     }
 
     /// A list of sources as in packet filters.
@@ -334,6 +334,9 @@ impl<'a> Naive<'a> {
                 };
                 if rule.via.is_empty() && *word != "*" {
                     ips.extend(self.hosted_addresses(word, node).iter().map(ToString::to_string));
+                }
+                if !rule.via.is_empty() {
+                    ips = ips.into_iter().flat_map(|ip| self.without_services(ip, node)).collect();
                 }
                 targets.extend(ips.iter().flat_map(|ip| ports.iter().map(move |ports| format!("{ip}:{ports}"))));
             }

@@ -75,6 +75,22 @@ impl<'a> Naive<'a> {
         services.flat_map(|service| self.named_addresses(word, service)).collect()
     }
 
+    /// A destination in the filter of a node, without the addresses of its services.
+    pub(super) fn without_services(&self, word: String, host: &PolicyNode) -> Vec<String> {
+        let all = Ranges::of_words(std::slice::from_ref(&word));
+        let hosted: Vec<IpNet> = self.hosted_addresses("*", host).into_iter().map(IpNet::from).collect();
+        let rest = all.without(&Ranges::of(&hosted));
+        if rest == all { vec![word] } else { rest.prefixes().iter().map(spell).collect() }
+    }
+
+    /// Whether a route would take the address of a service or, through a connector, one of the tailnet's own.
+    pub(super) fn takes_an_address(&self, router: &PolicyNode, route: &IpNet) -> bool {
+        let is_inside =
+            ["100.64.0.0/10", "fd7a:115c:a1e0::/48"].iter().any(|net| net.parse::<IpNet>().unwrap().contains(route));
+        let mut of_services = self.tailnet.services.values().flat_map(|service| service.addresses());
+        (is_inside && self.is_app_route(router, route)) || of_services.any(|address| IpNet::from(address) == *route)
+    }
+
     /// The names of the services that a node may connect to.
     pub fn services(&self, viewer: &PolicyNode) -> Vec<String> {
         let mut rules = self.rules();
@@ -119,7 +135,8 @@ impl<'a> Naive<'a> {
         let has_dns = |list: &str| list.split(',').any(|ports| ports == "*" || ports == "53");
         let opens = |(word, own_ports): &(&str, Option<&str>)| match *word {
             "*" | "autogroup:internet" => {
-                !rule.ip.is_empty() && (rule.via.is_empty() || rule.via.iter().any(|tag| self.means(tag, node)))
+                rule.ip.iter().any(|(protocol, _)| *protocol != Some(1))
+                    && (rule.via.is_empty() || rule.via.iter().any(|tag| self.means(tag, node)))
             }
             word => {
                 let mut traffic = rule.ip.iter().filter(|(protocol, _)| *protocol != Some(1));

@@ -12,7 +12,8 @@ const TAGS: [&str; 4] = ["tag:web", "tag:db", "tag:router", "tag:exit"];
 const ROUTES: [&str; 5] = ["10.1.0.0/16", "10.1.2.0/24", "10.2.0.0/16", "192.168.1.0/24", "fd00:1::/64"];
 /// The last is never defined.
 pub const SERVICES: [&str; 3] = ["svc:db", "svc:web", "svc:gone"];
-const APP_ROUTES: [&str; 5] = ["8.8.8.8/32", "8.8.4.4/32", "8.8.0.0/16", "10.1.2.3/32", "2001:db8::1/128"];
+const APP_ROUTES: [&str; 6] =
+    ["100.64.1.1/32", "8.8.8.8/32", "8.8.4.4/32", "8.8.0.0/16", "10.1.2.3/32", "2001:db8::1/128"];
 const POSTURES: [&str; 3] = ["posture:a", "posture:b", "posture:c"];
 const CONDITIONS: [&str; 13] = [
     "node:os == 'linux'",
@@ -276,7 +277,7 @@ impl TestRng {
             }
             through => {
                 let via = if through == 4 { vec![] } else { self.some(&["tag:router", "tag:exit"], 2) };
-                let dst = self.one(&["autogroup:internet", "autogroup:internet", "8.8.8.0/24"]);
+                let dst = self.one(&["autogroup:internet", "autogroup:internet", "8.8.8.0/24", "*"]);
                 return json!({"src": grant["src"], "dst": [dst], "ip": ip, "via": via});
             }
         }

@@ -45,6 +45,21 @@ fn the_internet_includes_the_public_routes_of_a_connector() {
 }
 
 #[test]
+fn a_connector_cannot_learn_the_address_of_a_node() {
+    let compiled =
+        compile(&policy_with(&app(), &[grant("alice@", "*")]), &with_connector(&["8.8.8.8/32", "100.64.0.2/32"]));
+    assert_eq!(routes(&compiled, ALICE), ["8.8.8.8/32"]);
+}
+
+#[test]
+fn icmp_alone_does_not_open_the_resolver() {
+    let policy = policy_with(&app(), &[json!({"src": ["alice@"], "dst": ["*"], "ip": ["icmp:*"]})]);
+    let compiled = compile(&policy, &with_connector(&[]));
+    assert!(connectors(&compiled, ALICE).is_empty() && !passes(&compiled, SERVER, &address(ALICE), ("0.0.0.0", 53)));
+    assert_warnings(&policy, &["no rule lets nodes use tag:server"]);
+}
+
+#[test]
 fn a_private_app_needs_no_access_to_the_internet() {
     let dns = json!({"src": ["alice@"], "dst": ["tag:server"], "ip": ["udp:53"]});
     let policy = policy_with(&app(), &[dns, grant("alice@", "10.0.0.0/8"), grant("bob@", "tag:server")]);

@@ -43,6 +43,19 @@ fn a_service_and_its_host_are_different_destinations() {
 }
 
 #[test]
+fn a_route_does_not_lead_to_a_service() {
+    let mut tailnet = with_service();
+    advertise(&mut tailnet, &["10.0.0.0/24", "100.64.9.1/32"]);
+    for destination in ["*", "100.64.9.0/24"] {
+        let rule = json!({"src": ["alice@"], "dst": [destination], "ip": ["*"], "via": ["tag:server"]});
+        let compiled = compile(&json!({"grants": [rule]}), &tailnet);
+        assert!(passes(&compiled, SERVER, &address(ALICE), ("100.64.9.2", 443)), "{destination}");
+        assert!(!passes(&compiled, SERVER, &address(ALICE), (WEB, 443)) && services(&compiled, ALICE).is_empty());
+    }
+    assert_eq!(CompiledPolicy::unset(tailnet).routes(ALICE, SERVER), ["10.0.0.0/24".parse().unwrap()]);
+}
+
+#[test]
 fn a_host_does_not_get_the_tags_of_its_service() {
     let compiled = compile(&json!({"grants": [grant("tag:prod", "bob@")]}), &with_service());
     assert!(!compiled.sees(SERVER, BOB) && compiled.filter(BOB).is_empty());
