@@ -56,22 +56,21 @@ impl DnsResolver {
     }
 }
 
-/// An additional record.
+/// An additional A or AAAA record.
+///
+/// It has no `Type`, which then follows from the address: the dialer of a userspace client ignores records with one.
+/// That dialer keeps the last record of a name, so IPv4 comes last (`ipnlocal/node_backend.go`, `extraDNS`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DnsRecord {
     #[serde(serialize_with = "serialize_plain")]
     pub name: String,
-    /// `A` or `AAAA`.
-    #[serde(rename = "Type")]
-    pub kind: &'static str,
     pub value: IpAddr,
 }
 
 impl DnsRecord {
-    /// A record of the type its address has.
     pub fn new(name: &str, value: IpAddr) -> DnsRecord {
-        DnsRecord { name: name.to_owned(), kind: if value.is_ipv4() { "A" } else { "AAAA" }, value }
+        DnsRecord { name: name.to_owned(), value }
     }
 }
 

@@ -107,7 +107,7 @@ fn resolvers_that_clients_cannot_read_are_refused() {
         assert!(DnsResolver::new(bad).is_none(), "{bad}");
     }
     let record = DnsRecord::new("grafana.example.net", "fd7a::1".parse().unwrap());
-    assert_eq!(to_value(record).unwrap(), json!({"Name": "grafana.example.net", "Type": "AAAA", "Value": "fd7a::1"}));
+    assert_eq!(to_value(record).unwrap(), json!({"Name": "grafana.example.net", "Value": "fd7a::1"}));
 }
 
 #[test]
