@@ -38,7 +38,7 @@ impl Field for MessagesField {
     type Value<'a> = (Messages, NotCompared<u16>);
 
     fn of(inputs: &FieldInputs, class: &Viewer) -> Self {
-        let unavailable = connectors::apps_of(inputs, class).into_iter().filter(|route| !route.is_available.0);
+        let unavailable = connectors::apps_of(inputs, class).into_iter().filter(|route| !route.is_available);
         MessagesField {
             has_policy_problem: inputs.rules.problem.is_some(),
             has_services: inputs.has_services,

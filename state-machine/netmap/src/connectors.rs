@@ -13,7 +13,7 @@ use ::policy::{CompiledPolicy, ConnectorApp};
 use state_machine::{Node, NodeId, State};
 use tailcfg::DnsResolver;
 
-use crate::{atlas::Viewer, field_inputs::FieldInputs, fields::NotCompared, node_routes};
+use crate::{atlas::Viewer, field_inputs::FieldInputs, node_routes};
 
 /// With this capability a connector withdraws the routes of a domain that leaves the policy (`appc`, `updateDomains`).
 pub(crate) const STORE_ROUTES: &str = "store-appc-routes";
@@ -61,12 +61,19 @@ fn resolver_url(address: IpAddr, port: Option<u16>) -> Arc<str> {
 }
 
 /// An app that a class of viewers may use.
-#[derive(PartialEq, Eq)]
 pub(crate) struct AppRoute {
     pub app: Arc<ConnectorApp>,
     resolvers: Vec<Arc<str>>,
-    /// Whether a connector is online. The routes are the same without one.
-    pub is_available: NotCompared<bool>,
+    /// Whether a connector is online.
+    pub is_available: bool,
+}
+
+/// Whether they give the same DNS routes.
+impl PartialEq for AppRoute {
+    fn eq(&self, other: &AppRoute) -> bool {
+        self.resolvers == other.resolvers
+            && (Arc::ptr_eq(&self.app, &other.app) || self.app.domains == other.app.domains)
+    }
 }
 
 /// The apps of a class.
@@ -79,7 +86,7 @@ pub(crate) fn apps_of(inputs: &FieldInputs, class: &Viewer) -> Vec<AppRoute> {
         AppRoute {
             app: app.clone(),
             resolvers: usable.filter(|(health, _)| Some(*health) == best).map(|(_, url)| url.clone()).collect(),
-            is_available: NotCompared(best > Some(ConnectorHealth::Offline)),
+            is_available: best > Some(ConnectorHealth::Offline),
         }
     };
     inputs.rules.compiled.apps_of_class(class.class).iter().map(route).collect()

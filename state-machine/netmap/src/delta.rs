@@ -16,13 +16,15 @@ use tailcfg::{MachineKey, NodeKey};
 
 use crate::{
     Atlas, MapFrame, SharedChunk,
-    atlas::{AtlasInner, changed_keys},
+    atlas::{AtlasInner, Viewer},
     fields::{Field, FieldChanges},
+    frame::ChunkCache,
     map,
     node::{EncodedPeer, NodeDifference, PeerView, RenderedNode},
     node_info::NodeInfo,
+    peer_changes::{PeerChange, PeerChanges},
     self_node::{self, SelfNodeField},
-    service_hosts::{self, ChunkCache, HostChanges},
+    service_hosts::{self, HostChanges},
     wire::{FrameBuilder, FrameTime, ListBuilder, SharedBytes, to_bytes},
 };
 
@@ -76,8 +78,11 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
         SelfNodeField::write(shared.fields.after.node.value(new), &mut frame);
     }
     shared.write_changed_peers([known, latest], [old, new], &mut frame);
+    let mut patches = ListBuilder::new(&mut frame, "PeersChangedPatch");
+    shared.patched.write_without(viewer, &mut patches);
+    patches.finish();
     let own_profile = shared.own_profile(known, latest, old, new);
-    if own_profile.is_some() || shared.mentions(viewer) {
+    if own_profile.is_some() || shared.removed.binary_search(&viewer).is_ok() {
         frame.body(&shared.body_for(Some(viewer), own_profile.as_ref()));
     } else {
         frame.body(&shared.body);
@@ -88,14 +93,12 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
 /// The delta of a class, without what concerns the viewer itself.
 pub(crate) struct ClassDelta {
     fields: FieldChanges,
-    /// Peers that are new or must be sent again, by id; without service hosts.
-    changed: Vec<EncodedPeer>,
-    /// Their bytes.
-    changed_chunk: Arc<SharedChunk>,
+    /// Peers that are new or must be sent again, without service hosts.
+    changed: PeerList,
     hosts: HostChanges,
     removed: Vec<NodeId>,
-    /// Peers for which a patch is enough, by id.
-    patched: Vec<EncodedPeer>,
+    /// Peers for which a patch is enough.
+    patched: PeerList,
     /// Owners of peers that were not visible before.
     owners: BTreeSet<u64>,
     /// User id → profile.
@@ -103,14 +106,37 @@ pub(crate) struct ClassDelta {
     /// Whether a peer is no exit node any more. A client with `--exit-node=auto:any` chooses again only when it rebuilds
     /// its whole map (`netmap/nodemut.go`), as it does for a frame with its own node.
     exit_node_lost: bool,
-    /// Removals, patches and profiles, for viewers that it does not mention.
+    /// Removals and profiles, for viewers that it does not mention.
     body: Arc<SharedChunk>,
+}
+
+/// Peers or patches by id, and their bytes as one chunk.
+#[derive(Default)]
+struct PeerList {
+    peers: Vec<EncodedPeer>,
+    chunk: Arc<SharedChunk>,
+}
+
+impl PeerList {
+    /// Sorts the list. Classes that get the same one share its chunk.
+    fn finish(&mut self, cache: &DeltaCache) {
+        self.peers.sort_by_key(|(id, _)| *id);
+        self.chunk = cache.chunk_of(self.peers.iter().map(|(_, json)| json.clone()).collect());
+    }
+
+    fn write_without(&self, viewer: NodeId, list: &mut ListBuilder) {
+        match self.peers.binary_search_by_key(&viewer, |(id, _)| *id) {
+            Ok(_) => self.peers.iter().filter(|(id, _)| *id != viewer).for_each(|(_, json)| list.item(json)),
+            Err(_) => list.chunk(&self.chunk),
+        }
+    }
 }
 
 /// Two atlases, compared for a viewer whose class may have changed between them.
 struct AtlasComparison<'a> {
     atlases: [&'a Atlas; 2],
     viewers: [&'a RenderedNode; 2],
+    changes: &'a PeerChanges,
 }
 
 impl AtlasComparison<'_> {
@@ -119,11 +145,10 @@ impl AtlasComparison<'_> {
         let (old, new) = (&known.inner().peers, &latest.inner().peers);
         let mut shared = ClassDelta {
             fields: FieldChanges::between(known.fields_of(self.viewers[0]), latest.fields_of(self.viewers[1])),
-            changed: Vec::new(),
-            changed_chunk: Arc::default(),
+            changed: PeerList::default(),
             hosts: HostChanges::default(),
             removed: Vec::new(),
-            patched: Vec::new(),
+            patched: PeerList::default(),
             owners: BTreeSet::new(),
             profiles: BTreeMap::new(),
             exit_node_lost: false,
@@ -143,7 +168,9 @@ impl AtlasComparison<'_> {
                 shared.profiles.insert(owner, profile.clone());
             }
         }
-        shared.changed_chunk = SharedChunk::new(shared.changed.iter().map(|(_, json)| json.clone()).collect());
+        shared.changed.finish(&latest.inner().deltas);
+        shared.patched.finish(&latest.inner().deltas);
+        shared.removed.sort_unstable();
         shared.body = shared.body_for(None, None);
         shared
     }
@@ -155,13 +182,14 @@ impl AtlasComparison<'_> {
         let [was, is] = self.viewers.map(|viewer| &viewer.facts);
         let [class_before, class_now] = [was, is].map(NodeInfo::viewer_class);
         let same_class = before.same_numbers(after) && class_before == class_now;
-        let mut ids: BTreeSet<NodeId> = changed_keys(&old.nodes, &new.nodes).collect();
+        let viewers = [0, 1].map(|at| self.atlases[at].viewer_of(self.viewers[at]));
+        // Nodes that did not change, but may look different to this class.
+        let mut ids = BTreeSet::new();
+        self.changes.add_reclassed(&viewers, &mut ids);
         if was.hides_ipv4 != is.hides_ipv4 {
             ids.extend(new.nodes.keys());
         } else if !same_class && !before.classes_seen_by(class_before).eq(after.classes_seen_by(class_now)) {
-            // A peer that did not change has the same class id in both atlases.
-            let differs = |class: u32| before.class_sees(class_before, class) != after.class_sees(class_now, class);
-            ids.extend(new.nodes.iter().filter(|(_, peer)| differs(peer.facts.class)).map(|(id, _)| *id));
+            self.changes.add_unchanged(new, &viewers, &mut ids);
         }
         if !Arc::ptr_eq(&known.inner().routing, &latest.inner().routing) || !same_class {
             ids.extend(old.routers.keys().chain(new.routers.keys()).copied());
@@ -169,20 +197,16 @@ impl AtlasComparison<'_> {
         if !shared.fields.before.node.services.has_same_services(&shared.fields.after.node.services) {
             ids.extend(old.hosts.keys().chain(new.hosts.keys()).copied());
         }
-        ids.into_iter().for_each(|id| self.peer(id, old.nodes.get(&id), new.nodes.get(&id), shared));
+        self.changes.changed.iter().for_each(|change| self.peer(change, &viewers, shared));
+        let others = ids.into_iter().filter(|id| !self.changes.contains(*id));
+        others.for_each(|id| self.peer(&PeerChange::of(id, old, new), &viewers, shared));
     }
 
     /// Adds the change of one peer.
-    fn peer(
-        &self,
-        id: NodeId,
-        old: Option<&Arc<RenderedNode>>,
-        new: Option<&Arc<RenderedNode>>,
-        shared: &mut ClassDelta,
-    ) {
-        let [viewer_before, viewer_now] = [0, 1].map(|at| self.atlases[at].viewer_of(self.viewers[at]));
-        let old = old.filter(|rendered| viewer_before.sees(rendered));
-        let new = new.filter(|rendered| viewer_now.sees(rendered));
+    fn peer(&self, peer: &PeerChange, [viewer_before, viewer_now]: &[Viewer; 2], shared: &mut ClassDelta) {
+        let id = peer.id;
+        let old = peer.old.as_ref().filter(|rendered| viewer_before.sees(rendered));
+        let new = peer.new.as_ref().filter(|rendered| viewer_now.sees(rendered));
         let before = old.map(|old| viewer_before.look(old));
         let was_exit_node = before.as_ref().is_some_and(PeerView::is_exit_node);
         let Some(new) = new else {
@@ -193,10 +217,7 @@ impl AtlasComparison<'_> {
         let look = viewer_now.look(new);
         // A peer that is sent whole does not count as going offline, which would make the client choose again.
         let goes_offline = old.is_some_and(|old| old.facts.online) && !new.facts.online;
-        let change = match old.zip(before) {
-            None => NodeDifference::Full,
-            Some((old, before)) => old.change(new, [&before, &look]),
-        };
+        let change = peer.difference(before.as_ref(), &look);
         shared.exit_node_lost |=
             was_exit_node && (!look.is_exit_node() || (goes_offline && matches!(change, NodeDifference::Full)));
         // A viewer may get both the whole host and its patch; they agree.
@@ -207,9 +228,9 @@ impl AtlasComparison<'_> {
         }
         match change {
             NodeDifference::Nothing => return,
-            NodeDifference::Patch(patch) => shared.patched.push((id, to_bytes(&patch))),
+            NodeDifference::Patch(patch) => shared.patched.peers.push((id, patch)),
             NodeDifference::Full if new.is_host() => shared.hosts.add_whole(new),
-            NodeDifference::Full => shared.changed.push((id, new.json_for(&look))),
+            NodeDifference::Full => shared.changed.peers.push((id, new.json_for(&look))),
         }
         if old.is_none_or(|old| old.facts.owner != new.facts.owner) {
             shared.owners.insert(new.facts.owner);
@@ -239,19 +260,13 @@ impl ClassDelta {
         frame: &mut FrameBuilder,
     ) {
         let mut list = ListBuilder::new(frame, "PeersChanged");
-        match is_listed(&self.changed, new.row.id) {
-            true => self.changed.iter().filter(|(id, _)| *id != new.row.id).for_each(|(_, json)| list.item(json)),
-            false => list.chunk(&self.changed_chunk),
-        }
+        self.changed.write_without(new.row.id, &mut list);
         let viewers = [known.service_viewer(old, &self.fields.before), latest.service_viewer(new, &self.fields.after)];
         let hosts = self.hosts.of_viewer(&viewers, &known.inner().peers.host_groups, &latest.inner().peers.hosts);
-        service_hosts::write_changed(&mut list, hosts.into_values(), &viewers[1], &latest.inner().deltas.host_chunks);
+        service_hosts::write_changed(&mut list, hosts.into_values(), &viewers[1], |items| {
+            latest.inner().deltas.chunk_of(items)
+        });
         list.finish();
-    }
-
-    /// Whether the body is about the viewer itself.
-    fn mentions(&self, viewer: NodeId) -> bool {
-        is_listed(&self.patched, viewer) || self.removed.binary_search(&viewer).is_ok()
     }
 
     /// The profile of the viewer's own user, if it changed and the class does not get it anyway.
@@ -273,63 +288,73 @@ impl ClassDelta {
         (!is_sent && known.own_profile(old).as_ref() != Some(&profile)).then_some(profile)
     }
 
-    /// The body without the viewer in the lists of peers, and with one more profile.
+    /// The body without the viewer among the removed peers, and with one more profile.
     fn body_for(&self, viewer: Option<NodeId>, own_profile: Option<&SharedBytes>) -> Arc<SharedChunk> {
-        let is_other = |(id, _): &EncodedPeer| Some(*id) != viewer;
         let mut frame = FrameBuilder::new(self.body.json_bytes() + 1024);
         let removed: Vec<u64> = self.removed.iter().filter(|id| Some(**id) != viewer).map(|id| id.0).collect();
         if !removed.is_empty() {
             frame.page("PeersRemoved", &to_bytes(&removed));
         }
-        frame.list("PeersChangedPatch", self.patched.iter().filter(|one| is_other(one)).map(|(_, patch)| &**patch));
         frame.list("UserProfiles", self.profiles.values().chain(own_profile).map(|profile| &**profile));
         frame.into_body()
     }
 }
 
-fn is_listed(peers: &[EncodedPeer], node: NodeId) -> bool {
-    peers.binary_search_by_key(&node, |(id, _)| *id).is_ok()
-}
-
-/// The revision of the earlier atlas, and for both atlases the viewer's class and whether IPv4 is hidden from it.
-type DeltaKey = (Revision, [(u32, bool); 2]);
+/// For both atlases, the viewer's class and whether IPv4 is hidden from it.
+type ClassKey = [(u32, bool); 2];
 
 /// Deltas from earlier atlases to this one.
 #[derive(Default)]
 pub(crate) struct DeltaCache {
-    made: Mutex<BTreeMap<DeltaKey, CachedDelta>>,
-    host_chunks: ChunkCache,
+    /// By the revision of the earlier atlas.
+    made: Mutex<BTreeMap<Revision, CachedDeltas>>,
+    chunks: ChunkCache,
 }
 
-struct CachedDelta {
-    /// The earlier atlas: two atlases may have the same revision.
+/// The deltas from one earlier atlas.
+struct CachedDeltas {
+    /// Two atlases may have the same revision.
     from: Weak<AtlasInner>,
-    shared: Arc<OnceLock<Arc<ClassDelta>>>,
+    changes: Arc<OnceLock<PeerChanges>>,
+    classes: BTreeMap<ClassKey, Arc<OnceLock<Arc<ClassDelta>>>>,
 }
 
-/// Sessions are at most a few atlases behind, in some hundred classes. Further deltas are not cached.
-const CACHED_DELTAS_MAX: usize = 4096;
+/// Sessions are at most a few atlases behind. Deltas from older ones are dropped first.
+const EARLIER_ATLASES_MAX: usize = 64;
+/// Deltas from one atlas that are kept, and chunks of all deltas.
+const CACHED_MAX: usize = 4096;
 
 impl DeltaCache {
     /// The delta, computed by the first session that needs it; others wait.
     fn get(&self, known: &Atlas, latest: &Atlas, old: &RenderedNode, new: &RenderedNode) -> Arc<ClassDelta> {
-        let slot = {
+        let (changes, slot) = {
             let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-            let viewers = [old, new];
-            let key = (known.revision(), viewers.map(|viewer| (viewer.facts.viewer_class(), viewer.facts.hides_ipv4)));
-            match made.get(&key) {
-                Some(entry) if known.is(&entry.from) => entry.shared.clone(),
-                _ => {
-                    while made.len() >= CACHED_DELTAS_MAX {
-                        made.pop_first();
-                    }
-                    let shared = Arc::new(OnceLock::new());
-                    made.insert(key, CachedDelta { from: known.downgrade(), shared: shared.clone() });
-                    shared
+            if !made.get(&known.revision()).is_some_and(|cached| known.is(&cached.from)) {
+                if made.len() >= EARLIER_ATLASES_MAX {
+                    made.pop_first();
                 }
+                let cached =
+                    CachedDeltas { from: known.downgrade(), changes: Arc::default(), classes: BTreeMap::new() };
+                made.insert(known.revision(), cached);
             }
+            let cached = made.get_mut(&known.revision()).expect("found or inserted");
+            let key = [old, new].map(|viewer| (viewer.facts.viewer_class(), viewer.facts.hides_ipv4));
+            if let Some(shared) = cached.classes.get(&key).and_then(|slot| slot.get()) {
+                return shared.clone();
+            }
+            if cached.classes.len() >= CACHED_MAX {
+                cached.classes.pop_first();
+            }
+            (cached.changes.clone(), cached.classes.entry(key).or_default().clone())
         };
-        let comparison = AtlasComparison { atlases: [known, latest], viewers: [old, new] };
-        slot.get_or_init(|| Arc::new(comparison.shared())).clone()
+        let compare = || {
+            let changes = changes.get_or_init(|| PeerChanges::between(&known.inner().peers, &latest.inner().peers));
+            Arc::new(AtlasComparison { atlases: [known, latest], viewers: [old, new], changes }.shared())
+        };
+        slot.get_or_init(compare).clone()
+    }
+
+    fn chunk_of(&self, items: Vec<SharedBytes>) -> Arc<SharedChunk> {
+        self.chunks.chunk_of(items, CACHED_MAX)
     }
 }

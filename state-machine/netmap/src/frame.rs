@@ -1,6 +1,9 @@
 //! A frame as a list of parts, so that what many clients get is serialised and compressed once.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, OnceLock, PoisonError},
+};
 
 use crate::wire::SharedBytes;
 
@@ -95,8 +98,28 @@ impl SharedChunk {
 
 impl PartialEq for SharedChunk {
     fn eq(&self, other: &SharedChunk) -> bool {
-        self.items == other.items
+        let is_same = |(one, other): (&SharedBytes, &SharedBytes)| Arc::ptr_eq(one, other) || one == other;
+        self.items.len() == other.items.len() && self.items.iter().zip(&other.items).all(is_same)
     }
 }
 
 impl Eq for SharedChunk {}
+
+/// Chunks by the addresses in memory of their items, which they keep alive.
+#[derive(Default)]
+pub(crate) struct ChunkCache(Mutex<BTreeMap<Vec<usize>, Arc<SharedChunk>>>);
+
+impl ChunkCache {
+    /// The chunk of these items. A cache that has `chunks_max` others forgets them.
+    pub fn chunk_of(&self, items: Vec<SharedBytes>, chunks_max: usize) -> Arc<SharedChunk> {
+        let key: Vec<usize> = items.iter().map(|item| Arc::as_ptr(item).addr()).collect();
+        let mut chunks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = chunks.get(&key) {
+            return known.clone();
+        }
+        if chunks.len() >= chunks_max {
+            chunks.clear();
+        }
+        chunks.entry(key).or_insert(SharedChunk::new(items)).clone()
+    }
+}

@@ -258,14 +258,18 @@ fn check_dns(dns: &JsonTree) -> CheckResult {
             _ => Err(bad(at, "is a certificate's name with a dot at its end, or with none in it")),
         })
     })?;
+    let mut with_ipv4 = BTreeSet::new();
     dns.get("ExtraRecords").map_or(Ok(()), |list| {
         each(list, at, |record, at| {
-            let value = record.need("Value", at)?.text().and_then(|text| text.parse::<IpAddr>().ok());
-            let kind = record.need("Type", at)?.text();
-            match (kind, value) {
-                (Some("A"), Some(IpAddr::V4(_))) | (Some("AAAA"), Some(IpAddr::V6(_))) => Ok(()),
-                _ => Err(bad(at, "is a record of another type than its address")),
+            let name = record.need("Name", at)?.text().unwrap_or_default().to_owned();
+            match record.need("Value", at)?.text().and_then(|text| text.parse::<IpAddr>().ok()) {
+                _ if record.get("Type").is_some() => return Err(bad(at, "has a type, so userspace clients ignore it")),
+                None => return Err(bad(at, "has no address")),
+                Some(IpAddr::V4(_)) => _ = with_ipv4.insert(name),
+                Some(_) if with_ipv4.contains(&name) => return Err(bad(at, "hides IPv4 from userspace clients")),
+                Some(_) => {}
             }
+            Ok(())
         })
     })
 }
@@ -456,6 +460,8 @@ mod tests {
             (r#""UserProfiles":[{"ID":1,"LoginName":"a","DisplayName":"a","ProfilePicURL":"x"}]"#, "URL"),
             (r#""PingRequest":{"URL":"https://unused/x","URLIsNoise":true}"#, "Types"),
             (r#""ControlDialPlan":{"Candidates":[{"IP":"1.1.1.1","DialTimeoutSec":0}]}"#, "no time"),
+            (r#""DNSConfig":{"ExtraRecords":[{"Name":"a","Type":"A","Value":"100.64.0.1"}]}"#, "has a type"),
+            (r#""DNSConfig":{"ExtraRecords":[{"Name":"a","Value":"100.64.0.1"},{"Name":"a","Value":"::1"}]}"#, "hides"),
             (r#""Seq":1"#, "not a page"),
         ] {
             let found = refused(&format!("{{{page},{time}}}"));

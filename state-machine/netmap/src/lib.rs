@@ -22,6 +22,7 @@
 //! | `preview.rs` | the effect of a policy, without a server |
 //! | `capability.rs` | what older clients understand |
 //! | `frame.rs` | [`MapFrame`]: a frame in parts, some of which many clients share |
+//! | `peer_changes.rs` | the nodes that differ between two atlases |
 //! | `peer_ranges.rs` | the peers of full maps, cached by ranges of ids |
 //! | `wire.rs` | serialises frames |
 //! | `frame_rules.rs` | rules that every frame must follow; for tests |
@@ -46,6 +47,7 @@ mod map;
 mod node;
 mod node_info;
 mod node_routes;
+mod peer_changes;
 mod peer_ranges;
 mod policy_in_force;
 pub mod preview;

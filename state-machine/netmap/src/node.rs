@@ -50,11 +50,11 @@ impl PeerView {
 }
 
 /// How two versions of a node differ for its peers.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NodeDifference {
     Nothing,
     /// A patch can express the difference.
-    Patch(PeerChange),
+    Patch(SharedBytes),
     /// The whole peer must be sent.
     Full,
 }
@@ -118,16 +118,20 @@ impl RenderedNode {
         json
     }
 
-    /// The change for a viewer that sees the node now and saw it before.
-    pub(crate) fn change(&self, new: &RenderedNode, looks: [&PeerView; 2]) -> NodeDifference {
-        let same = std::ptr::eq(self, new) || self.json == new.json;
-        if same && (looks[0] == looks[1] || self.json_for(looks[0]) == new.json_for(looks[1])) {
+    /// Whether it is no router, and [`RenderedNode::redraw`] gave it nothing but another class.
+    pub(crate) fn is_reclassed(&self, new: &RenderedNode) -> bool {
+        Arc::ptr_eq(&self.json, &new.json) && self.facts.routes.is_empty()
+    }
+
+    /// The change for a viewer whose view of the node stays the same.
+    pub(crate) fn change(&self, new: &RenderedNode) -> NodeDifference {
+        if self.json == new.json {
             return NodeDifference::Nothing;
         }
-        if looks[0] != looks[1] || self.unpatchable_differs(new) || self.hostinfo != new.hostinfo {
+        if self.hostinfo != new.hostinfo || self.unpatchable_differs(new) {
             return NodeDifference::Full;
         }
-        self.patch(new).map_or(NodeDifference::Full, NodeDifference::Patch)
+        self.patch(new).map_or(NodeDifference::Full, |patch| NodeDifference::Patch(to_bytes(&patch)))
     }
 
     /// Whether peers would miss a difference after a patch, the Hostinfo aside. Found by patching and comparing, so a

@@ -13,13 +13,14 @@ use state_machine::NodeId;
 use crate::{
     atlas::{PeerTables, Viewer},
     frame::SharedChunk,
+    node::RenderedNode,
     wire::ListBuilder,
 };
 
 /// Longer ranges compress better, but each viewer's own range is compressed for it alone.
-const RANGE_IDS: u64 = 128;
+const RANGE_IDS: u64 = u128::BITS as u64;
 /// Different lists that a range keeps: bounds the memory where thousands of classes each see something else.
-const LISTS_MAX: usize = 32;
+const LISTS_MAX: usize = 64;
 /// Shorter lists are compressed with their neighbours: alone, their field names would outweigh their keys.
 const SHARED_BYTES_MIN: usize = 4096;
 
@@ -31,6 +32,11 @@ pub(crate) struct PeerRange(Mutex<CachedLists>);
 struct CachedLists {
     /// By the viewer's class, and whether IPv4 is hidden from it.
     by_viewer: BTreeMap<(u32, bool), Arc<PeerList>>,
+    /// By which of `classes` are seen; only lists without routers, whose routes depend on more. Most classes see the
+    /// same nodes as another one.
+    by_visibility: BTreeMap<(u128, bool), Arc<PeerList>>,
+    /// The class of each node, and whether it is a router; collected when first needed.
+    classes: Vec<(u32, bool)>,
     distinct: Vec<Arc<PeerList>>,
 }
 
@@ -75,25 +81,52 @@ impl PeerRange {
         if let Some(list) = cached.by_viewer.get(&key) {
             return list.clone();
         }
-        let mut list = Arc::new(PeerList::render(peers, viewer, ids));
-        if let Some(equal) = cached.distinct.iter().find(|known| **known == list) {
-            list = equal.clone();
-        } else {
-            if cached.distinct.len() == LISTS_MAX {
-                *cached = CachedLists::default();
-            }
-            cached.distinct.push(list.clone());
-        }
+        let visibility = cached.visibility(peers, viewer, ids);
+        let list = match visibility.and_then(|visibility| cached.by_visibility.get(&visibility)) {
+            Some(list) => list.clone(),
+            None => cached.share(PeerList::render(peers, viewer, ids)),
+        };
+        cached.by_visibility.extend(visibility.map(|visibility| (visibility, list.clone())));
         cached.by_viewer.insert(key, list.clone());
         list
     }
 }
 
+impl CachedLists {
+    /// The viewer's key in `by_visibility`; none if it sees a router.
+    fn visibility(&mut self, peers: &PeerTables, viewer: &Viewer, ids: (NodeId, NodeId)) -> Option<(u128, bool)> {
+        if self.classes.is_empty() {
+            self.classes = nodes_in(peers, ids).map(|node| (node.facts.class, !node.facts.routes.is_empty())).collect();
+        }
+        let mut seen = self.classes.iter().enumerate().filter(|(_, (class, _))| viewer.sees_class(*class));
+        let mask = seen.try_fold(0, |mask, (at, (_, is_router))| (!is_router).then_some(mask | 1 << at))?;
+        Some((mask, viewer.only_ipv6))
+    }
+
+    /// An equal list that is known, or else this one.
+    fn share(&mut self, list: PeerList) -> Arc<PeerList> {
+        if let Some(equal) = self.distinct.iter().find(|known| ***known == list) {
+            return equal.clone();
+        }
+        if self.distinct.len() == LISTS_MAX {
+            *self = CachedLists::default();
+        }
+        let list = Arc::new(list);
+        self.distinct.push(list.clone());
+        list
+    }
+}
+
+/// The nodes of a range that host no services.
+fn nodes_in(peers: &PeerTables, (first, last): (NodeId, NodeId)) -> impl Iterator<Item = &RenderedNode> {
+    peers.nodes.range(first..=last).map(|(_, node)| &**node).filter(|node| !node.is_host())
+}
+
 impl PeerList {
-    fn render(peers: &PeerTables, viewer: &Viewer, (first, last): (NodeId, NodeId)) -> PeerList {
+    fn render(peers: &PeerTables, viewer: &Viewer, ids: (NodeId, NodeId)) -> PeerList {
         let (mut nodes, mut items) = (Vec::new(), Vec::new());
-        for (id, peer) in peers.nodes.range(first..=last).filter(|(_, peer)| viewer.sees(peer) && !peer.is_host()) {
-            nodes.push((*id, peer.facts.owner));
+        for peer in nodes_in(peers, ids).filter(|peer| viewer.sees(peer)) {
+            nodes.push((peer.row.id, peer.facts.owner));
             items.push(match peer.facts.routes.is_empty() && !viewer.only_ipv6 {
                 true => peer.json.clone(),
                 false => peer.json_for(&viewer.look(peer)),

@@ -1,18 +1,26 @@
 //! The effect of a policy, without a server: for `hsraft policy preview` and for comparing with captured maps.
 //!
-//! A scenario is a policy and a small tailnet in which all nodes are online. The oldest router is the primary.
+//! A scenario is a policy and a small tailnet in which all nodes are online. The oldest router is the primary, and
+//! the oldest approved host of a service serves all nodes.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use ::policy::{CompiledPolicy, Policy, PolicyError, PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route};
+use ::policy::{
+    AttributeValue, CompiledPolicy, Policy, PolicyError, PolicyNode, PolicyUser, PostureAttributes, Tailnet, UserRole,
+    is_exit_route,
+};
 use ipnet::IpNet;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use state_machine::Role;
+use state_machine::{Role, Service, policy_input};
 
 use crate::{
-    capability, filter,
+    capability, connectors, filter,
     node_routes::{self, NodeRoutes},
+    services::{self, ServiceDetails},
     ssh,
 };
 
@@ -26,6 +34,9 @@ pub struct Scenario {
     #[serde(default)]
     users: Vec<ScenarioUser>,
     nodes: BTreeMap<String, ScenarioNode>,
+    /// By name, with `svc:`.
+    #[serde(default)]
+    services: BTreeMap<String, ScenarioService>,
     /// Names, oldest first. Nodes that are not named are younger.
     #[serde(default)]
     creation_order: Vec<String>,
@@ -65,10 +76,34 @@ struct ScenarioNode {
     advertised_routes: Option<Vec<IpNet>>,
     #[serde(default)]
     approved_routes: Option<Vec<IpNet>>,
+    /// The services that it offers.
+    #[serde(default)]
+    services: Vec<String>,
+    #[serde(default)]
+    app_connector: bool,
+    /// What its client reports, for the `node:` attributes of postures: `OS`, `IPNVersion`, ….
+    #[serde(default)]
+    hostinfo: Map<String, Value>,
+    /// Custom posture attributes, by their names with `custom:`.
+    #[serde(default)]
+    attributes: BTreeMap<String, AttributeValue>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ScenarioService {
+    ipv4: Option<std::net::Ipv4Addr>,
+    ipv6: Option<std::net::Ipv6Addr>,
+    #[serde(default)]
+    tags: Vec<String>,
+    #[serde(default)]
+    ports: Vec<String>,
+    /// The nodes that an administrator has approved, by name.
+    #[serde(default)]
+    approved_hosts: Vec<String>,
 }
 
 /// The result for each node, by name: `packet_filter`, `peers`, `allowed_ips`, `primary_routes`, `ssh_rules` and
-/// `cap_map`, as JSON. An invalid policy is refused.
+/// `cap_map`, as JSON; and `connector_domains` and `failed_postures` where a node has any. An invalid policy is refused.
 pub fn preview(scenario: &Scenario) -> Result<Map<String, Value>, PolicyError> {
     let policy = Policy::parse(&scenario.policy)?.policy;
     let (tailnet, ids) = scenario.tailnet(&policy);
@@ -81,6 +116,13 @@ pub fn preview(scenario: &Scenario) -> Result<Map<String, Value>, PolicyError> {
 impl Scenario {
     fn states_roles(&self) -> bool {
         self.users.iter().any(|user| user.role.is_some())
+    }
+
+    /// A service that the scenario defines.
+    fn service(&self, name: &str) -> Service {
+        let ScenarioService { ipv4, ipv6, tags, ports, .. } = &self.services[name];
+        let (tags, ports) = (tags.clone(), ports.clone());
+        Service { name: name.to_owned(), ipv4: *ipv4, ipv6: *ipv6, tags, ports, ..Service::default() }
     }
 
     /// The tailnet, and node name → id.
@@ -108,6 +150,8 @@ impl Scenario {
         if self.states_roles() {
             tailnet.resolve_shared_names();
         }
+        let service = |name: &String| (name.clone(), Arc::new(policy_input::service(&self.service(name))));
+        tailnet.services = self.services.keys().map(service).collect();
         for (name, node) in &self.nodes {
             let id = ids[name];
             let user = node.user.as_ref().and_then(|name| self.users.iter().find(|user| user.name == *name));
@@ -116,6 +160,15 @@ impl Scenario {
             let user = user.filter(|_| tags.is_empty()).map(|user| user.id);
             let mut row =
                 PolicyNode { id, user, tags, ipv4: node.ipv4, ipv6: node.ipv6, online: true, ..PolicyNode::default() };
+            row.app_connector = node.app_connector;
+            row.posture = PostureAttributes::new(&json!(node.hostinfo).to_string(), node.attributes.clone());
+            let offered = tailnet.services.values().filter(|service| node.services.contains(&service.name));
+            let hosted = offered.filter(|service| {
+                row.is_tagged()
+                    && (self.services[&service.name].approved_hosts.contains(name)
+                        || policy.approves_service_host(service, &row))
+            });
+            row.hosts = hosted.map(|service| service.name.clone()).collect();
             let user = user.and_then(|user| tailnet.users.get(&user));
             row.routes = node.routes(|route| policy.auto_approves(&row, user.map(|user| &**user), route));
             for route in row.routes.iter().filter(|route| !is_exit_route(route)) {
@@ -151,8 +204,26 @@ fn preview_node(scenario: &Scenario, compiled: &CompiledPolicy, ids: &BTreeMap<S
     let user = node.user.and_then(|user| compiled.tailnet().users.get(&user));
     let is_admin = !scenario.states_roles() || user.is_some_and(|user| user.role >= UserRole::Admin);
     let of_all = capability::default_set(scenario.tailnet.settings.devices_auto_updates_on, true);
-    let capabilities = capability::of_node(&of_all, is_admin, &attributes);
+    let mut capabilities = capability::of_node(&of_all, is_admin, &attributes);
     let only_ipv6 = node_routes::hides_ipv4(node.ipv6.is_some(), &attributes);
+    let class = compiled.class_of(id).unwrap_or(u32::MAX);
+    let accessible: Vec<Service> =
+        compiled.services_of_class(class).iter().map(|one| scenario.service(&one.name)).collect();
+    for service in &accessible {
+        let addresses: Vec<_> = services::addresses(service, only_ipv6).collect();
+        let details = serde_json::value::to_raw_value(&ServiceDetails::of(service, &addresses));
+        capabilities.insert(format!("{}{}", services::SERVICE_PREFIX, service.label()), details.into_iter().collect());
+    }
+    let hosted: Vec<Service> = node.hosts.iter().map(|name| scenario.service(name)).collect();
+    services::add_host_capability(&mut capabilities, hosted.iter(), only_ipv6);
+    if node.app_connector {
+        capabilities.entry(connectors::STORE_ROUTES.to_owned()).or_default();
+    }
+    let host_of = |service: &Service| {
+        let host = compiled.tailnet().nodes.values().find(|host| host.hosts.contains(&service.name));
+        host.filter(|_| !node.hosts.contains(&service.name)).map(|host| host.id)
+    };
+    let served: Vec<(&Service, Option<u64>)> = accessible.iter().map(|service| (service, host_of(service))).collect();
     let own = NodeRoutes::of_self(
         &node_routes::addresses(node, only_ipv6),
         &node.routes,
@@ -162,20 +233,48 @@ fn preview_node(scenario: &Scenario, compiled: &CompiledPolicy, ids: &BTreeMap<S
         let row = &compiled.tailnet().nodes[peer];
         // A node without an IPv4 address does not get those of others.
         let only_ipv6 = only_ipv6 || node_routes::hides_ipv4(row.ipv6.is_some(), &compiled.attributes(*peer));
-        let view = NodeRoutes::of_peer(&node_routes::addresses(row, only_ipv6), &compiled.routes(id, *peer));
+        let mut routes = compiled.routes(id, *peer);
+        let through_peer = served.iter().filter(|(_, host)| *host == Some(*peer));
+        routes.extend(through_peer.flat_map(|(service, _)| services::addresses(service, only_ipv6)).map(IpNet::from));
+        let view = NodeRoutes::of_peer(&node_routes::addresses(row, only_ipv6), &routes);
         let peer = json!({
             "allowed_ips": view.allowed_ips, "primary_routes": view.primary_routes, "cap_map": view.peer_capabilities(),
         });
         (name.clone(), peer)
     });
-    json!({
+    let mut result = json!({
         "packet_filter": filters["base"],
         "peers": peers.collect::<Map<_, _>>(),
         "allowed_ips": own.allowed_ips,
         "primary_routes": own.primary_routes,
         "ssh_rules": ssh_policy["rules"],
         "cap_map": capabilities,
-    })
+    });
+    let domains = connector_domains(compiled, ids, class);
+    if !domains.is_empty() {
+        result["connector_domains"] = json!(domains);
+    }
+    let failures = compiled.posture_failures(id);
+    if !failures.is_empty() {
+        result["failed_postures"] = failures.into_iter().map(|failure| (failure.posture, failure.conditions)).collect();
+    }
+    result
+}
+
+/// Domain → the names of the connectors that resolve it for a class.
+fn connector_domains<'a>(
+    compiled: &CompiledPolicy,
+    ids: &'a BTreeMap<String, u64>,
+    class: u32,
+) -> BTreeMap<String, BTreeSet<&'a String>> {
+    let mut domains: BTreeMap<String, BTreeSet<&String>> = BTreeMap::new();
+    for (app, permitted) in compiled.apps_of_class(class).iter() {
+        let names: Vec<&String> = ids.iter().filter(|(_, id)| permitted.contains(id)).map(|(name, _)| name).collect();
+        for domain in &app.domains {
+            domains.entry(connectors::suffix_of(domain).to_owned()).or_default().extend(&names);
+        }
+    }
+    domains
 }
 
 fn parsed(page: &[u8]) -> Value {

@@ -28,6 +28,8 @@ pub(crate) struct SelfNode<'a> {
     field: &'a SelfNodeField,
     row: &'a Node,
     facts: &'a NodeInfo,
+    /// The same `Arc` while nothing but the node's class changes.
+    as_peer: &'a SharedBytes,
 }
 
 impl Field for SelfNodeField {
@@ -38,7 +40,7 @@ impl Field for SelfNodeField {
     }
 
     fn value<'a>(&'a self, viewer: &'a RenderedNode) -> SelfNode<'a> {
-        SelfNode { field: self, row: &viewer.row, facts: &viewer.facts }
+        SelfNode { field: self, row: &viewer.row, facts: &viewer.facts, as_peer: &viewer.json }
     }
 
     fn write(own: SelfNode<'_>, frame: &mut FrameBuilder) {
@@ -59,7 +61,7 @@ impl SelfNodeField {
     pub fn write_deleted(&self, viewer: &RenderedNode, now: Timestamp, frame: &mut FrameBuilder) {
         let row = Node { expiry: viewer.row.expiry.min(Some(now)).or(Some(now)), ..(*viewer.row).clone() };
         let facts = NodeInfo { expired: true, online: false, ..viewer.facts.clone() };
-        SelfNodeField::write(SelfNode { field: self, row: &row, facts: &facts }, frame);
+        SelfNodeField::write(SelfNode { field: self, row: &row, facts: &facts, as_peer: &viewer.json }, frame);
     }
 }
 
@@ -85,8 +87,7 @@ impl SelfNode<'_> {
             capabilities.retain(|name, _| !name.starts_with(services::SERVICE_PREFIX));
         }
         let hosted = self.facts.hosted.iter().map(|hosted| &*hosted.service);
-        let as_host = services::host_capability(hosted, self.facts.hides_ipv4);
-        capabilities.extend(as_host.map(|values| (services::SERVICE_HOST.to_owned(), values)));
+        services::add_host_capability(&mut capabilities, hosted, self.facts.hides_ipv4);
         // Also without an app: the connector must withdraw the routes of its last one.
         if self.facts.offers_connector() {
             capabilities.entry(connectors::STORE_ROUTES.to_owned()).or_default();
@@ -111,7 +112,10 @@ impl SelfNode<'_> {
 /// A client rebuilds its whole configuration for every self node, so it gets none for what it reported itself.
 impl PartialEq for SelfNode<'_> {
     fn eq(&self, other: &Self) -> bool {
-        self.field.services.capabilities == other.field.services.capabilities && self.news() == other.news()
+        let same_inputs =
+            Arc::ptr_eq(self.as_peer, other.as_peer) && self.field.capabilities == other.field.capabilities;
+        self.field.services.capabilities == other.field.services.capabilities
+            && (same_inputs || self.news() == other.news())
     }
 }
 

@@ -10,7 +10,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use imbl::OrdMap;
@@ -20,6 +20,7 @@ use state_machine::{Affinity, NodeId, Revision, Service, ServiceId, ServicePlace
 use crate::{
     SharedChunk,
     atlas::Viewer,
+    frame::ChunkCache,
     node::RenderedNode,
     services::{self, AccessibleServices},
     wire::{ListBuilder, SharedBytes},
@@ -29,8 +30,6 @@ use crate::{
 const GROUP_HOSTS: usize = 16;
 /// Different chunks that a group keeps, of about 3 KB each.
 const GROUP_CHUNKS_MAX: usize = 512;
-/// The same for the deltas to one atlas.
-const DELTA_CHUNKS_MAX: usize = 4_096;
 
 /// A service of which a node is a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,24 +132,6 @@ impl HostGroup {
     }
 }
 
-/// Chunks by the addresses in memory of their items, which they keep alive.
-#[derive(Default)]
-pub(crate) struct ChunkCache(Mutex<BTreeMap<Vec<usize>, Arc<SharedChunk>>>);
-
-impl ChunkCache {
-    fn chunk_of(&self, items: Vec<SharedBytes>, chunks_max: usize) -> Arc<SharedChunk> {
-        let key: Vec<usize> = items.iter().map(|item| Arc::as_ptr(item).addr()).collect();
-        let mut chunks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = chunks.get(&key) {
-            return known.clone();
-        }
-        if chunks.len() >= chunks_max {
-            chunks.clear();
-        }
-        chunks.entry(key).or_insert(SharedChunk::new(items)).clone()
-    }
-}
-
 /// The hosts that some viewers of a class must get again.
 #[derive(Default)]
 pub(crate) struct HostChanges(Vec<HostChange>);
@@ -165,13 +146,16 @@ struct HostChange {
 }
 
 impl HostChanges {
-    /// Adds a host that all viewers must get. Hosts are added in the order of their ids.
+    /// Adds a host that all viewers must get.
     pub fn add_whole(&mut self, new: &Arc<RenderedNode>) {
         self.0.push(HostChange { new: new.clone(), old: None, services: Vec::new() });
     }
 
     /// Adds a peer that viewers need only if their routes to its services changed.
     pub fn add_if_routes_differ(&mut self, hosts: [&Arc<RenderedNode>; 2], classes: [(&AccessibleServices, bool); 2]) {
+        if !hosts[0].is_host() && !hosts[1].is_host() {
+            return;
+        }
         let mut places: BTreeMap<ServiceId, [Option<usize>; 2]> = BTreeMap::new();
         for (side, (host, (accessible, _))) in hosts.iter().zip(classes).enumerate() {
             let hosted = host.facts.hosted.iter().enumerate().filter(|(_, one)| accessible.contains(&one.service));
@@ -221,8 +205,8 @@ pub(crate) fn write_changed<'a>(
     list: &mut ListBuilder,
     hosts: impl Iterator<Item = &'a RenderedNode>,
     viewer: &ServiceViewer,
-    chunks: &ChunkCache,
+    chunk_of: impl Fn(Vec<SharedBytes>) -> Arc<SharedChunk>,
 ) {
     let items: Vec<SharedBytes> = hosts.map(|host| viewer.json_of(host)).collect();
-    items.chunks(GROUP_HOSTS).for_each(|group| list.chunk(&chunks.chunk_of(group.to_vec(), DELTA_CHUNKS_MAX)));
+    items.chunks(GROUP_HOSTS).for_each(|group| list.chunk(&chunk_of(group.to_vec())));
 }

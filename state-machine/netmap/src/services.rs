@@ -13,7 +13,7 @@ use ::policy::PolicyService;
 use imbl::OrdMap;
 use serde::Serialize;
 use state_machine::{Service, ServiceId, State};
-use tailcfg::DnsRecord;
+use tailcfg::{CapMap, DnsRecord};
 
 use crate::{
     SharedChunk,
@@ -124,7 +124,7 @@ impl RenderedService {
             std::iter::once(dns.full_name(row.label())).chain(dns.aliases_of(row.label()).iter().cloned()).collect();
         let addresses = [false, true].map(|only_ipv6| addresses(row, only_ipv6).collect::<Vec<_>>());
         let records = |addresses: &Vec<IpAddr>| {
-            let pairs = dns_names.iter().flat_map(|name| addresses.iter().map(move |address| (name, *address)));
+            let pairs = dns_names.iter().flat_map(|name| addresses.iter().rev().map(move |address| (name, *address)));
             pairs.map(|(name, address)| to_bytes(&DnsRecord::new(name, address))).collect()
         };
         let capability = |addresses: &Vec<IpAddr>| {
@@ -179,13 +179,17 @@ pub(crate) fn addresses(service: &Service, only_ipv6: bool) -> impl Iterator<Ite
     service.addresses().filter(move |address| !only_ipv6 || address.is_ipv6())
 }
 
-/// The values of [`SERVICE_HOST`]: exactly one for all services, or the host refuses connections
-/// (`netmap.go`, `GetVIPServiceIPMap`). `None` if there are no services.
-pub(crate) fn host_capability<'a>(
+/// Adds [`SERVICE_HOST`] if there are services. It has exactly one value for all of them, or the host refuses
+/// connections (`netmap.go`, `GetVIPServiceIPMap`).
+pub(crate) fn add_host_capability<'a>(
+    capabilities: &mut CapMap,
     services: impl Iterator<Item = &'a Service>,
     only_ipv6: bool,
-) -> Option<Vec<Box<serde_json::value::RawValue>>> {
+) {
     let all: BTreeMap<&str, Vec<IpAddr>> =
         services.map(|service| (service.name.as_str(), addresses(service, only_ipv6).collect())).collect();
-    (!all.is_empty()).then(|| vec![serde_json::value::to_raw_value(&all).expect("names and addresses")])
+    if !all.is_empty() {
+        let value = serde_json::value::to_raw_value(&all).expect("names and addresses");
+        capabilities.insert(SERVICE_HOST.to_owned(), vec![value]);
+    }
 }

@@ -48,7 +48,8 @@ pub(crate) struct SharedDns {
 
 impl SharedDns {
     pub fn of(settings: &Settings) -> SharedDns {
-        let (servers, names) = (dns::config(settings), DnsNames::of(settings));
+        let (servers, mut names) = (dns::config(settings), DnsNames::of(settings));
+        names.records.sort_by_key(|(_, address)| address.is_ipv4());
         let lists = [&servers.resolvers, &servers.fallback_resolvers].into_iter().chain(servers.routes.values());
         let has_next_dns = lists.flatten().any(|resolver| NextDns::is_resolver(&resolver.addr));
         let records = names.records.iter().map(|(name, address)| to_bytes(&DnsRecord::new(name, *address)));
@@ -115,7 +116,7 @@ pub(crate) struct DnsField {
 }
 
 /// The configuration of one viewer.
-#[derive(PartialEq, Eq)]
+#[derive(PartialEq)]
 pub(crate) struct DnsView<'a> {
     apps: &'a [AppRoute],
     service_records: &'a Arc<SharedChunk>,
@@ -152,7 +153,7 @@ impl Field for DnsField {
         for (target, is_seen) in self.alias_targets.iter().zip(&self.is_target_seen) {
             let addresses = &target.addresses[usize::from(viewer.facts.hides_ipv4)];
             for alias in target.aliases.iter().filter(|_| *is_seen || target.node == viewer.row.id) {
-                aliases.extend(addresses.iter().map(|address| (alias.as_str(), address.addr())));
+                aliases.extend(addresses.iter().rev().map(|address| (alias.as_str(), address.addr())));
             }
         }
         let next_dns = shared.has_next_dns.then(|| NextDns::of(&viewer.facts.attributes));

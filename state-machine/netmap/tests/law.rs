@@ -40,10 +40,11 @@ fn catch_up(sessions: &mut BTreeMap<NodeId, Session>, viewer: NodeId, latest: &A
     sessions.get_mut(&viewer).expect("still there").known = latest.clone();
 }
 
-/// Returns the DNS configurations that were compared, as text.
+/// Returns the maps that were compared, as text.
 fn live(seed: u64, steps: usize) -> String {
     let mut compared = String::new();
     let mut tailnet = Tailnet::new(seed);
+    tailnet.hides_ipv4 = true;
     let mut atlas = Atlas::draw(&tailnet.latest());
     let mut sessions: BTreeMap<NodeId, Session> = BTreeMap::new();
     for step in 0..steps {
@@ -74,10 +75,15 @@ fn live(seed: u64, steps: usize) -> String {
                 assert!(full_map(&atlas, *viewer, &moment) == full_map(&fresh, *viewer, &moment), "redraw is draw");
                 let expected = naive::picture(&tailnet.state, *viewer);
                 let now = naive::translated(first(&atlas, *viewer, &tailnet).picture());
-                assert_eq!(difference(&now, &expected), None, "full is what the state says");
+                let policy = tailnet.state.policy().map(|version| &*version.text).unwrap_or_default();
+                assert_eq!(
+                    difference(&now, &expected),
+                    None,
+                    "full map: seed {seed} step {step} viewer {viewer}\n{policy}"
+                );
                 let received = naive::translated(session.mirror.picture());
                 assert_eq!(difference(&received, &expected), None, "seed {seed} step {step} viewer {viewer}");
-                compared += &expected["Pages"]["DNSConfig"].to_string();
+                compared += &expected.to_string();
             }
         }
     }
@@ -86,9 +92,16 @@ fn live(seed: u64, steps: usize) -> String {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the seeds may come from the environment")]
 fn first_map_and_deltas_make_the_last_map() {
-    let compared: String = (1..=16).map(|seed| live(seed, 250)).collect();
-    for part in ["nextdns.io/aa11", "nextdns.io/cc33?device_ip", "\"wiki.", "\"git.corp.example", "\"AAAA\""] {
+    // `FIRST_SEED=17 cargo test …` tries other tailnets.
+    let first: u64 = std::env::var("FIRST_SEED").map_or(1, |seed| seed.parse().expect("a number"));
+    let compared: String = (first..first + 16).map(|seed| live(seed, 250)).collect();
+    let dns =
+        ["nextdns.io/aa11", "nextdns.io/cc33?device_ip", "\"wiki.", "\"git.corp.example", "/dns-query", "http://[fd7a"];
+    let services = ["service-host", "services/queue", "DisplayName\":\"A \\\"shop", "\"PrimaryRoutes\":[\"100."];
+    let messages = ["a device posture", "App connector is unavailable", "all ports", "not defined", "Only tagged"];
+    for part in dns.into_iter().chain(services).chain(messages) {
         assert!(compared.contains(part), "no map had {part}");
     }
 }

@@ -48,7 +48,7 @@ fn an_alias_follows_its_node_for_those_who_see_it() {
 
     let moved = Command::SetNodeAddresses { node: nodes[1], ipv4: Some([100, 64, 9, 9].into()), ipv6: None };
     let [ann, bob, eve] = sent_after(&mut tailnet, nodes, moved);
-    assert_eq!(ann["ExtraRecords"][2], json!({"Name": "git.tail.example.net", "Type": "A", "Value": "100.64.9.9"}));
+    assert_eq!(ann["ExtraRecords"][3], json!({"Name": "git.tail.example.net", "Value": "100.64.9.9"}));
     assert_eq!((bob, eve), (ann, Value::Null));
 
     let [ann, _, eve] = sent_after(&mut tailnet, nodes, Command::RenameNode { node: nodes[1], name: "old".into() });
@@ -60,7 +60,7 @@ fn an_alias_has_no_ipv4_address_for_a_node_without_one() {
     let (mut tailnet, nodes) = tailnet(|settings| settings.dns_aliases = [("git.example".into(), "bob".into())].into());
     let [ann, _, eve] =
         sent_after(&mut tailnet, nodes, policy(r#"{"nodeAttrs": [{"target": ["ann@"], "attr": ["disable-ipv4"]}]}"#));
-    assert_eq!(ann["ExtraRecords"], json!([{"Name": "git.example", "Type": "AAAA", "Value": "fd7a:115c:a1e0::2"}]));
+    assert_eq!(ann["ExtraRecords"], json!([{"Name": "git.example", "Value": "fd7a:115c:a1e0::2"}]));
     assert!(eve.is_null());
 }
 

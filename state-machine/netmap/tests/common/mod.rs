@@ -1,11 +1,15 @@
 //! A random tailnet: a State driven by commands, the same for the same seed.
 #![allow(dead_code, reason = "each test uses its own part")]
 
+mod cluster_commands;
+mod feature_commands;
 pub mod naive;
+mod naive_cluster;
 #[path = "../../../policy/tests/common/naive.rs"]
 pub mod policy_naive;
 #[path = "../../../policy/tests/common/rng.rs"]
 pub mod policy_rng;
+pub mod streams;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -17,6 +21,10 @@ use tailcfg::{DiscoKey, MachineKey, NodeKey};
 pub struct Tailnet {
     pub state: State,
     pub now: Timestamp,
+    /// The names of the commands that were accepted.
+    pub accepted: BTreeSet<String>,
+    /// Whether policies may have `disable-ipv4`, which the Rust client cannot read.
+    pub hides_ipv4: bool,
     revision: u64,
     rng: u64,
     counter: u64,
@@ -29,6 +37,8 @@ impl Tailnet {
         let mut tailnet = Tailnet {
             state: State::default(),
             now: Timestamp::parse("2026-01-01T00:00:00Z").unwrap(),
+            accepted: BTreeSet::new(),
+            hides_ipv4: false,
             revision: 0,
             rng: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
             counter: 0,
@@ -56,7 +66,10 @@ impl Tailnet {
 
     pub fn apply(&mut self, command: Command) -> CommandResult {
         self.revision += 1;
-        self.state.apply(ApplyContext { at: self.now, revision: Revision(self.revision) }, command)
+        let name = command.name();
+        let result = self.state.apply(ApplyContext { at: self.now, revision: Revision(self.revision) }, command);
+        self.accepted.extend(result.is_ok().then_some(name));
+        result
     }
 
     pub fn must(&mut self, command: Command) -> Outcome {
@@ -169,6 +182,18 @@ impl Tailnet {
         if users.is_empty() { None } else { Some(users[self.roll(users.len() as u64) as usize]) }
     }
 
+    fn set_policy(&mut self, text: String) {
+        let (text, author) = (text.into(), "dice".into());
+        let _ = match self.state.policy().map(|version| version.number).filter(|over| over % 2 == 0) {
+            Some(over) => self.apply(Command::ReplacePolicy { over, text, author }),
+            None => self.apply(Command::SetPolicy { text, author }),
+        };
+    }
+
+    fn one<T: Copy>(&mut self, of: &[T]) -> T {
+        of[self.roll(of.len() as u64) as usize]
+    }
+
     /// Applies one random command; it may be refused.
     pub fn live(&mut self) {
         let Some(user) = self.some_user() else {
@@ -182,7 +207,12 @@ impl Tailnet {
         };
         let row = self.state.node(node).unwrap().clone();
         let fresh = self.fresh();
-        match self.roll(41) {
+        if self.state.has(Feature::Services) && self.roll(5) < 2 {
+            return self.feature_command(node);
+        }
+        match self.roll(49) {
+            41..=44 => self.cluster_command(),
+            45..=48 => self.login_command(&row, user),
             0 => {
                 let command = Command::CreateUser {
                     name: [format!("u{}", fresh % 4), format!("user{fresh}")][self.roll(2) as usize].clone(),
@@ -300,10 +330,11 @@ impl Tailnet {
                 settings.extra_records = vec![record; self.roll(2) as usize];
                 if self.state.has(Feature::DnsAliases) {
                     let alias = ["git", "ci", "git.corp.example"][self.roll(3) as usize];
-                    let target = [&row.given_name, &row.given_name, "web"][self.roll(3) as usize];
+                    let target = [&row.given_name, "db", "web"][self.roll(3) as usize];
                     settings.dns_aliases.insert(alias.into(), target.into());
                 }
-                self.must(Command::ApplySettings { settings });
+                let seen = Box::new((**self.state.settings()).clone());
+                let _ = self.apply(Command::ReplaceSettings { seen, settings: Box::new(settings) });
             }
             39 => {
                 let ipv4 = Some([100, 65, (fresh >> 8) as u8, fresh as u8].into());
@@ -319,7 +350,7 @@ impl Tailnet {
                 let mut rng = policy_rng::TestRng::new(fresh ^ self.rng);
                 // Invalid texts have their own test.
                 let text = if rng.roll(8) == 0 { "{}".to_owned() } else { rng.policy().to_string() };
-                let _ = self.apply(Command::SetPolicy { text: text.into(), author: "dice".into() });
+                self.set_policy(text);
             }
             28 => {
                 let relay = (self.roll(3) > 0).then(|| relay(["relay1", "relay2"][self.roll(2) as usize]));
@@ -346,12 +377,18 @@ impl Tailnet {
 }
 
 pub fn hostinfo(hostname: &str, routes: &[&str]) -> Hostinfo {
-    let request = serde_json::json!({"Hostinfo": {
+    hostinfo_with(hostname, routes, serde_json::json!({}))
+}
+
+/// With other values in some fields.
+pub fn hostinfo_with(hostname: &str, routes: &[&str], fields: Value) -> Hostinfo {
+    let mut request = serde_json::json!({"Hostinfo": {
         "OS": "linux", "IPNVersion": "1.92.3", "Hostname": hostname, "RoutableIPs": routes, "Distro": "debian",
         "DistroVersion": "13", "GoArch": "amd64", "GoVersion": "go1.25.5", "Machine": "x86_64",
         "Services": [{"Proto": "peerapi4", "Port": 41234}, {"Proto": "peerapi6", "Port": 41234}],
         "Userspace": false, "UserspaceRouter": false, "StateEncrypted": true, "NetInfo": {"PreferredDERP": 901},
     }});
+    fields.as_object().unwrap().iter().for_each(|(name, value)| request["Hostinfo"][name] = value.clone());
     let request: tailcfg::MapRequest = tailcfg::from_client_json(request.to_string().as_bytes()).unwrap();
     let info = request.hostinfo.unwrap();
     Hostinfo {

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     sync::Arc,
 };
 
@@ -9,7 +10,7 @@ use ipnet::IpNet;
 use serde_json::{Map, Value, json};
 use state_machine::*;
 
-use super::policy_naive::Naive;
+use super::{naive_cluster, policy_naive::Naive};
 
 /// In the form of [`netmap::ClientMap::picture`].
 pub fn picture(state: &State, viewer: NodeId) -> Value {
@@ -21,7 +22,9 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
     let own = state.node(viewer).unwrap();
     assert_eq!(own.unapproved || is_suspended(state, own), eye.is_none());
     let offered = eye.map(|eye| eye.routes.clone()).unwrap_or_default();
-    let mut node = node(state, own, &offered, &primaries(state, viewer));
+    let hides_ipv4 = |node: &policy::PolicyNode| naive.attributes(node).into_iter().any(|name| name == "disable-ipv4");
+    let only_ipv6 = eye.is_some_and(|eye| hides_ipv4(eye));
+    let mut node = node(state, own, only_ipv6, &offered, &primaries(state, viewer));
     if own.is_expired(state.now()) {
         node["KeyExpiry"] = json!(Timestamp(own.expiry.unwrap().0 - 24 * 3600 * 1000).to_string());
     }
@@ -50,6 +53,36 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         caps["randomize-client-port"] = json!([]);
     }
     eye.map(|eye| naive.attributes(eye)).into_iter().flatten().for_each(|attribute| caps[attribute] = json!([]));
+    let app_entries = text.iter().flat_map(|policy| policy["nodeAttrs"].as_array()).flatten();
+    let app_entries = app_entries.filter(|entry| eye.is_some_and(|eye| is_target(entry, eye)));
+    let apps: Vec<&Value> = app_entries.flat_map(|entry| entry["app"][APPS].as_array()).flatten().collect();
+    if !apps.is_empty() {
+        caps[APPS] = json!(apps);
+    }
+    if eye.is_some_and(|eye| eye.app_connector) {
+        caps["store-appc-routes"] = json!([]);
+    }
+    let hosted = eye.iter().flat_map(|eye| &eye.hosts).map(|name| &**state.service(name).unwrap());
+    let hosted: Vec<&Service> = hosted.collect();
+    for service in &hosted {
+        caps["service-host"] = json!([caps["service-host"][0]]);
+        caps["service-host"][0][&service.name] = json!(addresses(service, only_ipv6));
+    }
+    // A node with an expired key learns nothing.
+    let registered = eye;
+    let eye = eye.filter(|_| !own.is_expired(state.now()));
+    let accessible = eye.map(|eye| naive.services(eye)).unwrap_or_default();
+    let accessible: Vec<&Service> = accessible.iter().map(|name| &**state.service(name).unwrap()).collect();
+    for service in &accessible {
+        let mut details = json!({"Name": service.name, "Addrs": addresses(service, only_ipv6)});
+        if service.ports != ["do-not-validate"] {
+            details["Ports"] = json!(service.ports);
+        }
+        if !service.display_name.is_empty() {
+            details["DisplayName"] = json!(service.display_name);
+        }
+        caps[service.name.replace("svc:", "services/")] = json!([details]);
+    }
     object.insert("CapMap".into(), caps);
     // A tagged node sees a user id of its own.
     let mut profiles: BTreeMap<u64, Value> = BTreeMap::new();
@@ -61,8 +94,6 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         profiles.insert(id, json!({"ID": id, "LoginName": name, "DisplayName": own.given_name}));
     }
 
-    // A node with an expired key learns nothing.
-    let eye = eye.filter(|_| !own.is_expired(state.now()));
     // A node that waits for approval sees no peers, and no peer sees it.
     let sees = |other: &&Arc<Node>| match (eye, tailnet.nodes.get(&other.id.0)) {
         (Some(eye), Some(other)) => naive.sees(eye, other),
@@ -71,9 +102,13 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
     let others = state.nodes().values().filter(sees);
     let mut peers = Map::new();
     for peer in others {
-        let routes = naive.routes(eye.unwrap(), &tailnet.nodes[&peer.id.0]);
+        let mut routes = naive.routes(eye.unwrap(), &tailnet.nodes[&peer.id.0]);
+        let only_ipv6 = only_ipv6 || hides_ipv4(&tailnet.nodes[&peer.id.0]);
+        let served = accessible.iter().filter(|service| state.host_for(&service.name, viewer) == Some(peer.id));
+        routes.extend(served.flat_map(|service| addresses(service, only_ipv6)).map(IpNet::from));
+        routes.sort();
         let subnets: Vec<IpNet> = routes.iter().filter(|route| route.prefix_len() > 0).copied().collect();
-        let mut node = self::node(state, peer, &routes, &subnets);
+        let mut node = self::node(state, peer, only_ipv6, &routes, &subnets);
         if subnets.len() < routes.len() {
             node["CapMap"] = json!({"suggest-exit-node": []});
         }
@@ -81,15 +116,91 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         profiles.insert(owner(peer), profile(state, owner(peer)));
     }
     let attributes: Vec<&String> = node["CapMap"].as_object().unwrap().keys().collect();
-    let dns = dns(state, own, &attributes, &peers);
+    let mut dns = dns(state, own, &attributes, &peers, &accessible);
+    let host_names =
+        hosted.iter().map(|service| json!(format!("{}.{}", service.label(), state.settings().base_domain)));
+    dns.get_mut("CertDomains")
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .for_each(|names| names.extend(host_names.clone()));
+    let mut titles = messages(state, own);
+    for (name, connectors) in eye.map(|eye| naive.apps(eye)).unwrap_or_default() {
+        let usable: Vec<&Node> = connectors.iter().map(|id| &**state.node(NodeId(*id)).unwrap()).collect();
+        let is_ipv6 = |connector: &Node| only_ipv6 || hides_ipv4(&tailnet.nodes[&connector.id.0]);
+        add_app(&mut dns, domains_of(text.as_ref().unwrap(), &name), resolvers(state, &usable, is_ipv6));
+        titles.extend((!usable.iter().any(|node| state.is_online(node.id))).then_some("App connector is unavailable"));
+    }
+    if registered.is_some_and(|node| node.app_connector && !naive.is_connector(node)) {
+        titles.insert("This machine is not a connector of any app");
+    }
+    if let Some(eye) = eye {
+        titles
+            .extend((!naive.posture_failures(eye).is_empty()).then_some("This machine does not meet a device posture"));
+        titles.extend(offer_messages(own, &hosted, &accessible));
+    }
     json!({
         "Node": node,
         "Peers": peers,
         "UserProfiles": profiles.into_values().collect::<Vec<_>>(),
-        "Messages": messages(state, own),
+        "Messages": titles,
         "PacketFilters": {"base": eye.map(|eye| naive.filter(eye)).unwrap_or_default()},
-        "Pages": pages(state, dns, eye.map(|eye| naive.ssh(eye)).unwrap_or_default()),
+        "Pages": pages(state, viewer, dns, eye.map(|eye| naive.ssh(eye)).unwrap_or_default()),
     })
+}
+
+const APPS: &str = "tailscale.com/app-connectors";
+
+/// Entries with apps have one target here.
+fn is_target(entry: &Value, node: &policy::PolicyNode) -> bool {
+    let target = &entry["target"][0];
+    target == "*" || node.tags.iter().any(|tag| target == "autogroup:tagged" || target == tag)
+}
+
+fn addresses(service: &Service, only_ipv6: bool) -> Vec<IpAddr> {
+    [service.ipv4.unwrap().into(), service.ipv6.unwrap().into()][usize::from(only_ipv6)..].to_vec()
+}
+
+fn offer_messages(own: &Node, hosted: &[&Service], accessible: &[&Service]) -> Vec<&'static str> {
+    let message = |(name, offer): (&String, &OfferedService)| match hosted.iter().find(|one| one.name == *name) {
+        _ if !offer.active => None,
+        _ if own.tags.is_empty() => Some("Only tagged machines can host services"),
+        Some(service) => (service.ports == ["tcp:80"]).then_some("This machine does not serve all ports of a service"),
+        None if accessible.iter().any(|one| one.name == *name) => {
+            Some("This machine is waiting for approval as a service host")
+        }
+        None => Some("A service is not defined, or this machine is not approved to host it"),
+    };
+    own.offered.services.iter().filter_map(message).collect()
+}
+
+fn domains_of<'a>(policy: &'a Value, app: &'a str) -> impl Iterator<Item = &'a str> {
+    let entries = policy["nodeAttrs"].as_array().unwrap().iter();
+    let apps = entries.flat_map(|entry| entry["app"][APPS].as_array()).flatten().filter(move |one| one["name"] == app);
+    apps.flat_map(|app| app["domains"].as_array())
+        .flatten()
+        .map(|domain| domain.as_str().unwrap().trim_start_matches("*."))
+}
+
+fn resolvers(state: &State, connectors: &[&Node], is_ipv6: impl Fn(&Node) -> bool) -> Vec<String> {
+    let port = |node: &Node, at: usize| {
+        serde_json::from_str::<Value>(&node.hostinfo.raw).unwrap()["Services"][at]["Port"].as_u64()
+    };
+    let tests: [&dyn Fn(&Node) -> bool; 3] =
+        [&|node| state.responds(node.id) && port(node, 0).is_some(), &|node| state.is_online(node.id), &|_| true];
+    let is_listed = tests.into_iter().find(|test| connectors.iter().any(|node| test(node))).unwrap();
+    let url = |node: &&Node| match is_ipv6(node) {
+        true => format!("http://[{}]:{}/dns-query", node.ipv6.unwrap(), port(node, 1).unwrap_or(9)),
+        false => format!("http://{}:{}/dns-query", node.ipv4.unwrap(), port(node, 0).unwrap_or(9)),
+    };
+    connectors.iter().filter(|node| is_listed(node)).map(url).collect()
+}
+
+fn add_app<'a>(dns: &mut Value, domains: impl Iterator<Item = &'a str>, urls: Vec<String>) {
+    for domain in domains {
+        let listed = dns["Routes"][domain].as_array().into_iter().flatten().map(|one| one["Addr"].as_str().unwrap());
+        let all: BTreeSet<&str> = listed.chain(urls.iter().map(String::as_str)).collect();
+        dns["Routes"][domain] = all.into_iter().map(|url| json!({"Addr": url, "UseWithExitNode": true})).collect();
+    }
 }
 
 /// The content of a client map, with filters and SSH rules in the form of the reference implementation.
@@ -127,17 +238,17 @@ pub fn translated(mut picture: Value) -> Value {
     });
     picture["Pages"]["SSHPolicy"] = ssh_policy.collect();
     let titles = picture["Messages"].as_array().unwrap().iter().map(|text| text.as_str().unwrap().split(". ").next());
-    picture["Messages"] = titles.collect();
+    picture["Messages"] = json!(titles.collect::<BTreeSet<_>>());
     picture
 }
 
 /// The titles of the health messages; policies are valid here.
-fn messages(state: &State, own: &Node) -> Vec<&'static str> {
+fn messages(state: &State, own: &Node) -> BTreeSet<&'static str> {
     if is_suspended(state, own) {
-        return vec!["Your account is suspended"];
+        return ["Your account is suspended"].into();
     }
     if own.unapproved {
-        return vec!["This machine is waiting for approval"];
+        return ["This machine is waiting for approval"].into();
     }
     let routes_wait = own.hostinfo.routable_ips.difference(&own.approved_routes).next().is_some();
     let tags_lack = own.tags.is_empty() && !own.hostinfo.request_tags.is_empty();
@@ -181,9 +292,14 @@ fn tailnet(state: &State) -> policy::Tailnet {
             routes: routes.into_iter().collect(),
             online: state.presence(*id).is_some_and(|presence| presence.online)
                 && (!state.has(Feature::ExpiredRoutersOffline) || !row.is_expired(state.now())),
-            ..policy::PolicyNode::default()
+            hosts: state.hosts().keys().filter(|(host, _)| host == id).map(|(_, name)| name.clone()).collect(),
+            app_connector: state.feature_level() >= 7 && row.hostinfo.raw.contains(r#""AppConnector":true"#),
+            posture: state.posture_attributes(row),
         };
         tailnet.nodes.insert(id.0, node.into());
+    }
+    for Service { name, tags, ipv4, ipv6, .. } in state.services().values().map(|service| (**service).clone()) {
+        tailnet.services.insert(name.clone(), policy::PolicyService { name, tags, ipv4, ipv6 }.into());
     }
     tailnet.primaries = state.primaries().iter().map(|(route, node)| (*route, node.0)).collect();
     tailnet
@@ -193,18 +309,19 @@ fn primaries(state: &State, node: NodeId) -> Vec<IpNet> {
     state.primaries().iter().filter(|(_, primary)| **primary == node).map(|(route, _)| *route).collect()
 }
 
-fn node(state: &State, row: &Node, routes: &[IpNet], primary: &[IpNet]) -> Value {
+fn node(state: &State, row: &Node, only_ipv6: bool, routes: &[IpNet], primary: &[IpNet]) -> Value {
     let mut presence = state.presence(row.id).map(|presence| (**presence).clone()).unwrap_or_default();
     if presence.online && row.is_expired(state.now()) {
         presence = Presence { online: false, last_seen: presence.last_seen.max(row.expiry), ..presence };
     }
     let addresses = [format!("{}/32", row.ipv4.unwrap()), format!("{}/128", row.ipv6.unwrap())];
+    let addresses = &addresses[usize::from(only_ipv6)..];
     let mut allowed: Vec<IpNet> = addresses.iter().map(|address| address.parse().unwrap()).collect();
     allowed.extend(routes);
     allowed.sort();
     let domain = &state.settings().base_domain;
     let mut shown: Map<String, Value> = serde_json::from_str(&row.hostinfo.raw).unwrap();
-    shown.retain(|field, _| ["Hostname", "OS", "Services", "sshHostKeys"].contains(&&**field));
+    shown.retain(|field, _| ["Hostname", "OS", "Services", "sshHostKeys", "AppConnector"].contains(&&**field));
     let mut node = json!({
         "ID": row.id.0,
         "StableID": row.id.0.to_string(),
@@ -266,8 +383,9 @@ fn profile(state: &State, owner: u64) -> Value {
     profile
 }
 
-/// Aliases here name nodes directly.
-fn dns(state: &State, row: &Node, attributes: &[&String], peers: &Map<String, Value>) -> Value {
+/// Aliases here name nodes and services directly.
+fn dns(state: &State, row: &Node, attributes: &[&String], peers: &Map<String, Value>, services: &[&Service]) -> Value {
+    let only_ipv6 = attributes.iter().any(|name| *name == "disable-ipv4");
     let settings = state.settings();
     let mut dns = json!({"Domains": [settings.base_domain]});
     let mut routes: BTreeMap<String, Value> = BTreeMap::new();
@@ -284,16 +402,28 @@ fn dns(state: &State, row: &Node, attributes: &[&String], peers: &Map<String, Va
     };
     let mut records = Vec::new();
     for record in &settings.extra_records {
-        records
-            .extend(forms(&record.name).iter().map(|name| json!({"Name": name, "Type": "A", "Value": record.value})));
+        records.extend(forms(&record.name).iter().map(|name| json!({"Name": name, "Value": record.value})));
     }
     let mut hidden: Vec<String> =
         settings.magic_dns.then(|| format!(".{}", settings.base_domain)).into_iter().collect();
-    for node in state.nodes().values().filter(|node| node.id == row.id || peers.contains_key(&node.id.to_string())) {
-        let aliases = settings.dns_aliases.iter().filter(|(_, target)| **target == node.given_name);
-        for name in aliases.flat_map(|(alias, _)| forms(alias)) {
-            records.push(json!({"Name": name, "Type": "A", "Value": node.ipv4}));
-            records.push(json!({"Name": name, "Type": "AAAA", "Value": node.ipv6}));
+    let aliases_of = |label: &str| -> Vec<String> {
+        settings.dns_aliases.iter().filter(|(_, target)| *target == label).flat_map(|(alias, _)| forms(alias)).collect()
+    };
+    let mut named: Vec<(Vec<String>, Vec<IpAddr>)> = Vec::new();
+    for service in services {
+        let name = format!("{}.{}", service.label(), settings.base_domain);
+        named.push(([vec![name], aliases_of(service.label())].concat(), addresses(service, only_ipv6)));
+    }
+    for node in state.nodes().values() {
+        let count = peers.get(&node.id.to_string()).map(|peer| peer["Addresses"].as_array().unwrap().len());
+        let count = if node.id == row.id { 2 - usize::from(only_ipv6) } else { count.unwrap_or(0) };
+        let both = [node.ipv4.unwrap().into(), node.ipv6.unwrap().into()];
+        named.extend((count > 0).then(|| (aliases_of(&node.given_name), both[2 - count..].to_vec())));
+    }
+    for (names, addresses) in named {
+        for name in names {
+            let record = |address: &IpAddr| json!({"Name": name, "Value": address});
+            records.extend(addresses.iter().rev().map(record));
             if !settings.magic_dns || !name.ends_with(&settings.base_domain) {
                 hidden.push(name);
             }
@@ -328,35 +458,15 @@ fn resolver(address: &str, row: &Node, attributes: &[&String]) -> String {
     format!("https://dns.nextdns.io/{profile}?device_ip={}&device_model=linux&device_name={name}", row.ipv4.unwrap())
 }
 
-fn pages(state: &State, dns: Value, ssh_policy: Vec<Value>) -> Value {
+fn pages(state: &State, viewer: NodeId, dns: Value, ssh_policy: Vec<Value>) -> Value {
     let settings = state.settings();
-    let mut regions = Map::new();
-    for (id, region) in state.derp_regions() {
-        let nodes =
-            region.nodes.iter().map(|node| json!({"Name": node.name, "RegionID": id, "HostName": node.host_name}));
-        let name = region.name.replace('"', "");
-        let region =
-            json!({"RegionID": id, "RegionCode": region.code, "RegionName": name, "Nodes": nodes.collect::<Vec<_>>()});
-        regions.insert(id.to_string(), region);
-    }
-    for member in state.members().values() {
-        let Some(relay) = member.relay.as_ref().filter(|_| member.state == MemberState::Active) else { continue };
-        let id = member.region_id;
-        let node = json!({
-            "Name": format!("{id}a"), "RegionID": id, "HostName": relay.host_name, "IPv4": relay.ipv4, "IPv6": relay.ipv6,
-            "STUNPort": relay.stun_port, "DERPPort": relay.derp_port,
-        });
-        let region =
-            json!({"RegionID": id, "RegionCode": relay.region_code, "RegionName": member.name, "Nodes": [node]});
-        regions.insert(id.to_string(), region);
-    }
+    let regions = naive_cluster::derp_regions(state);
     let url = &settings.server_url;
     let domain = if url.contains("[fd7a::1]") { "fd7a::1" } else { "hs.example.com" };
     let mut pages = json!({
         "CollectServices": false, "Domain": domain, "DNSConfig": dns,
         "DERPMap": {"HomeParams": {"RegionScore": {}}, "Regions": regions, "omitDefaultRegions": true}, "SSHPolicy": ssh_policy,
-        // Nothing here enables it.
-        "ControlDialPlan": {"Candidates": []},
+        "ControlDialPlan": {"Candidates": naive_cluster::dial_candidates(state, viewer)},
     });
     // Clients here run 1.92 (`hostinfo`).
     if settings.latest_client == "9.1" {
