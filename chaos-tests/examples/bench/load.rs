@@ -4,6 +4,7 @@
 
 mod clients;
 mod server;
+mod services;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -18,6 +19,7 @@ use tokio::{
 use crate::{product::percentile, table::ResultTable, usage::run_on_core};
 use clients::{ClientContext, LoadClient, Received};
 use server::ControlServer;
+use services::Offer;
 
 /// No frame for so long: everybody has heard. Longer than both servers collect changes.
 const QUIET: Duration = Duration::from_millis(1500);
@@ -35,6 +37,26 @@ pub struct Arguments {
     /// How many of the nodes connect, at most. Each needs an open file here and at the server.
     #[arg(long, default_value_t = 1_000_000)]
     connected: usize,
+    /// A Headscale program to measure as well, at the first size.
+    #[arg(long, env = "HEADSCALE")]
+    headscale: Option<PathBuf>,
+    #[command(flatten)]
+    method: MethodArguments,
+}
+
+/// What to compare.
+#[derive(clap::Args)]
+pub struct ServicesArguments {
+    /// The size of the tailnet. It gets one service with two hosts for every 50 nodes.
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(200..))]
+    nodes: u32,
+    #[command(flatten)]
+    method: MethodArguments,
+}
+
+/// How to measure.
+#[derive(clap::Args)]
+struct MethodArguments {
     /// Members of the cluster; they share one core.
     #[arg(long, default_value_t = 1)]
     members: usize,
@@ -44,9 +66,6 @@ pub struct Arguments {
     /// A step that takes longer ends its run.
     #[arg(long, default_value_t = 180)]
     limit_secs: u64,
-    /// A Headscale program to measure as well, at the first size.
-    #[arg(long, env = "HEADSCALE")]
-    headscale: Option<PathBuf>,
 }
 
 /// Measures each server and size, and prints one table.
@@ -58,14 +77,11 @@ pub async fn run(arguments: Arguments) -> Result<()> {
         run_on_core(0).await?;
         let (name, server) = match headscale {
             Some(program) => ("Headscale", ControlServer::headscale(program, &world).await?),
-            None => ("hsraft", ControlServer::hsraft(arguments.members).await?),
+            None => ("hsraft", ControlServer::hsraft(arguments.method.members).await?),
         };
-        run_on_core(1).await?;
         table.begin_run(format!("{name}, {nodes} nodes"));
-        let server_key = fetch_key(&world, &server.addresses[0]).await?;
-        let context = Arc::new(ClientContext { world: world.clone(), server_key, received: Default::default() });
-        let mut run = LoadRun { arguments: &arguments, server: &server, context, table: &mut table };
-        if let Err(error) = run.measure(nodes as usize).await {
+        let mut run = LoadRun::begin(&arguments.method, &server, &mut table).await?;
+        if let Err(error) = run.measure(nodes as usize, arguments.connected).await {
             table.record("Not finished", format!("{error:#}"));
             is_complete = false;
         }
@@ -75,23 +91,61 @@ pub async fn run(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
+/// Measures one size without and with services and postures, and prints both runs and their ratios.
+pub async fn run_services(arguments: ServicesArguments) -> Result<()> {
+    let (nodes, mut table, mut costs) = (arguments.nodes as usize, ResultTable::default(), Vec::new());
+    let with = format!("With {} services and 5 postures", services::count(nodes));
+    for (name, has_services) in [(format!("{nodes} nodes"), false), (with, true)] {
+        run_on_core(0).await?;
+        let mut server = ControlServer::hsraft(arguments.method.members).await?;
+        server.has_services = has_services;
+        table.begin_run(name);
+        let mut run = LoadRun::begin(&arguments.method, &server, &mut table).await?;
+        run.measure(nodes, nodes).await?;
+        costs.push(run.costs);
+    }
+    table.print();
+    println!("\n| | Without | With | Ratio |\n|---|--:|--:|--:|");
+    for (figure, without) in &costs[0] {
+        let Some((_, with)) = costs[1].iter().find(|(same, _)| same == figure) else { continue };
+        println!("| {figure} | {without:.2} | {with:.2} | {:.2} |", with / without);
+    }
+    Ok(())
+}
+
 /// One server at one size.
 struct LoadRun<'a> {
-    arguments: &'a Arguments,
+    arguments: &'a MethodArguments,
     server: &'a ControlServer,
     context: Arc<ClientContext>,
     table: &'a mut ResultTable,
+    /// The figures by which two runs are compared.
+    costs: Vec<(String, f64)>,
 }
 
-impl LoadRun<'_> {
-    async fn measure(&mut self, nodes: usize) -> Result<()> {
+impl<'a> LoadRun<'a> {
+    async fn begin(
+        arguments: &'a MethodArguments,
+        server: &'a ControlServer,
+        table: &'a mut ResultTable,
+    ) -> Result<Self> {
+        run_on_core(1).await?;
+        let world = world::real::world();
+        let server_key = fetch_key(&world, &server.addresses[0]).await?;
+        let context = Arc::new(ClientContext { world, server_key, received: Default::default() });
+        Ok(LoadRun { arguments, server, context, table, costs: Vec::new() })
+    }
+
+    async fn measure(&mut self, nodes: usize, connected: usize) -> Result<()> {
         let (server, context) = (self.server, self.context.clone());
         let (processes, keys) = (&server.processes, server.populate().await?);
+        let service_count = if server.has_services { services::count(nodes) } else { 0 };
         let client = |number: usize| LoadClient {
             context: context.clone(),
             identity: Identity::new(&context.world.entropy, &format!("node-{number}")),
             server: server.addresses[number % server.addresses.len()].clone(),
             auth_key: keys[number % keys.len()].clone(),
+            offer: Offer::of(number, service_count).map(Arc::new),
         };
         let mut clients: Vec<LoadClient> = (0..nodes).map(client).collect();
         let before = processes.cpu_secs();
@@ -101,11 +155,17 @@ impl LoadRun<'_> {
             "CPU time per registration",
             format!("{:.2} ms", (processes.cpu_secs() - before) * 1e3 / nodes as f64),
         );
+        if server.has_services {
+            services::populate(server, nodes).await?;
+        }
         self.write_latency().await?;
-        clients.truncate(self.arguments.connected.max(3));
+        clients.truncate(connected.max(3));
 
         let memory_before = processes.memory_kb()?;
         let mut streams = self.storm("Connect", &clients).await?;
+        if server.has_services {
+            services::check_serving(server, 2 * service_count).await?;
+        }
         let rest = processes.cpu_share(REST).await;
         self.table.record("Idle CPU use (% of a core)", format!("{:.2} %", rest * 100.0));
 
@@ -132,11 +192,31 @@ impl LoadRun<'_> {
         self.table
             .record("Memory, all clients connected; per client", format!("{:.0} MB; {each:.0} KB", memory / 1024.0));
 
+        self.costs.push(("Memory, all clients connected (MB)".into(), memory / 1024.0));
+
         streams.shutdown().await;
         let _streams = self.storm("Reconnect", &clients).await?;
         sleep(SETTLE).await;
-        self.table.record("Memory 10 s after all reconnect", format!("{:.0} MB", processes.memory_kb()? / 1024.0));
+        let memory_mb = processes.memory_kb()? / 1024.0;
+        self.table.record("Memory 10 s after all reconnect", format!("{memory_mb:.0} MB"));
+        self.costs.push(("Memory 10 s after all reconnect (MB)".into(), memory_mb));
+        self.costs.push(("CPU time of the whole run (s)".into(), processes.cpu_secs()));
+        if server.has_services {
+            self.drain_hosts(&clients, rest).await?;
+        }
         Ok(())
+    }
+
+    /// One host in each round. It comes last, because a run without services has nothing to compare it with.
+    async fn drain_hosts(&mut self, clients: &[LoadClient], rest: f64) -> Result<()> {
+        let hosts: Vec<_> = clients.iter().filter_map(|host| Some((host, host.offer.as_ref()?))).collect();
+        let drain = async |round: usize| {
+            let (host, offer) = hosts[(round - 1) % hosts.len()];
+            offer.drain();
+            host.connect().await?.update(&host.current_identity(), &[], 0).await
+        };
+        self.change("Service host drained", rest, drain).await?;
+        services::check_serving(self.server, hosts.len().saturating_sub(self.arguments.rounds)).await
     }
 
     /// The first member leads; the last forwards to it, unless it is the only one.
@@ -180,6 +260,7 @@ impl LoadRun<'_> {
             &format!("{name}: CPU time; time to first map, p33, maximum"),
             format!("{cpu:.2} s; {third:.2} s, {last:.2} s"),
         );
+        self.costs.push((format!("{name}: CPU time (s)"), cpu));
         let (megabytes, failed) = (received.bytes as f64 / 1e6, received.failed_attempts);
         self.table.record(&format!("{name}: data sent; failed attempts"), format!("{megabytes:.0} MB; {failed}"));
         Ok(streams)
@@ -203,6 +284,10 @@ impl LoadRun<'_> {
             &format!("{name}: CPU time; map updates sent; propagation time"),
             format!("{cpu:.1} ms; {frames}; {wait:.0} ms"),
         );
+        // Without frames it is a matter of noise.
+        if frames > 0.0 {
+            self.costs.push((format!("{name}: CPU time (ms)"), cpu));
+        }
         Ok(())
     }
 

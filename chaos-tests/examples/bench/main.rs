@@ -1,6 +1,6 @@
 //! Benchmarks without thresholds: commands, proposals per second, memory, first maps, registrations, fail-over.
 //!
-//! `make bench` runs `load` and `relay`. `bench state` and `bench proposals` need nothing else; the others
+//! `make bench` runs `load`, `services` and `relay`. `bench state` and `bench proposals` need nothing else; the others
 //! start real members and want the `hsraft` program (beside this one, or named by HSRAFT_BIN).
 
 mod handover;
@@ -29,6 +29,8 @@ enum Benchmark {
     All,
     /// What connected clients cost on one core: storms, changes, rest, memory. Beside Headscale, if HEADSCALE names it.
     Load(load::Arguments),
+    /// The same load without and with services and device postures, and the ratios of CPU time and memory.
+    Services(load::ServicesArguments),
     /// What packets and connections cost the relay on one core. Beside derper, if DERPER names it.
     Relay(relay::Arguments),
     /// What one command and one snapshot cost; no disk, no network.
@@ -58,6 +60,7 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
     match what {
         Benchmark::All => all(runtime),
         Benchmark::Load(arguments) => one_thread()?.block_on(load::run(arguments)),
+        Benchmark::Services(arguments) => one_thread()?.block_on(load::run_services(arguments)),
         Benchmark::Relay(arguments) => one_thread()?.block_on(relay::run(arguments)),
         Benchmark::State(arguments) => state::run(&arguments),
         Benchmark::Proposals(arguments) => runtime.block_on(proposals::run(arguments)),
@@ -70,8 +73,8 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
 }
 
 fn all(runtime: &tokio::runtime::Runtime) -> Result<()> {
-    // The last two leave this process on one core.
-    for what in ["state", "proposals", "product", "lists", "kills", "handover", "load", "relay"] {
+    // The last three leave this process on one core.
+    for what in ["state", "proposals", "product", "lists", "kills", "handover", "load", "services", "relay"] {
         println!("\n== {what}");
         run(Arguments::parse_from(["bench", what]).what, runtime)?;
     }

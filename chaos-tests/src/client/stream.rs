@@ -50,7 +50,8 @@ impl MapStream {
         tokio::time::timeout(WATCHDOG, skip).await.context("the stream fell silent")?
     }
 
-    async fn next_length(&mut self) -> Result<usize> {
+    /// Waits for the next frame and returns its length, without taking it.
+    pub async fn next_length(&mut self) -> Result<usize> {
         self.fill(4).await?;
         let length = u32::from_le_bytes(self.buffer[..4].try_into()?) as usize;
         ensure!(length <= FRAME_BYTES_MAX, "a frame of {length} bytes");

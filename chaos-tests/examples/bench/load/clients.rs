@@ -6,12 +6,17 @@ use std::{
 };
 
 use anyhow::Result;
-use chaos_tests::client::{Connection, Identity, back_off};
+use chaos_tests::client::{Connection, Identity, MapStream, back_off};
 use tokio::time::{Instant, timeout};
 use world::World;
 
+use super::services::Offer;
+
 /// For dial and handshake (`controlhttp`).
 const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// No frame with a question is longer.
+const QUESTION_BYTES_MAX: usize = 640;
 
 /// What all clients have received.
 #[derive(Default)]
@@ -44,6 +49,8 @@ pub struct LoadClient {
     pub identity: Identity,
     pub server: String,
     pub auth_key: String,
+    /// Present if it hosts a service.
+    pub offer: Option<Arc<Offer>>,
 }
 
 impl LoadClient {
@@ -57,6 +64,14 @@ impl LoadClient {
 
     pub async fn register(self) -> Result<()> {
         self.connect().await?.register_with(&self.identity, &self.auth_key).await
+    }
+
+    /// With the hash of what it offers now.
+    pub fn current_identity(&self) -> Identity {
+        Identity {
+            services_hash: self.offer.as_ref().map(|offer| offer.hash()).unwrap_or_default(),
+            ..self.identity.clone()
+        }
     }
 
     /// Holds a stream until the task is aborted.
@@ -73,9 +88,9 @@ impl LoadClient {
 
     async fn read_stream(&self, has_map: &mut bool) -> Result<()> {
         let connection = self.connect().await?;
-        let mut stream = connection.stream(&self.identity, true).await?;
+        let mut stream = connection.stream(&self.current_identity(), true).await?;
         loop {
-            let Some(bytes) = stream.skip().await? else { continue };
+            let Some(bytes) = self.read_frame(&mut stream).await? else { continue };
             let mut received = self.context.received();
             received.frames += 1;
             received.bytes += bytes;
@@ -84,5 +99,19 @@ impl LoadClient {
                 received.first_maps.push(Instant::now());
             }
         }
+    }
+
+    /// The length of the next frame; none for a keep-alive. A host answers the server's questions, which are short.
+    async fn read_frame(&self, stream: &mut MapStream) -> Result<Option<usize>> {
+        let Some(offer) = &self.offer else { return stream.skip().await };
+        let length = stream.next_length().await?;
+        if length > QUESTION_BYTES_MAX {
+            return stream.skip().await;
+        }
+        let frame: serde_json::Value = serde_json::from_slice(&stream.next().await?)?;
+        if let Some(url) = frame["PingRequest"]["URL"].as_str() {
+            self.connect().await?.answer(url, &offer.answer()).await?;
+        }
+        Ok(frame.get("KeepAlive").is_none().then_some(length))
     }
 }

@@ -16,16 +16,21 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use world::World;
 
+use super::services;
 use crate::usage::ServerProcesses;
 
 const USERS: usize = 10;
-const TAGS: usize = 5;
+pub const TAGS: usize = 5;
+/// The length of the list of pre-auth keys that nodes use in turn.
+pub const NODES_PER_TURN: usize = 3 * USERS + 4 * TAGS;
 const TIMED_WRITES: usize = 31;
 
 /// A running server; it ends when this is dropped.
 pub struct ControlServer {
     pub addresses: Vec<String>,
     pub processes: ServerProcesses,
+    /// Whether the policy has services and postures.
+    pub has_services: bool,
     api_key: String,
     _running: Box<dyn std::any::Any>,
 }
@@ -38,6 +43,7 @@ impl ControlServer {
             addresses: cluster.members.iter().map(|member| member.address()).collect(),
             processes: ServerProcesses((0..members).filter_map(|member| cluster.pid(member)).collect()),
             api_key: cluster.api_key.clone(),
+            has_services: false,
             _running: Box::new(cluster),
         })
     }
@@ -73,6 +79,7 @@ impl ControlServer {
             addresses: vec![address(0)],
             processes: ServerProcesses(child.id().into_iter().collect()),
             api_key: String::from_utf8(key.stdout)?.trim().to_owned(),
+            has_services: false,
             _running: Box::new((child, folder)),
         })
     }
@@ -81,7 +88,7 @@ impl ControlServer {
     pub async fn populate(&self) -> Result<Vec<String>> {
         let mut owners = Vec::new();
         for user in 0..USERS {
-            let made = self.call(Method::POST, "/api/v1/user", json!({"name": format!("user{user}")})).await?;
+            let made = self.call(Method::POST, "/api/v1/user", Some(json!({"name": format!("user{user}")}))).await?;
             owners.push((json!({"user": made["user"]["id"]}), 3));
         }
         self.set_policy(0).await?;
@@ -89,7 +96,7 @@ impl ControlServer {
         let mut keys = Vec::new();
         for (mut request, share) in owners {
             (request["reusable"], request["expiration"]) = (json!(true), json!("2099-01-01T00:00:00Z"));
-            let made = self.call(Method::POST, "/api/v1/preauthkey", request).await?;
+            let made = self.call(Method::POST, "/api/v1/preauthkey", Some(request)).await?;
             keys.extend(vec![made["preAuthKey"]["key"].as_str().context("a key has a text")?.to_owned(); share]);
         }
         Ok(keys)
@@ -111,7 +118,10 @@ impl ControlServer {
         }
         rules.extend((0..further_rules).map(|at| rule(group(1), format!("{}:{}", tag(2), 8000 + at))));
         policy["acls"] = rules.into();
-        self.call(Method::PUT, "/api/v1/policy", json!({"policy": policy.to_string()})).await.map(drop)
+        if self.has_services {
+            services::extend_policy(&mut policy);
+        }
+        self.call(Method::PUT, "/api/v1/policy", Some(json!({"policy": policy.to_string()}))).await.map(drop)
     }
 
     /// Seconds that each of some writes took at a member, one after the other.
@@ -126,8 +136,8 @@ impl ControlServer {
         Ok(secs)
     }
 
-    async fn call(&self, method: Method, path: &str, body: Value) -> Result<Value> {
+    pub async fn call(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value> {
         let mut api = ApiClient::new(&world::real::world(), &self.addresses[0], &self.api_key);
-        api.call(method, path, Some(&body), TIMEOUT).await
+        api.call(method, path, body.as_ref(), TIMEOUT).await
     }
 }
