@@ -71,6 +71,9 @@ const RESERVED_V6: [(u128, u128); 1] = {
     [(dns, dns)]
 };
 
+/// Addresses behind 4via6 subnet routers (`tsaddr.TailscaleViaRange`). Postures do not restrict them as sources.
+const VIA_RANGE: Ipv6Net = Ipv6Net::new_assert(Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0xb1a, 0, 0, 0, 0), 64);
+
 /// The usable addresses of a prefix: without the network and broadcast address and those reserved by clients.
 pub(crate) fn free_in_v4(prefix: Ipv4Net) -> FreeRanges {
     let (network, broadcast) = (u128::from(prefix.network().to_bits()), u128::from(prefix.broadcast().to_bits()));
@@ -128,6 +131,11 @@ impl State {
     /// The service of a cloud provider because of which no node gets this address.
     pub(crate) fn service_reserving(&self, address: Ipv4Addr) -> Option<&'static str> {
         cloud_service_at(address).filter(|_| self.has(crate::Feature::CloudServiceAddresses))
+    }
+
+    /// The range of 4via6 routes, if no node or service gets an address in it.
+    pub(crate) fn reserved_via_range(&self) -> Option<IpNet> {
+        self.has(crate::Feature::ViaRangeReserved).then_some(VIA_RANGE.into())
     }
 
     /// For a node of this owner.
@@ -214,9 +222,10 @@ impl State {
     ) -> Option<u128> {
         let own = AddressPools::spans(&reach.own, ipv4);
         let is_allowed = |address: u128| !ipv4 || self.service_reserving(Ipv4Addr::from_bits(address as u32)).is_none();
+        let via = Vec::from_iter(self.reserved_via_range().filter(|_| !ipv4));
         if own.is_empty() {
             let outside = |nets: &[IpNet]| {
-                let leave_out = AddressPools::spans(nets, ipv4);
+                let leave_out = AddressPools::spans(&disjoint(&[nets, &via].concat()), ipv4);
                 first_free_address(free, start, &leave_out, |address| fits(address) && is_allowed(address))
             };
             let avoids_cloud = ipv4 && self.has(crate::Feature::CloudServiceAddresses);
@@ -231,7 +240,9 @@ impl State {
                 AddressAllocation::Sequential => low,
                 AddressAllocation::Random => low + mix_seed(seed) % (high - low).saturating_add(1),
             };
-            let rest = [(0, low.saturating_sub(1)), (high.saturating_add(1), u128::MAX)];
+            let mut rest = vec![(0, low.saturating_sub(1)), (high.saturating_add(1), u128::MAX)];
+            let within = AddressPools::spans(&via, ipv4).into_iter().map(|via| (via.0.max(low), via.1.min(high)));
+            rest.splice(1..1, within.filter(|(first, last)| first <= last));
             // A range of a single address is used as it is, also when it ends in .0. The first address of an IPv6
             // network belongs to its routers (RFC 4291, 2.6.1).
             let usable = |address| is_allowed(address) && (low == high || (fits(address) && (ipv4 || address != low)));

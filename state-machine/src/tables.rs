@@ -112,13 +112,12 @@ impl State {
         if was_expired != self.is_expired(id) || before != after {
             self.elect(before.union(&after).copied());
         }
-        let is_same_host = old.zip(new).is_some_and(|(old, new)| {
-            old.offered == new.offered && old.tags == new.tags && old.is_excluded() == new.is_excluded()
-        });
-        if was_expired != self.is_expired(id) || !is_same_host {
-            let offered = old.into_iter().chain(new).flat_map(|node| node.offered.services.keys());
-            self.review_hosts(offered.map(|service| (service.clone(), id)));
-        }
+        let is_same_node = was_expired == self.is_expired(id)
+            && old.zip(new).is_some_and(|(old, new)| old.tags == new.tags && old.is_excluded() == new.is_excluded());
+        let [before, after] = [old, new].map(|node| node.map(|node| &node.offered.services));
+        let names = before.into_iter().chain(after).flat_map(|offers| offers.keys());
+        let differs = |name: &String| before.and_then(|it| it.get(name)) != after.and_then(|it| it.get(name));
+        self.review_hosts(names.filter(|name| !is_same_node || differs(name)).map(|name| (name.clone(), id)));
     }
 
     fn withdraw_host_approvals(&mut self, id: NodeId) {

@@ -60,6 +60,9 @@ impl State {
         {
             return unfit(format!("it is reserved for {service}"));
         }
+        if let Some(range) = self.reserved_via_range().filter(|range| range.contains(&address)) {
+            return unfit(format!("{range} is reserved for 4via6 subnet routes"));
+        }
         let (prefix, free) = match address {
             IpAddr::V4(one) => {
                 (self.settings().prefix_v4.map(IpNet::from), self.indexes.free_ipv4.has(one.to_bits().into()))

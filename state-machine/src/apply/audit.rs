@@ -15,7 +15,7 @@ use crate::{
     Feature,
     command::{Command, LogEntry},
     model::*,
-    primaries,
+    policy_input, primaries,
     state::{State, Tables},
 };
 
@@ -61,7 +61,13 @@ impl State {
     pub(super) fn audit(&mut self, before: &Tables, entry: &LogEntry) {
         // An app connector learns hundreds of routes, which would displace everything else.
         let omits_learned = self.has(Feature::AppConnectors) && !matches!(entry.command, Command::ApproveRoutes { .. });
-        let mut changes = changes(before, &self.tables, omits_learned);
+        // Any node can call itself a connector; only the policy makes it one.
+        let policy = self.policy_in_force().filter(|_| omits_learned);
+        let learns_routes = |node: &Node| {
+            let as_connector = || ::policy::PolicyNode { app_connector: true, ..policy_input::owner(node) };
+            policy.is_some_and(|policy| node.hostinfo.is_app_connector() && policy.is_connector(&as_connector()))
+        };
+        let mut changes = changes(before, &self.tables, &learns_routes);
         if let Command::RebalanceService { name } = &entry.command {
             let [old, new] = [before, &self.tables].map(|tables| tables.placements.get(name).map(|row| row.facts()));
             push(&mut changes, "service", name.clone(), old.as_ref(), new.as_ref());
@@ -120,10 +126,10 @@ fn actor(by: &str) -> (&str, &str) {
     }
 }
 
-fn changes(before: &Tables, after: &Tables, omits_learned: bool) -> Vec<Json> {
+fn changes(before: &Tables, after: &Tables, learns_routes: &dyn Fn(&Node) -> bool) -> Vec<Json> {
     let mut changes = Vec::new();
     compare(&mut changes, "user", &before.users, &after.users);
-    compare_nodes(&mut changes, before, after, omits_learned);
+    compare_nodes(&mut changes, before, after, learns_routes);
     compare(&mut changes, "service", &before.services, &after.services);
     compare(&mut changes, "pre-auth key", &before.pre_auth_keys, &after.pre_auth_keys);
     compare(&mut changes, "api key", &before.api_keys, &after.api_keys);
@@ -147,14 +153,14 @@ fn changes(before: &Tables, after: &Tables, omits_learned: bool) -> Vec<Json> {
 }
 
 /// Each attribute is an object of its own, so that an entry shows only the one that changed.
-fn compare_nodes(changes: &mut Vec<Json>, before: &Tables, after: &Tables, omits_learned: bool) {
+fn compare_nodes(changes: &mut Vec<Json>, before: &Tables, after: &Tables, learns_routes: &dyn Fn(&Node) -> bool) {
     for item in before.nodes.diff(&after.nodes) {
         let (id, rows) = match item {
             DiffItem::Add(id, new) => (id, [None, Some(new)]),
             DiffItem::Update { old: (id, old), new: (_, new) } => (id, [Some(old), Some(new)]),
             DiffItem::Remove(id, old) => (id, [Some(old), None]),
         };
-        let is_connector = omits_learned && rows.iter().flatten().any(|node| node.hostinfo.is_app_connector());
+        let is_connector = rows.iter().flatten().any(|node| learns_routes(node));
         let facts = |node: &Arc<Node>| if is_connector { without_learned_routes(node).facts() } else { node.facts() };
         let [old, new] = rows.map(|node| node.map(facts));
         push(changes, "node", id.to_string(), old.as_ref(), new.as_ref());

@@ -101,6 +101,8 @@ pub enum Feature {
     SanitizedHostnames,
     /// The addresses of Alibaba Cloud's internal services are not allocated.
     CloudServiceAddresses,
+    /// The IPv6 range of 4via6 routes is not allocated.
+    ViaRangeReserved,
     /// Services are defined, offered, approved and placed, and a node that is online has an affinity.
     Services,
     /// Nodes have custom posture attributes.
@@ -150,6 +152,7 @@ impl Feature {
             | Feature::HeadscaleTags
             | Feature::SanitizedHostnames
             | Feature::CloudServiceAddresses
+            | Feature::ViaRangeReserved
             | Feature::Services
             | Feature::DevicePosture
             | Feature::AppConnectors

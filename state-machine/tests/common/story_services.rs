@@ -26,7 +26,7 @@ impl Story {
                 let value = words.text("value");
                 let typed = value.parse().map(AttributeValue::Bool).or(value.parse().map(AttributeValue::Number));
                 let attribute = CustomAttribute {
-                    value: typed.unwrap_or(AttributeValue::Text(value)),
+                    value: typed.ok().filter(|_| !words.flag("text")).unwrap_or(AttributeValue::Text(value)),
                     expiry: self.moment(words, "expires")?,
                     comment: words.text("comment"),
                 };

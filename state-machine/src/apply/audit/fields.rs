@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fmt::Display};
 use sha2::{Digest, Sha256};
 
 use super::json::Json;
-use crate::model::*;
+use crate::{AttributeValue, model::*};
 
 /// Names and values of fields; `null`: not worth an entry.
 pub type FieldList = Vec<(&'static str, Json)>;
@@ -88,8 +88,14 @@ impl AuditFields for Node {
 }
 
 impl AuditFields for CustomAttribute {
+    /// The value keeps its type: postures tell `7` from `"7"`.
     fn facts(&self) -> FieldList {
-        vec![("value", shown(Some(&self.value))), ("expires", shown(self.expiry)), ("comment", text(&self.comment))]
+        let value = match &self.value {
+            AttributeValue::Bool(flag) => Json::Flag(*flag),
+            AttributeValue::Number(number) => Json::Signed(*number),
+            AttributeValue::Text(text) => Json::Text(text.clone()),
+        };
+        vec![("value", value), ("expires", shown(self.expiry)), ("comment", text(&self.comment))]
     }
 }
 

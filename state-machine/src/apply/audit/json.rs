@@ -8,6 +8,7 @@ pub enum Json {
     Null,
     Flag(bool),
     Number(u64),
+    Signed(i64),
     Text(String),
     List(Vec<Json>),
     Object(Vec<(&'static str, Json)>),
@@ -19,6 +20,7 @@ impl fmt::Display for Json {
             Json::Null => f.write_str("null"),
             Json::Flag(flag) => write!(f, "{flag}"),
             Json::Number(number) => write!(f, "{number}"),
+            Json::Signed(number) => write!(f, "{number}"),
             Json::Text(text) => write_text(f, text),
             Json::List(items) => {
                 f.write_str("[")?;
