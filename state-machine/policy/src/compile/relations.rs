@@ -506,8 +506,13 @@ impl ClassIndex<'_> {
 
     /// The address of a node that is in the set anyway is left out, so that equal sets are equal values.
     fn literals(&self, nets: &[(usize, IpNet)], listed: &BitSet) -> Vec<IpNet> {
+        // The alias of an IP set does not tell which of its addresses a node has.
+        let mut first: BTreeMap<usize, IpNet> = BTreeMap::new();
+        let others = nets.iter().filter(|(word, net)| first.entry(*word).or_insert(*net) != net);
+        let with_several: BitSet = others.map(|(word, _)| *word).collect();
         let is_listed = |word: usize, net: &IpNet| {
             net.prefix_len() == net.max_prefix_len()
+                && !with_several.contains(word)
                 && self.by_word.get(word).is_some_and(|owner| owner.intersects(listed))
         };
         let nets: BTreeSet<IpNet> =

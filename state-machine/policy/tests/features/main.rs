@@ -105,6 +105,16 @@ fn capabilities(compiled: &CompiledPolicy, node: u64, from: &str, to: &str) -> V
     granted.collect()
 }
 
+#[test]
+fn an_ip_set_keeps_its_addresses_beside_a_source_that_overlaps_it() {
+    let rule = json!({"src": ["ipset:two", "tag:server"], "dst": ["bob@"], "ip": ["*"]});
+    let policy = json!({"ipsets": {"ipset:two": [address(ALICE), address(SERVER)]}, "grants": [rule]});
+    let compiled = compile(&policy, &tailnet());
+    for (source, is_open) in [(ALICE, true), (SERVER, true), (ALICE_PHONE, false)] {
+        assert_eq!(passes(&compiled, BOB, &address(source), (&address(BOB), 443)), is_open, "{source}");
+    }
+}
+
 /// Members of different releases store these texts, so they must stay as they are.
 #[test]
 fn released_editions_keep_their_errors() {
