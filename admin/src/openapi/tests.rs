@@ -73,7 +73,8 @@ fn untyped(schema: &Value, place: &str, found: &mut BTreeSet<String>) {
     let values = ["items", "additionalProperties"].into_iter().filter_map(|word| schema.get(word));
     parts.extend(values.filter(|value| **value != false).map(|value| (format!("{place}.*"), value)));
     let kind = schema["type"].get(0).unwrap_or(&schema["type"]);
-    let is_plain = kind.as_str().is_some_and(|kind| !["object", "array"].contains(&kind)) || schema["maxItems"] == 0;
+    let is_empty = schema["maxItems"] == 0 || schema["maxProperties"] == 0;
+    let is_plain = kind.as_str().is_some_and(|kind| !["object", "array"].contains(&kind)) || is_empty;
     if parts.is_empty() && !is_plain && schema.get("patternProperties").is_none() {
         found.insert(place.to_owned());
     }

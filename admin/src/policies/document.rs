@@ -17,8 +17,8 @@ pub(super) struct PolicyDocument {
     hosts: Option<BTreeMap<String, String>>,
     ipsets: Option<BTreeMap<String, Option<Vec<String>>>>,
     tag_owners: Option<BTreeMap<String, Option<Vec<String>>>>,
-    postures: Option<BTreeMap<String, PolicyPosture>>,
-    default_src_posture: Option<Vec<String>>,
+    postures: Option<PostureSection>,
+    default_src_posture: Option<DefaultPostures>,
     acls: Option<Vec<PolicyAcl>>,
     grants: Option<Vec<PolicyGrant>>,
     ssh: Option<Vec<PolicySshRule>>,
@@ -39,6 +39,23 @@ struct PolicyAcl {
     dst: Option<Vec<String>>,
     proto: Option<Protocol>,
     src_posture: Option<Vec<String>>,
+}
+
+/// Postures by name. An empty list is accepted too.
+#[derive(JsonSchema)]
+#[schemars(untagged, inline)]
+enum PostureSection {
+    Postures(BTreeMap<String, PolicyPosture>),
+    Empty([String; 0]),
+}
+
+/// Names of postures. An empty object is accepted too.
+#[derive(JsonSchema)]
+#[schemars(untagged, inline)]
+enum DefaultPostures {
+    Names(Vec<String>),
+    #[schemars(extend("maxProperties" = 0))]
+    Empty {},
 }
 
 /// The conditions of a posture, alone or with a message for users who fail them.
