@@ -31,7 +31,7 @@ help:
 	@echo "make package  build a .deb, an .rpm and a .tar.gz in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles"
 	@echo "make release  build the packages and the container image of the checked-out tag in dist/release/"
 	@echo "make network  test the package with real clients on machines with delay, NAT and slow links (root; hours)"
-	@echo "make bench    measure 10,000 clients and the relay on one core (minutes)"
+	@echo "make bench    measure 10,000 clients, services and the relay on one core (minutes)"
 	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (about an hour)"
 	@echo "make fuzz     run each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" sets the time and targets"
 	@echo "make sim      run 200 seeds of the simulation (minutes)"
@@ -103,7 +103,7 @@ dist/old/%.deb:
 	install -D -m 644 "$$work"/dist/*.deb "$@"
 
 # The released program is measured, or the one that HSRAFT_BIN names. BENCH=all runs every benchmark.
-BENCH ?= load relay
+BENCH ?= load services relay
 
 bench:
 	@$(PREPARE); \

@@ -15,6 +15,17 @@ impl ServerProcesses {
         threads.filter_map(|thread| number_after(&thread.path().join("schedstat"), "")).sum::<f64>() / 1e9
     }
 
+    /// Seconds on a processor since the start, also of threads that have ended; in steps of 10 ms.
+    pub fn total_cpu_secs(&self) -> Result<f64> {
+        let ticks = |pid| {
+            let text = read_text(Path::new(&format!("/proc/{pid}/stat")))?;
+            // `utime` and `stime` are fields 14 and 15, and the name is field 2 (proc_pid_stat(5)).
+            let fields = text.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
+            fields.map(|ticks| ticks.parse::<f64>().ok()).sum::<Option<f64>>()
+        };
+        self.0.iter().map(|pid| Ok(ticks(pid).context("the server has ended")? / 100.0)).sum()
+    }
+
     /// Resident memory; an error when a process has ended.
     pub fn memory_kb(&self) -> Result<f64> {
         let resident = |pid| number_after(Path::new(&format!("/proc/{pid}/status")), "VmRSS:");
@@ -39,6 +50,9 @@ pub async fn run_on_core(core: usize) -> Result<()> {
 }
 
 fn number_after(file: &Path, label: &str) -> Option<f64> {
-    let text = String::from_utf8(world::real::world().disk.read(file).ok()??).ok()?;
-    text.split_once(label)?.1.split_whitespace().next()?.parse().ok()
+    read_text(file)?.split_once(label)?.1.split_whitespace().next()?.parse().ok()
+}
+
+fn read_text(file: &Path) -> Option<String> {
+    String::from_utf8(world::real::world().disk.read(file).ok()??).ok()
 }
