@@ -37,7 +37,8 @@ struct RowChanges {
 impl RowChanges {
     fn add<K: Ord + Clone, V: PartialEq>(
         &mut self,
-        (old, new): (&OrdMap<K, Arc<V>>, &OrdMap<K, Arc<V>>),
+        old: &OrdMap<K, Arc<V>>,
+        new: &OrdMap<K, Arc<V>>,
         read: impl Fn(&V) -> (AddressOwner, Addresses),
     ) {
         for item in old.diff(new) {
@@ -65,8 +66,8 @@ impl Checker for OneAddressOneOwner {
     fn watch(&mut self, sight: &Observation<'_>) -> Result<(), String> {
         for (member, state) in sight.states {
             let (known, mut changes) = (self.known.entry(*member).or_default(), RowChanges::default());
-            changes.add((&known.nodes, state.nodes()), |it| (AddressOwner::Node(it.id), (it.ipv4, it.ipv6)));
-            changes.add((&known.services, state.services()), |it| (AddressOwner::Service(it.id), (it.ipv4, it.ipv6)));
+            changes.add(&known.nodes, state.nodes(), |it| (AddressOwner::Node(it.id), (it.ipv4, it.ipv6)));
+            changes.add(&known.services, state.services(), |it| (AddressOwner::Service(it.id), (it.ipv4, it.ipv6)));
             for address in changes.gone.into_iter().flat_map(|(_, addresses)| each(addresses)) {
                 known.owners.remove(&address);
             }

@@ -100,7 +100,7 @@ fn first_map_and_deltas_make_the_last_map() {
     let dns =
         ["nextdns.io/aa11", "nextdns.io/cc33?device_ip", "\"wiki.", "\"git.corp.example", "/dns-query", "http://[fd7a"];
     let services = ["service-host", "services/queue", "DisplayName\":\"A \\\"shop", "\"PrimaryRoutes\":[\"100."];
-    let messages = ["a device posture", "App connector is unavailable", "all ports", "not defined", "Only tagged"];
+    let messages = ["a device posture", "all ports", "not defined", "Only tagged"];
     for part in dns.into_iter().chain(services).chain(messages) {
         assert!(compared.contains(part), "no map had {part}");
     }

@@ -160,7 +160,10 @@ async fn a_connector_with_too_many_routes_keeps_the_first_and_is_still_heard() {
     assert_eq!(first_routes.len(), 1_024);
 
     connector.report(learned(10_000)).await;
-    connector.maps.until(|frame| frame["DisplayMessages"].to_string().contains("at most 1024")).await;
+    connector
+        .maps
+        .until(|frame| frame["DisplayMessages"].to_string().contains("Its first 1024 routes keep working"))
+        .await;
     let at_the_limit = stored();
     for count in 10_001..10_004 {
         connector.report(learned(count)).await;

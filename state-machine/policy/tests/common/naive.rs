@@ -128,6 +128,7 @@ impl<'a> Naive<'a> {
 
     fn is_user(&self, word: &str, user: &PolicyUser) -> bool {
         match word.strip_suffix('@') {
+            _ if user.taken_names.contains(word.trim_end_matches('@')) => false,
             Some(name) => user.name == name,
             None => user.email == word || user.name == word,
         }
