@@ -10,6 +10,7 @@ export const sections = {
   users: () => import('./views/Users.svelte'),
   keys: () => import('./views/Keys.svelte'),
   routes: () => import('./views/Routes.svelte'),
+  services: () => import('./views/Services.svelte'),
   policy: () => import('./views/Policy.svelte'),
   settings: () => import('./views/Settings.svelte'),
   cluster: () => import('./views/Cluster.svelte'),

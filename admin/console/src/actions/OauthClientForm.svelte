@@ -12,34 +12,72 @@
   import { changes } from '../state/changes.svelte';
   import { CLIENT_SCOPES } from '../state/rights';
   import { session } from '../state/session.svelte';
+  import { claimLines, parseClaims } from '../text/claims';
   import { command, curl } from '../text/commands';
   import { tagProblem } from '../text/tags';
 
-  /** Creates an OAuth client, or changes one. */
+  /** Creates or changes an OAuth client, or a federated identity: a client that has a token in place of a secret. */
   interface Props {
+    isFederated: boolean;
     edited: TailscaleKey | undefined;
     onclose: () => void;
     oncreated: (key: TailscaleKey) => void;
   }
-  let { edited, onclose, oncreated }: Props = $props();
+  let { isFederated, edited, onclose, oncreated }: Props = $props();
   const t = $derived(lang.t);
   const old = untrack(() => edited);
   const before = { scopes: old?.scopes ?? [], tags: old?.tags ?? [], description: old?.description ?? '' };
 
+  const trustBefore = {
+    keyType: 'federated',
+    issuer: old?.issuer ?? '',
+    subject: old?.subject ?? '',
+    audience: old?.audience ?? '',
+    customClaimRules: old?.customClaimRules ?? {},
+    jwks: old?.jwks ?? '',
+  };
+
   const granted = (scope: string) => [scope, `${scope}:read`].find((name) => before.scopes.includes(name)) ?? '';
   /** For each of `CLIENT_SCOPES`: its name, the same with `:read`, or nothing. */
   const grants = $state(CLIENT_SCOPES.map(granted));
+  // Most federated identities only let a job join.
+  if (untrack(() => isFederated) && !old && session.may.grant('auth_keys'))
+    grants[CLIENT_SCOPES.indexOf('auth_keys')] = 'auth_keys';
   let tags = $state([...before.tags]);
   let description = $state(before.description);
+  let issuer = $state(trustBefore.issuer);
+  let subject = $state(trustBefore.subject);
+  let audience = $state(trustBefore.audience);
+  let claimText = $state(claimLines(trustBefore.customClaimRules).join('\n'));
+  let jwks = $state(trustBefore.jwks);
   let tagInput: TagInput;
 
-  const wanted = $derived({ scopes: grants.filter(Boolean), tags: [...tags], description: description.trim() });
+  const claims = $derived(parseClaims(claimText));
+  const trust = $derived({
+    keyType: 'federated',
+    issuer: issuer.trim(),
+    subject: subject.trim(),
+    audience: audience.trim(),
+    customClaimRules: claims.rules,
+    jwks: jwks.trim(),
+  });
+  const isTrustReady = $derived(trust.issuer !== '' && trust.subject !== '' && claims.wrong === '');
+  const trustFlags = $derived([
+    `--issuer=${trust.issuer || 'URL'}`,
+    `--subject=${trust.subject || 'PATTERN'}`,
+    ...(trust.audience ? [`--audience=${trust.audience}`] : []),
+    ...claimLines(claims.rules).map((rule) => `--claim=${rule}`),
+    ...(trust.jwks ? ['--jwks', 'jwks.json'] : []),
+  ]);
+  const wanted = $derived({
+    ...{ scopes: grants.filter(Boolean), tags: [...tags], description: description.trim() },
+    ...(isFederated ? trust : {}),
+  });
   const line = $derived(
     old
       ? curl('PUT', `${session.serverUrl}${KEYS}/${old.id}`, wanted)
       : command(
-          'oauth-clients',
-          'create',
+          ...(isFederated ? ['federated-identities', 'create', ...trustFlags] : ['oauth-clients', 'create']),
           ...(wanted.scopes.length > 0 ? wanted.scopes : ['SCOPE']).flatMap((scope) => ['--scope', scope]),
           ...tags.flatMap((tag) => ['--tag', tag]),
           ...(wanted.description ? [`--description=${wanted.description}`] : []),
@@ -53,14 +91,15 @@
     }
     const put = (json: typeof before) => changes.send({ path: `${KEYS}/${old.id}`, method: 'PUT', json });
     await put(wanted);
-    changes.tell({ text: t.oauth.saved(wanted.description || old.id), command: line, undo: () => put(before) });
+    const restored = { ...before, ...(isFederated ? trustBefore : {}) };
+    changes.tell({ text: t.oauth.saved(wanted.description || old.id), command: line, undo: () => put(restored) });
   }
 </script>
 
 <FormDialog
-  title={old ? t.oauth.editTitle(old.description || old.id) : t.oauth.add}
+  title={old ? t.oauth.editTitle(old.description || old.id) : isFederated ? t.federation.add : t.oauth.add}
   submit={old ? t.common.save : t.common.create}
-  isReady={wanted.scopes.length > 0}
+  isReady={wanted.scopes.length > 0 && (!isFederated || isTrustReady)}
   isValid={() => tagInput.finish()}
   isWide
   action={save}
@@ -68,6 +107,30 @@
   command={line}
 >
   <Field label={t.keys.description}><input bind:value={description} autocomplete="off" maxlength="255" /></Field>
+  {#if isFederated}
+    <Field label={t.federation.issuer}>
+      <input
+        name="issuer"
+        bind:value={issuer}
+        placeholder="https://token.actions.githubusercontent.com"
+        autocomplete="off"
+      />
+    </Field>
+    <Field label={t.federation.subject} hint={t.federation.subjectHint}>
+      <input name="subject" bind:value={subject} placeholder="repo:example/app:*" autocomplete="off" />
+    </Field>
+    <Field label={t.federation.audience} hint={old ? '' : t.federation.audienceHint}>
+      <input name="audience" bind:value={audience} required={old !== undefined} autocomplete="off" />
+    </Field>
+    <Field label={t.federation.claims} hint={t.federation.claimsHint}>
+      <textarea name="claims" rows="2" bind:value={claimText} aria-invalid={claims.wrong !== ''} spellcheck="false"
+      ></textarea>
+    </Field>
+    {#if claims.wrong}<p class="bad">{t.federation.wrongClaim(claims.wrong)}</p>{/if}
+    <Field label={t.federation.jwks} hint={t.federation.jwksHint}>
+      <textarea name="jwks" rows="2" bind:value={jwks} spellcheck="false"></textarea>
+    </Field>
+  {/if}
   <fieldset>
     <legend>{t.oauth.scopes}</legend>
     {#each CLIENT_SCOPES as scope, index (scope)}

@@ -23,7 +23,7 @@ export interface Access {
   kind: AccessKind;
   /**
    * The capability of `app`, the name of an `attribute`, or the local user of `ssh`, where `*` is any user except
-   * root.
+   * root. The service of `hosting`, or the app of `connector`.
    */
   name: string;
   /**
@@ -40,7 +40,8 @@ export interface Access {
    */
   recorders: string[];
   /**
-   * Whether the access takes effect only when other routers fail or this router comes back online.
+   * Whether the access takes effect only when other routers fail, this router comes back online, or a host begins to
+   * serve the service.
    */
   standby: boolean;
   /**
@@ -48,7 +49,7 @@ export interface Access {
    */
   to: Place;
   /**
-   * For `app` and `attribute`: one value as JSON, if it has any.
+   * For `app` and `attribute`: one value as JSON, if it has any. For `connector`: the domains.
    */
   value: string;
 }
@@ -58,8 +59,8 @@ export interface Access {
  */
 export interface AccessChange {
   /**
-   * The nodes that receive the packets: the router for a subnet, or the exit node for the internet. Empty for
-   * attributes and approvals, which affect only the sources.
+   * The nodes that receive the packets: the router for a subnet, or the exit node for the internet. Services are
+   * listed by name, such as `svc:web`, and never together with nodes. Empty for changes that affect only the sources.
    */
   destinations: NodeGroup;
   /**
@@ -90,9 +91,18 @@ export interface AccessChange {
  */
 export interface AccessExplanation {
   /**
-   * Whether the clients' routes and packet filters allow the connection when both nodes are online.
+   * Whether the clients' routes and packet filters allow the connection when both nodes are online. A service
+   * also needs a host that serves the port, and a domain needs a connector that is online.
    */
   allowed: boolean;
+  /**
+   * The apps of the app connectors that are involved.
+   */
+  apps: string[];
+  /**
+   * The application capabilities that the source has at the destination, such as that of Taildrop.
+   */
+  capabilities: string[];
   destination: ConnectionEnd;
   /**
    * Conditions outside the policy that affect the connection, such as offline nodes, expired keys and routes that no
@@ -110,15 +120,20 @@ export interface AccessExplanation {
   source: ConnectionEnd;
   /**
    * The subnet router that forwards the traffic, or the exit nodes that forward it when the source selects one of
-   * them.
+   * them. For a service, the host that this source uses. For a domain, its connectors.
    */
   through: string[];
+  /**
+   * When `allowed` or `capabilities` changes because a custom attribute of the source expires. Null if neither does.
+   */
+  until: string | null;
 }
 
 /**
  * The kind of access that is gained or lost.
  */
-export type AccessKind = 'traffic' | 'ssh' | 'app' | 'route' | 'peer' | 'attribute' | 'approval';
+export type AccessKind =
+  'traffic' | 'ssh' | 'app' | 'route' | 'peer' | 'attribute' | 'approval' | 'hosting' | 'connector';
 
 /**
  * An injected fault.
@@ -171,7 +186,8 @@ export interface ApiKey {
   /**
    * Not in Headscale: the key's role.
    */
-  role: 'admin' | 'network_admin' | 'it_admin' | 'read_only' | 'user' | 'personal' | 'oauth_client';
+  role:
+    'admin' | 'network_admin' | 'it_admin' | 'read_only' | 'user' | 'personal' | 'oauth_client' | 'federated_identity';
   /**
    * Not in Headscale: the scopes of an OAuth client.
    */
@@ -442,9 +458,12 @@ export type ClusterVerdict = 'healthy' | 'degraded' | 'no_quorum';
  * One end of a connection.
  */
 export interface ConnectionEnd {
+  /**
+   * Empty for a domain, and for a service that is not defined.
+   */
   address: string;
   /**
-   * The node's name. Empty for an address outside the tailnet.
+   * The name of the node, service or domain. Empty for an address outside the tailnet.
    */
   name: string;
 }
@@ -562,12 +581,59 @@ export interface Facets {
 }
 
 /**
+ * A condition of a posture that does not hold.
+ */
+export interface FailedCondition {
+  /**
+   * The source's value of the attribute, with text in single quotes. Null if it is not set.
+   */
+  actual: string | null;
+  /**
+   * The condition as it is written in the policy.
+   */
+  condition: string;
+}
+
+/**
+ * A device posture that the source does not meet.
+ */
+export interface FailedPosture {
+  conditions: FailedCondition[];
+  /**
+   * The posture's message for the user, if it has one.
+   */
+  message: string | null;
+  posture: string;
+}
+
+/**
  * A node's home DERP region.
  */
 export interface HomeRelay {
   id: number;
   name: string;
 }
+
+/**
+ * Who has approved a node as a host of a service.
+ */
+export type HostApproval = 'not_approved' | 'auto' | 'manual';
+
+/**
+ * Whether a node serves a service, or the first reason why it does not.
+ */
+export type HostStatus =
+  | 'serving'
+  | 'standby'
+  | 'not_approved'
+  | 'not_tagged'
+  | 'not_offered'
+  | 'drained'
+  | 'misconfigured'
+  | 'offline'
+  | 'unresponsive'
+  | 'expired'
+  | 'excluded';
 
 /**
  * An IPv4 or IPv6 prefix, such as 10.0.0.0/24.
@@ -657,10 +723,15 @@ export interface MatchedRule {
    */
   line: number;
   /**
-   * The parts that do not match: `source`, `destination`, `port`, `protocol` or `via`. `route` means that all parts
-   * match, but the packets do not reach a node that has the rule. Empty if the rule allows the connection.
+   * The parts that do not match: `source`, `destination`, `port`, `protocol`, `via` or `posture`. `route` means that
+   * all parts match, but the packets do not reach a node that has the rule, and `host` that no host of the service
+   * serves them. Empty if the rule allows the connection.
    */
   misses: string[];
+  /**
+   * With `posture` in `misses`: the rule's postures, any one of which would be enough.
+   */
+  postures: FailedPosture[];
   /**
    * The rule's location, such as `acls[3]`.
    */
@@ -908,6 +979,19 @@ export interface Node {
 }
 
 /**
+ * An attribute that the node reports (`node:`) or that an administrator has set (`custom:`).
+ */
+export interface NodeAttribute {
+  comment: string;
+  /**
+   * When the attribute is removed. Null if it does not expire.
+   */
+  expiry: string | null;
+  name: string;
+  value: string | number | boolean;
+}
+
+/**
  * The previous values of the fields that were changed on a node.
  */
 export interface NodeBefore {
@@ -1039,10 +1123,29 @@ export interface NodePage {
 }
 
 /**
+ * The attributes of a node, and the postures that it meets.
+ */
+export interface NodePosture {
+  attributes: NodeAttribute[];
+  /**
+   * Every posture of the policy.
+   */
+  postures: PostureResult[];
+}
+
+/**
  * A node's inbound and outbound access, grouped by what is allowed.
  */
 export interface NodeReach {
   from: AllowedServices[];
+  /**
+   * Who may use the services that the node hosts, whichever host serves them now.
+   */
+  hosted: ServiceUsers[];
+  /**
+   * The services that the node may use.
+   */
+  services: UsableService[];
   to: AllowedServices[];
 }
 
@@ -1242,6 +1345,25 @@ export interface PolicyVersion {
    * The size of the text in bytes.
    */
   size: number;
+}
+
+/**
+ * Whether a node meets a posture.
+ */
+export interface PostureResult {
+  /**
+   * The conditions that do not hold, as they are written in the policy.
+   */
+  failedConditions: string[];
+  /**
+   * The posture's `endUserMessage`, if it is not met and has one.
+   */
+  message: string | null;
+  met: boolean;
+  /**
+   * The name, such as `posture:managed`.
+   */
+  name: string;
 }
 
 /**
@@ -1448,6 +1570,140 @@ export interface SavedBackup {
 }
 
 /**
+ * The definition of a service, in Tailscale's format.
+ */
+export interface ServiceDefinition {
+  /**
+   * At most one IPv4 and one IPv6 address. An omitted address is kept, or allocated for a new service.
+   */
+  addrs: string[];
+  /**
+   * Data of other programs, returned unchanged.
+   */
+  annotations: {
+    [k: string]: string;
+  };
+  comment: string;
+  /**
+   * A name for people, which clients show.
+   */
+  displayName: string;
+  /**
+   * The name, such as `svc:web`. In a request it is optional, and must equal the name in the path.
+   */
+  name: string;
+  /**
+   * The ports that every host must serve, such as `tcp:443`, or only `do-not-validate`.
+   */
+  ports: string[];
+  /**
+   * Tags by which the policy can refer to the service.
+   */
+  tags: string[];
+}
+
+/**
+ * A service and its hosts.
+ */
+export interface ServiceDetails {
+  addresses: string[];
+  /**
+   * Data of other programs, such as the Kubernetes operator.
+   */
+  annotations: {
+    [k: string]: string;
+  };
+  comment: string;
+  createdAt: string | null;
+  /**
+   * A name for people, which clients show.
+   */
+  displayName: string;
+  /**
+   * Empty if there is no base domain.
+   */
+  dnsName: string;
+  /**
+   * The nodes that offer the service or were approved manually.
+   */
+  hosts: ServiceHostDetails[];
+  /**
+   * The name, such as `svc:web`.
+   */
+  name: string;
+  ports: string[];
+  tags: string[];
+}
+
+/**
+ * A node that offers a service, or was approved for it.
+ */
+export interface ServiceHostDetails {
+  /**
+   * Why the host does not serve, and what to do. Empty if it serves.
+   */
+  advice: string;
+  approval: HostApproval;
+  /**
+   * The node's name.
+   */
+  name: string;
+  /**
+   * The node's id.
+   */
+  node: string;
+  /**
+   * The ports on which the node offers the service.
+   */
+  ports: string[];
+  /**
+   * The name of the node's DERP region. Empty if it has none.
+   */
+  region: string;
+  status: HostStatus;
+  /**
+   * The number of online nodes that have access to the service and are routed to this host.
+   */
+  viewers: number;
+}
+
+/**
+ * A service that nodes offer but that is not defined.
+ */
+export interface ServiceOffer {
+  name: string;
+  /**
+   * The names of the nodes that offer it.
+   */
+  nodes: string[];
+  /**
+   * The ports on which all of these nodes offer it.
+   */
+  ports: string[];
+}
+
+/**
+ * A response that may include warnings.
+ */
+export interface ServiceOverviewWithWarnings {
+  offers: ServiceOffer[];
+  services: ServiceDetails[];
+  /**
+   * Warnings about the change. Absent if there are none.
+   */
+  warnings?: string[];
+}
+
+/**
+ * A group of nodes and the traffic that is allowed from them to a service.
+ */
+export interface ServiceUsers {
+  nodes: NodeGroup;
+  service: string;
+  what: string[];
+}
+
+/**
  * A console session and the data that the console needs to start.
  */
 export interface Session {
@@ -1564,6 +1820,11 @@ export interface StatusEvent {
   };
   revision: number;
   serverUrl: string;
+  services: number;
+  /**
+   * The number of services that have a serving host.
+   */
+  servicesAvailable: number;
   summary: ClusterSummary;
   users: number;
   verdict: ClusterVerdict;
@@ -1622,9 +1883,13 @@ export interface TailnetSettings {
 }
 
 /**
- * An auth key, OAuth client or API key.
+ * An auth key, OAuth client, federated identity or API key.
  */
 export interface TailscaleKey {
+  /**
+   * The value that their `aud` claim must have.
+   */
+  audience?: string;
   /**
    * An OAuth client's secret in the form that `tailscale up --auth-key` accepts. It is returned together with `key`.
    */
@@ -1635,6 +1900,12 @@ export interface TailscaleKey {
    * Not in Tailscale: the creator of the key.
    */
   createdBy?: KeyCreator | null;
+  /**
+   * Patterns for their other claims, by name.
+   */
+  customClaimRules?: {
+    [k: string]: string;
+  } | null;
   description: string;
   expires?: string | null;
   expirySeconds?: number | null;
@@ -1644,11 +1915,23 @@ export interface TailscaleKey {
    */
   invalid: boolean;
   /**
+   * The issuer whose ID tokens a federated identity accepts.
+   */
+  issuer?: string;
+  /**
+   * Not in Tailscale: the issuer's public keys as the text of a JWK set, if they are not fetched.
+   */
+  jwks?: string | null;
+  /**
    * The secret. It is returned only when the key is created.
    */
   key?: string;
-  keyType: 'auth' | 'client' | 'api';
+  keyType: 'auth' | 'client' | 'federated' | 'api';
   scopes?: string[];
+  /**
+   * The pattern for the `sub` claim of those tokens.
+   */
+  subject?: string;
   tags?: string[];
   userId?: string;
 }
@@ -1685,6 +1968,11 @@ export interface TimedStatus {
   reasons: string[];
   revision: number;
   serverUrl: string;
+  services: number;
+  /**
+   * The number of services that have a serving host.
+   */
+  servicesAvailable: number;
   summary: ClusterSummary;
   users: number;
   verdict: ClusterVerdict;
@@ -1734,6 +2022,18 @@ export interface UpgradeStatus {
    */
   losses?: string[];
   members: MemberVersion[];
+}
+
+/**
+ * A service and the traffic that is allowed to it.
+ */
+export interface UsableService {
+  /**
+   * The name of the host that serves it for this node. Empty if there is none.
+   */
+  host: string;
+  service: string;
+  what: string[];
 }
 
 /**

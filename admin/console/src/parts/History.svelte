@@ -2,7 +2,7 @@
   import type { AuditChange, AuditRecord } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import { capital } from '../state/changes.svelte';
-  import { actor, fieldText, objectName, subject, type Names } from '../text/audit';
+  import { actor, fieldText, isAbout, objectName, subject, type Names } from '../text/audit';
   import Moment from './Moment.svelte';
 
   interface Props {
@@ -16,8 +16,7 @@
   const t = $derived(lang.t);
 
   const verb = (what: string) => t.log.verbs[what] ?? capital(what);
-  const changesOf = (record: AuditRecord) =>
-    record.changes.filter((change) => !about || (change.object === about.object && change.id === about.id));
+  const changesOf = (record: AuditRecord) => record.changes.filter((change) => !about || isAbout(change, about));
   const fields = ({ before, after }: AuditChange) => [
     ...new Set([...Object.keys(before ?? {}), ...Object.keys(after ?? {})]),
   ];
@@ -41,7 +40,7 @@
             </summary>
             <div class="changes">
               {#each changes as change, index (index)}
-                {#if !about && changes.length > 1}<p>
+                {#if about ? change.object !== about.object : changes.length > 1}<p>
                     <span class="soft">{t.log.kinds[change.object] ?? change.object}</span>
                     <strong><bdi>{objectName(t, change, names)}</bdi></strong>
                   </p>{/if}

@@ -5,6 +5,7 @@
   import { changes } from '../state/changes.svelte';
   import { resource } from '../state/resource.svelte';
   import { client, session } from '../state/session.svelte';
+  import { claimLines } from '../text/claims';
   import { command } from '../text/commands';
   import Command from './Command.svelte';
   import Creator from './Creator.svelte';
@@ -15,11 +16,15 @@
   import Paged from './Paged.svelte';
   import State from './State.svelte';
 
-  let { showsOld }: { showsOld: boolean } = $props();
+  /** The OAuth clients, or the federated identities. */
+  let { showsOld, isFederated = false }: { showsOld: boolean; isFederated?: boolean } = $props();
   const t = $derived(lang.t);
   const may = $derived(session.may);
   const found = resource(
-    async () => (await client.get<TailscaleKeys>(`${KEYS}?all=true`)).keys.filter((key) => key.keyType === 'client'),
+    async () =>
+      (await client.get<TailscaleKeys>(`${KEYS}?all=true`)).keys.filter(
+        (key) => key.keyType === (isFederated ? 'federated' : 'client'),
+      ),
     ['api key', 'user'],
   );
   let form = $state.raw<{ edited?: TailscaleKey } | null>(null);
@@ -28,7 +33,8 @@
 
   const name = (key: TailscaleKey) => key.description || key.id;
   const mayChange = ({ scopes = [] }: TailscaleKey) => may.expireApiKey({ role: 'oauth_client', scopes }, undefined);
-  const deleteLine = (key: TailscaleKey) => command('oauth-clients', 'delete', `--id=${key.id}`);
+  const deleteLine = (key: TailscaleKey) =>
+    command(isFederated ? 'federated-identities' : 'oauth-clients', 'delete', `--id=${key.id}`);
 
   async function remove(key: TailscaleKey) {
     const { warnings = [] } = await changes.send<EmptyWithWarnings>({ path: `${KEYS}/${key.id}`, method: 'DELETE' });
@@ -40,15 +46,18 @@
 <section class="card">
   <header>
     <div>
-      <h2>{t.oauth.title}</h2>
-      <p class="soft">{t.oauth.hint}</p>
+      <h2>{isFederated ? t.federation.title : t.oauth.title}</h2>
+      <p class="soft">{isFederated ? t.federation.hint : t.oauth.hint}</p>
     </div>
-    {#if may.write('oauth_keys')}<Deed onclick={() => (form = {})}>{t.oauth.add}</Deed>{/if}
+    {#if may.write('oauth_keys')}<Deed onclick={() => (form = {})}>
+        {isFederated ? t.federation.add : t.oauth.add}
+      </Deed>{/if}
   </header>
   {#if created}
     <div class="inner" {@attach (secret) => secret.scrollIntoView({ block: 'nearest' })}>
       <Command text={created.id} title={t.oauth.id} prominent />
-      <Command text={created.key ?? ''} title={t.oauth.secret} prominent />
+      {#if isFederated}<Command text={created.audience ?? ''} title={t.federation.audience} prominent />
+      {:else}<Command text={created.key ?? ''} title={t.oauth.secret} prominent />{/if}
       {#if created.authKey}<Command text={created.authKey} title={t.oauth.authKey} prominent />{/if}
       <div><button type="button" onclick={() => (created = null)}>{t.common.close}</button></div>
     </div>
@@ -57,7 +66,7 @@
     {#snippet children(all)}
       {@const keys = all.filter((key) => showsOld || !key.invalid).reverse()}
       {#if keys.length === 0}
-        <Empty title={t.oauth.none} />
+        <Empty title={isFederated ? t.federation.none : t.oauth.none} />
       {:else}
         <Paged rows={keys}>
           {#snippet children(rows)}
@@ -75,6 +84,12 @@
                       <span class="mono">{key.id}</span>
                       {#if key.invalid}<State kind="off" text={t.keys.ended} />{/if}
                       {#if key.description}<div class="soft"><bdi>{key.description}</bdi></div>{/if}
+                      {#if isFederated}
+                        {@const rules = { iss: key.issuer, sub: key.subject, aud: key.audience }}
+                        {#each [rules, key.customClaimRules ?? {}].flatMap(claimLines) as rule, index (index)}
+                          <div class="soft mono"><bdi>{rule}</bdi></div>
+                        {/each}
+                      {/if}
                     </td>
                     <td data-label={t.oauth.scopes}>
                       {#each key.scopes ?? [] as scope (scope)}<span class="tag">{scope}</span>{' '}{/each}
@@ -107,7 +122,12 @@
 </section>
 
 {#if form}
-  <OauthClientForm edited={form.edited} onclose={() => (form = null)} oncreated={(key) => (created = key)} />
+  <OauthClientForm
+    {isFederated}
+    edited={form.edited}
+    onclose={() => (form = null)}
+    oncreated={(key) => (created = key)}
+  />
 {:else if deleting}
   {@const key = deleting}
   <FormDialog
@@ -118,6 +138,6 @@
     onclose={() => (deleting = null)}
     command={deleteLine(key)}
   >
-    <p>{t.oauth.deleteText}</p>
+    <p>{isFederated ? t.federation.deleteText : t.oauth.deleteText}</p>
   </FormDialog>
 {/if}

@@ -10,6 +10,7 @@
     u: 'users',
     k: 'keys',
     r: 'routes',
+    v: 'services',
     p: 'policy',
     s: 'settings',
     c: 'cluster',

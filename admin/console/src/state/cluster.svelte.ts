@@ -130,6 +130,8 @@ class ClusterState {
       }
       case 'nodes':
         return this.#tell({ topic: 'node', ids: new Set((data as NodeIds).nodes) });
+      case 'services':
+        return this.#tell({ topic: 'service' });
       case 'change': {
         const byObject = new Map<string, Set<string>>();
         for (const { object, id } of (data as AuditRecord).changes) {

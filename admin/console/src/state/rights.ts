@@ -46,6 +46,7 @@ export const ROLE_OF_KEY: Partial<Record<string, Role>> = {
 /** What a page needs to read; the others are open to all, for their own objects. */
 const PAGES: Partial<Record<string, Scope>> = {
   routes: 'devices:routes',
+  services: 'services',
   policy: 'policy_file',
   settings: 'feature_settings',
   cluster: 'cluster',
@@ -67,6 +68,7 @@ export class Rights {
   /** The id of the user whose machines and pre-auth keys it manages as that user. */
   readonly own: string | undefined;
   readonly manages: Managed | null;
+  readonly #user: string | undefined;
   readonly #read: readonly string[];
   readonly #write: readonly string[];
 
@@ -76,6 +78,7 @@ export class Rights {
     this.hasRoles = rights !== undefined;
     this.own = (rights?.selfService ?? this.role === 'member') ? session?.user?.id : undefined;
     this.manages = rights?.manages ?? null;
+    this.#user = session?.user?.id;
     this.#read = rights?.read ?? readsOf(this.role);
     this.#write = rights?.write ?? WRITES[this.role];
   }
@@ -117,6 +120,12 @@ export class Rights {
   /** Name, deletion and an earlier expiry, which owners may change too. */
   changeNode(node: Owned): boolean {
     return this.administerNode(node) || this.#owns(node.user?.id, node.tags);
+  }
+
+  /** Attributes grant access, so nobody sets them on a machine of their own. */
+  setAttributes(node: Owned): boolean {
+    const isOwn = node.tags.length === 0 && node.user?.id === this.#user;
+    return this.write('devices:posture_attributes') && !(isOwn && this.#user !== undefined);
   }
 
   /** Whether a change can be taken back. `owner` is whose the machine was before. */

@@ -38,6 +38,10 @@ function describe(t: Messages, access: Access): string | undefined {
       return `${t.access.attribute(name)} ${value}`.trim();
     case 'approval':
       return t.access.approval(to);
+    case 'hosting':
+      return t.access.hosting(name);
+    case 'connector':
+      return t.access.connector(name, value);
   }
 }
 

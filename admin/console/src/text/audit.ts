@@ -12,6 +12,7 @@ const REFERENCES: Partial<Record<string, string>> = {
   created_by_user: 'user',
   manages_users: 'user',
   pre_auth_key: 'pre-auth key',
+  approved_hosts: 'node',
   source: 'node',
   target: 'node',
   used_by: 'member',
@@ -30,11 +31,19 @@ export function objectName(t: Messages, { object, id, before, after }: AuditChan
     return typeof value === 'string' ? value : undefined;
   };
   if (object === 'policy') return t.log.version(id);
+  if (object === 'attribute')
+    return id.replace(/^(\d+)\//, (_, node: string) => `${fieldText('source', node, names)}: `);
   if (object === 'ssh check') {
     return ['source', 'target'].map((end) => fieldText(end, field(end), names)).join(' → ');
   }
   const other = field('prefix') ?? field('to') ?? (object === 'login' ? field('hostname') : undefined);
   return field('name') ?? names?.[object]?.[id] ?? other ?? (/^\d+$/.test(id) ? `#${id}` : id);
+}
+
+/** Whether a change concerns an object. The attributes of a node are objects of their own. */
+export function isAbout({ object, id }: AuditChange, about: { object: string; id: string }): boolean {
+  if (object === 'attribute' && about.object === 'node') return id.startsWith(`${about.id}/`);
+  return object === about.object && id === about.id;
 }
 
 /** What a record is about. Side effects, such as the key that a machine used up, are neither named nor counted. */
@@ -58,7 +67,7 @@ export function fieldText(field: string, value: unknown, names: Names): string {
 
 /** Who acted: the person or the key's description first. Anybody can choose a description, so the key stays beside it. */
 export function actor({ by, user }: AuditRecord, names: Names): { name: string; key: string } {
-  const prefix = /^(?:api key|oauth client) (\S+)$/.exec(by)?.[1];
+  const prefix = /^(?:api key|oauth client|federated identity) (\S+)/.exec(by)?.[1];
   const description = prefix && names?.['caller']?.[prefix];
   const name = description && user ? `${description} (${user})` : description || user;
   return name ? { name, key: by } : { name: by, key: '' };

@@ -18,7 +18,7 @@ const AUTOGROUPS = ['member', 'admin', 'tagged', 'self', 'internet', 'nonroot', 
 
 /** Names that may stand in a rule: what the text defines, who there is, and what the language knows. */
 export function namesIn(text: string, users: string[], tags: string[]): string[] {
-  const defined = [...text.matchAll(/"((?:group|tag|ipset):[^"\\\n]{1,100})"/g)].map((match) => match[1]!);
+  const defined = [...text.matchAll(/"((?:group|tag|ipset|svc|posture):[^"\\\n]{1,100})"/g)].map((match) => match[1]!);
   const section = /"hosts"\s*:\s*\{([^{}]*)\}/.exec(text)?.[1] ?? '';
   const hosts = [...section.matchAll(/"([^"\\\n]{1,100})"\s*:/g)].map((match) => match[1]!);
   // A user without a domain is written with a bare @.
@@ -35,6 +35,8 @@ export const SECTIONS = [
   'autoApprovers',
   'ssh',
   'nodeAttrs',
+  'postures',
+  'defaultSrcPosture',
   'tests',
   'sshTests',
 ];

@@ -206,7 +206,8 @@
       <Loading of={api}>
         {#snippet children(all)}
           {@const keys = newest(all).filter(
-            (key) => key.role !== 'oauth_client' && (showsOld || !isPast(key.expiration)),
+            (key) =>
+              !['oauth_client', 'federated_identity'].includes(key.role) && (showsOld || !isPast(key.expiration)),
           )}
           {#if keys.length === 0}
             <Empty title={t.keys.noApi} />
@@ -266,7 +267,7 @@
     </section>
   {/if}
 
-  {#if may.read('oauth_keys')}<OauthClients {showsOld} />{/if}
+  {#if may.read('oauth_keys')}<OauthClients {showsOld} /><OauthClients {showsOld} isFederated />{/if}
 </div>
 
 {#if ending}

@@ -13,6 +13,7 @@
   import Kinds from '../parts/Kinds.svelte';
   import Loading from '../parts/Loading.svelte';
   import Moment from '../parts/Moment.svelte';
+  import Posture from '../parts/Posture.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
   import State from '../parts/State.svelte';
   import { machineList } from '../state/machines.svelte';
@@ -33,7 +34,7 @@
       !may.read('policy_file')
         ? null
         : client.get<NodeReach>(`/api/v1/cluster/policy/reach?node=${encodeURIComponent(id)}`, { slowAfter: 15_000 }),
-    ['policy', 'user', 'node'],
+    ['policy', 'user', 'node', 'attribute', 'service'],
     id,
   );
   const log = resource(
@@ -41,7 +42,7 @@
       !may.read('cluster')
         ? null
         : client.get<AuditPage>(`/api/v1/cluster/audit?object=node&id=${encodeURIComponent(id)}&limit=30&names=true`),
-    ['node'],
+    ['node', 'attribute'],
     id,
   );
   let isEditingNote = $state(false);
@@ -228,6 +229,8 @@
           {/if}
         </section>
 
+        {#if may.read('devices:posture_attributes')}<Posture {node} />{/if}
+
         {#if reach.value}
           <section class="card">
             <header>
@@ -243,6 +246,24 @@
                 <h3>{t.machine.reachTo}</h3>
                 <Kinds of={reach.value.to} />
               </div>
+              <!-- Older members send no services. -->
+              {#if reach.value.services?.length}
+                <div>
+                  <h3>{t.machine.reachServices}</h3>
+                  <Kinds
+                    of={reach.value.services.map(({ service, what }) => ({
+                      nodes: { count: 1, names: [service] },
+                      what,
+                    }))}
+                  />
+                </div>
+              {/if}
+              {#each new Set(reach.value.hosted?.map(({ service }) => service)) as name (name)}
+                <div>
+                  <h3>{t.machine.reachHosted(name)}</h3>
+                  <Kinds of={reach.value.hosted.filter(({ service }) => service === name)} />
+                </div>
+              {/each}
             </div>
           </section>
         {:else if reach.problem}

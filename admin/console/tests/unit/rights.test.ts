@@ -38,6 +38,7 @@ const TABLE: [string, string, (may: Rights) => boolean][] = [
   ['open machines', 'OANIDUM', (may) => may.open('machines')],
   ['open keys', 'OANIDUM', (may) => may.open('keys')],
   ['open users', 'OANIDU.', (may) => may.open('users')],
+  ['open services', 'OANI.U.', (may) => may.open('services')],
   ['open routes', 'OANI.U.', (may) => may.open('routes')],
   ['open the policy', 'OANI.U.', (may) => may.open('policy')],
   ['open settings', 'OANI.U.', (may) => may.open('settings')],

@@ -5,6 +5,8 @@ import { zh } from '../../src/i18n/zh';
 import { accessText } from '../../src/text/access';
 import { actor, fieldText, subject } from '../../src/text/audit';
 import { problemBadge, routeBadges } from '../../src/text/badges';
+import { parseClaims } from '../../src/text/claims';
+import { serveCommand } from '../../src/text/commands';
 import { linkState, places } from '../../src/text/links';
 import { findUsers } from '../../src/text/users';
 
@@ -26,6 +28,7 @@ describe('the log', () => {
       record('create webhook', [change('secret', 's'), change('webhook', 'f', { to: 'https://a.example' })]),
     ],
     ['then', record('rename node', [change('node', '1', { name: 'then' })])],
+    ['web2: custom:oncall', record('set node attribute', [change('attribute', '2/custom:oncall')])],
     ['#9', record('approve routes', [change('node', '9')])],
   ])('names and counts only what a record is about: %s', (expected, one) => {
     expect(subject(en, one, names)).toBe(expected);
@@ -83,12 +86,27 @@ test("access is worded in both languages, or else in the server's English", () =
       undefined,
     ].map((one) => accessText(en, one, 'as sent')),
   ).toEqual([
-    'tcp port 22 (router on standby or offline)',
+    'tcp port 22 (router or service host on standby or offline)',
     'the internet (IPv4 only) (except 1.1.1.1): ports 80,443',
     'SSH as any user except root, git (after a check)',
     'as sent',
     'as sent',
   ]);
+});
+
+test('the suggested serve command covers all ports of a service', () => {
+  const suggested = (...ports: string[]) => serveCommand({ name: 'svc:db', ports }).match(/--t.*/g);
+  expect(suggested('tcp:5432', 'tcp:80')).toEqual(['--tcp=5432 127.0.0.1:5432', '--tcp=80 127.0.0.1:80']);
+  expect(suggested('tcp:80', 'udp:53')).toEqual(['--tun']);
+});
+
+test('no claim rule is dropped from a form', () => {
+  expect(parseClaims(' ref = refs/heads/* \r\n\nenv=a=b')).toEqual({
+    rules: { ref: 'refs/heads/*', env: 'a=b' },
+    wrong: '',
+  });
+  for (const wrong of ['env', 'env=', '=prod', 'ref=other'])
+    expect(parseClaims(`ref=main\n${wrong}`).wrong).toBe(wrong);
 });
 
 test('a user is found by name or mail address, the exact spelling first', () => {
