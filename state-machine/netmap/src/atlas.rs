@@ -18,12 +18,13 @@ use crate::{
     delta::DeltaCache,
     field_inputs::FieldInputs,
     fields::ClassFields,
+    host_groups::HostGroups,
     node::{PeerView, RenderedNode},
     node_info,
     peer_ranges::{PeerRange, range_of},
     policy_in_force::PolicyInForce,
     profiles,
-    service_hosts::{HostGroups, ServiceViewer},
+    service_hosts::ServiceViewer,
     wire::{SharedBytes, to_bytes},
 };
 
@@ -75,6 +76,10 @@ impl Viewer<'_> {
 
     pub fn sees_class(&self, class: u32) -> bool {
         self.compiled.class_sees(self.class, class)
+    }
+
+    pub fn seen_classes(&self) -> impl Iterator<Item = u32> {
+        self.compiled.classes_seen_by(self.class)
     }
 
     pub fn look(&self, rendered: &RenderedNode) -> PeerView {

@@ -16,15 +16,15 @@ use tailcfg::{MachineKey, NodeKey};
 
 use crate::{
     Atlas, MapFrame, SharedChunk,
-    atlas::{AtlasInner, Viewer},
+    atlas::AtlasInner,
     fields::{Field, FieldChanges},
     frame::ChunkCache,
     map,
-    node::{EncodedPeer, NodeDifference, PeerView, RenderedNode},
+    node::RenderedNode,
     node_info::NodeInfo,
-    peer_changes::{PeerChange, PeerChanges},
+    peer_changes::PeerChanges,
+    peer_delta::{CACHED_MAX, ComparedClass, PeerDelta},
     self_node::{self, SelfNodeField},
-    service_hosts::{self, HostChanges},
     wire::{FrameBuilder, FrameTime, ListBuilder, SharedBytes, to_bytes},
 };
 
@@ -74,15 +74,15 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
 
     let mut frame = FrameBuilder::new(512);
     let written = shared.fields.write([old, new], &mut frame);
-    if shared.exit_node_lost && !written.node {
+    if shared.peers.exit_node_lost && !written.node {
         SelfNodeField::write(shared.fields.after.node.value(new), &mut frame);
     }
     shared.write_changed_peers([known, latest], [old, new], &mut frame);
     let mut patches = ListBuilder::new(&mut frame, "PeersChangedPatch");
-    shared.patched.write_without(viewer, &mut patches);
+    shared.peers.patched.write_without(viewer, &mut patches);
     patches.finish();
     let own_profile = shared.own_profile(known, latest, old, new);
-    if own_profile.is_some() || shared.removed.binary_search(&viewer).is_ok() {
+    if own_profile.is_some() || shared.peers.removed.binary_search(&viewer).is_ok() {
         frame.body(&shared.body_for(Some(viewer), own_profile.as_ref()));
     } else {
         frame.body(&shared.body);
@@ -93,43 +93,11 @@ pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) 
 /// The delta of a class, without what concerns the viewer itself.
 pub(crate) struct ClassDelta {
     fields: FieldChanges,
-    /// Peers that are new or must be sent again, without service hosts.
-    changed: PeerList,
-    hosts: HostChanges,
-    removed: Vec<NodeId>,
-    /// Peers for which a patch is enough.
-    patched: PeerList,
-    /// Owners of peers that were not visible before.
-    owners: BTreeSet<u64>,
+    peers: Arc<PeerDelta>,
     /// User id → profile.
     profiles: BTreeMap<u64, SharedBytes>,
-    /// Whether a peer is no exit node any more. A client with `--exit-node=auto:any` chooses again only when it rebuilds
-    /// its whole map (`netmap/nodemut.go`), as it does for a frame with its own node.
-    exit_node_lost: bool,
     /// Removals and profiles, for viewers that it does not mention.
     body: Arc<SharedChunk>,
-}
-
-/// Peers or patches by id, and their bytes as one chunk.
-#[derive(Default)]
-struct PeerList {
-    peers: Vec<EncodedPeer>,
-    chunk: Arc<SharedChunk>,
-}
-
-impl PeerList {
-    /// Sorts the list. Classes that get the same one share its chunk.
-    fn finish(&mut self, cache: &DeltaCache) {
-        self.peers.sort_by_key(|(id, _)| *id);
-        self.chunk = cache.chunk_of(self.peers.iter().map(|(_, json)| json.clone()).collect());
-    }
-
-    fn write_without(&self, viewer: NodeId, list: &mut ListBuilder) {
-        match self.peers.binary_search_by_key(&viewer, |(id, _)| *id) {
-            Ok(_) => self.peers.iter().filter(|(id, _)| *id != viewer).for_each(|(_, json)| list.item(json)),
-            Err(_) => list.chunk(&self.chunk),
-        }
-    }
 }
 
 /// Two atlases, compared for a viewer whose class may have changed between them.
@@ -143,18 +111,9 @@ impl AtlasComparison<'_> {
     fn shared(&self) -> ClassDelta {
         let [known, latest] = self.atlases;
         let (old, new) = (&known.inner().peers, &latest.inner().peers);
-        let mut shared = ClassDelta {
-            fields: FieldChanges::between(known.fields_of(self.viewers[0]), latest.fields_of(self.viewers[1])),
-            changed: PeerList::default(),
-            hosts: HostChanges::default(),
-            removed: Vec::new(),
-            patched: PeerList::default(),
-            owners: BTreeSet::new(),
-            profiles: BTreeMap::new(),
-            exit_node_lost: false,
-            body: Arc::default(),
-        };
-        self.peers(&mut shared);
+        let fields = FieldChanges::between(known.fields_of(self.viewers[0]), latest.fields_of(self.viewers[1]));
+        let peers = self.peers(&fields);
+        let mut shared = ClassDelta { fields, peers: peers.clone(), profiles: BTreeMap::new(), body: Arc::default() };
         for item in old.profiles.diff(&new.profiles) {
             if let DiffItem::Add(owner, profile) | DiffItem::Update { new: (owner, profile), .. } = item
                 && self.is_owner_seen(*owner, 1)
@@ -162,20 +121,17 @@ impl AtlasComparison<'_> {
                 shared.profiles.insert(*owner, profile.clone());
             }
         }
-        for owner in std::mem::take(&mut shared.owners) {
+        for &owner in &peers.owners {
             // The viewer knows the profiles of owners whose nodes it saw before.
             if let Some(profile) = new.profiles.get(&owner).filter(|_| !self.is_owner_seen(owner, 0)) {
                 shared.profiles.insert(owner, profile.clone());
             }
         }
-        shared.changed.finish(&latest.inner().deltas);
-        shared.patched.finish(&latest.inner().deltas);
-        shared.removed.sort_unstable();
         shared.body = shared.body_for(None, None);
         shared
     }
 
-    fn peers(&self, shared: &mut ClassDelta) {
+    fn peers(&self, fields: &FieldChanges) -> Arc<PeerDelta> {
         let [known, latest] = self.atlases;
         let (old, new) = (&known.inner().peers, &latest.inner().peers);
         let [before, after] = self.atlases.map(Atlas::compiled_policy);
@@ -194,61 +150,29 @@ impl AtlasComparison<'_> {
         if !Arc::ptr_eq(&known.inner().routing, &latest.inner().routing) || !same_class {
             ids.extend(old.routers.keys().chain(new.routers.keys()).copied());
         }
-        if !shared.fields.before.node.services.has_same_services(&shared.fields.after.node.services) {
+        let services = [&fields.before.node.services, &fields.after.node.services];
+        if !services[0].has_same_services(services[1]) {
             ids.extend(old.hosts.keys().chain(new.hosts.keys()).copied());
         }
-        self.changes.changed.iter().for_each(|change| self.peer(change, &viewers, shared));
-        let others = ids.into_iter().filter(|id| !self.changes.contains(*id));
-        others.for_each(|id| self.peer(&PeerChange::of(id, old, new), &viewers, shared));
-    }
-
-    /// Adds the change of one peer.
-    fn peer(&self, peer: &PeerChange, [viewer_before, viewer_now]: &[Viewer; 2], shared: &mut ClassDelta) {
-        let id = peer.id;
-        let old = peer.old.as_ref().filter(|rendered| viewer_before.sees(rendered));
-        let new = peer.new.as_ref().filter(|rendered| viewer_now.sees(rendered));
-        let before = old.map(|old| viewer_before.look(old));
-        let was_exit_node = before.as_ref().is_some_and(PeerView::is_exit_node);
-        let Some(new) = new else {
-            shared.removed.extend(old.map(|_| id));
-            shared.exit_node_lost |= was_exit_node;
-            return;
-        };
-        let look = viewer_now.look(new);
-        // A peer that is sent whole does not count as going offline, which would make the client choose again.
-        let goes_offline = old.is_some_and(|old| old.facts.online) && !new.facts.online;
-        let change = peer.difference(before.as_ref(), &look);
-        shared.exit_node_lost |=
-            was_exit_node && (!look.is_exit_node() || (goes_offline && matches!(change, NodeDifference::Full)));
-        // A viewer may get both the whole host and its patch; they agree.
-        if let Some(old) = old.filter(|_| change != NodeDifference::Full) {
-            let classes = [(&shared.fields.before, &viewer_before), (&shared.fields.after, &viewer_now)];
-            let classes = classes.map(|(fields, viewer)| (&*fields.node.services, viewer.only_ipv6));
-            shared.hosts.add_if_routes_differ([old, new], classes);
-        }
-        match change {
-            NodeDifference::Nothing => return,
-            NodeDifference::Patch(patch) => shared.patched.peers.push((id, patch)),
-            NodeDifference::Full if new.is_host() => shared.hosts.add_whole(new),
-            NodeDifference::Full => shared.changed.peers.push((id, new.json_for(&look))),
-        }
-        if old.is_none_or(|old| old.facts.owner != new.facts.owner) {
-            shared.owners.insert(new.facts.owner);
-        }
+        self.changes.delta([old, new], ids, &ComparedClass { viewers, services }, &latest.inner().deltas.chunks)
     }
 
     /// Whether the class sees a node of this owner in the first or in the second atlas.
     fn is_owner_seen(&self, owner: u64, at: usize) -> bool {
         let atlas = self.atlases[at];
         let viewer = atlas.viewer_of(self.viewers[at]);
-        let sees = |id: &NodeId| {
-            atlas.rendered_node(*id).is_some_and(|rendered| rendered.facts.owner == owner && viewer.sees(rendered))
-        };
-        match owner == crate::TAGGED_DEVICES {
-            // One of them may be the viewer itself, which has a user id of its own.
-            true => atlas.inner().peers.nodes.keys().filter(|id| sees(id)).nth(1).is_some(),
-            false => atlas.state().nodes_of_user(UserId(owner)).any(|node| sees(&node.id)),
+        if owner != crate::TAGGED_DEVICES {
+            return atlas.inner().deltas.classes_of(atlas, owner).iter().any(|class| viewer.sees_class(*class));
         }
+        // One of them may be the viewer itself, which has a user id of its own.
+        atlas
+            .inner()
+            .peers
+            .nodes
+            .values()
+            .filter(|node| node.facts.owner == owner && viewer.sees(node))
+            .nth(1)
+            .is_some()
     }
 }
 
@@ -260,12 +184,12 @@ impl ClassDelta {
         frame: &mut FrameBuilder,
     ) {
         let mut list = ListBuilder::new(frame, "PeersChanged");
-        self.changed.write_without(new.row.id, &mut list);
+        self.peers.changed.write_without(new.row.id, &mut list);
         let viewers = [known.service_viewer(old, &self.fields.before), latest.service_viewer(new, &self.fields.after)];
-        let hosts = self.hosts.of_viewer(&viewers, &known.inner().peers.host_groups, &latest.inner().peers.hosts);
-        service_hosts::write_changed(&mut list, hosts.into_values(), &viewers[1], |items| {
-            latest.inner().deltas.chunk_of(items)
-        });
+        let (known, latest) = (known.inner(), latest.inner());
+        let hosts =
+            self.peers.hosts.of_viewer(&viewers, &known.peers.host_groups, &latest.peers.hosts, &latest.deltas.chunks);
+        hosts.iter().flat_map(|chunks| &**chunks).for_each(|chunk| list.chunk(chunk));
         list.finish();
     }
 
@@ -291,7 +215,7 @@ impl ClassDelta {
     /// The body without the viewer among the removed peers, and with one more profile.
     fn body_for(&self, viewer: Option<NodeId>, own_profile: Option<&SharedBytes>) -> Arc<SharedChunk> {
         let mut frame = FrameBuilder::new(self.body.json_bytes() + 1024);
-        let removed: Vec<u64> = self.removed.iter().filter(|id| Some(**id) != viewer).map(|id| id.0).collect();
+        let removed: Vec<u64> = self.peers.removed.iter().filter(|id| Some(**id) != viewer).map(|id| id.0).collect();
         if !removed.is_empty() {
             frame.page("PeersRemoved", &to_bytes(&removed));
         }
@@ -309,6 +233,8 @@ pub(crate) struct DeltaCache {
     /// By the revision of the earlier atlas.
     made: Mutex<BTreeMap<Revision, CachedDeltas>>,
     chunks: ChunkCache,
+    /// User → the distinct classes of its nodes in this atlas.
+    classes_of_users: Mutex<BTreeMap<u64, Arc<[u32]>>>,
 }
 
 /// The deltas from one earlier atlas.
@@ -321,8 +247,6 @@ struct CachedDeltas {
 
 /// Sessions are at most a few atlases behind. Deltas from older ones are dropped first.
 const EARLIER_ATLASES_MAX: usize = 64;
-/// Deltas from one atlas that are kept, and chunks of all deltas.
-const CACHED_MAX: usize = 4096;
 
 impl DeltaCache {
     /// The delta, computed by the first session that needs it; others wait.
@@ -354,7 +278,12 @@ impl DeltaCache {
         slot.get_or_init(compare).clone()
     }
 
-    fn chunk_of(&self, items: Vec<SharedBytes>) -> Arc<SharedChunk> {
-        self.chunks.chunk_of(items, CACHED_MAX)
+    fn classes_of(&self, atlas: &Atlas, user: u64) -> Arc<[u32]> {
+        let collect = || {
+            let nodes = atlas.state().nodes_of_user(UserId(user)).filter_map(|node| atlas.rendered_node(node.id));
+            let classes = nodes.filter(|node| node.facts.owner == user).map(|node| node.facts.class);
+            classes.collect::<BTreeSet<_>>().into_iter().collect()
+        };
+        self.classes_of_users.lock().unwrap_or_else(PoisonError::into_inner).entry(user).or_insert_with(collect).clone()
     }
 }

@@ -12,13 +12,16 @@ use state_machine::NodeId;
 
 use crate::{
     atlas::{PeerTables, Viewer},
+    frame::ChunkCache,
     node::{NodeDifference, PeerView, RenderedNode},
+    peer_delta::{ComparedClass, PeerDelta, PeerDeltaCache},
 };
 
 /// The differences between the nodes of two atlases.
 pub(crate) struct PeerChanges {
     /// By id.
-    pub changed: Vec<PeerChange>,
+    changed: Vec<PeerChange>,
+    deltas: PeerDeltaCache,
     /// Nodes that only have another class, by their classes in both atlases. A new policy may renumber all of them.
     reclassed: BTreeMap<[u32; 2], Vec<NodeId>>,
     /// All other nodes by class; collected when a class of viewers first needs them.
@@ -47,7 +50,7 @@ impl PeerChanges {
                 }
             }
         }
-        PeerChanges { changed, reclassed, unchanged: OnceLock::new() }
+        PeerChanges { deltas: PeerDeltaCache::of(&changed), changed, reclassed, unchanged: OnceLock::new() }
     }
 
     /// Adds the nodes that only have another class, if the viewer sees them in just one atlas.
@@ -71,8 +74,20 @@ impl PeerChanges {
         ids.extend(differing.flat_map(|(_, nodes)| nodes));
     }
 
+    /// The delta of a class. `others` are nodes that may look different to it, whether or not they changed.
+    pub fn delta(
+        &self,
+        tables: [&PeerTables; 2],
+        others: BTreeSet<NodeId>,
+        class: &ComparedClass,
+        chunks: &ChunkCache,
+    ) -> Arc<PeerDelta> {
+        let others = others.into_iter().filter(|id| !self.contains(*id)).collect();
+        self.deltas.get(&self.changed, others, tables, class, chunks)
+    }
+
     /// Whether a node is in [`PeerChanges::changed`].
-    pub fn contains(&self, id: NodeId) -> bool {
+    fn contains(&self, id: NodeId) -> bool {
         self.changed.binary_search_by_key(&id, |change| change.id).is_ok()
     }
 }
@@ -81,6 +96,11 @@ impl PeerChange {
     pub fn of(id: NodeId, old: &PeerTables, new: &PeerTables) -> PeerChange {
         let (old, new) = (old.nodes.get(&id).cloned(), new.nodes.get(&id).cloned());
         PeerChange { id, old, new, difference: OnceLock::new() }
+    }
+
+    /// The node in the earlier and in the later atlas.
+    pub fn versions(&self) -> [Option<&RenderedNode>; 2] {
+        [self.old.as_deref(), self.new.as_deref()]
     }
 
     /// The difference for a viewer that saw the node, if it did, in one way and now sees it in the other.

@@ -141,8 +141,8 @@ impl RenderedService {
 }
 
 impl AccessibleServices {
-    pub fn contains(&self, service: &Service) -> bool {
-        self.ids.binary_search(&service.id).is_ok()
+    pub fn contains(&self, service: ServiceId) -> bool {
+        self.ids.binary_search(&service).is_ok()
     }
 
     pub fn contains_name(&self, name: &str) -> bool {

@@ -188,6 +188,62 @@ fn viewers_with_the_same_hosts_share_their_bytes() {
     assert_eq!(distinct.len(), 5, "capabilities, resolvers, records, and the hosts in two variants");
 }
 
+/// Viewers of one slot that differ only in cohort, region or access must not get each other's cached hosts.
+#[test]
+fn many_viewers_get_the_hosts_that_the_state_chooses() {
+    let mut tailnet = Tailnet::new(2);
+    let keys = ["ann", "eve"].map(|name| {
+        let user = tailnet.user(name);
+        tailnet.key(Some(user), &[], false)
+    });
+    let names = ["svc:shop", "svc:vault", "svc:wiki"];
+    set_policy(&mut tailnet, |policy| {
+        policy["autoApprovers"]["services"] = names.iter().map(|name| (*name, json!(["tag:host"]))).collect();
+        policy["grants"] = json!([
+            {"src": ["ann@"], "dst": names, "ip": ["443"]},
+            {"src": ["eve@"], "dst": ["svc:shop", "tag:host"], "ip": ["443"]},
+        ]);
+    });
+    let services = names.map(|name| tailnet.define(name, &["tcp:443"]));
+    let join = |tailnet: &mut Tailnet, node: NodeId, region: u32| {
+        tailnet.report(node, |report| report.home_derp = Some(region));
+        tailnet.presence(node, 1, true);
+    };
+    let (mut hosts, mut viewers) = (Vec::new(), Vec::new());
+    let mut streams = Streams::open(&tailnet);
+    for round in 0..6 {
+        // One delta has new hosts both for viewers that stay online and for those that do not.
+        if round == 4 {
+            streams = Streams::open(&tailnet);
+            viewers.iter().step_by(5).for_each(|(viewer, _): &(NodeId, bool)| tailnet.disconnect(*viewer));
+        }
+        for name in names {
+            let host = tailnet.join_tagged(&["tag:host"], "host");
+            join(&mut tailnet, host, 1 + round % 2);
+            tailnet.offer(host, &[(name, true)]);
+            hosts.push(host);
+        }
+        for number in 0..VIEWER_SLOTS as u32 - 3 {
+            let is_eve = round % 3 == 2;
+            let viewer = tailnet.join(&keys[usize::from(is_eve)], "viewer");
+            join(&mut tailnet, viewer, (number + round / 4) % 3);
+            viewers.push((viewer, is_eve));
+        }
+    }
+    streams.update(&tailnet);
+    streams = Streams::open(&tailnet);
+    for drained in [0, 16] {
+        for (&(viewer, is_eve), service) in viewers.iter().flat_map(|one| services.iter().map(move |it| (one, it))) {
+            let has_access = !is_eve || service.name == "svc:shop";
+            let expected = has_access.then(|| tailnet.state.host_for(&service.name, viewer).unwrap().0);
+            let address = service.addresses().next().unwrap();
+            assert_eq!(streams.maps[&viewer].host_of(address), expected, "{} for {viewer}", service.name);
+        }
+        tailnet.offer(hosts[drained], &[(names[drained % 3], false)]);
+        streams.update(&tailnet);
+    }
+}
+
 #[test]
 fn a_host_is_told_why_it_gets_no_traffic() {
     let mut fixture = fixture();

@@ -37,7 +37,7 @@ impl ServicePlacement {
     /// In the viewer's cohort, the host with the highest rendezvous hash; one in the viewer's region if there is any.
     /// Removing another host never changes the result.
     pub fn host_for(&self, viewer: NodeId, affinity: Affinity) -> Option<NodeId> {
-        let cohort = self.cohorts.iter().rfind(|cohort| cohort.from <= affinity.since)?;
+        let cohort = self.cohort_at(affinity.since)?;
         let salt = mix_seed(self.service.0.wrapping_mul(VIEWER_SLOTS).wrapping_add(viewer.0 % VIEWER_SLOTS)) as u64;
         let rank = |(host, region): &(&NodeId, &u32)| {
             (affinity.region != 0 && **region == affinity.region, mix_seed(salt ^ host.0))
@@ -58,5 +58,18 @@ impl ServicePlacement {
     /// The first [`Affinity::since`] of each cohort, ascending.
     pub fn cohort_starts(&self) -> impl Iterator<Item = Revision> {
         self.cohorts.iter().map(|cohort| cohort.from)
+    }
+
+    /// The least [`Affinity::since`] for which another placement of the same service has other hosts.
+    pub fn first_difference(&self, other: &ServicePlacement) -> Option<Revision> {
+        let differs = |since: &Revision| {
+            let [one, other] = [self, other].map(|placement| placement.cohort_at(*since).map(|cohort| &cohort.hosts));
+            one != other
+        };
+        self.cohort_starts().chain(other.cohort_starts()).filter(differs).min()
+    }
+
+    fn cohort_at(&self, since: Revision) -> Option<&Cohort> {
+        self.cohorts.iter().rfind(|cohort| cohort.from <= since)
     }
 }
