@@ -17,12 +17,14 @@
 //! | `simple_fields.rs` `filter.rs` `ssh.rs` `dns.rs` `derp.rs` `dial_plan.rs` `profiles.rs` | the other fields of a map |
 //! | `viewer_dns.rs` | the DNS configuration of one node: NextDNS profiles, aliases of its peers |
 //! | `services.rs` `service_hosts.rs` | names and capabilities of services; the routes to them through their hosts |
+//! | `host_groups.rs` `host_changes.rs` | those hosts in full maps and in deltas, shared between viewers |
 //! | `connectors.rs` | split DNS through app connectors |
 //! | `client_messages.rs` `feature_messages.rs` | health messages for users of clients |
 //! | `preview.rs` | the effect of a policy, without a server |
 //! | `capability.rs` | what older clients understand |
 //! | `frame.rs` | [`MapFrame`]: a frame in parts, some of which many clients share |
 //! | `peer_changes.rs` | the nodes that differ between two atlases |
+//! | `peer_delta.rs` | what classes are told about them, shared between classes that see the same |
 //! | `peer_ranges.rs` | the peers of full maps, cached by ranges of ids |
 //! | `wire.rs` | serialises frames |
 //! | `frame_rules.rs` | rules that every frame must follow; for tests |
