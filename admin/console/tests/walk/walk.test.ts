@@ -473,7 +473,7 @@ describe('roles', () => {
         await page.keyboard.press('Escape');
       }
       await see(page, 'header .role', t.roles.names[role]);
-      expect(await page.locator('header nav a').count()).toBe(readsAll ? 8 : role === 'member' ? 2 : 3);
+      expect(await page.locator('header nav a').count()).toBe(readsAll ? 9 : role === 'member' ? 2 : 3);
 
       const machine = role === 'member' ? role : 'staging';
       await show(`machines/${ids[machine]}`, 'article h1', machine);
@@ -522,6 +522,8 @@ describe('roles', () => {
 
       await show('routes', 'h2', '10.9.0.0/24');
       expect(await has('Approve 10.9.0.0/24 staging-1')).toBe(among('network-admin'));
+      await show('services', 'h1', t.frame.services);
+      expect(await has(t.services.add)).toBe(among('network-admin'));
       await show('policy', EDITOR);
       expect(await has(t.policy.save)).toBe(among('network-admin'));
       await show('settings', 'textarea');
