@@ -110,17 +110,10 @@ pub async fn watch_engine(
     let mut metrics = raft.server_metrics();
     let mut monitor = QuorumMonitor::default();
     loop {
-        let (term, leader, leads_alone) = {
+        let (term, leader) = {
             let now = metrics.borrow_watched();
-            let is_only_member = now.membership_config.membership().nodes().all(|(id, _)| *id == now.id);
-            (
-                now.vote.leader_id.term,
-                now.current_leader.map(MemberId),
-                is_only_member && now.state == ServerState::Leader,
-            )
+            (now.vote.leader_id.term, now.current_leader.map(MemberId))
         };
-        // Ticks drive heartbeats and elections, a hundred times a second. The only member of a cluster needs neither.
-        raft.enable_ticks(!leads_alone);
         let next_check = monitor.check(leading(&raft), dialer.timing(), Instant::now());
         // A follower that still gets heartbeats refuses its vote, which a majority without this member may need. Probes
         // go on, so heartbeats resume as soon as a majority answers.

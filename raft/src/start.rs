@@ -56,7 +56,7 @@ use crate::{
     task_group::TaskGroup,
     tasks::{
         announce::announce, certificate, disk_space, health, integrity, links, membership, publish_status, scrub,
-        sealing_key, slow_disk, timing, watch_disk, watch_removal,
+        sealing_key, slow_disk, ticks, timing, watch_disk, watch_removal,
     },
 };
 use open::{OpenedMember, open_member_dir};
@@ -308,7 +308,7 @@ fn spawn_tasks(
     let (fatal, dialer) = (core.fatal.clone(), core.dialer.clone());
     let engine = watch_engine(raft, feeds.leadership, changed_sender, fatal, broken.clone(), stopping, dialer);
     let service = PeerService(core.clone());
-    let vital: [(&'static str, BoxFuture<'static, ()>); 16] = [
+    let vital: [(&'static str, BoxFuture<'static, ()>); 17] = [
         ("engine", engine.boxed()),
         ("disk", watch_disk(core.clone(), broken).boxed()),
         ("integrity", integrity::watch_state_agreement(core.clone()).boxed()),
@@ -321,6 +321,7 @@ fn spawn_tasks(
         ("probes", links::probe_members(core.clone()).boxed()),
         ("throughput", links::measure_throughput(core.clone()).boxed()),
         ("timing", timing::follow_network(core.clone(), options.timing).boxed()),
+        ("ticks", ticks::tick_when_needed(core.clone()).boxed()),
         ("removal", watch_removal(core.clone()).boxed()),
         ("status", publish_status(core.clone(), changed, feeds.statuses).boxed()),
         ("peers", peers::listen::serve(listener, core.dialer.clone(), service).boxed()),

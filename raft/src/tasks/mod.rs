@@ -10,6 +10,7 @@ pub mod membership;
 pub mod scrub;
 pub mod sealing_key;
 pub mod slow_disk;
+pub mod ticks;
 pub mod timing;
 
 use std::{sync::Arc, time::Duration};
