@@ -219,6 +219,9 @@ cluster:
   # Send the members' addresses to clients, so that they can reconnect without DNS. Drained and unreachable
   # members are omitted. Enable this only if there is no proxy and all members use the same port. (shared)
   dial_plan: false
+  # Gradually disconnect clients while this member has many more than others, so that they reconnect there. See
+  # docs/cluster/load-balancers.md.
+  # rebalance_clients: true
   # cert_dns:
   #   # How DNS challenges for tailscale cert are published: answer (the members are the name servers for
   #   # dns.base_domain) or update (RFC 2136). See docs/tailnet/https-certificates.md. (shared)

@@ -1,6 +1,6 @@
 //! The real `tailscaled`: daemons log in and reach each other.
 
-use std::{path::PathBuf, process::Stdio, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, process::Stdio, time::Duration};
 
 use chaos_tests::{
     lab_cluster::LabCluster,
@@ -14,7 +14,7 @@ use chaos_tests::{
 use tokio::{process::Command, time::Instant};
 
 use crate::{
-    daemon::{Daemon, greeter, isolate},
+    daemon::{Daemon, greeter, isolate, until},
     trio,
 };
 
@@ -52,6 +52,64 @@ async fn two_daemons_obey_the_policy() {
     }
     println!("tailscaled: a port that the new policy allows lives {:?} after the change", changed.elapsed());
     assert!(!one.is_greeted(&address, first, Duration::from_secs(3)).await, "a port that is no longer allowed lives");
+}
+
+/// A rule with many sources arrives in pieces, which the client adds, replaces and removes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_filter_is_changed_piece_by_piece() {
+    let Some(programs) = isolate("tailscaled::a_long_filter_is_changed_piece_by_piece") else { return };
+    let cluster = start(1).await;
+    let (port, always) = (greeter().await, greeter().await);
+    let one = log_in(&cluster, &programs, "daemon-one", 0, &[]).await;
+    let two = log_in(&cluster, &programs, "daemon-two", 0, &[]).await;
+    let (source, target) = (one.address().await, two.address().await);
+    let others: Vec<String> = (0..2000).map(|number| format!("10.{}.{}.1", number / 250, number % 250)).collect();
+    let with_source = [&others[..], &[source]].concat();
+    for (sources, is_allowed) in [(&with_source[..], true), (&others, false), (&with_source, true), (&[], false)] {
+        let mut rules = vec![serde_json::json!({"action": "accept", "src": ["*"], "dst": [format!("*:{always}")]})];
+        if !sources.is_empty() {
+            rules.push(serde_json::json!({"action": "accept", "src": sources, "dst": [format!("{target}:{port}")]}));
+        }
+        set_policy(&cluster, &serde_json::json!({"acls": rules}).to_string()).await;
+        until("the client has all sources", async || {
+            let map = two.run(&["debug", "netmap"]).await?;
+            let rules = serde_json::from_str::<serde_json::Value>(&map).unwrap()["PacketFilterRules"].take();
+            let is_of_port = |rule: &&serde_json::Value| rule["DstPorts"][0]["Ports"]["First"] == port;
+            let pieces: Vec<_> = rules.as_array().into_iter().flatten().filter(is_of_port).collect();
+            let listed =
+                pieces.iter().flat_map(|rule| rule["SrcIPs"].as_array().unwrap()).filter_map(|one| one.as_str());
+            let listed: BTreeSet<&str> = listed.collect();
+            let is_whole = listed.len() >= sources.len() && sources.iter().all(|one| listed.contains(&**one));
+            let has_source = listed.iter().any(|one| one.starts_with("100."));
+            let is_cut = pieces.len() > 1 || (sources.is_empty() && pieces.is_empty());
+            (is_whole && is_cut && has_source == is_allowed).then_some(()).ok_or(format!("{} pieces", pieces.len()))
+        })
+        .await;
+        let greeted = async |port| one.is_greeted(&target, port, Duration::from_secs(3)).await;
+        until("the other rule holds", async || greeted(always).await.then_some(()).ok_or_else(String::new)).await;
+        assert_eq!(greeted(port).await, is_allowed, "{} sources", sources.len());
+    }
+}
+
+/// Peers are sent without `AllowedIPs` that only repeat their addresses, and without their machine key.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_and_whois_describe_a_peer() {
+    let Some(programs) = isolate("tailscaled::status_and_whois_describe_a_peer") else { return };
+    let cluster = start(1).await;
+    let one = log_in(&cluster, &programs, "daemon-one", 0, &[]).await;
+    let two = log_in(&cluster, &programs, "daemon-two", 0, &[]).await;
+    let address = two.address().await;
+    one.ping(&address).await;
+    let json = async |daemon: &Daemon, words: &[&str]| -> serde_json::Value {
+        serde_json::from_str(&daemon.until_it_works(words).await).unwrap()
+    };
+    let own = json(&two, &["status", "--json"]).await["Self"].take();
+    let peer = json(&one, &["status", "--json"]).await["Peer"][own["PublicKey"].as_str().unwrap()].take();
+    for field in ["ID", "HostName", "DNSName", "OS", "UserID", "TailscaleIPs", "AllowedIPs", "Created"] {
+        assert!(!own[field].is_null() && peer[field] == own[field], "{field}: {peer}");
+    }
+    let node = json(&one, &["whois", "--json", &address]).await["Node"].take();
+    assert_eq!((&node["AllowedIPs"], &node["Key"]), (&own["AllowedIPs"], &own["PublicKey"]));
 }
 
 /// A guest does not get the rules for `autogroup:admin`. A suspension takes all access, also if the leader dies next.

@@ -7,83 +7,16 @@
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use imbl::ordmap::DiffItem;
 use netmap::Atlas;
 use raft::Cluster;
 use state_machine::{Revision, State};
-use tokio::{
-    sync::{Semaphore, SemaphorePermit, watch},
-    time::Instant,
-};
+use tokio::{sync::watch, time::Instant};
 
 use crate::observe::Metrics;
 
 /// Between two updates. The first change after a quiet time is applied at once; a burst is applied once per interval,
 /// and every session compares its own atlas with the newest anyway.
 const GAP: Duration = Duration::from_millis(10);
-
-/// Between two rounds of deltas, at least. The first after a quiet time leaves at once.
-const ROUND_GAP: Duration = Duration::from_millis(100);
-/// A round wakes every stream. With thousands of them the gap grows, so that rounds leave time for new clients.
-const ROUND_GAP_PER_STREAM: Duration = Duration::from_micros(60);
-/// A round waits so long at most for clients that have no map at all.
-const ROUND_DELAY_MAX: Duration = Duration::from_secs(2);
-/// First maps that are computed at the same time; each keeps a core busy.
-const FIRST_MAPS_MAX: usize = 4;
-
-/// Clients that wait for their first map, in the order of their requests.
-#[derive(Clone)]
-pub struct FirstMapQueue(Arc<Semaphore>);
-
-impl Default for FirstMapQueue {
-    fn default() -> FirstMapQueue {
-        FirstMapQueue(Arc::new(Semaphore::new(FIRST_MAPS_MAX)))
-    }
-}
-
-impl FirstMapQueue {
-    /// Waits for all who came before.
-    pub async fn turn(&self) -> Option<SemaphorePermit<'_>> {
-        self.0.acquire().await.ok()
-    }
-}
-
-/// Passes atlases on to open streams in rounds. All streams then compare the same two atlases, and share the result.
-///
-/// When a service has lost a host, its clients are without it until the next round, which therefore waits only
-/// [`ROUND_GAP`].
-pub fn pace(
-    mut newest: watch::Receiver<Atlas>,
-    first_maps: FirstMapQueue,
-) -> (watch::Receiver<Atlas>, impl Future<Output = ()>) {
-    let (rounds, paced) = watch::channel(newest.borrow_and_update().clone());
-    let task = async move {
-        let (mut next_at, mut urgent) = (Instant::now(), newest.clone());
-        while newest.changed().await.is_ok() {
-            let sent = rounds.borrow().clone();
-            let turn = async {
-                tokio::time::sleep_until(next_at).await;
-                drop(tokio::time::timeout(ROUND_DELAY_MAX, first_maps.turn()).await);
-            };
-            tokio::select! { biased;
-                () = turn => {}
-                _ = urgent.wait_for(|atlas| has_lost_a_host(sent.state(), atlas.state())) => {}
-            }
-            let atlas = newest.borrow_and_update().clone();
-            rounds.send_replace(atlas);
-            next_at = Instant::now() + ROUND_GAP_PER_STREAM * rounds.receiver_count() as u32;
-            tokio::time::sleep(ROUND_GAP).await;
-        }
-    };
-    (paced, task)
-}
-
-fn has_lost_a_host(before: &State, after: &State) -> bool {
-    before.placements().diff(after.placements()).any(|change| match change {
-        DiffItem::Update { old: (_, old), new: (_, new) } => !old.serving().is_subset(&new.serving()),
-        DiffItem::Add(..) | DiffItem::Remove(..) => false,
-    })
-}
 
 /// Computes the first atlas and returns it with the task that keeps it current; the task ends with the cluster.
 pub fn start(cluster: Cluster, metrics: Metrics) -> (watch::Receiver<Atlas>, impl Future<Output = ()>) {
@@ -166,19 +99,5 @@ mod tests {
         assert!(draw_guarded(&metrics, &state, &[broken, broken]).is_none());
         assert!(draw_guarded(&metrics, &state, &[broken, &Atlas::draw]).is_some(), "from nothing it may be drawn");
         assert_eq!(metrics.task_panics.with_label_values(&["atlas"]).get(), 3);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_round_waits_for_first_maps_but_not_for_ever() {
-        let (queue, (newest, atlases)) = (FirstMapQueue::default(), watch::channel(Atlas::draw(&Arc::default())));
-        let (mut paced, rounds) = pace(atlases, queue.clone());
-        tokio::spawn(rounds);
-        for (waiting, delay) in [(0, Duration::ZERO), (FIRST_MAPS_MAX, ROUND_GAP + ROUND_DELAY_MAX)] {
-            let _turns = futures::future::join_all((0..waiting).map(|_| queue.turn())).await;
-            let begun = Instant::now();
-            newest.send_modify(|_| ());
-            paced.changed().await.unwrap();
-            assert_eq!(begun.elapsed(), delay);
-        }
     }
 }

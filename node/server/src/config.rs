@@ -284,6 +284,7 @@ fn member_options(
         backup_bucket: None,
         snapshot_every: d.parsed("cluster.snapshot_every").unwrap_or(0).max(100),
         router_probes: probes::router_probes(d),
+        rebalance_clients: d.flag("cluster.rebalance_clients"),
         limits: ServerLimits::default(),
         raft_runtime: None,
         relay_runtime: None,

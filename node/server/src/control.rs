@@ -7,6 +7,7 @@
 //! | `register.rs` | `/machine/register`: login, logout, and waiting for approval |
 //! | `refused_keys.rs` | the log line for a refused pre-auth key |
 //! | `map.rs`, `session.rs`, `wire.rs` | `/machine/map`: reports in, maps out |
+//! | `first_maps.rs` | the queue of clients that wait for their first map |
 //! | `reports.rs` | what clients report, many of them in one command |
 //! | `connection.rs`, `redial.rs` | HTTP/2: pings that detect frozen clients, GOAWAY, and who can take it |
 //! | `streams.rs` | the open map streams |
@@ -22,6 +23,7 @@
 pub mod body;
 mod c2n;
 pub mod connection;
+pub mod first_maps;
 mod host_loss;
 pub mod isolation;
 pub mod key;
@@ -53,21 +55,23 @@ use netmap::{Atlas, FrameTime};
 use raft::Cluster;
 use state_machine::{State, Timestamp, codes};
 use tailcfg::{ChallengeKey, MachineKey};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use world::{Clock, Entropy};
 use zeroize::Zeroizing;
 
 use crate::{
-    atlas::FirstMapQueue,
     listen::{ConnectionSlot, forwarded::TrustedProxies},
     observe::Metrics,
     options::ServerLimits,
     presence::Presence,
+    rounds::Rounds,
 };
 use body::{ControlResponse, error_response};
 use connection::ClientLink;
+use first_maps::FirstMaps;
 use reports::Reports;
+pub(crate) use session::serves_others;
 
 /// `headscale` 0.29 draws the line at the same place: Tailscale 1.80.
 pub const CAPABILITY_VERSION_MIN: u16 = 113;
@@ -76,13 +80,11 @@ pub const CAPABILITY_VERSION_MIN: u16 = 113;
 pub struct Control {
     pub cluster: Cluster,
     pub atlas: watch::Receiver<Atlas>,
-    /// What open streams follow: [`crate::atlas::pace`].
-    pub paced_atlas: watch::Receiver<Atlas>,
-    pub first_maps: FirstMapQueue,
+    /// What open streams follow.
+    pub rounds: Rounds,
+    pub first_maps: FirstMaps,
     pub streams: streams::OpenStreams,
     pub isolation: isolation::Isolation,
-    /// See [`ServerLimits::unread_maps_max`].
-    unread_maps: Arc<Semaphore>,
     pub presence: Presence,
     pub reports: Reports,
     pub clock: Arc<dyn Clock>,
@@ -115,9 +117,9 @@ pub struct Control {
 pub struct ControlDependencies {
     pub cluster: Cluster,
     pub atlas: watch::Receiver<Atlas>,
-    /// What open streams follow: [`crate::atlas::pace`].
-    pub paced_atlas: watch::Receiver<Atlas>,
-    pub first_maps: FirstMapQueue,
+    /// What open streams follow.
+    pub rounds: Rounds,
+    pub first_maps: FirstMaps,
     pub presence: Presence,
     pub reports: Reports,
     pub clock: Arc<dyn Clock>,
@@ -176,9 +178,8 @@ impl Control {
             tasks: TaskTracker::new(),
             cluster: parts.cluster,
             atlas: parts.atlas,
-            paced_atlas: parts.paced_atlas,
+            rounds: parts.rounds,
             first_maps: parts.first_maps,
-            unread_maps: Arc::new(Semaphore::new(parts.limits.unread_maps_max)),
             presence: parts.presence,
             reports: parts.reports,
             clock: parts.clock,

@@ -21,6 +21,7 @@
 //! | `machine.rs` | host name and addresses of this machine |
 //! | `mockoidc.rs` | a mock login provider for tests |
 //! | `atlas.rs` | the task that recomputes the atlas when the state changes |
+//! | `rounds.rs` | passes new atlases on to the map streams that they concern |
 //! | `presence.rs` | reports the connected nodes to the cluster, in batches |
 //! | `chores.rs`, `chores/` | background tasks, most of them the leader's |
 //! | `relay.rs` | the embedded DERP relay |
@@ -57,6 +58,7 @@ pub mod public_address;
 pub mod quarantine_notice;
 mod relay;
 pub mod reload;
+pub mod rounds;
 mod server;
 pub mod service_manager;
 mod tasks;

@@ -7,7 +7,7 @@ mod reference;
 use std::io::IsTerminal;
 
 use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+    Gauge, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
     TextEncoder, core::Collector,
 };
 use state_machine::{MemberState, State};
@@ -106,6 +106,10 @@ pub struct Metrics {
     pub sessions: IntGauge,
     /// Those of them that have no map yet.
     pub first_maps_waiting: IntGauge,
+    /// How long packets wait on the way to clients; measured only while first maps wait.
+    pub uplink_delay_seconds: Gauge,
+    /// Map streams that were ended because other members have fewer.
+    pub clients_rebalanced: IntCounter,
     /// Map streams that ended, by reason.
     pub sessions_ended: IntCounterVec,
     /// Times the client port was closed for lack of a quorum.
@@ -189,6 +193,11 @@ impl Metrics {
             registry.register(Box::new(metric.clone()))?;
             Ok::<_, prometheus::Error>(metric)
         };
+        let fractional_gauge = |name: &str, help: &str| {
+            let metric = Gauge::new(name, help)?;
+            registry.register(Box::new(metric.clone()))?;
+            Ok::<_, prometheus::Error>(metric)
+        };
         let counters = |name: &str, help: &str, labels: &[&str]| {
             let metric = IntCounterVec::new(Opts::new(name, help), labels)?;
             registry.register(Box::new(metric.clone()))?;
@@ -261,6 +270,14 @@ impl Metrics {
             first_maps_waiting: gauge(
                 "hsraft_first_maps_waiting",
                 "Number of map streams that are waiting for their first network map.",
+            )?,
+            uplink_delay_seconds: fractional_gauge(
+                "hsraft_uplink_delay_seconds",
+                "Time that packets to clients spend in queues. It is measured while first network maps wait, and is 0 otherwise.",
+            )?,
+            clients_rebalanced: counter(
+                "hsraft_clients_rebalanced_total",
+                "Number of clients that this member disconnected because other members have fewer.",
             )?,
             sessions_ended: counters(
                 "headscale_mapresponse_ended_total",

@@ -89,6 +89,8 @@ pub struct Options {
 
     pub relay: Option<EmbeddedRelayOptions>,
     pub router_probes: RouterProbes,
+    /// Whether this member moves clients away while it has many more than others.
+    pub rebalance_clients: bool,
     pub limits: ServerLimits,
     /// Where Raft lives; `None`: the runtime that starts the server.
     pub raft_runtime: Option<tokio::runtime::Handle>,
@@ -377,12 +379,16 @@ pub struct ServerLimits {
     pub head_bytes_max: usize,
     /// How long a frame may wait for a client that does not read.
     pub stalled_client: Duration,
-    /// First maps that are not written to their socket yet; each holds some hundred kilobytes. Further clients wait.
+    /// First maps that have not reached their clients yet; each holds some hundred kilobytes. Further clients wait.
     pub unread_maps_max: usize,
     /// How long a client may take to close a map stream that it has replaced. One that stays open is another machine's.
     pub replaced_stream: Duration,
     /// How long a follow-up waits for a person.
     pub followup_hold: Duration,
+    /// Between two batches of clients that are moved to members with fewer.
+    pub rebalance_every: Duration,
+    /// No client is moved while members differ by fewer clients.
+    pub imbalance_min: usize,
     /// How long drain may take.
     pub drain: Duration,
     /// A map stream hears at least this often from us, or up to a fifth later.
@@ -405,6 +411,8 @@ impl Default for ServerLimits {
             unread_maps_max: 1_024,
             replaced_stream: Duration::from_secs(5),
             followup_hold: Duration::from_secs(60),
+            rebalance_every: Duration::from_secs(10),
+            imbalance_min: 100,
             drain: Duration::from_secs(8),
             keep_alive: Duration::from_secs(50),
             ping_clients: None,
@@ -479,6 +487,7 @@ impl Options {
             backup_bucket: None,
             relay: None,
             router_probes: RouterProbes::default(),
+            rebalance_clients: true,
             limits: ServerLimits::default(),
             raft_runtime: None,
             relay_runtime: None,

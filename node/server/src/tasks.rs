@@ -15,6 +15,7 @@ mod elapse;
 pub mod extra_records;
 mod member_loss;
 mod policy_drift;
+pub mod rebalance;
 mod relay_address;
 mod relay_probes;
 mod restart;

@@ -134,16 +134,18 @@ impl Server {
     }
 
     fn send(&mut self, frame: &MapFrame) {
-        let mut count = |json: &[u8]| {
-            self.cost[1] += json.len() as f64;
+        let compressed = std::cell::Cell::new(0);
+        let count = |json: &[u8], _| {
+            compressed.set(compressed.get() + json.len());
             Ok::<_, ()>(Vec::new())
         };
         for part in frame.parts() {
             match part {
-                FramePart::Own(json) => _ = count(json),
-                FramePart::Shared(chunk) => _ = chunk.compressed(&mut count),
+                FramePart::Own(json) => _ = count(json, netmap::Effort::Fast),
+                FramePart::Shared(chunk) => _ = chunk.compressed(count),
             }
         }
+        self.cost[1] += compressed.get() as f64;
         self.cost[2] += 1.0;
     }
 

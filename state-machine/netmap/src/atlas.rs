@@ -21,7 +21,7 @@ use crate::{
     host_groups::HostGroups,
     node::{PeerView, RenderedNode},
     node_info,
-    peer_ranges::{PeerRange, range_of},
+    peer_ranges::{PeerRange, block_of, range_of},
     policy_in_force::PolicyInForce,
     profiles,
     service_hosts::ServiceViewer,
@@ -56,6 +56,8 @@ pub(crate) struct PeerTables {
     pub connectors: OrdMap<NodeId, Connector>,
     /// The ranges of ids that have nodes.
     pub ranges: OrdMap<(NodeId, NodeId), Arc<PeerRange>>,
+    /// The same for blocks of ranges.
+    pub blocks: OrdMap<(NodeId, NodeId), Arc<PeerRange>>,
     /// Owner → how many nodes it has.
     owners: OrdMap<u64, u64>,
     /// The profiles of those owners.
@@ -160,6 +162,15 @@ impl Atlas {
         &self.0
     }
 
+    /// Whether all that maps are made of is shared with another atlas, as after a write that concerns no map.
+    pub(crate) fn shares_maps_with(&self, other: &Atlas) -> bool {
+        let (one, other) = (self.inner(), other.inner());
+        one.peers.nodes.ptr_eq(&other.peers.nodes)
+            && one.peers.profiles.ptr_eq(&other.peers.profiles)
+            && Arc::ptr_eq(&one.routing, &other.routing)
+            && Arc::ptr_eq(&one.inputs, &other.inputs)
+    }
+
     pub(crate) fn downgrade(&self) -> Weak<AtlasInner> {
         Arc::downgrade(&self.0)
     }
@@ -262,13 +273,14 @@ impl PeerTables {
         }
     }
 
-    /// Drops the cached peers of a node's range.
+    /// Drops the cached peers of a node's range and block.
     fn invalidate_range(&mut self, node: NodeId) {
-        let (first, last) = range_of(node);
-        match self.nodes.range(first..=last).next() {
-            Some(_) => self.ranges.insert((first, last), Arc::default()),
-            None => self.ranges.remove(&(first, last)),
-        };
+        for (cache, (first, last)) in [(&mut self.ranges, range_of(node)), (&mut self.blocks, block_of(node))] {
+            match self.nodes.range(first..=last).next() {
+                Some(_) => cache.insert((first, last), Arc::default()),
+                None => cache.remove(&(first, last)),
+            };
+        }
     }
 
     /// Counts one node less for its owner.

@@ -151,7 +151,12 @@ impl ClientMap {
 
     fn upsert(&mut self, peers: &Value) {
         for peer in list(Some(peers)) {
-            self.peers.insert(id_of(peer, "ID"), peer.clone());
+            let mut stored = peer.clone();
+            // As both clients do (`controlclient/map.go`, `upgradeNode`).
+            if peer.get("AllowedIPs").is_none() {
+                stored["AllowedIPs"] = peer["Addresses"].clone();
+            }
+            self.peers.insert(id_of(peer, "ID"), stored);
         }
     }
 

@@ -51,13 +51,13 @@ impl Field for MessagesField {
         (messages(self, viewer), NotCompared(viewer.row.capability_version))
     }
 
-    fn write(value: Self::Value<'_>, frame: &mut FrameBuilder) {
-        if !value.0.is_empty() {
-            Self::write_change(value, frame);
+    fn write((messages, NotCompared(version)): Self::Value<'_>, frame: &mut FrameBuilder) {
+        if !messages.is_empty() {
+            write(frame, version, messages);
         }
     }
 
-    fn write_change((messages, NotCompared(version)): Self::Value<'_>, frame: &mut FrameBuilder) {
+    fn write_change(_: Self::Value<'_>, (messages, NotCompared(version)): Self::Value<'_>, frame: &mut FrameBuilder) {
         write(frame, version, messages);
     }
 }
@@ -85,7 +85,7 @@ impl Field for ClientVersionField {
     }
 
     /// It cannot be removed: the client is told that it runs the latest version.
-    fn write_change(version: Option<ClientVersion>, frame: &mut FrameBuilder) {
+    fn write_change(_: Option<ClientVersion>, version: Option<ClientVersion>, frame: &mut FrameBuilder) {
         Self::write(version.or(Some(ClientVersion { running_latest: true, ..ClientVersion::default() })), frame);
     }
 }

@@ -59,9 +59,19 @@ pub fn unknown_node_map(atlas: &Atlas, machine_key: MachineKey, node_key: NodeKe
     frame.finish(moment)
 }
 
+/// False only if [`delta`] finds nothing. It is cheaper than that for the changes that concern most viewers.
+pub fn may_concern(known: &Atlas, latest: &Atlas, viewer: NodeId) -> bool {
+    if known.shares_maps_with(latest) {
+        return false;
+    }
+    let (Some(old), Some(new)) = (known.rendered_node(viewer), latest.rendered_node(viewer)) else { return true };
+    latest.inner().deltas.get(known, latest, old, new).peers.names_peers()
+        || delta(known, latest, viewer, &FrameTime { control_time: latest.state().now() }) != Delta::Nothing
+}
+
 /// Compares the atlas that the viewer knows with a later one.
 pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) -> Delta {
-    if std::ptr::eq(known.inner(), latest.inner()) {
+    if known.shares_maps_with(latest) {
         return Delta::Nothing;
     }
     let (old, new) = match (known.rendered_node(viewer), latest.rendered_node(viewer)) {

@@ -4,7 +4,7 @@
 //! login URL (`controlhttp/client.go`). A client keeps its plan until its process ends, so a plan must be replaced
 //! explicitly: full maps always contain one, if necessary an empty one.
 
-use state_machine::{Member, MemberState, NodeId, Settings};
+use state_machine::{Member, MemberId, MemberState, NodeId, Settings, State};
 use tailcfg::{ControlDialPlan, ControlIpCandidate};
 
 use crate::{
@@ -17,16 +17,20 @@ const NEXT_AFTER_MS: usize = 300;
 /// The last candidate would be tried after three seconds.
 const CANDIDATES_MAX: usize = 10;
 
-/// One plan per member to start with, which spreads the nodes over the members; or the empty plan.
+/// One plan for each first and second member, or the empty plan. The first spreads the nodes over the members; the second
+/// spreads those of a member that fails over all others.
 pub(crate) fn pages(settings: &Settings, topology: &Topology) -> Vec<SharedBytes> {
-    let members: Vec<&Member> = match settings.dial_plan {
-        true => topology.members.values().map(|member| &**member).filter(|member| is_dialable(member)).collect(),
-        false => Vec::new(),
-    };
+    let members = dialable(settings, topology.members.values().map(|member| &**member));
     match members.len() {
         0 => vec![to_bytes(&ControlDialPlan::default())],
-        count => (0..count).map(|first| to_bytes(&plan(&members, first))).collect(),
+        count => (0..count * (count - 1).max(1)).map(|number| to_bytes(&plan(&members, number))).collect(),
     }
+}
+
+/// The member that a node's plan begins with; none without a plan.
+pub fn first_dialled_member(state: &State, node: NodeId) -> Option<MemberId> {
+    let members = dialable(state.settings(), state.members().values().map(|member| &**member));
+    Some(members[usize::try_from(node.0.checked_rem(members.len() as u64)?).ok()?].id)
 }
 
 /// The plan of one viewer.
@@ -35,14 +39,18 @@ pub(crate) fn dial_plan_of(pages: &[SharedBytes], viewer: NodeId) -> &SharedByte
     &pages[at]
 }
 
-fn is_dialable(member: &Member) -> bool {
-    member.state == MemberState::Active && !member.silent && !member.draining && !member.addresses.is_empty()
+fn dialable<'a>(settings: &Settings, members: impl Iterator<Item = &'a Member>) -> Vec<&'a Member> {
+    let serves = |member: &Member| member.state == MemberState::Active && !member.silent && !member.draining;
+    members.filter(|member| settings.dial_plan && serves(member) && !member.addresses.is_empty()).collect()
 }
 
 /// The first address of every member, then the second addresses: a dead member costs one step.
-fn plan(members: &[&Member], first: usize) -> ControlDialPlan {
-    let (before, after) = members.split_at(first);
-    let in_turn = || after.iter().chain(before);
+fn plan(members: &[&Member], number: usize) -> ControlDialPlan {
+    let mut members = members.to_vec();
+    let (first, second) = (number % members.len(), number / members.len());
+    members.rotate_left(first);
+    members[1..].rotate_left(second);
+    let in_turn = || members.iter();
     let most = members.iter().map(|member| member.addresses.len()).max().unwrap_or_default();
     let addresses = (0..most).flat_map(|nth| in_turn().filter_map(move |member| member.addresses.get(nth)));
     let candidate = |(step, address): (usize, &std::net::IpAddr)| {

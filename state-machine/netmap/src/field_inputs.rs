@@ -18,9 +18,9 @@ use crate::{
     derp::{self, Topology},
     dial_plan,
     fields::{ClassFields, NotCompared},
-    filter::SourceChunks,
     policy_in_force::PolicyInForce,
     services::{AccessibleServices, ServiceDirectory},
+    source_pieces::SourcePieces,
     viewer_dns::{AliasTarget, SharedDns},
     wire::{SharedBytes, to_bytes},
 };
@@ -36,7 +36,7 @@ pub(crate) struct FieldInputs {
     pub connectors: OrdMap<NodeId, Connector>,
     /// Whether the feature level allows services.
     pub has_services: bool,
-    pub sources: NotCompared<Arc<SourceChunks>>,
+    pub sources: NotCompared<Arc<SourcePieces>>,
     classes: NotCompared<Mutex<FieldsByClass>>,
 }
 

@@ -35,7 +35,7 @@ pub(crate) trait Field: PartialEq + 'static {
     fn write(value: Self::Value<'_>, frame: &mut FrameBuilder);
 
     /// Writes the field for a client that has another value.
-    fn write_change(value: Self::Value<'_>, frame: &mut FrameBuilder) {
+    fn write_change(_known: Self::Value<'_>, value: Self::Value<'_>, frame: &mut FrameBuilder) {
         Self::write(value, frame);
     }
 }
@@ -116,10 +116,10 @@ fn write_if_changed<F: Field>(
     if before.is_none() && std::ptr::eq(old, new) {
         return false;
     }
-    let value = after.value(new);
-    let is_changed = value != before.unwrap_or(after).value(old);
+    let (known, value) = (before.unwrap_or(after).value(old), after.value(new));
+    let is_changed = value != known;
     if is_changed {
-        F::write_change(value, frame);
+        F::write_change(known, value, frame);
     }
     is_changed
 }

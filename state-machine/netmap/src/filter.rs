@@ -1,11 +1,10 @@
 //! The packet filters of a viewer, as clients read them (`tailcfg.FilterRule`).
 //!
-//! Written by hand, because lists of sources are long and shared: they are copied as serialised bytes.
+//! Written by hand, because lists of sources are long and shared: they are copied as serialised bytes. Rules with few
+//! sources are in the filter `base`. Any other rule has one named filter for each piece of its sources, so that a node
+//! that joins or leaves does not make every client download its whole filter again.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use ::policy::{Capabilities, FilterRule, FilterTemplate, PolicyNode, PolicyPorts, SourceList};
 use tailcfg::{NetPortRange, PortRange};
@@ -16,6 +15,7 @@ use crate::{
     field_inputs::FieldInputs,
     fields::{Field, NotCompared},
     node::RenderedNode,
+    source_pieces::SourcePieces,
     wire::{FrameBuilder, to_bytes},
 };
 
@@ -26,7 +26,7 @@ const SHARED_BYTES_MIN: usize = 2048;
 #[derive(PartialEq)]
 pub(crate) struct FiltersField {
     template: Arc<FilterTemplate>,
-    chunks: NotCompared<Arc<SourceChunks>>,
+    pieces: NotCompared<Arc<SourcePieces>>,
 }
 
 pub(crate) struct Filters<'a> {
@@ -34,12 +34,19 @@ pub(crate) struct Filters<'a> {
     node: Option<&'a Arc<PolicyNode>>,
 }
 
+/// The filters of a viewer, as the client stores them.
+struct NamedFilters {
+    base: Vec<FilterRule>,
+    /// By the number of the rule and the first source: the sources, and the other fields of the rule.
+    pieces: BTreeMap<(usize, Arc<str>), (Arc<SharedChunk>, Arc<[u8]>)>,
+}
+
 impl Field for FiltersField {
     type Value<'a> = Filters<'a>;
 
     fn of(inputs: &FieldInputs, class: &Viewer) -> Self {
         let template = inputs.rules.compiled.template(class.class);
-        FiltersField { template, chunks: NotCompared(inputs.sources.0.clone()) }
+        FiltersField { template, pieces: NotCompared(inputs.sources.0.clone()) }
     }
 
     fn value<'a>(&'a self, viewer: &'a RenderedNode) -> Filters<'a> {
@@ -47,14 +54,32 @@ impl Field for FiltersField {
     }
 
     fn write(filters: Filters<'_>, frame: &mut FrameBuilder) {
-        frame.page("PacketFilters", b"");
-        write_value(frame, &filters.rules(), &filters.field.chunks.0);
+        filters.named().write(None, frame);
+    }
+
+    fn write_change(known: Filters<'_>, filters: Filters<'_>, frame: &mut FrameBuilder) {
+        filters.named().write(Some(&known.named()), frame);
     }
 }
 
 impl Filters<'_> {
     fn rules(&self) -> Vec<FilterRule> {
         self.node.map_or_else(Vec::new, |node| self.field.template.filter(node))
+    }
+
+    fn named(&self) -> NamedFilters {
+        let mut named = NamedFilters { base: Vec::new(), pieces: BTreeMap::new() };
+        for (number, rule) in self.rules().into_iter().enumerate() {
+            if sources(&rule).json().len() < SHARED_BYTES_MIN {
+                named.base.push(rule);
+                continue;
+            }
+            let targets: Arc<[u8]> = targets(&rule).into();
+            for piece in &*self.field.pieces.0.of(sources(&rule)) {
+                named.pieces.insert((number, piece.first.clone()), (piece.json.clone(), targets.clone()));
+            }
+        }
+        named
     }
 }
 
@@ -65,74 +90,89 @@ impl PartialEq for Filters<'_> {
     }
 }
 
-/// The long lists of sources as chunks, by their address in memory.
-#[derive(Default)]
-pub(crate) struct SourceChunks(Mutex<BTreeMap<usize, SourceChunk>>);
-
-struct SourceChunk {
-    /// Keeps the address from being used for another list.
-    list: Weak<SourceList>,
-    chunk: Arc<SharedChunk>,
-}
-
-impl SourceChunks {
-    fn chunk_of(&self, list: &Arc<SourceList>) -> Arc<SharedChunk> {
-        let mut chunks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let address = Arc::as_ptr(list).addr();
-        if let Some(known) = chunks.get(&address) {
-            return known.chunk.clone();
+impl NamedFilters {
+    /// Writes the filters that differ from those that the client has.
+    fn write(&self, known: Option<&NamedFilters>, frame: &mut FrameBuilder) {
+        let mut is_first = true;
+        let mut begin = |frame: &mut FrameBuilder, name: &str| {
+            match std::mem::take(&mut is_first) {
+                true => frame.page("PacketFilters", b"{\""),
+                false => frame.text(b",\""),
+            }
+            frame.text(name.as_bytes());
+            frame.text(b"\":");
+        };
+        let name = |(number, first): &(usize, Arc<str>)| format!("{number}/{first}");
+        if known.is_none_or(|known| known.base != self.base) {
+            begin(frame, "base");
+            write_rules(frame, &self.base);
         }
-        chunks.retain(|_, known| known.list.strong_count() > 0);
-        let chunk = SharedChunk::new(vec![list.json().as_bytes().into()]);
-        chunks.insert(address, SourceChunk { list: Arc::downgrade(list), chunk: chunk.clone() });
-        chunk
+        for (key, piece) in &self.pieces {
+            if known.and_then(|known| known.pieces.get(key)) != Some(piece) {
+                begin(frame, &name(key));
+                frame.text(b"[{\"SrcIPs\":");
+                frame.chunk(&piece.0);
+                frame.text(&piece.1);
+                frame.text(b"}]");
+            }
+        }
+        for key in known.iter().flat_map(|known| known.pieces.keys()).filter(|key| !self.pieces.contains_key(key)) {
+            begin(frame, &name(key));
+            frame.text(b"null");
+        }
+        if !is_first {
+            frame.text(b"}");
+        }
     }
 }
 
-/// The value of the field alone.
+/// The value of the field alone, with all rules in `base`.
 pub(crate) fn page(rules: &[FilterRule]) -> Vec<u8> {
     let mut frame = FrameBuilder::new(1024);
-    write_value(&mut frame, rules, &SourceChunks::default());
+    frame.text(b"{\"base\":");
+    write_rules(&mut frame, rules);
+    frame.text(b"}");
     frame.into_body().items().concat()
 }
 
-fn write_value(frame: &mut FrameBuilder, rules: &[FilterRule], chunks: &SourceChunks) {
-    frame.text(b"{\"base\":[");
+fn write_rules(frame: &mut FrameBuilder, rules: &[FilterRule]) {
+    frame.text(b"[");
     for (at, rule) in rules.iter().enumerate() {
-        if at > 0 {
-            frame.text(b",");
-        }
-        write_rule(frame, rule, chunks);
+        frame.text(if at > 0 { b",{\"SrcIPs\":" } else { b"{\"SrcIPs\":" });
+        frame.text(sources(rule).json().as_bytes());
+        frame.text(&targets(rule));
+        frame.text(b"}");
     }
-    frame.text(b"]}");
+    frame.text(b"]");
 }
 
-/// A rule has exactly one kind. The Rust client ends its stream over a rule with both kinds or with none.
-fn write_rule(frame: &mut FrameBuilder, rule: &FilterRule, chunks: &SourceChunks) {
+fn sources(rule: &FilterRule) -> &Arc<SourceList> {
     let (FilterRule::Network { sources, .. } | FilterRule::Application { sources, .. }) = rule;
-    frame.text(b"{\"SrcIPs\":");
-    match sources.json().len() < SHARED_BYTES_MIN {
-        true => frame.text(sources.json().as_bytes()),
-        false => frame.chunk(&chunks.chunk_of(sources)),
-    }
+    sources
+}
+
+/// The fields after the sources. A rule has exactly one kind: the Rust client ends its stream over a rule with both kinds
+/// or with none.
+fn targets(rule: &FilterRule) -> Vec<u8> {
+    let mut json = Vec::with_capacity(256);
     match rule {
         FilterRule::Network { destinations, protocol, .. } => {
             let ports = |ports: PolicyPorts| PortRange { first: ports.first, last: ports.last };
             let destinations =
                 destinations.iter().map(|(ip, range)| NetPortRange { ip: ip.clone(), ports: ports(*range) });
-            frame.text(b",\"DstPorts\":");
-            frame.text(&to_bytes(&destinations.collect::<Vec<_>>()));
+            json.extend_from_slice(b",\"DstPorts\":");
+            json.extend_from_slice(&to_bytes(&destinations.collect::<Vec<_>>()));
             if let Some(protocol) = protocol {
-                frame.text(format!(",\"IPProto\":[{protocol}]").as_bytes());
+                json.extend_from_slice(format!(",\"IPProto\":[{protocol}]").as_bytes());
             }
         }
         FilterRule::Application { destinations, capabilities, .. } => {
-            frame.text(b",\"CapGrant\":[{\"Dsts\":");
-            frame.text(&to_bytes(destinations));
-            frame.text(b",\"CapMap\":");
-            frame.text(&to_bytes::<Capabilities>(capabilities));
-            frame.text(b"}]");
+            json.extend_from_slice(b",\"CapGrant\":[{\"Dsts\":");
+            json.extend_from_slice(&to_bytes(destinations));
+            json.extend_from_slice(b",\"CapMap\":");
+            json.extend_from_slice(&to_bytes::<Capabilities>(capabilities));
+            json.extend_from_slice(b"}]");
         }
     }
-    frame.text(b"}");
+    json
 }

@@ -2,10 +2,25 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{
+        Arc, Mutex, OnceLock, PoisonError,
+        atomic::{AtomicU32, Ordering},
+    },
 };
 
 use crate::wire::SharedBytes;
+
+/// A chunk of at least this size is compressed again, harder, when it has been sent so often. Most chunks are outdated
+/// sooner, and would not repay the time.
+const POPULAR_BYTES_MIN: usize = 64 << 10;
+const POPULAR_USES: u32 = 32;
+
+/// How hard to compress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effort {
+    Fast,
+    Thorough,
+}
 
 /// One message of a map stream. Its JSON is the concatenation of its parts.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,6 +41,8 @@ pub struct SharedChunk {
     items: Vec<SharedBytes>,
     json_bytes: usize,
     compressed: OnceLock<SharedBytes>,
+    uses: AtomicU32,
+    smaller: OnceLock<SharedBytes>,
 }
 
 impl MapFrame {
@@ -63,18 +80,30 @@ impl SharedChunk {
     /// A chunk of these items.
     pub fn new(items: Vec<SharedBytes>) -> Arc<SharedChunk> {
         let json_bytes = items.iter().map(|item| item.len() + 1).sum::<usize>().saturating_sub(1);
-        Arc::new(SharedChunk { items, json_bytes, compressed: OnceLock::new() })
+        Arc::new(SharedChunk { items, json_bytes, ..SharedChunk::default() })
     }
 
-    /// The compressed JSON. The first result of `compress` is kept, so all callers must use the same format.
-    pub fn compressed<E>(&self, compress: impl FnOnce(&[u8]) -> Result<Vec<u8>, E>) -> Result<&SharedBytes, E> {
-        if let Some(compressed) = self.compressed.get() {
-            return Ok(compressed);
+    /// The compressed JSON, for one more client. The results of `compress` are kept, so all callers must use the same format.
+    pub fn compressed<E>(&self, compress: impl Fn(&[u8], Effort) -> Result<Vec<u8>, E>) -> Result<&SharedBytes, E> {
+        let compress = |effort| {
+            let mut json = Vec::new();
+            self.write_to(&mut json);
+            compress(&json, effort)
+        };
+        let fast = match self.compressed.get() {
+            Some(fast) => fast,
+            None => {
+                let fast = compress(Effort::Fast)?;
+                self.compressed.get_or_init(|| fast.into())
+            }
+        };
+        if self.json_bytes >= POPULAR_BYTES_MIN && self.uses.fetch_add(1, Ordering::Relaxed) == POPULAR_USES {
+            let thorough = compress(Effort::Thorough)?;
+            if thorough.len() < fast.len() {
+                self.smaller.get_or_init(|| thorough.into());
+            }
         }
-        let mut json = Vec::new();
-        self.write_to(&mut json);
-        let compressed = compress(&json)?;
-        Ok(self.compressed.get_or_init(|| compressed.into()))
+        Ok(self.smaller.get().unwrap_or(fast))
     }
 
     pub(crate) fn items(&self) -> &[SharedBytes] {
@@ -121,5 +150,28 @@ impl ChunkCache {
             chunks.clear();
         }
         chunks.entry(key).or_insert(SharedChunk::new(items)).clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The lengths that a chunk has for its first and for its hundredth client, and how often it was compressed.
+    fn lengths(json_bytes: usize, thorough_bytes: usize) -> (usize, usize, u32) {
+        let (chunk, calls) = (SharedChunk::new(vec![vec![b'1'; json_bytes].into()]), AtomicU32::new(0));
+        let compress = |_: &[u8], effort| {
+            calls.fetch_add(1, Ordering::Relaxed);
+            Ok::<_, ()>(vec![0; if effort == Effort::Fast { 10 } else { thorough_bytes }])
+        };
+        let lengths: Vec<usize> = (0..100).map(|_| chunk.compressed(compress).unwrap().len()).collect();
+        (lengths[0], lengths[99], calls.into_inner())
+    }
+
+    #[test]
+    fn a_large_chunk_that_many_get_is_compressed_again() {
+        assert_eq!(lengths(POPULAR_BYTES_MIN, 9), (10, 9, 2));
+        assert_eq!(lengths(POPULAR_BYTES_MIN, 11), (10, 10, 2));
+        assert_eq!(lengths(POPULAR_BYTES_MIN - 1, 9), (10, 10, 1));
     }
 }

@@ -67,6 +67,7 @@ fn check_page(name: &str, page: &JsonTree) -> CheckResult {
         // Only the viewer itself may be waiting for approval.
         "Node" => {
             page.need("MachineAuthorized", name)?.flag(name)?;
+            key(page.need("Machine", name)?, "mkey", name)?;
             check_node(page, name)
         }
         "Peers" | "PeersChanged" => {
@@ -121,7 +122,6 @@ fn check_node(node: &JsonTree, at: &str) -> CheckResult {
     }
     node.need("User", at)?.id().ok_or_else(|| bad(at, "has no user"))?;
     key(node.need("Key", at)?, "nodekey", at)?;
-    key(node.need("Machine", at)?, "mkey", at)?;
     node.get("DiscoKey").map_or(Ok(()), |disco| key(disco, "discokey", at))?;
     let addresses: Vec<IpNet> = prefixes(node.need("Addresses", at)?, at)?;
     match addresses[..] {
@@ -130,7 +130,7 @@ fn check_node(node: &JsonTree, at: &str) -> CheckResult {
         [IpNet::V6(v6)] if v6.prefix_len() == 128 => {}
         _ => return Err(bad(at, "does not have exactly an IPv4 and an IPv6 address")),
     }
-    let allowed = prefixes(node.need("AllowedIPs", at)?, at)?;
+    let allowed = node.get("AllowedIPs").map_or(Ok(addresses.clone()), |allowed| prefixes(allowed, at))?;
     if !addresses.iter().all(|address| allowed.contains(address)) {
         return Err(bad(at, "may not use its own addresses"));
     }

@@ -15,6 +15,7 @@
 //! | `policy_in_force.rs` | the compiled policy |
 //! | `node_routes.rs` | what of a node depends on the viewer |
 //! | `simple_fields.rs` `filter.rs` `ssh.rs` `dns.rs` `derp.rs` `dial_plan.rs` `profiles.rs` | the other fields of a map |
+//! | `source_pieces.rs` | long lists of sources in pieces, so that a delta has only those that changed |
 //! | `viewer_dns.rs` | the DNS configuration of one node: NextDNS profiles, aliases of its peers |
 //! | `services.rs` `service_hosts.rs` | names and capabilities of services; the routes to them through their hosts |
 //! | `host_groups.rs` `host_changes.rs` | those hosts in full maps and in deltas, shared between viewers |
@@ -61,15 +62,17 @@ mod self_node;
 mod service_hosts;
 mod services;
 mod simple_fields;
+mod source_pieces;
 mod ssh;
 mod viewer_dns;
 pub mod wire;
 
 pub use atlas::Atlas;
 pub use client_map::ClientMap;
-pub use delta::{Delta, deleted_node_frame, delta, unknown_node_map};
+pub use delta::{Delta, deleted_node_frame, delta, may_concern, unknown_node_map};
 pub use derp::relay_partners;
-pub use frame::{FramePart, MapFrame, SharedChunk};
+pub use dial_plan::first_dialled_member;
+pub use frame::{Effort, FramePart, MapFrame, SharedChunk};
 pub use map::{full_map, full_map_frame};
 pub use profiles::{TAGGED_DEVICES, profile};
 pub use ssh::accepted as ssh_accepted;

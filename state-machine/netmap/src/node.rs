@@ -193,7 +193,12 @@ fn peer(row: &Node, facts: &NodeInfo, hostinfo: &str, look: &PeerView) -> Shared
     let view = NodeRoutes::of_peer(&addresses, &look.routes);
     let mut capabilities = view.peer_capabilities();
     node_routes::add_shown_to_peers(&mut capabilities, &facts.attributes);
-    to_bytes(&node(row, facts, &object(hostinfo), addresses, view, capabilities))
+    let hostinfo = object(hostinfo);
+    let mut peer = tailcfg::Node { machine: None, ..node(row, facts, &hostinfo, addresses, view, capabilities) };
+    if peer.allowed_ips == peer.addresses {
+        peer.allowed_ips.clear();
+    }
+    to_bytes(&peer)
 }
 
 pub(crate) fn node<'a>(
@@ -211,7 +216,7 @@ pub(crate) fn node<'a>(
         user: facts.owner,
         key: row.node_key,
         key_expiry: row.expiry.map(time),
-        machine: row.machine_key,
+        machine: Some(row.machine_key),
         disco_key: row.disco_key,
         addresses,
         allowed_ips: view.allowed_ips,

@@ -48,6 +48,10 @@ pub(crate) struct PeerDelta {
 }
 
 impl PeerDelta {
+    pub fn names_peers(&self) -> bool {
+        !self.changed.peers.is_empty() || !self.patched.peers.is_empty() || !self.removed.is_empty()
+    }
+
     fn add(&mut self, peer: &PeerChange, class: &ComparedClass, hosts: &mut Vec<HostChange>) {
         let (id, [viewer_before, viewer_now]) = (peer.id, &class.viewers);
         let old = peer.old.as_ref().filter(|rendered| viewer_before.sees(rendered));

@@ -165,5 +165,5 @@ impl Field for AutoUpdateField {
     }
 
     /// It is the default for new clients only.
-    fn write_change(_: Option<bool>, _: &mut FrameBuilder) {}
+    fn write_change(_: Option<bool>, _: Option<bool>, _: &mut FrameBuilder) {}
 }

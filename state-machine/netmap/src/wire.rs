@@ -151,6 +151,11 @@ impl<'a> ListBuilder<'a> {
         ListBuilder { frame, name: Some(name) }
     }
 
+    /// Makes room for items of so many bytes.
+    pub(crate) fn reserve(&mut self, bytes: usize) {
+        self.frame.bytes.reserve(bytes);
+    }
+
     pub(crate) fn item(&mut self, json: &[u8]) {
         self.next_item();
         self.frame.text(json);

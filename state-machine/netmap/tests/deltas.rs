@@ -285,6 +285,16 @@ fn the_dial_plan_names_the_members_that_are_well() {
         serde_json::from_slice(&full_map(&fixture.atlas, fixture.ann, &fixture.tailnet.moment()).unwrap()).unwrap();
     assert_eq!(candidates(&whole), candidates(&ann));
 
+    let user = fixture.tailnet.user("eve");
+    let key = fixture.tailnet.key(Some(user), &[], false);
+    let fourth = ["three", "four"].map(|name| fixture.tailnet.join(&key, name))[1];
+    fixture.received();
+    let whole: Value =
+        serde_json::from_slice(&full_map(&fixture.atlas, fourth, &fixture.tailnet.moment()).unwrap()).unwrap();
+    let other_second = ["192.0.2.2 0.0", "192.0.2.1 0.3", "192.0.2.3 0.6"];
+    assert_eq!(candidates(&whole), other_second, "the nodes of a failed member spread over the others");
+    assert_eq!(netmap::first_dialled_member(&fixture.tailnet.state, fourth), Some(members[1]));
+
     let (second, third) = (members[1], members[2]);
     fixture.tailnet.must(Command::MemberSilence { member: third, silent: true });
     assert_eq!(candidates(&fixture.received().0), ["192.0.2.2 0.0", "192.0.2.1 0.3"]);

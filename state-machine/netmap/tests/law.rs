@@ -5,7 +5,7 @@ mod common;
 use std::{collections::BTreeMap, sync::Arc};
 
 use common::{Tailnet, difference, naive};
-use netmap::{Atlas, ClientMap, Delta, FramePart, delta, full_map, full_map_frame};
+use netmap::{Atlas, ClientMap, Delta, FramePart, delta, full_map, full_map_frame, may_concern};
 use state_machine::{Command, NodeId};
 
 /// One client's stream.
@@ -23,7 +23,9 @@ fn first(atlas: &Atlas, viewer: NodeId, tailnet: &Tailnet) -> ClientMap {
 
 fn catch_up(sessions: &mut BTreeMap<NodeId, Session>, viewer: NodeId, latest: &Atlas, tailnet: &Tailnet) {
     let Some(session) = sessions.get_mut(&viewer) else { return };
-    match delta(&session.known, latest, viewer, &tailnet.moment()) {
+    let delta = delta(&session.known, latest, viewer, &tailnet.moment());
+    assert!(delta == Delta::Nothing || may_concern(&session.known, latest, viewer), "{viewer} would not be woken");
+    match delta {
         Delta::Nothing => {}
         Delta::Frame(frame) => {
             let frame = frame.to_json();
@@ -147,4 +149,91 @@ fn large_maps_share_chunks_and_follow_every_change() {
         tailnet.live();
         atlas = atlas.redraw(&tailnet.latest());
     }
+}
+
+/// The users ann and bob with so many nodes, by turns; bob's may reach ann's.
+fn two_users(count: usize) -> (Tailnet, [String; 2], Vec<NodeId>) {
+    let mut tailnet = Tailnet::new(2);
+    let keys = ["ann", "bob"].map(|name| {
+        let user = tailnet.user(name);
+        tailnet.key(Some(user), &[], false)
+    });
+    let nodes = (0..count).map(|number| tailnet.join(&keys[number % 2], &format!("n{number}"))).collect();
+    allow_port(&mut tailnet, Some(22));
+    (tailnet, keys, nodes)
+}
+
+fn allow_port(tailnet: &mut Tailnet, port: Option<u16>) {
+    let rule = port.map(|port| format!(r#"{{"action": "accept", "src": ["bob@"], "dst": ["ann@:{port}"]}}"#));
+    let text = format!(r#"{{"acls": [{}]}}"#, rule.unwrap_or_default());
+    tailnet.must(Command::SetPolicy { text: text.into(), author: "test".into() });
+}
+
+#[test]
+fn a_delta_has_only_the_changed_pieces_of_a_long_filter() {
+    let (mut tailnet, keys, nodes) = two_users(1800);
+    let (viewer, mut atlas) = (nodes[0], Atlas::draw(&tailnet.latest()));
+    let mut mirror = first(&atlas, viewer, &tailnet);
+    let pieces = mirror.filters().len() - 1;
+    assert!(pieces >= 3, "{pieces}");
+    // The filters that the next delta sets, and those that it removes.
+    let mut changed = |tailnet: &Tailnet| {
+        let latest = atlas.redraw(&tailnet.latest());
+        let Delta::Frame(frame) = delta(&atlas, &latest, viewer, &tailnet.moment()) else { panic!("no delta") };
+        let frame = frame.to_json();
+        mirror.apply(&frame).unwrap();
+        atlas = latest;
+        let expected = naive::picture(&tailnet.state, viewer);
+        assert_eq!(difference(&naive::translated(mirror.picture()), &expected), None);
+        let filters = serde_json::from_slice::<ts_control_serde::MapResponse>(&frame).unwrap().packet_filters;
+        let removed = filters.values().filter(|rules| rules.is_none()).count();
+        (filters.len() - removed, removed)
+    };
+    tailnet.must(Command::DeleteNode { node: nodes[901] });
+    assert_eq!(changed(&tailnet), (1, 0));
+    tailnet.join(&keys[1], "new");
+    assert_eq!(changed(&tailnet), (1, 0));
+    // The first source names its piece.
+    tailnet.must(Command::DeleteNode { node: nodes[1] });
+    assert_eq!(changed(&tailnet), (1, 1));
+    allow_port(&mut tailnet, Some(443));
+    assert_eq!(changed(&tailnet), (pieces, 0));
+    allow_port(&mut tailnet, None);
+    assert_eq!(changed(&tailnet), (0, pieces));
+}
+
+#[test]
+fn distant_ranges_are_sent_as_blocks() {
+    let (mut tailnet, _, nodes) = two_users(1400);
+    let peer_chunks = |atlas: &Atlas, viewer, tailnet: &Tailnet| -> Vec<_> {
+        let frame = full_map_frame(atlas, viewer, &tailnet.moment()).unwrap();
+        let shared = |part: &FramePart| if let FramePart::Shared(chunk) = part { Some(chunk.clone()) } else { None };
+        let chunks: Vec<_> = frame.parts().iter().filter_map(shared).collect();
+        chunks[chunks.len() - 6..].to_vec()
+    };
+    let atlas = Atlas::draw(&tailnet.latest());
+    let before = peer_chunks(&atlas, nodes[0], &tailnet);
+    tailnet.presence(nodes[701], 1, true);
+    let atlas = atlas.redraw(&tailnet.latest());
+    let after = peer_chunks(&atlas, nodes[2], &tailnet);
+    let kept: Vec<bool> = before.iter().zip(&after).map(|(old, new)| Arc::ptr_eq(old, new)).collect();
+    assert_eq!(kept, [true, true, true, true, false, true], "four ranges and two blocks");
+    for viewer in [nodes[0], nodes[511], nodes[1399]] {
+        let map = naive::translated(first(&atlas, viewer, &tailnet).picture());
+        assert_eq!(difference(&map, &naive::picture(&tailnet.state, viewer)), None);
+    }
+}
+
+#[test]
+fn a_change_concerns_only_those_who_see_it() {
+    let (mut tailnet, _, nodes) = two_users(4);
+    let known = Atlas::draw(&tailnet.latest());
+    let concerned = |tailnet: &Tailnet| {
+        let latest = known.redraw(&tailnet.latest());
+        nodes.iter().map(|node| may_concern(&known, &latest, *node)).collect::<Vec<_>>()
+    };
+    tailnet.user("eve");
+    assert_eq!(concerned(&tailnet), [false; 4]);
+    tailnet.report(nodes[0], |report| report.endpoints = Some(vec![common::endpoint(1, 5)]));
+    assert_eq!(concerned(&tailnet), [false, true, false, true]);
 }

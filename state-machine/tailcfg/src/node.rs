@@ -15,49 +15,53 @@ use crate::{
 pub type CapMap = BTreeMap<String, Vec<Box<RawValue>>>;
 
 /// A node. Absent fields are left out, never `null`.
+///
+/// The order of the fields saves 2 bytes of each compressed peer: values that seldom differ stand next to each other.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Node<'a> {
-    /// Never reused; below 2^53.
-    #[serde(rename = "ID")]
-    pub id: u64,
-    #[serde(rename = "StableID", serialize_with = "serialize_plain")]
-    pub stable_id: String,
+    /// Always written: Go notices later changes only if it knows a value.
+    pub online: bool,
+    pub user: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "serialize_plain_list")]
+    pub tags: Vec<String>,
     /// The fully qualified name with a trailing dot.
     #[serde(serialize_with = "serialize_plain")]
     pub name: String,
-    pub user: u64,
-    pub key: NodeKey,
+    /// IPv4, then IPv6: the Rust client accepts only this order.
+    pub addresses: Vec<IpNet>,
+    /// The addresses, and the routes that it serves. Empty: the addresses alone (capability version 112).
+    #[serde(rename = "AllowedIPs", skip_serializing_if = "Vec::is_empty")]
+    pub allowed_ips: Vec<IpNet>,
+    /// The subnet routes for which this node is the primary.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub primary_routes: Vec<IpNet>,
+    pub machine_authorized: bool,
+    #[serde(rename = "StableID", serialize_with = "serialize_plain")]
+    pub stable_id: String,
+    pub hostinfo: &'a RawValue,
+    /// Never reused; below 2^53.
+    #[serde(rename = "ID")]
+    pub id: u64,
+    pub created: Time,
     /// Absent: the key does not expire.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_expiry: Option<Time>,
-    pub machine: MachineKey,
-    #[serde(skip_serializing_if = "DiscoKey::is_zero")]
-    pub disco_key: DiscoKey,
-    /// IPv4, then IPv6: the Rust client accepts only this order.
-    pub addresses: Vec<IpNet>,
-    /// The addresses, and the routes that it serves.
-    #[serde(rename = "AllowedIPs")]
-    pub allowed_ips: Vec<IpNet>,
+    /// Only for nodes that are offline.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_seen: Option<Time>,
     /// Written even if empty: an absent field would mean "no change".
     pub endpoints: Vec<SocketAddr>,
     #[serde(rename = "HomeDERP", skip_serializing_if = "is_zero")]
     pub home_derp: u32,
-    pub hostinfo: &'a RawValue,
-    pub created: Time,
     #[serde(skip_serializing_if = "is_zero")]
     pub cap: u16,
-    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "serialize_plain_list")]
-    pub tags: Vec<String>,
-    /// The subnet routes for which this node is the primary.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub primary_routes: Vec<IpNet>,
-    /// Only for nodes that are offline.
+    pub key: NodeKey,
+    /// Only in the node's own entry: clients do not use the machine keys of peers.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_seen: Option<Time>,
-    /// Always written: Go notices later changes only if it knows a value.
-    pub online: bool,
-    pub machine_authorized: bool,
+    pub machine: Option<MachineKey>,
+    #[serde(skip_serializing_if = "DiscoKey::is_zero")]
+    pub disco_key: DiscoKey,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub cap_map: CapMap,
     #[serde(skip_serializing_if = "is_false")]

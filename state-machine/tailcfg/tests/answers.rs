@@ -35,7 +35,7 @@ fn a_node_leaves_out_what_it_lacks() {
         user: 1,
         key: NodeKey([1; 32]),
         key_expiry: None,
-        machine: MachineKey([2; 32]),
+        machine: Some(MachineKey([2; 32])),
         disco_key: DiscoKey::default(),
         addresses: vec!["100.64.0.1/32".parse().unwrap(), "fd7a:115c:a1e0::1/128".parse().unwrap()],
         allowed_ips: vec!["100.64.0.1/32".parse().unwrap()],

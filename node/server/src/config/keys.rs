@@ -338,6 +338,8 @@ pub const KEYS: &[Key] = &[
         "Addresses that clients use to reach this member. They are used for cluster.dial_plan and for the member's relay.").machine().commented("[203.0.113.1, \"2001:db8::1\"]"),
     declare("cluster.dial_plan", Flag, "false",
         "Send the members' addresses to clients, so that they can reconnect without DNS. Drained and unreachable members are omitted. Enable this only if there is no proxy and all members use the same port.").cluster().sample("false"),
+    declare("cluster.rebalance_clients", Flag, "true",
+        "Gradually disconnect clients while this member has many more than others, so that they reconnect there. See docs/cluster/load-balancers.md.").commented("true"),
     declare("cluster.cert_dns.mode", Choice(&["off", "answer", "update"]), "off",
         "How DNS challenges for tailscale cert are published: answer (the members are the name servers for dns.base_domain) or update (RFC 2136). See docs/tailnet/https-certificates.md.").cluster().commented("answer"),
     declare("cluster.cert_dns.listen_addr", Address, "",

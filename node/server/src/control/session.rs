@@ -1,15 +1,15 @@
 //! The map stream of one node.
 //!
-//! A session remembers one pointer, the atlas it last drew from, and compares it with the newest whenever the client can
-//! take a frame: a slow client gets one delta for the whole gap.
+//! A session remembers one pointer, the atlas it last drew from, and compares it with that of the last round whenever the
+//! client can take a frame: a slow client gets one delta for the whole gap.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use netmap::{Atlas, Delta, MapFrame};
-use state_machine::{NodeId, SessionId, mutants};
+use state_machine::{NodeId, SessionId, State, mutants};
 use tokio::{
-    sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot, watch},
+    sync::{Notify, mpsc, oneshot},
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
@@ -18,11 +18,13 @@ use super::{
     Control,
     c2n::HealthPolls,
     connection::ClientLink,
+    first_maps::{Priority, Ticket},
     host_loss,
     offered_services::ServicePolls,
     streams::StreamEntry,
-    wire::{EncodedFrame, FrameEncoding, WRITE_BYTES_MAX},
+    wire::{EncodedFrame, FrameEncoding},
 };
+use crate::rounds::Subscription;
 
 /// A replaced stream whose client does not answer a ping within this time is dead.
 const REPLACED_PING_TIMEOUT: Duration = Duration::from_secs(10);
@@ -110,25 +112,29 @@ impl Session {
         }
     }
 
-    /// Whether this may be a host whose last stream has just ended. It must not lose its clients while it waits behind
-    /// others for its first map.
-    fn is_returning_host(&self) -> bool {
+    /// The node's place in the queue for first maps, and whether it counts as connected while it waits there.
+    ///
+    /// Most do: otherwise they would go offline during a long wait, and every map would change as they come online one
+    /// by one. Only a router that is not in use yet must not get traffic before it has its map.
+    fn standing(&self) -> (Priority, bool) {
         let state = self.control.cluster.latest();
-        state.is_service_host(self.node)
-            && state.presence(self.node).is_some_and(|presence| presence.online && !presence.unresponsive)
+        if !serves_others(&state, self.node) {
+            return (Priority::Ordinary, true);
+        }
+        (Priority::Router, state.presence(self.node).is_some_and(|presence| presence.online && !presence.unresponsive))
     }
 
     async fn serve(&self) -> SessionEnd {
-        let mut atlas = self.control.paced_atlas.clone();
         // The request was answered from a state; the first map must not be older.
         let revision = self.control.cluster.latest().revision();
         let announce = || {
             let open = PresenceGuard { control: self.control.clone(), node: self.node, id: self.id };
             (open, PresenceState::Proposed(self.control.presence.opened(self.node, self.id)))
         };
-        let announced = self.is_returning_host().then(announce);
-        let mut known = match Box::pin(self.first_map(revision)).await {
-            Ok(first) => first,
+        let (priority, is_connected) = self.standing();
+        let announced = is_connected.then(announce);
+        let rounds = match Box::pin(self.first_map(revision, priority)).await {
+            Ok(first) => self.control.rounds.subscribe(self.node, self.id, first),
             Err(ended) => return ended,
         };
         let (_open, mut presence_state) = announced.unwrap_or_else(announce);
@@ -136,7 +142,6 @@ impl Session {
         let spread_secs = (self.control.limits.keep_alive.as_secs() / 5).max(1);
         let spread = Duration::from_secs(self.control.entropy.below(spread_secs));
         let next_keep_alive = || Instant::now() + self.control.limits.keep_alive + spread;
-        // Registered once: most wake-ups are about changes that do not concern this node.
         let mut keep_alive_at = pin!(tokio::time::sleep_until(next_keep_alive()));
         let (mut leaving, mut closed) = (pin!(self.leaving.cancelled()), pin!(self.frames.closed()));
         let (mut questions, mut service_polls) = (HealthPolls::default(), ServicePolls::default());
@@ -151,13 +156,13 @@ impl Session {
                     false => return SessionEnd::Superseded,
                 },
                 () = &mut services_due => WakeReason::Services,
-                moved = atlas.changed() => match moved {
-                    Ok(()) => WakeReason::Atlas,
-                    Err(_) => return SessionEnd::Stopped,
+                goes_on = rounds.woken() => match goes_on {
+                    true => WakeReason::Atlas,
+                    false => return SessionEnd::Stopped,
                 },
                 () = &mut keep_alive_at => WakeReason::KeepAlive,
             };
-            if let Some(ended) = self.check_presence(&mut presence_state, wake) {
+            if let Some(ended) = self.check_presence(&mut presence_state, wake, &rounds) {
                 return ended;
             }
             let sent = match wake {
@@ -168,7 +173,7 @@ impl Session {
                     services_due.set(self.until_node_changed_or(service_polls.again_at()));
                     sent
                 }
-                WakeReason::Atlas => self.next_delta(&mut atlas, &mut known).await,
+                WakeReason::Atlas => self.next_delta(&rounds).await,
             };
             match sent {
                 Ok(true) => keep_alive_at.as_mut().reset(next_keep_alive()),
@@ -178,77 +183,81 @@ impl Session {
         }
     }
 
-    async fn first_map(&self, revision: state_machine::Revision) -> Result<Atlas, SessionEnd> {
-        let permit = self.permit().await?;
+    async fn first_map(&self, revision: state_machine::Revision, priority: Priority) -> Result<Atlas, SessionEnd> {
         let mut newest = self.control.atlas.clone();
         let turn = async {
-            crate::atlas::wait_for_revision(&mut newest, revision).await?;
-            let unread = self.control.unread_maps.clone().acquire_owned().await.ok()?;
-            Some((unread, self.control.first_maps.turn().await?))
+            crate::atlas::wait_for_revision(&mut newest, revision).await.ok_or(SessionEnd::Stopped)?;
+            self.wait_in_queue(priority).await
         };
         self.control.metrics.first_maps_waiting.inc();
         let turn = tokio::select! { biased;
             () = self.leaving.cancelled() => Err(SessionEnd::Drained),
             () = self.frames.closed() => Err(SessionEnd::HungUp),
-            turn = turn => turn.ok_or(SessionEnd::Stopped),
+            turn = turn => turn,
         };
         self.control.metrics.first_maps_waiting.dec();
-        let (unread, turn) = turn?;
+        let (ticket, permit) = (turn?, self.permit().await?);
         // Clients that start from the atlas of a round share its chunks, and their next delta.
-        let paced = self.control.paced_atlas.borrow().clone();
+        let paced = self.control.rounds.latest();
         let atlas = if paced.revision() >= revision { paced } else { newest.borrow().clone() };
         let started = Instant::now();
-        let map = netmap::full_map_frame(&atlas, self.node, &self.control.moment()).ok_or(SessionEnd::Gone)?;
+        let Some(map) = netmap::full_map_frame(&atlas, self.node, &self.control.moment()) else {
+            return Err(SessionEnd::Gone);
+        };
         self.control.metrics.full_map_seconds.observe(started.elapsed().as_secs_f64());
         let mut map = self.encode(&map)?;
-        self.hold_until_read(unread, &mut map);
+        self.hold_until_delivered(ticket, &mut map);
         self.hand_over(permit, map, "full");
-        // The next client's turn begins when all other work that is ready has had one: handshakes, and maps under way.
-        tokio::task::yield_now().await;
-        drop(turn);
         Ok(atlas)
     }
 
-    /// Counts a map as unread until it is written. One of a stalled or superseded stream stops counting: otherwise a few
-    /// clients could keep all others from their maps.
-    fn hold_until_read(&self, unread: OwnedSemaphorePermit, map: &mut EncodedFrame) {
-        if map.remaining() <= WRITE_BYTES_MAX {
-            return;
+    /// Go gives a stream up after two minutes without a frame, and would lose its place. It accepts keep-alives before
+    /// the first map (`controlclient/direct.go`); clients that ask for no compression are not known to.
+    async fn wait_in_queue(&self, priority: Priority) -> Result<Ticket, SessionEnd> {
+        let mut ticket = self.control.first_maps.enter(self.node, priority);
+        while tokio::time::timeout(self.control.limits.keep_alive, ticket.turn()).await.is_err() {
+            if self.coding == FrameEncoding::Zstd {
+                self.hand_over(self.permit().await?, self.coding.keep_alive().into(), "keep_alive");
+            }
         }
-        let read = tokio::time::timeout(self.control.limits.stalled_client, map.released());
-        let leaving = self.leaving.clone();
-        self.control.tasks.spawn(async move {
-            leaving.run_until_cancelled(read).await;
-            drop(unread);
+        Ok(ticket)
+    }
+
+    /// Counts a map as under way until the client has it. One of a stalled or superseded stream stops counting: otherwise
+    /// a few clients could keep all others from their maps.
+    fn hold_until_delivered(&self, ticket: Ticket, map: &mut EncodedFrame) {
+        ticket.sending(map.remaining());
+        let (written, link, leaving) = (map.released(), self.link.clone(), self.leaving.clone());
+        let delivered = tokio::time::timeout(self.control.limits.stalled_client, async move {
+            written.await;
+            link.ping().await;
+            ticket.delivered();
         });
+        self.control.tasks.spawn(leaving.run_until_cancelled_owned(delivered));
     }
 
     /// Waits until the client can take a frame, then compares with whatever is newest by then.
-    async fn next_delta(&self, atlas: &mut watch::Receiver<Atlas>, known: &mut Atlas) -> Result<bool, SessionEnd> {
+    async fn next_delta(&self, rounds: &Subscription) -> Result<bool, SessionEnd> {
         let permit = self.permit().await?;
-        let latest = atlas.borrow_and_update().clone();
-        // The first map may be from the newest atlas, which the paced one follows.
-        if latest.revision() < known.revision() {
-            return Ok(false);
-        }
+        let Some((known, latest)) = rounds.advance() else { return Ok(false) };
         if mutants::is_active("delta-dropped") && latest.revision().0 > known.revision().0 + 40 {
-            *known = latest;
             return Ok(false);
         }
-        let sent = match netmap::delta(known, &latest, self.node, &self.control.moment()) {
+        let sent = match netmap::delta(&known, &latest, self.node, &self.control.moment()) {
             Delta::Nothing => false,
             Delta::NodeDeleted => {
-                if let Some(last_frame) = netmap::deleted_node_frame(known, self.node, &self.control.moment()) {
+                if let Some(last_frame) = netmap::deleted_node_frame(&known, self.node, &self.control.moment()) {
                     self.send(permit, &last_frame.into(), "farewell")?;
                 }
                 return Err(SessionEnd::Gone);
             }
             Delta::Frame(frame) => {
-                self.send(permit, &frame, "delta")?;
+                let frame = self.encode(&frame)?;
+                self.control.first_maps.sending_delta(frame.remaining());
+                self.hand_over(permit, frame, "delta");
                 true
             }
         };
-        *known = latest;
         Ok(sent)
     }
 
@@ -312,7 +321,12 @@ impl Session {
 
     /// Ends the session when a newer stream of the node is known, and reports the stream again when the cluster dropped
     /// it: that happens when this member did not respond for long.
-    fn check_presence(&self, presence_state: &mut PresenceState, wake: WakeReason) -> Option<SessionEnd> {
+    fn check_presence(
+        &self,
+        presence_state: &mut PresenceState,
+        wake: WakeReason,
+        rounds: &Subscription,
+    ) -> Option<SessionEnd> {
         if matches!(presence_state, PresenceState::Proposed(_)) {
             return None;
         }
@@ -337,7 +351,10 @@ impl Session {
             // The other machine has left. A new stream tells the peers where this one is.
             None if !is_known => Some(SessionEnd::Superseded),
             // Just told, and yet not known: the cluster would not take it. Ask again when something has moved.
-            None if wake == WakeReason::Presence => None,
+            None if wake == WakeReason::Presence => {
+                rounds.wake_at_next_round();
+                None
+            }
             None => {
                 *presence_state = PresenceState::Proposed(self.control.presence.opened(self.node, self.id));
                 None
@@ -364,6 +381,12 @@ impl Session {
         };
         true
     }
+}
+
+/// Whether other nodes send traffic through this one.
+pub fn serves_others(state: &State, node: NodeId) -> bool {
+    state.is_service_host(node)
+        || state.node(node).is_some_and(|row| row.enabled_routes().next().is_some() || row.hostinfo.is_app_connector())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use std::{
 use state_machine::{NodeId, SessionId};
 use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
+use world::Entropy;
 
 use super::connection::ClientLink;
 
@@ -67,6 +68,14 @@ impl OpenStreams {
         self.table().streams.get(&(node, id)).map(|stream| stream.link.clone())
     }
 
+    /// Any stream, by chance; none if there is none.
+    pub fn random(&self, entropy: &Entropy) -> Option<(NodeId, SessionId, ClientLink)> {
+        let table = self.table();
+        let (first, last) = (table.streams.first_key_value()?.0.0, table.streams.last_key_value()?.0.0);
+        let from = (NodeId(first.0 + entropy.below(last.0 - first.0 + 1)), SessionId(0));
+        table.streams.range(from..).next().map(|((node, id), stream)| (*node, *id, stream.link.clone()))
+    }
+
     pub fn notify_node_changed(&self, node: NodeId) {
         self.table().of(node).for_each(|stream| stream.node_changed.notify_one());
     }
@@ -75,11 +84,12 @@ impl OpenStreams {
         self.table().ended_at.iter().filter(|at| **at >= since).count() == MANY_ENDS
     }
 
-    /// The streams whose clients can be sent to another member.
+    /// The streams whose clients can be sent to another member, the newest first.
     pub fn movable(&self) -> Vec<(NodeId, CancellationToken)> {
         let table = self.table();
-        let movable = table.streams.iter().filter(|(_, stream)| stream.link.can_move());
-        movable.map(|((node, _), stream)| (*node, stream.leaving.clone())).collect()
+        let mut movable: Vec<_> = table.streams.iter().filter(|(_, stream)| stream.link.can_move()).collect();
+        movable.sort_by_key(|(_, stream)| std::cmp::Reverse(stream.link.opened_at()));
+        movable.into_iter().map(|((node, _), stream)| (*node, stream.leaving.clone())).collect()
     }
 
     /// The nodes that run on several machines.

@@ -3,7 +3,7 @@
 use std::{cell::RefCell, collections::VecDeque, io, sync::OnceLock};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use netmap::{FramePart, MapFrame};
+use netmap::{Effort, FramePart, MapFrame};
 use tokio::sync::oneshot;
 
 /// The keep-alive (`tailcfg.MapResponse.KeepAlive`). The bytes never change: newer clients learn them and skip
@@ -11,8 +11,12 @@ use tokio::sync::oneshot;
 pub const KEEP_ALIVE: &[u8] = br#"{"KeepAlive":true}"#;
 
 const LENGTH_BYTES: usize = 4;
-/// zstd's fastest: maps are sent far more often than they are kept.
-const LEVEL: i32 = 1;
+/// zstd's fastest.
+const LEVEL_FAST: i32 = 1;
+/// Saves 7% of peers with endpoints and takes ten times as long. Level 16 saves 3% more, in ten times that.
+const LEVEL_THOROUGH: i32 = 9;
+/// Shorter matches are mostly chance in hexadecimal keys, and cost more than they save.
+const MATCH_BYTES_MIN: u32 = 7;
 /// Shorter JSON is stored as it is: it fits one packet either way.
 const COMPRESS_BYTES_MIN: usize = 640;
 /// Magic number, no content size, a window of 1 KiB (RFC 8878, 3.1.1).
@@ -47,7 +51,7 @@ impl FrameEncoding {
     /// Encodes a frame. Its shared parts are compressed once for all clients.
     pub fn encode(self, frame: &MapFrame) -> io::Result<EncodedFrame> {
         let compress_part = |part: &FramePart| match part {
-            FramePart::Own(json) => compress(json).map(Bytes::from),
+            FramePart::Own(json) => compress(json, Effort::Fast).map(Bytes::from),
             FramePart::Shared(chunk) => chunk.compressed(compress).cloned().map(Bytes::from_owner),
         };
         let mut encoded = match self {
@@ -94,7 +98,7 @@ impl EncodedFrame {
         self.parts.iter().map(Bytes::len).sum()
     }
 
-    /// Resolves when the last byte was taken, or the frame was dropped.
+    /// Resolves when the connection has the last byte, so that a ping would follow it, or the frame was dropped.
     pub fn released(&mut self) -> impl Future<Output = ()> + use<> {
         let (on_drop, dropped) = oneshot::channel();
         self.on_drop = Some(on_drop);
@@ -103,18 +107,42 @@ impl EncodedFrame {
 
     /// Takes the next bytes as one buffer: each buffer costs a system call.
     pub fn take(&mut self, bytes_max: usize) -> Bytes {
-        let wanted = self.remaining().min(bytes_max);
+        let (wanted, on_drop) = (self.remaining().min(bytes_max), self.on_drop.take());
         let mut taken = BytesMut::with_capacity(wanted);
-        while let Some(mut part) = self.parts.pop_front() {
-            taken.put(part.split_to(part.len().min(wanted - taken.len())));
-            if !part.is_empty() {
-                self.parts.push_front(part);
-                return taken.freeze();
+        self.take_parts(wanted, |part| taken.put(part));
+        match on_drop {
+            Some(on_drop) if self.parts.is_empty() => Bytes::from_owner(LastBytes { taken, _on_drop: on_drop }),
+            on_drop => {
+                self.on_drop = on_drop;
+                taken.freeze()
             }
+        }
+    }
+
+    /// Takes the next bytes without copying them.
+    pub fn take_parts(&mut self, mut bytes_max: usize, mut take: impl FnMut(Bytes)) {
+        while let Some(mut part) = self.parts.pop_front() {
+            if part.len() > bytes_max {
+                take(part.split_to(bytes_max));
+                return self.parts.push_front(part);
+            }
+            bytes_max -= part.len();
+            take(part);
         }
         // An idle stream keeps no memory of its last frame.
         *self = EncodedFrame::default();
-        taken.freeze()
+    }
+}
+
+/// The end of a frame. `h2` lets pings overtake data until it has written and dropped it.
+struct LastBytes {
+    taken: BytesMut,
+    _on_drop: oneshot::Sender<()>,
+}
+
+impl AsRef<[u8]> for LastBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.taken
     }
 }
 
@@ -124,24 +152,27 @@ thread_local! {
 }
 
 /// One zstd frame without a content size: with one, the Go client copies all it has decoded so far for every frame.
-fn compress(json: &[u8]) -> io::Result<Vec<u8>> {
+fn compress(json: &[u8], effort: Effort) -> io::Result<Vec<u8>> {
     if json.len() < COMPRESS_BYTES_MIN {
         let last_raw_block = ((json.len() << 3) | 1).to_le_bytes();
         return Ok([&STORED_HEADER, &last_raw_block[..3], json].concat());
     }
-    COMPRESSOR.with_borrow_mut(|slot| {
-        let compressor = match slot {
-            Some(compressor) => compressor,
-            None => {
-                let mut compressor = zstd::bulk::Compressor::new(LEVEL)?;
-                compressor.include_contentsize(false)?;
-                slot.insert(compressor)
-            }
-        };
-        let mut compressed = compressor.compress(json)?;
-        compressed.shrink_to_fit();
-        Ok(compressed)
-    })
+    let mut compressed = match effort {
+        Effort::Fast => COMPRESSOR.with_borrow_mut(|slot| match slot {
+            Some(compressor) => compressor.compress(json),
+            None => slot.insert(compressor(LEVEL_FAST)?).compress(json),
+        }),
+        Effort::Thorough => compressor(LEVEL_THOROUGH)?.compress(json),
+    }?;
+    compressed.shrink_to_fit();
+    Ok(compressed)
+}
+
+fn compressor(level: i32) -> io::Result<zstd::bulk::Compressor<'static>> {
+    let mut compressor = zstd::bulk::Compressor::new(level)?;
+    compressor.include_contentsize(false)?;
+    compressor.set_parameter(zstd::zstd_safe::CParameter::MinMatch(MATCH_BYTES_MIN))?;
+    Ok(compressor)
 }
 
 /// The client's half, for tests and simulated clients.
@@ -215,9 +246,22 @@ mod tests {
                 }
                 assert_eq!(reader.next_json().unwrap().unwrap(), [&text[..], &text, b",1}"].concat());
             }
-            let compressed = chunk.compressed(|_| Err("compressed twice")).unwrap();
+            let compressed = chunk.compressed(|_, _| Err("compressed twice")).unwrap();
             assert_eq!(zstd::zstd_safe::get_frame_content_size(compressed).unwrap(), None);
         }
+    }
+
+    #[test]
+    fn a_chunk_that_was_compressed_again_decodes_to_its_json() {
+        let text: Vec<u8> = (0..20_000_u64)
+            .flat_map(|number| format!("{{\"Name\":\"node-{}\"}}", number * number % 997).into_bytes())
+            .collect();
+        let frame = MapFrame::from_iter([FramePart::Shared(netmap::SharedChunk::new(vec![text.clone().into()]))]);
+        let sent: Vec<_> = (0..100).map(|_| FrameEncoding::Zstd.encode(&frame).unwrap().take(usize::MAX)).collect();
+        assert!(sent[99].len() < sent[0].len());
+        let mut reader = FrameReader::new(FrameEncoding::Zstd, 1 << 20);
+        reader.push(&sent[99]);
+        assert_eq!(reader.next_json().unwrap().unwrap(), text);
     }
 
     #[test]

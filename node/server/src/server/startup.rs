@@ -14,7 +14,7 @@ use super::{Addresses, StartError};
 use crate::{
     atlas, cert_dns,
     cluster_metrics::ClusterMetrics,
-    control::{Control, ControlDependencies, reports::Reports},
+    control::{Control, ControlDependencies, first_maps::FirstMaps, reports::Reports},
     listen,
     listen::{ClientServices, ShutdownSignals, client_port::PortState, tls::ServedCertificate},
     login::{self, provider::Provider},
@@ -22,7 +22,9 @@ use crate::{
     observe::Metrics,
     options::{MemberStart, Options},
     presence::Presence,
-    relay, tasks,
+    relay,
+    rounds::Rounds,
+    tasks,
 };
 
 /// After a proposal of the founder that no quorum answered.
@@ -77,9 +79,9 @@ impl ServerParts {
         let name = &self.options.name;
         let (atlas, redraw) = atlas::start(cluster.clone(), metrics.clone());
         self.run("atlas", redraw);
-        let first_maps = atlas::FirstMapQueue::default();
-        let (paced_atlas, rounds) = atlas::pace(atlas.clone(), first_maps.clone());
-        self.run("map deltas", rounds);
+        let first_maps = FirstMaps::new(self.options.limits.unread_maps_max);
+        let (rounds, send_deltas) = Rounds::start(atlas.clone(), first_maps.clone());
+        self.run("map deltas", send_deltas);
         let (presence, propose) = Presence::start(cluster.clone(), name.clone(), metrics.clone());
         self.run("presence", propose);
         let (reports, batch) = Reports::start(cluster.clone(), name.clone(), metrics.clone());
@@ -88,7 +90,7 @@ impl ServerParts {
         let control = Arc::new(Control::new(ControlDependencies {
             cluster: cluster.clone(),
             atlas,
-            paced_atlas,
+            rounds,
             first_maps,
             presence,
             reports,
@@ -102,10 +104,14 @@ impl ServerParts {
             noise_private,
             cut: self.closing.cut.clone(),
         }));
+        self.run("first maps", crate::control::first_maps::follow_uplink(control.clone()));
         self.run("draining", tasks::draining::watch(cluster.clone(), control.clone()));
         self.run("isolation", crate::control::isolation::run(control.clone()));
         self.run("duplicated nodes", tasks::duplicated_nodes::run(control.clone()));
         self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
+        if self.options.rebalance_clients {
+            self.run("rebalancing", tasks::rebalance::run(control.clone()));
+        }
         if has_probes {
             self.run("router probes", tasks::router_probes::run(control.clone(), self.options.router_probes));
         }

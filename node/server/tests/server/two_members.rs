@@ -2,6 +2,7 @@
 
 mod acme;
 mod cert_dns;
+mod rebalance;
 mod relay_mesh;
 
 use std::time::Duration;

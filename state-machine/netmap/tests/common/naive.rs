@@ -109,6 +109,7 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         routes.sort();
         let subnets: Vec<IpNet> = routes.iter().filter(|route| route.prefix_len() > 0).copied().collect();
         let mut node = self::node(state, peer, only_ipv6, &routes, &subnets);
+        node.as_object_mut().unwrap().remove("Machine");
         if subnets.len() < routes.len() {
             node["CapMap"] = json!({"suggest-exit-node": []});
         }
@@ -203,9 +204,23 @@ fn add_app<'a>(dns: &mut Value, domains: impl Iterator<Item = &'a str>, urls: Ve
     }
 }
 
+/// The rules of all named filters, with the pieces of each long rule joined again.
+fn joined_rules(filters: &Value) -> Vec<Value> {
+    let mut long: BTreeMap<usize, Value> = BTreeMap::new();
+    for (name, piece) in filters.as_object().unwrap().iter().filter(|(name, _)| *name != "base") {
+        let [piece] = &piece.as_array().unwrap()[..] else { panic!("{name} has not one rule") };
+        let rule = long.entry(name.split_once('/').unwrap().0.parse().unwrap()).or_insert(piece.clone());
+        assert!(["DstPorts", "IPProto", "CapGrant"].iter().all(|field| rule.get(field) == piece.get(field)), "{name}");
+        rule["SrcIPs"].as_array_mut().unwrap().extend(piece["SrcIPs"].as_array().unwrap().clone());
+    }
+    let mut rules = filters["base"].as_array().cloned().unwrap_or_default();
+    long.into_iter().for_each(|(number, rule)| rules.insert(number, rule));
+    rules
+}
+
 /// The content of a client map, with filters and SSH rules in the form of the reference implementation.
 pub fn translated(mut picture: Value) -> Value {
-    let rules = picture["PacketFilters"]["base"].as_array_mut().map(std::mem::take).unwrap_or_default();
+    let rules = joined_rules(&picture["PacketFilters"]);
     let strings = |list: &Value| -> BTreeSet<String> {
         list.as_array().into_iter().flatten().filter_map(|word| word.as_str().map(str::to_owned)).collect()
     };
@@ -229,7 +244,7 @@ pub fn translated(mut picture: Value) -> Value {
             json!({"src": strings(&rule["SrcIPs"]), "dst": dst, "proto": rule["IPProto"].get(0).unwrap_or(&Value::Null)})
         }
     });
-    picture["PacketFilters"]["base"] = filters.collect();
+    picture["PacketFilters"] = json!({"base": filters.collect::<Value>()});
     let ssh_policy = picture["Pages"]["SSHPolicy"]["rules"].as_array_mut().map(std::mem::take).unwrap_or_default();
     let ssh_policy = ssh_policy.into_iter().map(|rule| {
         let from: BTreeSet<&str> =

@@ -53,6 +53,9 @@ pub fn dial_candidates(state: &State, viewer: NodeId) -> Value {
     let mut addresses: Vec<_> = usable.flat_map(|member| member.addresses.clone()).collect();
     let first = viewer.0 as usize % addresses.len().max(1);
     addresses.rotate_left(first);
+    if let [_, others @ ..] = &mut addresses[..] {
+        others.rotate_left(viewer.0 as usize / (others.len() + 1) % others.len().max(1));
+    }
     let candidate = |(step, address)| tailcfg::ControlIpCandidate::new(address, (step * 300) as f64 / 1000.0);
     json!(addresses.into_iter().take(10).enumerate().map(candidate).collect::<Vec<_>>())
 }

@@ -1,14 +1,20 @@
-use std::io;
+mod single_stream;
 
+use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
+use http::{Response, header};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::mpsc,
     task::JoinHandle,
-    time::sleep,
+    time::{Instant, sleep, timeout},
 };
 
-use super::{super::body::Body, *};
+use super::{
+    super::body::Body,
+    link::{AFTER_REGISTRATION, HEARD, UNUSED},
+    *,
+};
 
 /// The slowest there is.
 const KEEP_ALIVE: Duration = Duration::from_secs(59);

@@ -1,6 +1,7 @@
 //! A byte stream inside a Noise connection.
 
 use std::{
+    cell::Cell,
     io,
     mem::MaybeUninit,
     pin::Pin,
@@ -21,6 +22,12 @@ const BACKLOG_BYTES_MAX: usize = 64 * 1024;
 
 /// The longest early payload a client accepts; the other known clients draw the line at 1 KiB and 10 MiB.
 const EARLY_BYTES_MAX: usize = 64 * 1024;
+
+thread_local! {
+    /// The buffer of the last large write. Finding so much free memory among that of thousands of connections takes the
+    /// allocator longer than filling it.
+    static SPARE: Cell<BytesMut> = Cell::default();
+}
 
 /// Plain bytes over a stream of records. Writes are gathered until a record is full or the writer flushes.
 pub struct NoiseStream<S> {
@@ -127,7 +134,10 @@ impl<S: AsyncWrite + Unpin> NoiseStream<S> {
             self.leaving.advance(sent);
         }
         if self.leaving.is_empty() {
-            self.leaving = BytesMut::new();
+            let mut sent = std::mem::take(&mut self.leaving);
+            if sent.try_reclaim(BACKLOG_BYTES_MAX) {
+                SPARE.set(sent);
+            }
         }
         Poll::Ready(Ok(()))
     }
@@ -166,8 +176,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for NoiseStream<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         ready!(this.poll_send(cx, BACKLOG_BYTES_MAX))?;
+        // A large map comes in many writes; growing with each would copy it again and again.
         if bytes.len() >= PLAINTEXT_BYTES_MAX {
-            this.leaving.reserve(bytes.len().min(BACKLOG_BYTES_MAX) + RECORD_BYTES_MAX);
+            if this.leaving.capacity() == 0 {
+                this.leaving = SPARE.take();
+            }
+            this.leaving.reserve((BACKLOG_BYTES_MAX + RECORD_BYTES_MAX).saturating_sub(this.leaving.len()));
         }
         let mut taken = 0;
         while taken < bytes.len() && this.leaving.len() <= BACKLOG_BYTES_MAX {

@@ -1,0 +1,187 @@
+//! Passes atlases on to open streams in rounds. All streams then compare the same two atlases, and share the result.
+//!
+//! A round wakes only the streams that it concerns, and moves the others on to the new atlas itself. `rounds/timing.rs`
+//! decides when it leaves.
+
+mod timing;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use imbl::{OrdMap, ordmap::DiffItem};
+use netmap::Atlas;
+use state_machine::{NodeId, SessionId};
+use tokio::{
+    sync::{Notify, watch},
+    time::{Instant, sleep_until},
+};
+
+use crate::control::first_maps::FirstMaps;
+use timing::RoundTiming;
+
+/// A round lets other tasks run after so many streams, among them those that it has woken.
+const STREAMS_PER_TURN: usize = 16;
+/// On a full uplink a round waits while its deltas are so far ahead. Sent at once, they would overflow the queue, and
+/// some of them, like some of Raft's packets, would arrive only after several retransmissions.
+const BACKLOG_MAX: Duration = Duration::from_millis(20);
+/// It is slowed down for so long at most.
+const PACED_FOR: Duration = Duration::from_secs(1);
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Rounds(Arc<SharedRounds>);
+
+struct SharedRounds {
+    latest: Mutex<Atlas>,
+    /// No atlas will follow: the member has stopped.
+    have_ended: AtomicBool,
+    streams: Mutex<BTreeMap<(NodeId, SessionId), Arc<Follower>>>,
+}
+
+struct Follower {
+    position: Mutex<Position>,
+    woken: Notify,
+}
+
+struct Position {
+    /// The atlas that the client's map equals.
+    known: Atlas,
+    /// Whether the next round wakes the stream in any case: it is still behind, or has asked for that.
+    is_due: bool,
+}
+
+/// One stream's part in the rounds, until it is dropped.
+pub struct Subscription {
+    rounds: Rounds,
+    key: (NodeId, SessionId),
+    follower: Arc<Follower>,
+}
+
+impl Rounds {
+    /// Returns the rounds with their task, which ends with `newest`.
+    pub fn start(mut newest: watch::Receiver<Atlas>, first_maps: FirstMaps) -> (Rounds, impl Future<Output = ()>) {
+        let latest = Mutex::new(newest.borrow_and_update().clone());
+        let rounds = Rounds(Arc::new(SharedRounds { latest, have_ended: false.into(), streams: Mutex::default() }));
+        let (own, mut timing) = (rounds.clone(), RoundTiming::new(newest.clone(), first_maps.is_waited_for()));
+        let task = async move {
+            while newest.changed().await.is_ok() {
+                let (sent, streams) = (own.latest(), lock(&own.0.streams).len());
+                timing.until_next(sent.state(), streams).await;
+                let latest = newest.borrow_and_update().clone();
+                let woken = own.run(&sent, &latest, &first_maps).await;
+                timing.rest_after(woken).await;
+            }
+            own.0.have_ended.store(true, Ordering::Release);
+            lock(&own.0.streams).values().for_each(|follower| follower.woken.notify_one());
+        };
+        (rounds, task)
+    }
+
+    /// The atlas of the last round.
+    pub fn latest(&self) -> Atlas {
+        lock(&self.0.latest).clone()
+    }
+
+    /// For a stream whose client has the map of `known`.
+    pub fn subscribe(&self, node: NodeId, session: SessionId, known: Atlas) -> Subscription {
+        let position = Mutex::new(Position { known, is_due: true });
+        let follower = Arc::new(Follower { position, woken: Notify::new() });
+        lock(&self.0.streams).insert((node, session), follower.clone());
+        // It may have missed a round.
+        follower.woken.notify_one();
+        Subscription { rounds: self.clone(), key: (node, session), follower }
+    }
+
+    /// Returns how many streams it has woken.
+    async fn run(&self, sent: &Atlas, latest: &Atlas, first_maps: &FirstMaps) -> usize {
+        *lock(&self.0.latest) = latest.clone();
+        // Their sessions check whether they are still the node's stream.
+        let (before, after) = (sent.state(), latest.state());
+        let own_changes: BTreeSet<NodeId> =
+            changed(before.presences(), after.presences()).chain(changed(before.nodes(), after.nodes())).collect();
+        let streams: Vec<_> = lock(&self.0.streams).iter().map(|((node, _), one)| (*node, one.clone())).collect();
+        let (mut woken, paced_until) = (0, Instant::now() + PACED_FOR);
+        for turn in streams.chunks(STREAMS_PER_TURN) {
+            let before = woken;
+            for (node, follower) in turn {
+                if lock(&follower.position).pass(*node, latest, own_changes.contains(node)) {
+                    follower.woken.notify_one();
+                    woken += 1;
+                }
+            }
+            if woken > before {
+                tokio::task::yield_now().await;
+                let (now, backlog) = (Instant::now(), first_maps.delta_backlog());
+                if backlog > BACKLOG_MAX && now < paced_until {
+                    sleep_until(paced_until.min(now + backlog - BACKLOG_MAX)).await;
+                }
+            }
+        }
+        woken
+    }
+}
+
+impl Position {
+    /// Moves on to `latest` if nothing differs for the node; otherwise returns true.
+    fn pass(&mut self, node: NodeId, latest: &Atlas, has_changed: bool) -> bool {
+        self.is_due |= has_changed;
+        // A first map may be from a newer atlas than the round's.
+        if !self.is_due && latest.revision() >= self.known.revision() {
+            // A bug in one comparison must end one stream, when its session repeats it, and not the member.
+            let may_concern = AssertUnwindSafe(|| netmap::may_concern(&self.known, latest, node));
+            match catch_unwind(may_concern).unwrap_or(true) {
+                true => self.is_due = true,
+                false => self.known = latest.clone(),
+            }
+        }
+        self.is_due
+    }
+}
+
+impl Subscription {
+    /// Waits for a round that may concern the stream. False: there will be none. Cancel safe.
+    pub async fn woken(&self) -> bool {
+        self.follower.woken.notified().await;
+        !self.rounds.0.have_ended.load(Ordering::Acquire)
+    }
+
+    pub fn wake_at_next_round(&self) {
+        lock(&self.follower.position).is_due = true;
+    }
+
+    /// Moves on to the last round. Returns the atlas that the client knows and the one that it must be brought to; none
+    /// if its first map was newer.
+    pub fn advance(&self) -> Option<(Atlas, Atlas)> {
+        let mut position = lock(&self.follower.position);
+        let latest = self.rounds.latest();
+        position.is_due = false;
+        (latest.revision() >= position.known.revision())
+            .then(|| (std::mem::replace(&mut position.known, latest.clone()), latest))
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        lock(&self.rounds.0.streams).remove(&self.key);
+    }
+}
+
+fn changed<'a, V: PartialEq>(old: &'a OrdMap<NodeId, V>, new: &'a OrdMap<NodeId, V>) -> impl Iterator<Item = NodeId> {
+    old.diff(new).map(|item| match item {
+        DiffItem::Add(node, _) | DiffItem::Remove(node, _) | DiffItem::Update { new: (node, _), .. } => *node,
+    })
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;
