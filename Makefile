@@ -31,7 +31,7 @@ help:
 	@echo "make package  build a .deb, an .rpm and a .tar.gz in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles"
 	@echo "make release  build the packages and the container image of the checked-out tag in dist/release/"
 	@echo "make network  test the package with real clients on machines with delay, NAT and slow links (root; hours)"
-	@echo "make bench    measure 10,000 clients, services and the relay on one core (minutes)"
+	@echo "make bench    measure failover on limited uplinks, 10,000 clients, services and the relay (20 minutes)"
 	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (about an hour)"
 	@echo "make fuzz     run each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" sets the time and targets"
 	@echo "make sim      run 200 seeds of the simulation (minutes)"
@@ -102,11 +102,12 @@ dist/old/%.deb:
 	"$$work/deploy/package/pack.sh" "$$CARGO_TARGET_DIR/release/hsraft" "$$work/dist" deb; \
 	install -D -m 644 "$$work"/dist/*.deb "$@"
 
-# The released program is measured, or the one that HSRAFT_BIN names. BENCH=all runs every benchmark.
-BENCH ?= load services relay
+# The released program is measured, or the one that HSRAFT_BIN names. BENCH=all runs every benchmark, and
+# BASELINE=PROGRAM measures another hsraft beside it.
+BENCH ?= failover capacity load services relay
 
 bench:
-	@$(PREPARE); \
+	@prepared="$$(deploy/build/prepare.sh tc=iproute2 python3=python3)"; eval "$$prepared"; \
 	$(BUILD) --example bench; \
 	if [ -z "$${HSRAFT_BIN:-}" ]; then \
 		HSRAFT_BIN="$$(deploy/build/release.sh)"; \

@@ -5,6 +5,7 @@ replaces the delays: a JSON list of [source, destination, seconds]. It prints a 
 new delays apply, and ends with its input.
 """
 
+import contextlib
 import fcntl
 import heapq
 import itertools
@@ -52,8 +53,9 @@ def forward(device: int) -> None:
 
 
 def main() -> None:
-    # Waiting for a processor would add to the delay.
-    os.nice(-15)
+    # Waiting for a processor would add to the delay. In a user namespace that cannot be helped.
+    with contextlib.suppress(PermissionError):
+        os.nice(-15)
     device = os.open("/dev/net/tun", os.O_RDWR)
     fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", sys.argv[1].encode(), IFF_TUN | IFF_NO_PI))
     print("ready", flush=True)

@@ -3,7 +3,7 @@
 //! The server runs on core 0, the clients on core 1. Method and figures: `docs/reference/performance.md`.
 
 mod clients;
-mod server;
+pub mod server;
 mod services;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
@@ -40,6 +40,9 @@ pub struct Arguments {
     /// A Headscale program to measure as well, at the first size.
     #[arg(long, env = "HEADSCALE")]
     headscale: Option<PathBuf>,
+    /// Another hsraft program to measure as well, at each size.
+    #[arg(long, env = "BASELINE")]
+    baseline: Option<PathBuf>,
     #[command(flatten)]
     method: MethodArguments,
 }
@@ -71,13 +74,17 @@ struct MethodArguments {
 /// Measures each server and size, and prints one table.
 pub async fn run(arguments: Arguments) -> Result<()> {
     let (world, mut table) = (world::real::world(), ResultTable::default());
-    let theirs = arguments.headscale.iter().map(|program| (Some(program), arguments.nodes[0]));
+    let theirs = arguments.headscale.iter().map(|program| ("Headscale", Some(program.clone()), arguments.nodes[0]));
+    let ours = arguments.nodes.iter().flat_map(|nodes| {
+        let baseline = arguments.baseline.iter().map(|program| ("Baseline", Some(program.clone()), *nodes));
+        baseline.chain([("hsraft", None, *nodes)])
+    });
     let mut is_complete = true;
-    for (headscale, nodes) in theirs.chain(arguments.nodes.iter().map(|nodes| (None, *nodes))) {
+    for (name, program, nodes) in theirs.chain(ours) {
         run_on_core(0).await?;
-        let (name, server) = match headscale {
-            Some(program) => ("Headscale", ControlServer::headscale(program, &world).await?),
-            None => ("hsraft", ControlServer::hsraft(arguments.method.members).await?),
+        let server = match program {
+            Some(program) if name == "Headscale" => ControlServer::headscale(&program, &world).await?,
+            program => ControlServer::hsraft(arguments.method.members, program).await?,
         };
         table.begin_run(format!("{name}, {nodes} nodes"));
         let mut run = LoadRun::begin(&arguments.method, &server, &mut table).await?;
@@ -97,7 +104,7 @@ pub async fn run_services(arguments: ServicesArguments) -> Result<()> {
     let with = format!("With {} services and 5 postures", services::count(nodes));
     for (name, has_services) in [(format!("{nodes} nodes"), false), (with, true)] {
         run_on_core(0).await?;
-        let mut server = ControlServer::hsraft(arguments.method.members).await?;
+        let mut server = ControlServer::hsraft(arguments.method.members, None).await?;
         server.has_services = has_services;
         table.begin_run(name);
         let mut run = LoadRun::begin(&arguments.method, &server, &mut table).await?;
@@ -177,13 +184,19 @@ impl<'a> LoadRun<'a> {
         };
         report(0).await?;
         self.change("Endpoint change", rest, &report).await?;
-        let last = self.arguments.rounds;
+        let (last, limit_secs) = (self.arguments.rounds, self.arguments.limit_secs);
         self.change("No-op update", rest, async |_| report(last).await).await?;
         let join = async |round: usize| {
             let joiner = client(nodes + round);
             joiner.clone().register().await?;
-            streams.spawn(joiner.follow());
-            Ok(())
+            streams.spawn(joiner.clone().follow());
+            // As `tailscaled`, which finds its relay when it has a map.
+            let begun = Instant::now();
+            while context.received().first_maps.is_empty() {
+                ensure!(begun.elapsed().as_secs() < limit_secs, "a new node gets no map");
+                sleep(POLL).await;
+            }
+            joiner.connect().await?.update(&joiner.identity, &[([192, 0, 2, 2], 41641).into()], 901).await
         };
         self.change("New node", rest, join).await?;
         self.change("New policy rule", rest, async |round| server.set_policy(round).await).await?;

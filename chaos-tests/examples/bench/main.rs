@@ -1,6 +1,6 @@
 //! Benchmarks without thresholds: commands, proposals per second, memory, first maps, registrations, fail-over.
 //!
-//! `make bench` runs `load`, `services` and `relay`. `bench state` and `bench proposals` need nothing else; the others
+//! `make bench` runs `failover`, `capacity`, `load`, `services` and `relay`. `bench state` and `bench proposals` need nothing else; the others
 //! start real members and want the `hsraft` program (beside this one, or named by HSRAFT_BIN).
 
 mod handover;
@@ -11,6 +11,7 @@ mod proposals;
 mod relay;
 mod state;
 mod table;
+mod uplink;
 mod usage;
 
 use anyhow::Result;
@@ -27,6 +28,10 @@ struct Arguments {
 enum Benchmark {
     /// All of them, one after the other, as they are by default.
     All,
+    /// A member dies: how soon its clients have a map again over limited uplinks, and what others notice.
+    Failover(uplink::FailoverArguments),
+    /// All clients connect over limited uplinks, without and with learners.
+    Capacity(uplink::CapacityArguments),
     /// What connected clients cost on one core: storms, changes, rest, memory. Beside Headscale, if HEADSCALE names it.
     Load(load::Arguments),
     /// The same load without and with services and device postures, and the ratios of CPU time and memory.
@@ -59,6 +64,11 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
     let one_thread = || tokio::runtime::Builder::new_current_thread().enable_all().build();
     match what {
         Benchmark::All => all(runtime),
+        Benchmark::Failover(_) | Benchmark::Capacity(_) if !uplink::has_own_network() => {
+            uplink::run_in_own_network(std::env::args_os().skip(1))
+        }
+        Benchmark::Failover(arguments) => one_thread()?.block_on(uplink::run_failover(arguments)),
+        Benchmark::Capacity(arguments) => one_thread()?.block_on(uplink::run_capacity(arguments)),
         Benchmark::Load(arguments) => one_thread()?.block_on(load::run(arguments)),
         Benchmark::Services(arguments) => one_thread()?.block_on(load::run_services(arguments)),
         Benchmark::Relay(arguments) => one_thread()?.block_on(relay::run(arguments)),
@@ -73,6 +83,10 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
 }
 
 fn all(runtime: &tokio::runtime::Runtime) -> Result<()> {
+    for what in ["failover", "capacity"] {
+        println!("\n== {what}");
+        uplink::run_in_own_network([what.into()])?;
+    }
     // The last three leave this process on one core.
     for what in ["state", "proposals", "product", "lists", "kills", "handover", "load", "services", "relay"] {
         println!("\n== {what}");

@@ -37,7 +37,8 @@ pub struct MemberAddress {
 }
 
 impl MemberAddress {
-    fn at(host: String, base: u16) -> MemberAddress {
+    /// With the ports from `base` on.
+    pub fn at(host: String, base: u16) -> MemberAddress {
         let (namespace, cable) = (None, None);
         MemberAddress {
             host,
@@ -59,6 +60,8 @@ pub enum ClusterNetwork {
     Loopback,
     /// A bridge with this number; members are `10.77.<number>.11` and on, clients come from `10.77.<number>.1`.
     Bridge(u8),
+    /// Addresses in a network that the caller has made.
+    Given(Vec<MemberAddress>),
 }
 
 /// The next bridge's number.
@@ -79,6 +82,7 @@ impl ClusterNetwork {
                     .map(|member| MemberAddress::at("127.0.0.1".into(), base + PORTS * member))
                     .collect())
             }
+            ClusterNetwork::Given(places) => Ok(places.get(..members).context("too few addresses")?.to_vec()),
             ClusterNetwork::Bridge(number) => {
                 let bridge = format!("hsr{number}");
                 ip(&["link", "add", &bridge, "type", "bridge"]).await?;
@@ -143,7 +147,8 @@ async fn ip(words: &[&str]) -> Result<String> {
     run("ip", words).await
 }
 
-async fn run(program: &str, words: &[&str]) -> Result<String> {
+/// Runs a program; what it printed.
+pub async fn run(program: &str, words: &[&str]) -> Result<String> {
     let output =
         Command::new(program).args(words).output().await.with_context(|| format!("{program} cannot be run"))?;
     let complaint = String::from_utf8_lossy(&output.stderr);

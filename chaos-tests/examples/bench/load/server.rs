@@ -1,6 +1,10 @@
 //! The control server under load, hsraft or Headscale, with the same users, keys and policy.
 
-use std::{path::Path, process::Stdio, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    process::Stdio,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
@@ -32,20 +36,29 @@ pub struct ControlServer {
     /// Whether the policy has services and postures.
     pub has_services: bool,
     api_key: String,
+    world: World,
     _running: Box<dyn std::any::Any>,
 }
 
 impl ControlServer {
-    pub async fn hsraft(members: usize) -> Result<ControlServer> {
-        let cluster =
-            ProcessCluster::up(ClusterPlan { members, ..ClusterPlan::three() }, ClusterNetwork::Loopback).await?;
-        Ok(ControlServer {
+    /// `program`: none for the one under test.
+    pub async fn hsraft(members: usize, program: Option<PathBuf>) -> Result<ControlServer> {
+        let plan = ClusterPlan { members, program, ..ClusterPlan::three() };
+        let cluster = ProcessCluster::up(plan, ClusterNetwork::Loopback).await?;
+        let server = ControlServer::of(&cluster);
+        Ok(ControlServer { _running: Box::new(cluster), ..server })
+    }
+
+    /// Of a cluster that its owner ends.
+    pub fn of(cluster: &ProcessCluster) -> ControlServer {
+        ControlServer {
             addresses: cluster.members.iter().map(|member| member.address()).collect(),
-            processes: ServerProcesses((0..members).filter_map(|member| cluster.pid(member)).collect()),
+            processes: ServerProcesses((0..cluster.members.len()).filter_map(|member| cluster.pid(member)).collect()),
             api_key: cluster.api_key.clone(),
+            world: cluster.world.clone(),
             has_services: false,
-            _running: Box::new(cluster),
-        })
+            _running: Box::new(()),
+        }
     }
 
     pub async fn headscale(program: &Path, world: &World) -> Result<ControlServer> {
@@ -79,6 +92,7 @@ impl ControlServer {
             addresses: vec![address(0)],
             processes: ServerProcesses(child.id().into_iter().collect()),
             api_key: String::from_utf8(key.stdout)?.trim().to_owned(),
+            world: world.clone(),
             has_services: false,
             _running: Box::new((child, folder)),
         })
@@ -126,7 +140,7 @@ impl ControlServer {
 
     /// Seconds that each of some writes took at a member, one after the other.
     pub async fn time_writes(&self, member: usize) -> Result<Vec<f64>> {
-        let mut api = ApiClient::new(&world::real::world(), &self.addresses[member], &self.api_key);
+        let mut api = ApiClient::new(&self.world, &self.addresses[member], &self.api_key);
         let (request, mut secs) = (json!({"expiration": "2099-01-01T00:00:00Z"}), Vec::new());
         for _ in 0..TIMED_WRITES {
             let begun = tokio::time::Instant::now();
@@ -137,7 +151,7 @@ impl ControlServer {
     }
 
     pub async fn call(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value> {
-        let mut api = ApiClient::new(&world::real::world(), &self.addresses[0], &self.api_key);
+        let mut api = ApiClient::new(&self.world, &self.addresses[0], &self.api_key);
         api.call(method, path, body.as_ref(), TIMEOUT).await
     }
 }

@@ -1,0 +1,269 @@
+//! Members with TLS, limited uplinks and distance between them: the death of one, and what learners add.
+//!
+//! The members share core 0; clients run on core 1, and the delay where there is room. Method and figures: `docs/reference/performance.md`.
+
+mod clients;
+mod network;
+mod tls;
+mod traffic;
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use chaos_tests::torture::{
+    cluster_network::ClusterNetwork,
+    process_cluster::{ClusterPlan, ProcessCluster, TIMEOUT},
+};
+use http::Method;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::{
+    load::server::ControlServer,
+    product::percentile,
+    table::ResultTable,
+    usage::{ServerProcesses, run_on_core},
+};
+use clients::Clients;
+use network::Network;
+pub use network::{has_own_network, run_in_own_network};
+use traffic::Traffic;
+
+/// A node key and a disco key.
+const KEY_BYTES_PER_PEER: f64 = 64.0;
+/// After the last handshake, when maps fill the uplinks. Before it, the clients' own core is too busy to notice.
+const REVOKE_AFTER: Duration = Duration::from_secs(2);
+/// The same after the death, if handshakes keep failing.
+const REVOKE_AT_LATEST: Duration = Duration::from_secs(20);
+/// For the members to adjust their timing, and for the last deltas.
+const SETTLE: Duration = Duration::from_secs(5);
+/// Longer than the leader waits before it trusts a member again.
+const BALANCED_AFTER: Duration = Duration::from_secs(60);
+
+/// What to measure.
+#[derive(clap::Args)]
+pub struct FailoverArguments {
+    /// Nodes, and the uplink of each member in Mbit/s.
+    #[arg(long, value_delimiter = ',', default_value = "1000:5,10000:100", value_parser = Size::parse)]
+    sizes: Vec<Size>,
+    /// Members without a vote, beside the three voters.
+    #[arg(long, default_value_t = 0)]
+    learners: usize,
+    /// Relayed traffic at each surviving member, in per cent of its uplink.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=90))]
+    relay_percent: u32,
+    /// Starts the member again afterwards, and waits until no more clients move to it.
+    #[arg(long)]
+    restart: bool,
+    /// Another hsraft program to measure as well.
+    #[arg(long, env = "BASELINE")]
+    baseline: Option<PathBuf>,
+    #[command(flatten)]
+    method: MethodArguments,
+}
+
+/// What to measure.
+#[derive(clap::Args)]
+pub struct CapacityArguments {
+    /// Nodes, and the uplink of each member in Mbit/s.
+    #[arg(long, default_value = "1000:5", value_parser = Size::parse)]
+    size: Size,
+    /// Members without a vote, beside the three voters; each number gets a new cluster.
+    #[arg(long, value_delimiter = ',', default_value = "0,3,6")]
+    learners: Vec<usize>,
+    #[command(flatten)]
+    method: MethodArguments,
+}
+
+/// How to measure.
+#[derive(clap::Args)]
+struct MethodArguments {
+    /// Between any two members, and between clients and members.
+    #[arg(long, default_value_t = 70)]
+    round_trip_ms: u32,
+    /// How long packets wait for an uplink before they are dropped.
+    #[arg(long, default_value_t = 200)]
+    queue_ms: u32,
+    /// A step that takes longer ends its run.
+    #[arg(long, default_value_t = 300)]
+    limit_secs: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Size {
+    nodes: usize,
+    mbit: u32,
+}
+
+impl Size {
+    fn parse(text: &str) -> Result<Size> {
+        let (nodes, mbit) = text.split_once(':').context("write NODES:MBIT, such as 1000:5")?;
+        let size = Size { nodes: nodes.parse()?, mbit: mbit.parse()? };
+        ensure!(size.nodes >= 100 && size.mbit > 0, "use at least 100 nodes and 1 Mbit/s");
+        Ok(size)
+    }
+}
+
+/// Measures each size and program, and prints one table.
+pub async fn run_failover(arguments: FailoverArguments) -> Result<()> {
+    let (mut table, mut is_complete) = (ResultTable::default(), true);
+    let mut network = Network::new(3 + arguments.learners).await?;
+    let baseline = arguments.baseline.iter().map(|program| ("Baseline", Some(program.clone())));
+    let programs: Vec<_> = baseline.chain([("hsraft", None)]).collect();
+    for (size, (name, program)) in arguments.sizes.iter().flat_map(|size| programs.iter().map(move |one| (size, one))) {
+        table.begin_run(format!("{name}, {} nodes, {} Mbit/s", size.nodes, size.mbit));
+        let mut run =
+            UplinkRun::begin(&mut network, &arguments.method, *size, arguments.learners, program.clone()).await?;
+        if let Err(error) = run.fail_over(&arguments, &mut table).await {
+            table.record("Not finished", format!("{error:#}"));
+            is_complete = false;
+        }
+    }
+    table.print();
+    ensure!(is_complete, "a run did not finish");
+    Ok(())
+}
+
+/// Measures each number of learners, and prints one table.
+pub async fn run_capacity(arguments: CapacityArguments) -> Result<()> {
+    let mut table = ResultTable::default();
+    let mut network = Network::new(3 + arguments.learners.iter().max().unwrap_or(&0)).await?;
+    for learners in &arguments.learners {
+        table.begin_run(format!("3 voters, {learners} learners"));
+        let mut run = UplinkRun::begin(&mut network, &arguments.method, arguments.size, *learners, None).await?;
+        run.connect_at_once(&mut table).await?;
+    }
+    table.print();
+    Ok(())
+}
+
+/// One cluster with its nodes registered.
+struct UplinkRun<'a> {
+    network: &'a Network,
+    method: &'a MethodArguments,
+    size: Size,
+    cluster: ProcessCluster,
+    clients: Clients,
+}
+
+impl<'a> UplinkRun<'a> {
+    async fn begin(
+        network: &'a mut Network,
+        method: &'a MethodArguments,
+        size: Size,
+        learners: usize,
+        program: Option<PathBuf>,
+    ) -> Result<UplinkRun<'a>> {
+        network.reset().await?;
+        run_on_core(0).await?;
+        let plan = ClusterPlan { spare: learners, program, ..ClusterPlan::three() };
+        let mut cluster = ProcessCluster::prepared(plan, ClusterNetwork::Given(network.places())).await?;
+        let tls = Arc::new(tls::enable(&mut cluster)?);
+        cluster.go().await?;
+        for learner in 3..3 + learners {
+            cluster.admit(learner, "learner").await?;
+        }
+        run_on_core(1).await?;
+        eprintln!("  registering {} nodes", size.nodes);
+        let clients = Clients::register(&ControlServer::of(&cluster), tls, size.nodes, method.limit_secs).await?;
+        network.set_round_trip(method.round_trip_ms).await?;
+        sleep(SETTLE).await;
+        Ok(UplinkRun { network, method, size, cluster, clients })
+    }
+
+    async fn fail_over(&mut self, arguments: &FailoverArguments, table: &mut ResultTable) -> Result<()> {
+        eprintln!("  connecting them, without a limit on the uplinks");
+        self.clients.connect_gradually().await?;
+        sleep(SETTLE).await;
+        let dead = self.cluster.leader().await?;
+        let survivors: Vec<usize> = (0..self.cluster.members.len()).filter(|member| *member != dead).collect();
+        let revoked = self.cluster.ask(dead, Method::GET, &format!("/api/v1/node/{}", clients::REVOKED), None).await?;
+        let revoked = revoked["node"]["id"].as_str().context("a node has an id")?.to_owned();
+        let relay_bits = f64::from(self.size.mbit * arguments.relay_percent) * 1e4;
+        let traffic = Traffic::start(&self.cluster, &survivors, relay_bits).await?;
+        self.network.limit_uplinks(self.size.mbit, self.method.queue_ms).await?;
+
+        let moved = self.clients.begin_step()[dead];
+        eprintln!("  killing the leader, which has {moved} clients");
+        let (begun, mut api) = (Instant::now(), self.cluster.api(survivors[0]));
+        self.cluster.kill(dead).await?;
+        let revoke = async {
+            let _ = timeout_at(begun + REVOKE_AT_LATEST, self.clients.wait_for_handshakes(moved)).await;
+            tokio::join!(sleep(REVOKE_AFTER), api.dial(TIMEOUT)).1?;
+            self.clients.watch_for_removal(&revoked);
+            let at = Instant::now();
+            api.call(Method::DELETE, &format!("/api/v1/node/{revoked}"), None, TIMEOUT).await.map(|_| at)
+        };
+        let maps = async {
+            let maps = self.clients.wait_for_maps(moved).await;
+            (maps, self.network.sent(&survivors).await)
+        };
+        let (revoked_at, (maps, sent)) = tokio::join!(revoke, maps);
+        self.record_maps(table, begun, moved, survivors.len(), sent?);
+        traffic.stop().await.record(table);
+        maps?;
+
+        // Every other client must have heard, and so must those of the dead member whose new map was made before.
+        let (revoked_at, heard_at) = (revoked_at?, self.clients.wait_for_removals(self.size.nodes - moved).await?);
+        table.record(
+            "Revocation: time until the last client knows",
+            format!("{:.2} s", (heard_at - revoked_at).as_secs_f64()),
+        );
+        if arguments.restart {
+            self.restart(dead, table).await?;
+        }
+        Ok(())
+    }
+
+    async fn restart(&mut self, member: usize, table: &mut ResultTable) -> Result<()> {
+        let (before, begun) = (self.clients.begin_step(), Instant::now());
+        run_on_core(0).await?;
+        self.cluster.start(member)?;
+        run_on_core(1).await?;
+        let last_move = || self.clients.progress().maps.last().copied().unwrap_or(begun);
+        while last_move().elapsed() < BALANCED_AFTER {
+            sleep(BALANCED_AFTER / 2).await;
+            eprintln!("  clients at each member: {:?}", self.clients.progress().connected);
+        }
+        let (took, progress) = ((last_move() - begun).as_secs(), self.clients.progress());
+        table.record("Restart: clients at each member before; after", format!("{before:?}; {:?}", progress.connected));
+        table.record("Restart: clients moved; time until the last", format!("{}; {took} s", progress.maps.len()));
+        Ok(())
+    }
+
+    async fn connect_at_once(&mut self, table: &mut ResultTable) -> Result<()> {
+        let members: Vec<usize> = (0..self.cluster.members.len()).collect();
+        let processes: Vec<_> =
+            members.iter().map(|at| ServerProcesses(self.cluster.pid(*at).into_iter().collect())).collect();
+        let before: Vec<f64> = processes.iter().map(ServerProcesses::cpu_secs).collect();
+        self.network.limit_uplinks(self.size.mbit, self.method.queue_ms).await?;
+        let begun = Instant::now();
+        self.clients.connect(0..self.size.nodes);
+        self.clients.wait_for_maps(self.size.nodes).await?;
+        let cpu = processes.iter().zip(before).map(|(member, before)| member.cpu_secs() - before).fold(0.0, f64::max);
+        self.record_maps(table, begun, self.size.nodes, members.len(), self.network.sent(&members).await?);
+        table.record(
+            "Clients that get a map in a second",
+            format!("{:.1}", self.size.nodes as f64 / begun.elapsed().as_secs_f64()),
+        );
+        table.record("CPU time of the busiest member", format!("{cpu:.2} s"));
+        Ok(())
+    }
+
+    /// `sent`: bytes and dropped packets of each uplink, on average.
+    fn record_maps(&self, table: &mut ResultTable, begun: Instant, clients: usize, uplinks: usize, sent: [f64; 2]) {
+        let progress = self.clients.progress();
+        let mut waits: Vec<f64> = progress.maps.iter().map(|at| (*at - begun).as_secs_f64()).collect();
+        waits.resize(clients.max(waits.len()), f64::INFINITY);
+        let [half, all] = [0.5, 1.0].map(|share| percentile(&mut waits, share));
+        let [maps, peers, bytes] = progress.sampled.map(|sum| sum as f64);
+        let floor = clients as f64 * peers / maps * KEY_BYTES_PER_PEER * 8.0
+            / (uplinks as f64 * f64::from(self.size.mbit) * 1e6);
+        table.record("First map: peers; bytes per peer", format!("{:.0}; {:.1}", peers / maps, bytes / peers));
+        let connected = progress.handshakes.last().map_or(f64::INFINITY, |at| (*at - begun).as_secs_f64());
+        table.record("Time until the last handshake", format!("{connected:.1} s"));
+        table.record("Time until half; all clients have a map", format!("{half:.1} s; {all:.1} s"));
+        table.record("Floor: the peers' keys alone", format!("{floor:.1} s"));
+        table.record("Each uplink: data sent; packets dropped", format!("{:.1} MB; {:.0}", sent[0] / 1e6, sent[1]));
+        table.record("Failed attempts", progress.failed_attempts.to_string());
+    }
+}
