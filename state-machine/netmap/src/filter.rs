@@ -37,8 +37,15 @@ pub(crate) struct Filters<'a> {
 /// The filters of a viewer, as the client stores them.
 struct NamedFilters {
     base: Vec<FilterRule>,
-    /// By the number of the rule and the first source: the sources, and the other fields of the rule.
-    pieces: BTreeMap<(usize, Arc<str>), (Arc<SharedChunk>, Arc<[u8]>)>,
+    /// By the number of the rule and the first source.
+    pieces: BTreeMap<(usize, Arc<str>), RulePiece>,
+}
+
+#[derive(PartialEq)]
+struct RulePiece {
+    sources: Arc<SharedChunk>,
+    /// The other fields of the rule.
+    targets: Arc<[u8]>,
 }
 
 impl Field for FiltersField {
@@ -76,7 +83,10 @@ impl Filters<'_> {
             }
             let targets: Arc<[u8]> = targets(&rule).into();
             for piece in &*self.field.pieces.0.of(sources(&rule)) {
-                named.pieces.insert((number, piece.first.clone()), (piece.json.clone(), targets.clone()));
+                named.pieces.insert(
+                    (number, piece.first.clone()),
+                    RulePiece { sources: piece.json.clone(), targets: targets.clone() },
+                );
             }
         }
         named
@@ -111,8 +121,8 @@ impl NamedFilters {
             if known.and_then(|known| known.pieces.get(key)) != Some(piece) {
                 begin(frame, &name(key));
                 frame.text(b"[{\"SrcIPs\":");
-                frame.chunk(&piece.0);
-                frame.text(&piece.1);
+                frame.chunk(&piece.sources);
+                frame.text(&piece.targets);
                 frame.text(b"}]");
             }
         }
