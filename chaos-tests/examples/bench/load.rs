@@ -41,7 +41,7 @@ pub struct Arguments {
     #[arg(long, env = "HEADSCALE")]
     headscale: Option<PathBuf>,
     /// Another hsraft program to measure as well, at each size.
-    #[arg(long, env = "BASELINE")]
+    #[arg(long, env = "BASELINE", value_parser = |path: &str| std::path::absolute(path))]
     baseline: Option<PathBuf>,
     #[command(flatten)]
     method: MethodArguments,

@@ -55,7 +55,7 @@ pub struct FailoverArguments {
     #[arg(long)]
     restart: bool,
     /// Another hsraft program to measure as well.
-    #[arg(long, env = "BASELINE")]
+    #[arg(long, env = "BASELINE", value_parser = |path: &str| std::path::absolute(path))]
     baseline: Option<PathBuf>,
     #[command(flatten)]
     method: MethodArguments,
@@ -198,7 +198,8 @@ impl<'a> UplinkRun<'a> {
             (maps, self.network.sent(&survivors).await)
         };
         let (revoked_at, (maps, sent)) = tokio::join!(revoke, maps);
-        self.record_maps(table, begun, moved, survivors.len(), sent?);
+        self.record_maps(table, begun, moved, sent?);
+        self.record_floor(table, moved as f64 / survivors.len() as f64);
         traffic.stop().await.record(table);
         maps?;
 
@@ -240,7 +241,7 @@ impl<'a> UplinkRun<'a> {
         self.clients.connect(0..self.size.nodes);
         self.clients.wait_for_maps(self.size.nodes).await?;
         let cpu = processes.iter().zip(before).map(|(member, before)| member.cpu_secs() - before).fold(0.0, f64::max);
-        self.record_maps(table, begun, self.size.nodes, members.len(), self.network.sent(&members).await?);
+        self.record_maps(table, begun, self.size.nodes, self.network.sent(&members).await?);
         table.record(
             "Clients that get a map in a second",
             format!("{:.1}", self.size.nodes as f64 / begun.elapsed().as_secs_f64()),
@@ -249,20 +250,22 @@ impl<'a> UplinkRun<'a> {
         Ok(())
     }
 
+    fn record_floor(&self, table: &mut ResultTable, maps_per_uplink: f64) {
+        let [maps, peers, bytes] = self.clients.progress().sampled.map(|sum| sum as f64);
+        let floor = maps_per_uplink * peers / maps * KEY_BYTES_PER_PEER * 8.0 / (f64::from(self.size.mbit) * 1e6);
+        table.record("Floor: the peers' keys alone", format!("{floor:.1} s"));
+        table.record("First map: peers; bytes per peer", format!("{:.0}; {:.1}", peers / maps, bytes / peers));
+    }
+
     /// `sent`: bytes and dropped packets of each uplink, on average.
-    fn record_maps(&self, table: &mut ResultTable, begun: Instant, clients: usize, uplinks: usize, sent: [f64; 2]) {
+    fn record_maps(&self, table: &mut ResultTable, begun: Instant, clients: usize, sent: [f64; 2]) {
         let progress = self.clients.progress();
         let mut waits: Vec<f64> = progress.maps.iter().map(|at| (*at - begun).as_secs_f64()).collect();
         waits.resize(clients.max(waits.len()), f64::INFINITY);
         let [half, all] = [0.5, 1.0].map(|share| percentile(&mut waits, share));
-        let [maps, peers, bytes] = progress.sampled.map(|sum| sum as f64);
-        let floor = clients as f64 * peers / maps * KEY_BYTES_PER_PEER * 8.0
-            / (uplinks as f64 * f64::from(self.size.mbit) * 1e6);
-        table.record("First map: peers; bytes per peer", format!("{:.0}; {:.1}", peers / maps, bytes / peers));
         let connected = progress.handshakes.last().map_or(f64::INFINITY, |at| (*at - begun).as_secs_f64());
         table.record("Time until the last handshake", format!("{connected:.1} s"));
         table.record("Time until half; all clients have a map", format!("{half:.1} s; {all:.1} s"));
-        table.record("Floor: the peers' keys alone", format!("{floor:.1} s"));
         table.record("Each uplink: data sent; packets dropped", format!("{:.1} MB; {:.0}", sent[0] / 1e6, sent[1]));
         table.record("Failed attempts", progress.failed_attempts.to_string());
     }

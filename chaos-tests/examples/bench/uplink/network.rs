@@ -35,7 +35,7 @@ pub fn run_in_own_network(arguments: impl IntoIterator<Item = OsString>) -> Resu
     command.args(["-c", user, "sh", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     command.args(["sh", "-c", begin]).arg(std::env::current_exe()?).args(arguments).env(NAMESPACES_VARIABLE, "1");
     let hint = "it needs unshare, ip, tc, python3 and /dev/net/tun, and either root or user namespaces";
-    ensure!(command.status()?.success(), "the benchmark failed; {hint}");
+    ensure!(command.status()?.success(), "the benchmark failed; if it did not start, {hint}");
     Ok(())
 }
 
