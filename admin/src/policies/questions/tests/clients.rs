@@ -157,7 +157,9 @@ impl Clients {
 impl Client {
     fn of(map: Value, advertised: BTreeSet<IpNet>) -> Client {
         let peers = list(&map["Peers"]).filter(|peer| peer["Expired"] != true);
-        let peers = peers.map(|peer| (peer["ID"].as_u64().unwrap(), nets(&peer["AllowedIPs"]))).collect();
+        // Without `AllowedIPs`, clients use the addresses.
+        let allowed = |peer: &Value| nets(peer.get("AllowedIPs").unwrap_or(&peer["Addresses"]));
+        let peers = peers.map(|peer| (peer["ID"].as_u64().unwrap(), allowed(peer))).collect();
         let filter = map["PacketFilters"].as_object().unwrap().values().flat_map(list).map(|rule| {
             let destination = |it: &Value| {
                 let port = |end: &str| it["Ports"][end].as_u64().unwrap_or_default();
