@@ -30,7 +30,7 @@ use std::{
 };
 
 use openraft::storage::IOFlushed;
-use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Direction, IteratorMode, ReadOptions};
+use rocksdb::{ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, Direction, IteratorMode, ReadOptions};
 use tokio::sync::{mpsc, oneshot, watch};
 use world::{Disk, Entropy, SyncMode};
 
@@ -268,9 +268,19 @@ impl DatabaseClosed {
     }
 }
 
+/// RocksDB's default compression depends on the libraries that it was built with, and a build without them cannot read
+/// such files. Every release has written uncompressed ones.
+fn portable_options() -> rocksdb::Options {
+    let mut options = rocksdb::Options::default();
+    options.set_compression_type(DBCompressionType::None);
+    options.set_bottommost_compression_type(DBCompressionType::None);
+    options.set_wal_compression_type(DBCompressionType::None);
+    options
+}
+
 fn open_database(path: &Path, disk: &dyn Disk) -> Result<DB, OpenError> {
     let env = disk.database_env();
-    let mut options = rocksdb::Options::default();
+    let mut options = portable_options();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     // A torn tail after a power loss must not prevent the start; the sync mark detects missing entries.
@@ -291,7 +301,7 @@ fn open_database(path: &Path, disk: &dyn Disk) -> Result<DB, OpenError> {
         disk.create_dir_all(path)?;
     }
     let families = Table::ALL.map(|table| {
-        let mut family = rocksdb::Options::default();
+        let mut family = portable_options();
         family.set_write_buffer_size(if table == Table::Meta { 1 << 20 } else { 16 << 20 });
         if env.is_some() {
             // Simulations run many short-lived members in one process: allocate memory in small blocks.
