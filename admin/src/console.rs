@@ -1,6 +1,6 @@
 //! The web console: its built pages under `/console`, and sessions that every member accepts.
 
-mod files;
+pub mod files;
 pub mod session;
 #[cfg(test)]
 mod tests;

@@ -139,6 +139,7 @@ impl FakeCluster {
     pub(crate) fn api(self: &Arc<FakeCluster>, trusted: bool) -> Api {
         let (for_rng, for_clock) = (self.clone(), self.clone());
         let options = RouterOptions {
+            console: crate::ConsoleFiles::new(console_files::FILES),
             send_test_event: Arc::new(|webhook, _| {
                 let is_there = webhook.url.starts_with("https://hooks.example.com/");
                 let answer: Result<_, String> =

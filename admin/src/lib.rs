@@ -60,7 +60,7 @@ mod v2;
 
 pub use auth::verify_bcrypt;
 pub use cluster::view::{Verdict, verdict};
-pub use console::session;
+pub use console::{files::ConsoleFiles, session};
 pub use federation::IssuerClient;
 
 use std::{sync::Arc, time::Duration};
@@ -111,6 +111,8 @@ pub struct RouterOptions {
     pub trusted: bool,
     /// This member reads the policy from a file (`policy.mode: file`), so the API cannot set it.
     pub policy_file: bool,
+    /// The pages of the web console.
+    pub console: ConsoleFiles,
     /// With a login provider: whether this member's file gives anybody a role in the console.
     pub console_provider: Option<bool>,
     /// No drill begins within these spans: from, until.

@@ -24,13 +24,29 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("raft", &["state-machine", "world"]),
     ("derp", &["tailcfg", "world"]),
     ("resilience", &[]),
+    ("console-files", &[]),
     ("api", &["permission", "policy", "state-machine"]),
     ("cli", &["api", "netmap", "policy", "resilience", "state-machine"]),
     ("headscale", &["api", "policy", "state-machine", "tailcfg"]),
-    // The command line, the databases and the maps only in tests.
-    ("admin", &["api", "cli", "headscale", "netmap", "policy", "raft", "state-machine", "tailcfg"]),
+    // The command line, the console, the databases and the maps only in tests.
+    ("admin", &["api", "cli", "console-files", "headscale", "netmap", "policy", "raft", "state-machine", "tailcfg"]),
     ("server", &["admin", "api", "bucket", "derp", "netmap", "policy", "raft", "state-machine", "tailcfg", "world"]),
-    ("node", &["api", "bucket", "cli", "derp", "headscale", "policy", "raft", "server", "state-machine", "world"]),
+    (
+        "node",
+        &[
+            "api",
+            "bucket",
+            "cli",
+            "console-files",
+            "derp",
+            "headscale",
+            "policy",
+            "raft",
+            "server",
+            "state-machine",
+            "world",
+        ],
+    ),
     (
         "chaos-tests",
         &["cli", "derp", "netmap", "policy", "raft", "resilience", "server", "state-machine", "tailcfg", "world"],

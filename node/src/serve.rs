@@ -9,7 +9,7 @@ use node::{
     config::{self, LogOptions, ReadValues, verdict},
     journal,
     observe::{self, LogFilter},
-    options::{AddressSource, BackupStore, JoinTokenSecret, MemberStart, Options},
+    options::{AddressSource, BackupStore, ConsoleFiles, JoinTokenSecret, MemberStart, Options},
     reload::ReloadReport,
     service_manager::ServiceManager,
 };
@@ -137,7 +137,8 @@ async fn run(options: Options, shared: String, join: Option<&JoinArgs>, mut relo
     }
     let options = node::machine::with_certificate_name(options, &world).await;
     let service = ServiceManager::new(std::env::var_os("NOTIFY_SOCKET"), &world.net);
-    let options = Options { service_manager: service.clone(), ..options };
+    let options =
+        Options { service_manager: service.clone(), console: ConsoleFiles::new(console_files::FILES), ..options };
     // Before the service manager is notified: a signal at that moment must still cause a clean shutdown.
     let Ok(mut signals) = Signals::install() else {
         return fail_with(&codes::START_FATAL, "cannot install signal handlers");

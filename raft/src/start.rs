@@ -82,7 +82,12 @@ pub async fn start(options: Options, world: World) -> Result<Cluster, StartError
 
 /// Founds or joins a cluster on disk only and returns; the next start of the service continues from there. Returns the
 /// folder's member.
-pub async fn prepare(options: &Options, world: &World) -> Result<MemberDirInfo, StartError> {
+pub fn prepare<'a>(options: &'a Options, world: &'a World) -> BoxFuture<'a, Result<MemberDirInfo, StartError>> {
+    // Boxed, so that it is compiled here and not with the binary.
+    prepare_folder(options, world).boxed()
+}
+
+async fn prepare_folder(options: &Options, world: &World) -> Result<MemberDirInfo, StartError> {
     let (_listener, own_row) = listen(options, world).await?;
     let (metrics, mut opened) = (Metrics::default(), None);
     let prepared =

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Method, Request, StatusCode, body::Incoming, header};
 use hyper_util::rt::TokioIo;
@@ -122,7 +123,22 @@ impl Client {
         Err(self.refused(status, &bytes))
     }
 
-    async fn exchange(&self, method: Method, path: &str, body: Option<Value>) -> Result<(StatusCode, Bytes), Problem> {
+    /// Boxed, so that HTTP and TLS are compiled here and not in each crate that makes a call.
+    fn exchange<'a>(
+        &'a self,
+        method: Method,
+        path: &'a str,
+        body: Option<Value>,
+    ) -> BoxFuture<'a, Result<(StatusCode, Bytes), Problem>> {
+        Box::pin(self.connect_and_send(method, path, body))
+    }
+
+    async fn connect_and_send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<(StatusCode, Bytes), Problem> {
         let mut request = Request::builder().method(method).header(header::ACCEPT, "application/json");
         let (host, prefix) = match &self.target {
             Target::Remote(remote) => {

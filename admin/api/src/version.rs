@@ -1,5 +1,7 @@
 //! The version of this program, in the format that Headscale's consoles parse.
 
+use std::sync::OnceLock;
+
 use serde::{Deserialize, Serialize};
 
 /// The release of Headscale whose interfaces we offer. Consoles choose paths by it.
@@ -27,14 +29,29 @@ pub struct Toolchain {
     pub arch: String,
 }
 
+/// The commit that a program was built from.
+#[derive(Clone, Copy, Default)]
+pub struct Commit {
+    pub hash: Option<&'static str>,
+    pub date: Option<&'static str>,
+}
+
+static COMMIT: OnceLock<Commit> = OnceLock::new();
+
+/// Called first in `main`. Compiled in here, each commit would rebuild every crate that depends on this one.
+pub fn set_commit(commit: Commit) {
+    COMMIT.get_or_init(|| commit);
+}
+
 /// This program.
 pub fn this() -> Version {
     let hsraft = env!("CARGO_PKG_VERSION");
+    let commit = COMMIT.get().copied().unwrap_or_default();
     Version {
         version: format!("{COMPATIBLE_WITH}+hsraft.{hsraft}"),
-        commit: option_env!("HSRAFT_COMMIT").unwrap_or("unknown").into(),
+        commit: commit.hash.unwrap_or("unknown").into(),
         // Headscale too calls so what is the commit's date.
-        build_time: option_env!("HSRAFT_COMMIT_DATE").unwrap_or("unknown").into(),
+        build_time: commit.date.unwrap_or("unknown").into(),
         go: Toolchain {
             version: "none (Rust)".into(),
             os: std::env::consts::OS.into(),

@@ -53,6 +53,7 @@ use std::{
 
 use api::problem::{Problem, exit};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use futures::future::LocalBoxFuture;
 use state_machine::codes;
 
 pub use context::CommandContext;
@@ -388,7 +389,13 @@ pub fn check_format(cli: &Cli) -> Result<(), Problem> {
 }
 
 /// Runs a subcommand that needs no more than a member's API; returns the exit code.
-pub async fn run(command: CliCommand, global: &GlobalOptions, output: Output) -> Result<i32, Problem> {
+///
+/// Boxed, because an `async fn` is compiled in each crate that polls it: all subcommands would be compiled with the binary.
+pub fn run(command: CliCommand, global: &GlobalOptions, output: Output) -> LocalBoxFuture<'_, Result<i32, Problem>> {
+    Box::pin(dispatch(command, global, output))
+}
+
+async fn dispatch(command: CliCommand, global: &GlobalOptions, output: Output) -> Result<i32, Problem> {
     let done = match command {
         CliCommand::Lab(command) => return lab_command::run(command, &output).await,
         CliCommand::Drill(command) => return drill::run(command, global, output).await,
@@ -411,7 +418,11 @@ pub async fn run(command: CliCommand, global: &GlobalOptions, output: Output) ->
 }
 
 /// The same for subcommands that call a member.
-pub async fn call_member(command: CliCommand, ctx: &CommandContext) -> Result<i32, Problem> {
+pub fn call_member(command: CliCommand, ctx: &CommandContext) -> LocalBoxFuture<'_, Result<i32, Problem>> {
+    Box::pin(dispatch_to_member(command, ctx))
+}
+
+async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result<i32, Problem> {
     let done = match command {
         CliCommand::Users(command) => users::run(command, ctx).await,
         CliCommand::Nodes(command) => nodes::run(command, ctx).await,

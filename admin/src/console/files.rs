@@ -1,8 +1,9 @@
 //! The files of the console, as `admin/console` built them.
 
 use std::{
+    fmt,
     io::Write,
-    sync::{LazyLock, OnceLock},
+    sync::{Arc, OnceLock},
 };
 
 use axum::{
@@ -14,11 +15,31 @@ use flate2::{Compression, write::GzEncoder};
 
 use crate::{Api, request::Shared, status::ApiError};
 
-// `FILES`: names below `dist`, and what is in them.
-include!(concat!(env!("OUT_DIR"), "/console_files.rs"));
+/// The files that are served under `/console/`; by default none. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct ConsoleFiles(Arc<[ConsoleFile]>);
 
-/// Each file compressed, once somebody asked for it.
-static COMPRESSED: LazyLock<Vec<OnceLock<Bytes>>> = LazyLock::new(|| FILES.iter().map(|_| OnceLock::new()).collect());
+impl ConsoleFiles {
+    /// From the name and the content of each file.
+    pub fn new(files: &[(&'static str, &'static [u8])]) -> ConsoleFiles {
+        ConsoleFiles(
+            files.iter().map(|&(name, content)| ConsoleFile { name, content, gzip: OnceLock::new() }).collect(),
+        )
+    }
+}
+
+impl fmt::Debug for ConsoleFiles {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_list().entries(self.0.iter().map(|file| file.name)).finish()
+    }
+}
+
+struct ConsoleFile {
+    name: &'static str,
+    content: &'static [u8],
+    /// Compressed once somebody asked for it.
+    gzip: OnceLock<Bytes>,
+}
 
 /// Smaller files do not become smaller.
 const COMPRESS_FROM: usize = 1_024;
@@ -40,8 +61,8 @@ pub(super) async fn show(Shared(api): Shared<Api>, uri: Uri, headers: HeaderMap)
         "" => "index.html",
         name => name,
     };
-    let mut answer = match FILES.iter().position(|(known, _)| *known == name) {
-        Some(place) => file(place, crate::polled::accepts_gzip(&headers)),
+    let mut answer = match api.options.console.0.iter().find(|file| file.name == name) {
+        Some(file) => respond(file, crate::polled::accepts_gzip(&headers)),
         None => ApiError::not_found(format!("no such file: {}", uri.path())).into_response(),
     };
     let guards = [
@@ -57,8 +78,8 @@ pub(super) async fn icon(shared: Shared<Api>, headers: HeaderMap) -> Response {
     show(shared, Uri::from_static("/console/icon.svg"), headers).await
 }
 
-fn file(place: usize, as_gzip: bool) -> Response {
-    let (name, content) = FILES[place];
+fn respond(file: &ConsoleFile, as_gzip: bool) -> Response {
+    let ConsoleFile { name, content, .. } = *file;
     // The name of an asset has the hash of its content.
     let lifetime = if name.starts_with("assets/") { "public, max-age=31536000, immutable" } else { "no-cache" };
     let headers = [
@@ -67,18 +88,18 @@ fn file(place: usize, as_gzip: bool) -> Response {
         (header::VARY, "Accept-Encoding"),
     ];
     match as_gzip && content.len() >= COMPRESS_FROM {
-        true => (headers, [(header::CONTENT_ENCODING, "gzip")], Body::from(compressed(place))).into_response(),
+        true => (headers, [(header::CONTENT_ENCODING, "gzip")], Body::from(compressed(file))).into_response(),
         false => (headers, Body::from(Bytes::from_static(content))).into_response(),
     }
 }
 
-fn compressed(place: usize) -> Bytes {
+fn compressed(file: &ConsoleFile) -> Bytes {
     let compress = || {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-        let written = encoder.write_all(FILES[place].1).and_then(|()| encoder.finish());
+        let written = encoder.write_all(file.content).and_then(|()| encoder.finish());
         Bytes::from(written.expect("a vector takes every byte"))
     };
-    COMPRESSED[place].get_or_init(compress).clone()
+    file.gzip.get_or_init(compress).clone()
 }
 
 fn media_type(name: &str) -> &'static str {

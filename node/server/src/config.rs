@@ -281,6 +281,7 @@ fn member_options(
         join_within: raft::JOIN_WITHIN,
         arrival: None,
         service_manager: Default::default(),
+        console: Default::default(),
         backup_bucket: None,
         snapshot_every: d.parsed("cluster.snapshot_every").unwrap_or(0).max(100),
         router_probes: probes::router_probes(d),

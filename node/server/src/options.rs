@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+pub use admin::ConsoleFiles;
 use state_machine::{CertificateRequest, DerpRegion, Settings, Timestamp};
 use url::Url;
 
@@ -69,6 +70,8 @@ pub struct Options {
     pub arrival: Option<tokio::sync::watch::Sender<Option<raft::SnapshotProgress>>>,
     /// Told what a start is waiting for.
     pub service_manager: ServiceManager,
+    /// The pages of the web console, which the binary embeds.
+    pub console: ConsoleFiles,
     /// A new member whose disk is too slow for any timing is refused, not only warned.
     pub timing_must_hold: bool,
     /// Log entries between snapshots.
@@ -477,6 +480,7 @@ impl Options {
             join_within: raft::JOIN_WITHIN,
             arrival: None,
             service_manager: ServiceManager::default(),
+            console: ConsoleFiles::default(),
             timing_must_hold: true,
             snapshot_every: 10_000,
             space: raft::SpaceLimits::default(),

@@ -5,6 +5,7 @@ mod startup;
 
 use std::{io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use prometheus::Registry;
 use raft::{Cluster, StartMode};
 use state_machine::Settings;
@@ -76,7 +77,13 @@ struct Addresses {
 
 impl Server {
     /// Starts a member, and returns when it serves. The only entry point, for production and simulation alike.
-    pub async fn start(options: Options, world: World) -> Result<Server, StartError> {
+    ///
+    /// Boxed, so that it is compiled here and not in each crate that polls it.
+    pub fn start(options: Options, world: World) -> BoxFuture<'static, Result<Server, StartError>> {
+        Box::pin(Server::assemble(options, world))
+    }
+
+    async fn assemble(options: Options, world: World) -> Result<Server, StartError> {
         let options = Box::pin(crate::public_address::confirm_before_join(options, &world, || ())).await?;
         let registry = Registry::new();
         let metrics = Metrics::new(&registry)?;

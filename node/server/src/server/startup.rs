@@ -304,6 +304,7 @@ impl ServerParts {
             leaving: self.closing.stop.clone(),
             trusted,
             policy_file: options.policy.is_some(),
+            console: options.console.clone(),
             console_provider: options.oidc.as_ref().map(|oidc| !oidc.console.is_empty()),
             drills_freeze: options.drills_freeze.clone(),
             allowed_origins: options.allowed_origins.clone(),
