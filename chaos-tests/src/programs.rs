@@ -1,23 +1,32 @@
-//! Where the programs are that tests start: hsraft itself, Tailscale's client, and the examples of this crate.
+//! The programs that tests start: hsraft itself, the simulator, and Tailscale's clients.
+//!
+//! Cargo does not know that a test needs them, so a file in the target directory may be older than the source. Each is
+//! therefore built on first use, unless a variable names it. `make test` builds them once and sets these variables.
 
 use std::{
     path::{Path, PathBuf},
     process::{Command, Stdio},
+    sync::OnceLock,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 
-/// `hsraft`: named by HSRAFT_BIN, or beside this program, or built now.
+/// `hsraft`, or what HSRAFT_BIN names.
 pub fn hsraft() -> Result<PathBuf> {
-    match std::env::var_os("HSRAFT_BIN") {
-        Some(named) => Ok(PathBuf::from(named)),
-        None => find_or_build("hsraft", &["-p", "node", "--bin", "hsraft"]),
-    }
+    static BUILT: Built = Built::new();
+    named_or_built("HSRAFT_BIN", "hsraft", &BUILT)
 }
 
-/// The simulator, `cargo sim`.
+/// The simulator, `cargo sim`, or what HSRAFT_SIM names.
 pub fn simulator() -> Result<PathBuf> {
-    find_or_build("examples/sim", &["-p", "chaos-tests", "--example", "sim"])
+    static BUILT: Built = Built::new();
+    named_or_built("HSRAFT_SIM", "sim", &BUILT)
+}
+
+/// A device of Tailscale's Rust client, or what HSRAFT_RUST_CLIENT names.
+pub fn rust_client() -> Result<PathBuf> {
+    static BUILT: Built = Built::new();
+    named_or_built("HSRAFT_RUST_CLIENT", "rust-client", &BUILT)
 }
 
 /// `tailscaled` and its command line, `tailscale`.
@@ -32,33 +41,25 @@ pub fn tailscale() -> Result<TailscalePrograms> {
     if let (Some(daemon), Some(cli)) = (std::env::var_os("TAILSCALED"), std::env::var_os("TAILSCALE")) {
         return Ok(TailscalePrograms { daemon: daemon.into(), cli: cli.into() });
     }
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tailscale/build.sh");
-    let built = Command::new(&script).stderr(Stdio::inherit()).output();
-    let built = built.with_context(|| format!("cannot run {}", script.display()))?;
-    ensure!(built.status.success(), "cannot build tailscaled; `make test` installs what the build needs");
-    let folder = PathBuf::from(String::from_utf8(built.stdout)?.trim_end());
+    let folder = build("chaos-tests/tailscale/build.sh", &[])?;
     Ok(TailscalePrograms { daemon: folder.join("tailscaled"), cli: folder.join("tailscale") })
 }
 
-/// `file` is the program's path in Cargo's folder for this profile.
-fn find_or_build(file: &str, what: &[&str]) -> Result<PathBuf> {
-    let here = std::env::current_exe()?;
-    // Tests lie in `deps` and examples in `examples`, both in that folder.
-    let folder = here
-        .ancestors()
-        .skip(1)
-        .find(|folder| !folder.ends_with("deps") && !folder.ends_with("examples"))
-        .context("this program lies in no folder")?;
-    let program = folder.join(file);
-    if program.exists() {
-        return Ok(program);
+type Built = OnceLock<Result<PathBuf>>;
+
+fn named_or_built(variable: &str, program: &str, built: &Built) -> Result<PathBuf> {
+    if let Some(named) = std::env::var_os(variable) {
+        return Ok(named.into());
     }
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut build = Command::new(cargo);
-    build.arg("build").args(what);
-    if !cfg!(debug_assertions) {
-        build.arg("--release");
-    }
-    ensure!(build.status()?.success(), "{file} could not be built; build it, or name hsraft in HSRAFT_BIN");
-    Ok(program)
+    let built = built.get_or_init(|| build("deploy/build/program.sh", &[program]));
+    built.as_ref().cloned().map_err(|error| anyhow!("{error:#}"))
+}
+
+/// Runs a script of the repository that builds or installs something, and returns the path that it prints.
+pub fn build(script: &str, arguments: &[&str]) -> Result<PathBuf> {
+    let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(script));
+    let built = command.args(arguments).stderr(Stdio::inherit()).output();
+    let built = built.with_context(|| format!("cannot run {script}"))?;
+    ensure!(built.status.success(), "{script} {} failed; `make test` installs what it needs", arguments.join(" "));
+    Ok(String::from_utf8(built.stdout)?.trim_end().into())
 }

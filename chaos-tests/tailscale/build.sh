@@ -1,15 +1,11 @@
 #!/usr/bin/env bash
 # Builds tailscaled and tailscale, in the version that go.mod pins, once into the cache, and prints their folder.
 set -euo pipefail
-cd "$(dirname "$0")"
-
-say() { printf 'hsraft: %s\n' "$*" >&2; }
-die() { say "$*"; exit 1; }
-
-writable() { mkdir -p "$1" 2>/dev/null && [ -w "$1" ]; }
-cache=${HSRAFT_CACHE:-${XDG_CACHE_HOME:-${HOME:-/nowhere}/.cache}/hsraft}
-writable "$cache" || cache=$(cd ../.. && pwd)/target/cache
-writable "$cache" || die "no folder to build tailscaled in; set HSRAFT_CACHE to one that can be written"
+cd "$(dirname "$0")/../.."
+# shellcheck source=deploy/build/common.sh
+source deploy/build/common.sh
+cache=$(cache_directory)
+cd chaos-tests/tailscale
 
 version=$(awk '$1 == "tailscale.com" { print substr($2, 2) }' go.mod)
 [ -n "$version" ] || die "$PWD/go.mod must name tailscale.com"

@@ -8,7 +8,7 @@ cd "$(dirname "$0")/../.."
 # Scripts that are older than this check. A new script is checked without being named anywhere.
 exempt=(
     deploy/ansible/tests/machines.sh
-    deploy/build/{prepare,rocksdb,rustc}.sh
+    deploy/build/{rocksdb,rustc}.sh
     deploy/container/{build,orders,rootfs,test}.sh
     deploy/kubernetes/{render,test}.sh
     deploy/package/{pack,steps}.sh

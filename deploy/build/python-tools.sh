@@ -4,10 +4,9 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 name=$1 requirements=$2
 
-writable() { mkdir -p "$1" 2>/dev/null && [ -w "$1" ]; }
-cache=${HSRAFT_CACHE:-${XDG_CACHE_HOME:-${HOME:-/nowhere}/.cache}/hsraft}
-writable "$cache" || cache=$PWD/target/cache
-mkdir -p "$cache"
+# shellcheck source=deploy/build/common.sh
+source deploy/build/common.sh
+cache=$(cache_directory)
 
 tools=$cache/python-$name-$(sha256sum "$requirements" | cut -c 1-8)
 exec 9>"$cache/python-$name.lock"

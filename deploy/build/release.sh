@@ -6,19 +6,24 @@
 # architecture. It links its own C++ runtime statically.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-die() { echo "hsraft: $*" >&2; exit 1; }
-
+# shellcheck source=deploy/build/common.sh
+source deploy/build/common.sh
 # shellcheck source=deploy/package/architecture.sh
 source deploy/package/architecture.sh
 set_architecture "${1:-$(uname -m)}"
 triple=$machine-unknown-linux-gnu
 
-# Before RocksDB takes its minutes. Without any Rust, prepare.sh says what to do.
-if command -v rustc >/dev/null && [ ! -d "$(rustc --print target-libdir --target "$triple")" ]; then
+deploy/build/prepare.sh pip3=python3-pip "${@:2}"
+# Before RocksDB takes its minutes.
+if [ ! -d "$(rustc --print target-libdir --target "$triple")" ]; then
     rustup target add "$triple" >&2 || die "Rust's standard library for $triple is missing, and rustup did not add it"
 fi
-prepared=$(deploy/build/prepare.sh --zig "$machine-linux-gnu.$oldest_glibc" "${@:2}")
-eval "$prepared"
+tools=$(deploy/build/python-tools.sh package deploy/build/package-requirements.txt)
+cache=$(cache_directory)
+# cargo-zigbuild would prefer any ziglang that Python can import.
+export PATH=$tools/ziglang:$tools/bin:$PATH PYTHONPATH=$tools ZIG_GLOBAL_CACHE_DIR=$cache/zig
+ROCKSDB_LIB_DIR=$(deploy/build/rocksdb.sh "$machine-linux-gnu.$oldest_glibc")
+export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 CARGO_INCREMENTAL=0
 
 # Symbols are kept for the file beside the packages: whoever reads a crash needs them, whoever runs a member does not.
 # zig's runtime library is left out: it would replace glibc's memcpy and memcmp, which are tuned to each processor, with

@@ -1,26 +1,41 @@
 #!/usr/bin/env bash
-# Compiles the RocksDB that Cargo.lock names into a static library: rocksdb.sh FOLDER makes FOLDER/librocksdb.a.
-# rocksdb.sh FOLDER ZIG_TARGET compiles it with the zig on the PATH, for a target such as aarch64-linux-gnu.2.28.
+# Compiles the RocksDB that Cargo.lock names into the cache, once, and prints the folder of librocksdb.a.
+# rocksdb.sh ZIG_TARGET compiles it with the zig on the PATH, for a target such as aarch64-linux-gnu.2.28.
 #
 # The crate librocksdb-sys would compile 343 sources one by one, and every one reads the same headers again. Here
 # neighbours are compiled in units, which takes a quarter of the time. How far it is goes to standard error.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-mkdir -p "$1"
-target=$(cd "$1" && pwd)/librocksdb.a
+# shellcheck source=deploy/build/common.sh
+source deploy/build/common.sh
+
+version=$(awk '/^name = "librocksdb-sys"$/ { getline; gsub(/version = |"/, ""); print; exit }' Cargo.lock)
+[ -n "$version" ] || die "Cargo.lock does not name librocksdb-sys; is the checkout complete?"
+folder=$(cache_directory)/rocksdb-$version
 per_unit=${ROCKSDB_UNIT:-20}
-if [ $# -gt 1 ]; then
+if [ $# -gt 0 ]; then
+    # Each version of zig brings its own C++ runtime, and the library fits only that one.
+    folder+=/$1-zig-$(zig version)
     # Unless told otherwise, zig writes debug information and keeps frame pointers. It takes -O1 for -O2.
-    compiler="zig c++ -target $2 -g0 -fomit-frame-pointer" archiver=(zig ar) machine=${2%%-*}
+    compiler="zig c++ -target $1 -g0 -fomit-frame-pointer" archiver=(zig ar) machine=${1%%-*}
     arm_checksum_flags=-mcpu=generic+crc+crypto
 else
+    folder+=/lib
     compiler=${CXX:-g++} archiver=(ar) machine=$(uname -m)
     arm_checksum_flags=-march=armv8-a+crc+crypto
 fi
 
+target=$folder/librocksdb.a
+mkdir -p "$folder"
+echo "$folder"
+exec 9>"$folder.lock"
+flock 9
+[ ! -s "$target" ] || exit 0
+say "compiling RocksDB once into $folder"
+
 # Where Cargo keeps the sources, whatever registry or mirror they came from.
-manifest=$(cargo metadata --locked --format-version 1 | grep -o '"manifest_path":"[^"]*/librocksdb-sys-[^"]*"' | head -n 1 | cut -d '"' -f 4)
-[ -f "$manifest" ] || { echo "hsraft: Cargo did not fetch librocksdb-sys" >&2; exit 1; }
+manifest=$(cargo metadata --locked --format-version 1 --filter-platform host-tuple | grep -o '"manifest_path":"[^"]*/librocksdb-sys-[^"]*"' | head -n 1 | cut -d '"' -f 4)
+[ -f "$manifest" ] || die "Cargo did not fetch librocksdb-sys"
 cd "$(dirname "$manifest")"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -77,4 +92,6 @@ done | sort -rn | cut -d ' ' -f 2 | xargs -P "$(nproc)" -I{} bash -c 'compile {}
     done
 }
 "${archiver[@]}" crs "$target.tmp" "$work"/*.o
+# Cargo would run a build script again if a file that it watches is newer than its start.
+touch --reference=Cargo.toml "$target.tmp"
 mv "$target.tmp" "$target"

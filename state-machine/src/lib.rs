@@ -22,7 +22,6 @@
 //! | `text.rs` | counts in messages |
 //! | `wording.rs` | how the texts that `apply` stores are shown |
 //! | `invariants.rs` | what must be true after every command |
-//! | `mutants.rs` | deliberate errors that the simulation must find; only in its own build |
 
 mod allocate;
 mod apply;
@@ -37,7 +36,6 @@ mod hosts;
 mod indexes;
 mod invariants;
 pub mod model;
-pub mod mutants;
 mod names;
 pub mod outcome;
 mod placement;
@@ -58,6 +56,7 @@ pub use codec::DecodeError;
 pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange};
 pub use dns_names::DnsNames;
 pub use model::*;
+pub use mutants;
 pub use outcome::{CommandResult, ObjectKind, Outcome, Refusal};
 pub use policy::{AttributeValue, PostureAttributes};
 pub use service_ports::ports_include;

@@ -8,7 +8,7 @@
 //! cargo sim --minimise 17               the fewest faults that still break the same invariant
 //! cargo sim replay run --only row       walks through a recorded run
 //! cargo sim night                       thousands of seeds and a report of one page
-//! cargo sim-mutants                     runs every mutant and names the invariant that finds it
+//! cargo sim mutants                     runs every mutant and names the invariant that finds it
 //! ```
 
 mod many;
@@ -73,7 +73,7 @@ pub struct RunOptions {
     /// Disks that answer syncs without doing them: invariants must break, so these seeds must fail.
     #[arg(long, global = true)]
     lying_disks: bool,
-    /// A mutant (only in a build with the feature `mutants`).
+    /// Activates this mutant.
     #[arg(long, global = true)]
     mutant: Option<String>,
 }
@@ -184,7 +184,6 @@ impl RunOptions {
 
     /// What a person types to see this seed again.
     fn command_line(&self, seed: u64) -> String {
-        let alias = if self.mutant.is_some() { "cargo sim-with-mutants" } else { "cargo sim" };
-        format!("RUST_LOG=info {alias} {}", self.words(seed).join(" "))
+        format!("RUST_LOG=info cargo sim {}", self.words(seed).join(" "))
     }
 }

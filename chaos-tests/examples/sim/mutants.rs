@@ -27,17 +27,11 @@ pub struct Mutants {
     table: Option<PathBuf>,
 }
 
-#[cfg(feature = "mutants")]
 pub fn choose(name: &str) -> Result<()> {
     match state_machine::mutants::activate(name) {
         true => Ok(()),
         false => bail!("no mutant is called {name:?}"),
     }
-}
-
-#[cfg(not(feature = "mutants"))]
-pub fn choose(name: &str) -> Result<()> {
-    bail!("this build knows no mutants, and so not {name:?}; try: cargo sim-with-mutants")
 }
 
 struct Detection {
@@ -49,9 +43,6 @@ struct Detection {
 impl Mutants {
     /// Whether all were found.
     pub async fn find_all(&self, run: &RunOptions) -> Result<bool> {
-        if cfg!(not(feature = "mutants")) {
-            bail!("this build knows no mutants; try: cargo sim-mutants");
-        }
         let mut table = String::from(HEAD);
         let mut missed = 0;
         for (name, what) in ALL.iter().filter(|(name, _)| self.name.as_ref().is_none_or(|wanted| wanted == name)) {

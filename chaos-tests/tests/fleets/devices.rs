@@ -22,10 +22,6 @@ const PORT: u16 = 4000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn devices_survive_the_death_of_the_leader() {
-    tracing_subscriber::fmt()
-        .with_env_filter(tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "off".into()))
-        .with_writer(std::io::stderr)
-        .init();
     let mut cluster = ProcessCluster::up(ClusterPlan::three(), ClusterNetwork::Loopback).await.unwrap();
     let leader = cluster.leader().await.unwrap();
     let (second, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -53,7 +49,7 @@ async fn devices_survive_the_death_of_the_leader() {
     let (_third, gamma) = log_in(&cluster, "gamma", third).await;
     for (device, others) in [(&alpha, ["beta", "gamma"]), (&beta, ["alpha", "gamma"]), (&gamma, ["alpha", "beta"])] {
         for other in others {
-            sees(device, other).await;
+            device.sees(other).await;
         }
     }
     // What is sent to alpha and gamma arrives: one came back through a survivor, the other is new, and both have chosen a
@@ -108,17 +104,4 @@ async fn log_in(cluster: &ProcessCluster, name: &str, member: usize) -> (Forward
     let forwarder = Forwarder::start(&cluster.world, order.collect()).await.unwrap();
     let device = RustClient::log_in(cluster, name, &forwarder.address.to_string(), &[PORT]).await;
     (forwarder, device)
-}
-
-/// Waits until a peer of this name is in the map.
-async fn sees(client: &RustClient, other: &str) {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        let found = tokio::time::timeout(Duration::from_secs(5), client.device.peer_by_name(other)).await;
-        match found {
-            Ok(Ok(Some(_))) => return,
-            answer if Instant::now() > deadline => panic!("{} does not see {other}: {answer:?}", client.name),
-            _ => tokio::time::sleep(Duration::from_millis(100)).await,
-        }
-    }
 }

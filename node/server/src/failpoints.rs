@@ -13,13 +13,18 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Arms what the environment says. Words that make no sense end the process: a test must not pass for a typing error.
 pub fn arm_from_environment() -> Result<(), String> {
     match std::env::var(failpoint::VARIABLE) {
-        Ok(text) => failpoint::arm(&text).map_err(|error| format!("{}: {error}", failpoint::VARIABLE)),
-        Err(_) => Ok(()),
+        Ok(text) if failpoint::ENABLED => {
+            failpoint::arm(&text).map_err(|error| format!("{}: {error}", failpoint::VARIABLE))
+        }
+        _ => Ok(()),
     }
 }
 
 /// Looks for the file now, and from now on.
 pub fn watch(data_dir: &Path) {
+    if !failpoint::ENABLED {
+        return;
+    }
     let path = data_dir.with_file_name("failpoints");
     let disk = world::real::world().disk;
     take(&*disk, &path);

@@ -37,7 +37,6 @@ mod cert_dns;
 mod cluster_metrics;
 pub mod config;
 pub mod control;
-#[cfg(feature = "failpoints")]
 pub mod failpoints;
 mod fetch;
 mod issuers;
@@ -66,19 +65,6 @@ mod tasks;
 pub use acme::error_chain as with_causes;
 pub use admin::verdict;
 pub use options::Options;
-
-/// Points at which tests stop a member; this program has none.
-#[cfg(not(feature = "failpoints"))]
-pub mod failpoints {
-    /// Arms nothing.
-    pub fn arm_from_environment() -> Result<(), String> {
-        Ok(())
-    }
-
-    /// Looks for nothing.
-    pub fn watch(_: &std::path::Path) {}
-}
-
 pub use server::{Server, StartError, raft_options};
 
 /// When the certificate in these files ends.

@@ -4,10 +4,8 @@
 //! workspace opens a socket or a file, reads the clock or generates random numbers; `clippy.toml` enforces that.
 //! Waiting uses `tokio::time`, which the simulation controls.
 //!
-//! This crate depends on no other crate of the workspace. [`real`] is the only file that opens anything.
+//! [`real`] is the only file that opens anything.
 
-#[cfg(feature = "failpoints")]
-pub mod failpoint;
 pub mod real;
 
 use std::{
@@ -21,6 +19,7 @@ use std::{
     time::Duration,
 };
 
+pub use ::failpoint::{self, failpoint};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A future behind a trait object.
@@ -231,27 +230,4 @@ pub enum SyncMode {
     Thread,
     /// A task sleeps between `min` and `max` of simulated time and then syncs: simulated disks.
     Simulated { min: Duration, max: Duration },
-}
-
-/// A named point at which a test may end this process, make it fail or pause it (`failpoint.rs`); empty without the
-/// feature `failpoints`. The second argument turns an `io::Error` into the value to return.
-#[cfg(feature = "failpoints")]
-#[macro_export]
-macro_rules! failpoint {
-    ($name:literal) => {
-        $crate::failpoint::reached($name)
-    };
-    ($name:literal, $back:expr) => {
-        if let Some(error) = $crate::failpoint::fails($name) {
-            return ($back)(error);
-        }
-    };
-}
-
-/// Empty: this program was built without failpoints.
-#[cfg(not(feature = "failpoints"))]
-#[macro_export]
-macro_rules! failpoint {
-    ($name:literal) => {};
-    ($name:literal, $back:expr) => {};
 }

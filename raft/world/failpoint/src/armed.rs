@@ -1,20 +1,10 @@
-//! Named points at which a test may end a member, make it fail, or pause it.
-//!
-//! Releases have none: without the feature `failpoints` the macro is empty and this file is not compiled. With it, a
-//! failpoint costs one atomic load until one is armed. A failpoint that triggers first prints `failpoint NAME reached:
-//! ACTION` to stderr: without that line, it was not tested.
-//!
-//! `failpoint!("log.purge.after")` can abort, panic or pause; `failpoint!("vote.save.before", Err)` can also return,
-//! here `Err(error)`. Names are `subject.step[.before|.after]`, unique in the workspace.
+//! Arms failpoints and executes their actions.
 
 use std::{
     io,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
-
-/// Environment variable with the failpoints to arm: `name=action;name=action`.
-pub const VARIABLE: &str = "HSRAFT_FAILPOINTS";
 
 /// Duration of `pause`; longer than an election.
 const PAUSE: Duration = Duration::from_millis(1500);

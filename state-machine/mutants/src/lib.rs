@@ -1,6 +1,6 @@
 //! Mutants: deliberate errors, one at a time, that the simulation must find (`cargo sim mutants`).
 //!
-//! They exist only in builds with the feature `mutants`. In all other builds [`is_active`] is the constant `false`, so
+//! They exist only in builds with the feature `enabled`. In all other builds [`is_active`] is the constant `false`, so
 //! the compiler removes them. Each mutant is at the place where the real error would be.
 
 /// All mutants, with a description.
@@ -49,23 +49,25 @@ pub const ALL: &[(&str, &str)] = &[
     ("relay-without-address", "a relay behind NAT is in the DERP map under the name that all members share"),
 ];
 
-#[cfg(feature = "mutants")]
+#[cfg(feature = "enabled")]
 static ACTIVE: std::sync::OnceLock<&'static str> = std::sync::OnceLock::new();
 
 /// Activates a mutant until the process ends. False if the name is unknown or another one is active.
-#[cfg(feature = "mutants")]
+#[cfg(feature = "enabled")]
 pub fn activate(name: &str) -> bool {
     ALL.iter().find(|(known, _)| *known == name).is_some_and(|(known, _)| ACTIVE.set(known).is_ok())
 }
 
 /// Whether this mutant is active.
-#[cfg(feature = "mutants")]
+#[cfg(feature = "enabled")]
+#[inline]
 pub fn is_active(name: &str) -> bool {
     ACTIVE.get().is_some_and(|chosen| *chosen == name)
 }
 
 /// Whether this mutant is active: never, in this build.
-#[cfg(not(feature = "mutants"))]
+#[cfg(not(feature = "enabled"))]
+#[inline]
 pub const fn is_active(_name: &str) -> bool {
     false
 }

@@ -1,0 +1,52 @@
+#!/usr/bin/env bash
+# Runs tiers of tests, which .config/nextest.toml defines, and stops after one that fails: run-tests.sh quick [slow]
+set -euo pipefail
+cd "$(dirname "$0")/.."
+# shellcheck source=deploy/build/common.sh
+source deploy/build/common.sh
+
+# Members and machines leave the process group of their test, so they would survive one that is killed. This variable
+# identifies them.
+marker=HSRAFT_TEST_RUN=$$-$RANDOM$RANDOM
+leftovers() { grep -lsxzF "$marker" /proc/[0-9]*/environ | cut -d / -f 3 || true; }
+stop_leftovers() {
+    local signal processes
+    for signal in TERM KILL; do
+        mapfile -t processes < <(leftovers)
+        [ ${#processes[@]} -gt 0 ] || return 0
+        say "sending SIG$signal to processes that tests left running: ${processes[*]}"
+        kill -s "$signal" "${processes[@]}" 2>/dev/null || true
+        for _ in {1..100}; do
+            [ -n "$(leftovers)" ] || return 0
+            sleep 0.1
+        done
+    done
+}
+trap stop_leftovers EXIT
+
+if cargo fmt --version >/dev/null 2>&1; then
+    cargo fmt --all --check
+else
+    echo "formatting: rustfmt is not installed" >>"${HSRAFT_SKIPS:-/dev/stderr}"
+fi
+nextest=$(deploy/build/tool.sh cargo-nextest)
+
+cargo build --workspace --tests --bin hsraft --example sim
+HSRAFT_BIN=$(deploy/build/program.sh hsraft)
+HSRAFT_SIM=$(deploy/build/program.sh sim)
+export HSRAFT_BIN HSRAFT_SIM
+
+# A test would install these itself, but at the expense of its time limit and of the tests beside it.
+prepare_slow_tier() {
+    HSRAFT_RUST_CLIENT=$(deploy/build/program.sh rust-client)
+    export HSRAFT_RUST_CLIENT
+    [ -n "${TAILSCALED:-}" ] || chaos-tests/tailscale/build.sh
+    deploy/build/tool.sh helm
+    deploy/build/python-tools.sh schemathesis chaos-tests/openapi/requirements.txt
+    deploy/build/python-tools.sh kubernetes deploy/build/kubernetes-requirements.txt
+}
+
+for tier; do
+    [ "$tier" != slow ] || prepare_slow_tier >/dev/null
+    env "$marker" "$nextest" nextest run --workspace --tests --profile "$tier"
+done

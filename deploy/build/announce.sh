@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Says what a target of the Makefile installs and how long it takes, before it begins: announce.sh run|check|test
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+# shellcheck source=deploy/build/common.sh
+source deploy/build/common.sh
+
+if [ "$1" = test ]; then deploy/build/check-system.sh --tests; else deploy/build/check-system.sh; fi
+
+packages="g++, make, libclang" cached=RocksDB
+case $1 in
+run)
+    time="10 minutes the first time, then seconds"
+    remains="three members on this machine, until you run: make stop"
+    ;;
+check)
+    time="20 minutes the first time, then 3"
+    packages+=", Python" cached+=", cargo-nextest"
+    ;;
+test)
+    time="45 minutes the first time, then 20"
+    packages+=", Python, pip, Go, iproute2, procps, ssh, openssl"
+    cached+=", cargo-nextest, tailscaled, helm, schemathesis, kubernetes-validate"
+    ;;
+esac
+cat >&2 <<END
+hsraft: make $1
+  Time on two cores   about $time
+  System packages     $packages (with apt-get or sudo apt-get, if missing)
+  Installed once      $cached (in $(cache_directory))
+  Left running        ${remains:-nothing}
+END
