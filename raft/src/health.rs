@@ -6,6 +6,9 @@
 //! it has connections to and from all voters (tasks/membership.rs). And members remember reports, so a member whose folder
 //! was restored from an old copy is refused ([`RememberedProgress`]).
 
+pub mod exchange;
+pub mod own_status;
+pub mod quorum;
 mod reports;
 
 use std::{
@@ -18,15 +21,16 @@ use state_machine::{MemberId, NodeId};
 use tokio::time::Instant;
 
 use crate::{
-    fingerprints::{FINGERPRINTS_REPORTED, Fingerprint},
-    quorum::STALLED_AFTER,
-    status::{RaftStatus, ReplicationProgress, Role},
+    integrity::fingerprints::{FINGERPRINTS_REPORTED, Fingerprint},
+    interface::status::{RaftStatus, ReplicationProgress, Role},
 };
 pub use reports::{
     BackupHealth, ClientCertificate, ClusterHealth, HealthReport, MemberCertificate, MemberHealth, RememberedProgress,
     ReportResponse, WireClusterHealth, WireMemberHealth,
 };
 
+/// Entries that wait for this long are worth a warning.
+pub const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// Older reports are ignored.
 const FRESH: Duration = Duration::from_secs(5);
 /// Why a service fails is partly its own text, and is sent every second.
@@ -316,7 +320,7 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::durable_index;
+    use crate::member::core::durable_index;
 
     #[test]
     fn member_without_a_report_may_lack_entries_unless_it_is_down() {

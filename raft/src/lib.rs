@@ -27,86 +27,57 @@
 //!
 //! Each module only uses modules below it: `tasks/` know [`core::MemberCore`], which knows no task.
 
-mod apply;
 pub mod backup;
-pub mod certificate_chain;
-mod certificates;
-mod cluster;
-#[cfg(test)]
-mod conformance;
-mod core;
-pub mod data_dir;
-mod deadline;
-mod disk_space;
-pub mod drills;
-mod encode;
-#[cfg(test)]
-mod encode_samples;
+mod encoding;
 mod engine;
-mod engine_clock;
-mod error;
-mod fatal;
-mod fingerprints;
-mod forward;
-mod founding;
 mod health;
-mod identity;
-mod join;
-mod keyring;
-mod log;
-mod metrics;
-mod options;
-mod peers;
+mod integrity;
+mod interface;
+mod member;
+mod membership;
 mod pki;
-mod propose;
-mod publish;
-mod quarantine;
-mod quorum;
-mod raft_handle;
-mod read;
-mod renewal;
-pub mod restart;
-mod rotation;
+mod requests;
 pub mod runtime;
-mod scrub;
-mod seal;
-mod snapshot;
-mod start;
-mod status;
-mod store;
-mod task_group;
-mod tasks;
-pub mod timing_profile;
-mod token;
-mod types;
-mod upgrade;
+mod sealing;
+mod storage;
+mod transport;
 
-pub use certificates::CaInfo;
-pub use cluster::{Cluster, JoinTokenRequest};
-pub use disk_space::{DiskSpace, SpaceLimits};
-pub use drills::{DrillController, DrillError, DrillView, Fault};
-pub use error::{ProposeError, ReadError, StartError};
-pub use fatal::Fatal;
-pub use fingerprints::{Fingerprint, StateAgreement};
+pub use engine::{log::LogEntryInfo, timing_profile};
 pub use health::{ClientCertificate, ClusterHealth, HealthReport, MemberCertificate, MemberHealth};
-pub use identity::{MemberDirInfo, has_identity, is_founding_pending, member_dir_info};
-pub use join::{
-    SharedConfig,
-    address::{AddressCheck, check_address, find_own_address},
-    client::fetch_shared_config,
+pub use integrity::{
+    damage::StateComparison,
+    fingerprints::{Fingerprint, StateAgreement},
+    scrub::{ScrubReport, ScrubStatus, verify_folder},
 };
-pub use keyring::check_sealing_key;
-pub use log::LogEntryInfo;
-pub use metrics::Metrics;
-pub use options::{JOIN_WITHIN, Options, PEER_PORT, StartMode, Timing};
-pub use peers::link::LinkHealth;
-pub use propose::AppliedCommand;
-pub use quorum::Quorum;
-pub use renewal::RenewedCertificate;
-pub use rotation::SealingKeyRotation;
-pub use scrub::{ScrubReport, ScrubStatus, verify_folder};
-pub use start::prepare;
-pub use status::{RaftStatus, RelayAddresses, ReplicationProgress, Role, SnapshotProgress};
-pub use tasks::{integrity::StateComparison, membership::CLOCK_SKEW_LIMIT_MS};
-pub use token::token_cluster_id;
+pub use interface::{
+    error::{ProposeError, ReadError, StartError},
+    fatal::Fatal,
+    metrics::Metrics,
+    options::{JOIN_WITHIN, Options, PEER_PORT, SpaceLimits, StartMode, Timing},
+    status::{Quorum, RaftStatus, RelayAddresses, ReplicationProgress, Role, SnapshotProgress},
+};
+pub use member::{
+    cluster::{Cluster, JoinTokenRequest},
+    start::prepare,
+};
+pub use membership::{
+    join::{
+        SharedConfig,
+        address::{AddressCheck, check_address, find_own_address},
+        client::fetch_shared_config,
+    },
+    token::token_cluster_id,
+    voters::CLOCK_SKEW_LIMIT_MS,
+};
+pub use pki::{certificate_chain, operations::CaInfo, renewal::RenewedCertificate};
+pub use requests::propose::AppliedCommand;
+pub use runtime::drills::{self, DrillController, DrillError, DrillView, Fault};
+pub use sealing::{keyring::check_sealing_key, rotation::SealingKeyRotation};
+pub use storage::{
+    data_dir,
+    disk_space::DiskSpace,
+    identity::{MemberDirInfo, has_identity, is_founding_pending, member_dir_info},
+    restart,
+};
+pub use transport::link::LinkHealth;
 pub use world::{World, real::permission};

@@ -563,5 +563,9 @@ impl ServerCertVerifier for PinnedCaVerifier {
     }
 }
 
+pub mod certificate_chain;
+pub mod operations;
+pub mod renewal;
+pub mod renewal_task;
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,10 @@
 //! everything repeatable. In a simulating process, random numbers from the operating system are refused: they would
 //! silently make the seed meaningless.
 
+pub(crate) mod clock;
+pub mod drills;
+pub(crate) mod task_group;
+
 use std::{
     cell::RefCell,
     future::Future,
@@ -18,7 +22,7 @@ use openraft_rt_tokio::TokioRuntime;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use state_machine::mutants;
 
-use crate::engine_clock::{EngineInstant, inherit, real_span};
+use crate::runtime::clock::{EngineInstant, inherit, real_span};
 
 /// openraft drops the answer to a heartbeat after one interval, and a vote after one election timeout. A late answer is
 /// an answer: calls end when their connection stops making progress (peers/link.rs), and this is only a backstop.

@@ -9,7 +9,7 @@ use std::{
 
 /// Where metrics get their names.
 const SOURCES: [&str; 5] = [
-    "raft/src/metrics.rs",
+    "raft/src/interface/metrics.rs",
     "node/server/src/observe.rs",
     "node/server/src/cluster_metrics.rs",
     "node/server/src/node_metrics.rs",

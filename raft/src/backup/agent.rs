@@ -19,11 +19,10 @@ use crate::{
         replay::{ReplayResult, ReplayStart, contiguous_end, replay},
         repository::{BackupObject, BackupRepository, RetentionPolicy},
     },
-    core::MemberCore,
-    encode::{decode, encode},
+    encoding::{decode, encode, types::Entry},
+    engine::log::Log,
     health::BackupHealth,
-    log::Log,
-    types::Entry,
+    member::core::MemberCore,
 };
 
 /// Maximum age of an acknowledged write that may be missing from the backups.

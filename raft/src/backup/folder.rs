@@ -4,7 +4,7 @@ use std::{io, path::PathBuf, sync::Arc};
 
 use world::{BoxFuture, Disk, ObjectStorage};
 
-use crate::store::run_blocking;
+use crate::storage::run_blocking;
 
 /// Maximum depth of the listing: storage contains `<cluster>/<file>`, possibly below a prefix.
 const LEVELS: usize = 3;

@@ -7,10 +7,7 @@ use openraft::EntryPayload;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use state_machine::{Revision, State, codec};
 
-use crate::{
-    encode::{self, Blob},
-    types::Entry,
-};
+use crate::encoding::{self, Blob, types::Entry};
 
 const FULL: &[u8; 8] = b"HSRFULL1";
 const SEGMENT: &[u8; 8] = b"HSRLOGS1";
@@ -54,7 +51,7 @@ pub struct FullBackup {
 }
 
 fn write<H: Serialize>(magic: &[u8; 8], head: &H, body: &[u8]) -> Vec<u8> {
-    let head = encode::encode(head);
+    let head = encoding::encode(head);
     let mut file = Vec::with_capacity(magic.len() + 4 + head.len() + body.len() + 4);
     file.extend(magic);
     file.extend((head.len() as u32).to_le_bytes());
@@ -74,7 +71,7 @@ fn read<H: DeserializeOwned>(magic: &[u8; 8], file: &Bytes) -> Result<(H, Bytes)
     let (length, rest) = rest.split_first_chunk::<4>().ok_or("it is too short")?;
     let length = u32::from_le_bytes(*length) as usize;
     let head = rest.get(..length).ok_or("it is too short")?;
-    let head = encode::decode(head).map_err(|error| error.to_string())?;
+    let head = encoding::decode(head).map_err(|error| error.to_string())?;
     Ok((head, file.slice(magic.len() + 4 + length..body.len())))
 }
 
@@ -102,7 +99,7 @@ pub fn full_head(file: &Bytes) -> Result<FullBackupHeader, String> {
 pub fn segment_to_file(head: &LogSegmentHeader, entries: &[Entry]) -> Vec<u8> {
     let mut body = Vec::new();
     for entry in entries {
-        let row = encode::entry_to_row(entry);
+        let row = encoding::entry_to_row(entry);
         body.extend((row.len() as u32).to_le_bytes());
         body.extend(row);
     }
@@ -116,7 +113,7 @@ pub fn segment_from_file(file: &Bytes) -> Result<(LogSegmentHeader, Vec<Entry>),
     let mut rest = &body[..];
     while let Some((length, more)) = rest.split_first_chunk::<4>() {
         let (row, more) = more.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or("truncated entry")?;
-        let entry = encode::entry_from_row(row).map_err(|error| error.to_string())?;
+        let entry = encoding::entry_from_row(row).map_err(|error| error.to_string())?;
         if entry.log_id.index != head.first + entries.len() as u64 {
             return Err(format!(
                 "found entry {} where entry {} was expected",

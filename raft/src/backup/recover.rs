@@ -18,12 +18,13 @@ use crate::{
         BackupError, format,
         restore::{RestoredMember, open_store, replace_member},
     },
-    data_dir::{self, Replacement},
-    encode::entry_from_row,
-    error::StartError,
-    identity::MemberDir,
-    keyring::KeyLocation,
-    seal::SealingKey,
+    encoding::entry_from_row,
+    interface::error::StartError,
+    sealing::{SealingKey, keyring::KeyLocation},
+    storage::{
+        data_dir::{self, Replacement},
+        identity::MemberDir,
+    },
 };
 
 /// What a member's folder holds.

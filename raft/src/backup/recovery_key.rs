@@ -6,8 +6,8 @@ use world::Entropy;
 use zeroize::Zeroizing;
 
 use crate::{
-    seal::{RECOVERY_SECRET, SealingKey},
-    token::{base32, from_base32},
+    membership::token::{base32, from_base32},
+    sealing::{RECOVERY_SECRET, SealingKey},
 };
 
 const PREFIX: &str = "hsrk1";

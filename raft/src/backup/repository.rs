@@ -15,9 +15,8 @@ use crate::{
         BackupError,
         format::{self, FullBackup, FullBackupHeader, LogSegmentHeader},
     },
-    encode::Blob,
-    store::run_blocking,
-    types::Entry,
+    encoding::{Blob, types::Entry},
+    storage::run_blocking,
 };
 
 const FULL_ENDING: &str = ".hsfull";

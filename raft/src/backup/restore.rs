@@ -15,18 +15,16 @@ use world::World;
 
 use crate::{
     backup::BackupError,
-    data_dir::{self, Replacement},
-    drills::DrillController,
-    encode::{WireLogId, WireMembership, WireRaftNode, WireStoredMembership, WireVote, encode},
-    error::StartError,
-    founding::first_identity,
-    identity::{Identity, MemberDir},
-    keyring::KeyLocation,
-    metrics::Metrics,
-    seal::{CA_SECRET, SealingKey},
-    store::{
+    encoding::{WireLogId, WireMembership, WireRaftNode, WireStoredMembership, WireVote, encode},
+    interface::{error::StartError, metrics::Metrics},
+    membership::founding::first_identity,
+    runtime::drills::DrillController,
+    sealing::{CA_SECRET, SealingKey, keyring::KeyLocation},
+    storage::{
         DatabaseOwner, RecoveredStore, Store, StoreOptions,
+        data_dir::{self, Replacement},
         database::{RowChange, Table, key},
+        identity::{Identity, MemberDir},
     },
 };
 
@@ -126,7 +124,7 @@ async fn write_member(
     }
 
     // Without a listen address the folder would look like one written by 4bdd5f8, and only local members could join.
-    let identity = Identity { listen: format!("[::]:{}", crate::options::PEER_PORT), ..identity };
+    let identity = Identity { listen: format!("[::]:{}", crate::interface::options::PEER_PORT), ..identity };
     let settled = RestoredMember {
         cluster_id,
         member: me,

@@ -20,9 +20,9 @@ use super::{
     restore::restore_folder,
 };
 use crate::{
-    cluster::Cluster,
     health::BackupHealth,
-    options::{Options, StartMode},
+    interface::options::{Options, StartMode},
+    member::cluster::Cluster,
 };
 
 const NOISE: [u8; 32] = [7; 32];
@@ -108,7 +108,7 @@ async fn backup_restores_as_a_new_cluster() {
     let home = new.path().join("data");
     let settled = restore_folder(&home, "hs1", whole.state, whole.term, &sealing, &world).await.unwrap();
     assert!(settled.cluster_id != old_cluster && settled.member > old_id);
-    let listens = crate::identity::member_dir_info(&*world.disk, &home).unwrap().unwrap().listen.unwrap();
+    let listens = crate::storage::identity::member_dir_info(&*world.disk, &home).unwrap().unwrap().listen.unwrap();
     assert!(listens.ip().is_unspecified(), "other machines can join it: {listens}");
     let again = member(&home, None, StartMode::Continue).await;
     write(&again, "carol").await;
@@ -342,8 +342,8 @@ async fn rewritten_segment_replaces_a_damaged_one() {
     let repository = BackupRepository::new(place.clone(), "c1", world.disk.clone());
     let state = state_machine::State::default();
     repository.put_full(FullBackupHeader::default(), Arc::new(state)).await.unwrap();
-    let entry = |index| crate::types::Entry {
-        log_id: crate::types::log_id(1, 1, index),
+    let entry = |index| crate::encoding::types::Entry {
+        log_id: crate::encoding::types::log_id(1, 1, index),
         payload: openraft::EntryPayload::Blank,
     };
     let head = |taken_ms| LogSegmentHeader { first: 1, last: 2, taken_ms, ..LogSegmentHeader::default() };
@@ -363,8 +363,8 @@ async fn full_backup_closes_a_gap_in_the_log() {
     let world = world::real::world();
     let place = Arc::new(Moody::default());
     let repository = BackupRepository::new(place.clone(), "c1", world.disk.clone());
-    let entry = |index| crate::types::Entry {
-        log_id: crate::types::log_id(1, 1, index),
+    let entry = |index| crate::encoding::types::Entry {
+        log_id: crate::encoding::types::log_id(1, 1, index),
         payload: openraft::EntryPayload::Blank,
     };
     let segment = |first, last| {

@@ -10,9 +10,9 @@ use state_machine::MemberId;
 
 use super::FRESH;
 use crate::{
-    disk_space::DiskSpace,
-    fingerprints::{self, Fingerprint, StateAgreement},
-    peers::link::LinkHealth,
+    integrity::fingerprints::{self, Fingerprint, StateAgreement},
+    storage::disk_space::DiskSpace,
+    transport::link::LinkHealth,
 };
 
 /// The health report a member sends about itself.

@@ -1,0 +1,61 @@
+//! Whether the cluster can commit, as far as this member can tell. Status, metrics and the console all show this.
+
+use std::time::Duration;
+
+use state_machine::{MemberId, mutants};
+
+use crate::{
+    health::STALLED_AFTER,
+    interface::status::Quorum,
+    member::core::MemberCore,
+    transport::link::{Link, ProbeResponse},
+};
+
+/// A transfer counts as running for so long after it last made progress.
+const TRANSFER_GAP: Duration = Duration::from_secs(2);
+
+impl MemberCore {
+    pub fn quorum(&self) -> Quorum {
+        let leader = self.leadership.borrow().leader;
+        match leader {
+            None => Quorum::NoLeader,
+            Some(leader) => self.quorum_as_leader().unwrap_or_else(|| self.quorum_as_follower(leader)),
+        }
+    }
+
+    fn quorum_as_leader(&self) -> Option<Quorum> {
+        let leadership = *self.leadership.borrow();
+        if leadership.leader != Some(self.me) {
+            return None;
+        }
+        let entries_wait = self.health.commit_wait() >= STALLED_AFTER && !mutants::is_active("stall-reported-healthy");
+        Some(match () {
+            () if leadership.alone => Quorum::LeaderAlone,
+            () if !entries_wait => Quorum::Available,
+            () if self.dialer.links.sent_at().is_some_and(|at| at.elapsed() < STALLED_AFTER) => Quorum::Slow,
+            () => Quorum::Stalled,
+        })
+    }
+
+    fn quorum_as_follower(&self, leader: MemberId) -> Quorum {
+        let within = self.dialer.timeout(leader);
+        let reported = |link: &Link| (link.silent_for() < within).then(|| link.response()?.quorum);
+        match self.dialer.links.get(leader, reported).flatten() {
+            Some(Some(quorum)) if !quorum.can_commit() => quorum,
+            // A leader that was elected after the last probe, or runs an older version, reports nothing.
+            Some(quorum) if self.health.appended_within(leader, within) => quorum.unwrap_or(Quorum::Available),
+            _ => Quorum::LeaderUnreachable,
+        }
+    }
+
+    pub fn answer_probe(&self, from: MemberId) -> ProbeResponse {
+        let links = &self.dialer.links;
+        links.probed_by(from);
+        ProbeResponse {
+            connections: links.counts_for(from),
+            election_min_ms: self.needed_timing.borrow().election_min_ms,
+            quorum: self.quorum_as_leader(),
+            transferring: links.sent_at().is_some_and(|at| at.elapsed() < TRANSFER_GAP),
+        }
+    }
+}

@@ -1,0 +1,420 @@
+//! The public API: propose, watch, confirm, shut down. Starting is in `start.rs`.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt, future::BoxFuture};
+use ipnet::IpNet;
+use state_machine::{Command, JoinToken, MemberId, MemberRole, RequestId, SealedSecret, State};
+use tokio::{
+    sync::{broadcast, watch},
+    time::timeout,
+};
+use zeroize::Zeroizing;
+
+use crate::{
+    backup::{self, RecoveryKey, format},
+    engine::log::LogEntryInfo,
+    health::ClusterHealth,
+    integrity::{
+        damage::StateComparison,
+        fingerprints::StateAgreement,
+        scrub::{ScrubReport, ScrubStatus},
+    },
+    interface::{
+        error::{ProposeError, ReadError},
+        fatal::Fatal,
+        metrics::Metrics,
+        options::Timing,
+        status::{Quorum, RaftStatus, RelayAddresses, Role},
+    },
+    member::core::{MemberCore, ShutdownGuard},
+    membership::token::JoinCredential,
+    pki,
+    requests::propose::{AppliedCommand, PROPOSE_TIMEOUT},
+    runtime::{
+        drills::{DrillController, DrillError, Fault},
+        task_group,
+    },
+    sealing::RECOVERY_SECRET,
+    storage::disk_space::DiskSpace,
+    transport::{
+        link::{Lane, Link, LinkHealth},
+        proto::Frame,
+    },
+};
+
+/// What a join token allows.
+#[derive(Clone, Debug, Default)]
+pub struct JoinTokenRequest {
+    /// From now.
+    pub ttl: Duration,
+    /// Only for a member of this name; empty for any.
+    pub name: String,
+    pub role: MemberRole,
+    /// For so many members; zero and one are the same.
+    pub uses: u32,
+    /// Only for joiners that call from these networks; empty for any.
+    pub from: Vec<IpNet>,
+}
+
+/// Another command may replace the data key between sealing and applying; twice in a row is rare.
+const SECRET_WRITE_ATTEMPTS: usize = 5;
+
+/// One member of the cluster. Cheap to clone; dropping the last clone stops the member's tasks.
+#[derive(Clone)]
+pub struct Cluster {
+    pub(crate) core: Arc<MemberCore>,
+    pub(crate) _guard: Arc<ShutdownGuard>,
+}
+
+impl Cluster {
+    /// Proposes a command from any member; returns once this member has applied it. Retries use one request id until a
+    /// deadline of ten seconds (later while a large transfer makes progress), so the command is applied at most once. After an error it may still be applied, unless
+    /// the error rules that out.
+    pub fn propose<'a>(&'a self, by: &'a str, command: Command) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
+        self.core.propose(self.core.new_request(), by, command)
+    }
+
+    /// Sends packets of relay clients to another member until they end, on a connection that Raft does not use.
+    pub fn forward_relay_packets(
+        &self,
+        to: MemberId,
+        packets: impl Stream<Item = Bytes> + Send + 'static,
+    ) -> BoxFuture<'static, std::io::Result<()>> {
+        let mut client = self.core.dialer.channel(to, Lane::Background);
+        let frames = packets.map(|data| Frame::new(0, data));
+        Box::pin(async move { client.relay(frames).await.map(drop).map_err(std::io::Error::other) })
+    }
+
+    /// From now on, what other members send with [`Cluster::forward_relay_packets`].
+    pub fn relay_packets(&self) -> broadcast::Receiver<Bytes> {
+        self.core.relay_packets.subscribe()
+    }
+
+    /// [`Cluster::propose`] with the caller's request id: two calls with one id are one request.
+    pub fn propose_as<'a>(
+        &'a self,
+        id: RequestId,
+        by: &'a str,
+        command: Command,
+    ) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
+        self.core.propose(id, by, command)
+    }
+
+    /// The State this member has applied; may lag behind the leader.
+    pub fn latest(&self) -> Arc<State> {
+        self.core.latest.borrow().clone()
+    }
+
+    /// Every State this member applies; slow watchers skip some.
+    pub fn watch(&self) -> watch::Receiver<Arc<State>> {
+        self.core.latest.clone()
+    }
+
+    /// A State that includes every write acknowledged before this call by any member.
+    pub async fn confirm(&self) -> Result<Arc<State>, ReadError> {
+        self.core.confirm(PROPOSE_TIMEOUT).await
+    }
+
+    pub fn me(&self) -> MemberId {
+        self.core.me
+    }
+
+    pub fn cluster_id(&self) -> &str {
+        &self.core.cluster_id
+    }
+
+    /// Whether this member leads, as far as it knows.
+    pub fn is_leader(&self) -> bool {
+        self.leader() == Some(self.core.me)
+    }
+
+    pub fn leader(&self) -> Option<MemberId> {
+        self.core.leadership.borrow().leader
+    }
+
+    /// Where this member stands now.
+    pub fn status(&self) -> RaftStatus {
+        self.core.status()
+    }
+
+    /// Whether the cluster can commit a write made at this member.
+    pub fn quorum(&self) -> Quorum {
+        self.core.quorum()
+    }
+
+    /// The cluster's timing now.
+    pub fn timing(&self) -> Timing {
+        self.core.dialer.timing()
+    }
+
+    /// The way from this member to each other one.
+    pub fn links(&self) -> BTreeMap<MemberId, LinkHealth> {
+        self.core.dialer.links.map(Link::health)
+    }
+
+    /// Puts the addresses of this member's relay into the DERP map, unless its options name some.
+    pub fn set_relay_addresses(&self, addresses: RelayAddresses) {
+        self.core.relay_addresses.send_replace(Some(addresses));
+    }
+
+    /// Tells the other members the public key of this member's relay.
+    pub fn report_relay_key(&self, key: String) {
+        self.core.health.inner().relay_key = key;
+    }
+
+    /// The newest entries of this member's log, oldest first: entries that members share must be equal.
+    pub fn newest_entries(&self, count: u64) -> std::io::Result<Vec<LogEntryInfo>> {
+        let log = self.core.log.upgrade().ok_or_else(|| std::io::Error::other("this member has stopped"))?;
+        log.newest(count)
+    }
+
+    /// Health of all members as the leader sees it: equal on every member, at most a second old while one leads.
+    pub fn cluster_health(&self) -> ClusterHealth {
+        self.core.cluster_health()
+    }
+
+    /// Whether each member's State agrees with the others, as of the last comparison.
+    pub fn agreements(&self) -> BTreeMap<MemberId, StateAgreement> {
+        self.core.cluster_health().agreements(&self.core.status().voters)
+    }
+
+    /// Runs a task that the member's process depends on: if it panics, [`Cluster::fatal`] resolves and the process must
+    /// end.
+    pub fn vital(
+        &self,
+        what: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> impl Future<Output = ()> + Send + 'static {
+        let fatal = self.core.fatal.clone();
+        async move { task_group::vital(what, &fatal, task).await }
+    }
+
+    /// Makes all members fingerprint their State at one revision and compares the results; from any member.
+    pub async fn compare_states(&self) -> Result<StateComparison, ProposeError> {
+        self.core.compare_states().await
+    }
+
+    /// Scrubs this member's disk at 20 MB a second at most; damage quarantines the member.
+    pub async fn scrub(&self) -> Result<ScrubReport, String> {
+        self.core.scrub().await
+    }
+
+    /// Scrubs in the background, unless a scrub is running.
+    pub fn begin_scrub(&self) -> ScrubStatus {
+        self.core.begin_scrub()
+    }
+
+    /// Progress and result of the last scrub.
+    pub fn scrubbing(&self) -> ScrubStatus {
+        self.core.scrubbing()
+    }
+
+    /// End of the last scrub without damage, in milliseconds since 1970; zero: never.
+    pub fn scrubbed_ms(&self) -> u64 {
+        self.core.health.scrubbed_ms()
+    }
+
+    /// Why writes are refused although there may be a quorum: States differ and no majority agrees.
+    pub fn halted(&self) -> Option<String> {
+        self.core.halted.borrow().clone()
+    }
+
+    /// Free space on this member's disk; none where the disk does not report it.
+    pub fn disk_space(&self) -> Option<DiskSpace> {
+        Some(self.core.disk_space()).filter(|disk_space| *disk_space != DiskSpace::default())
+    }
+
+    /// How far this member's clock is behind the majority (negative: ahead), in milliseconds; none when fewer than two
+    /// other members reported their clock.
+    pub fn clock_behind_ms(&self) -> Option<i64> {
+        self.core.health.clock_behind_ms()
+    }
+
+    /// The status after every change of leader, term or membership, and once a second.
+    pub fn watch_status(&self) -> watch::Receiver<RaftStatus> {
+        self.core.statuses.clone()
+    }
+
+    /// A secret of the cluster: `noise` is the Noise private key, `ca` the CA's private key.
+    pub fn secret(&self, name: &str) -> Option<Zeroizing<Vec<u8>>> {
+        self.core.secret(name)
+    }
+
+    /// Seals a secret for a command.
+    pub fn seal(&self, name: &str, secret: &[u8]) -> SealedSecret {
+        let state = self.latest();
+        self.core.sealing.of(&state).seal_in(&state, name, secret, &self.core.world.entropy)
+    }
+
+    /// Seals a secret and replicates it.
+    pub async fn put_secret(&self, name: &str, secret: &[u8], by: &str) -> Result<AppliedCommand, ProposeError> {
+        let mut attempts = 0;
+        loop {
+            let command = Command::PutSecret { name: name.into(), secret: self.seal(name, secret) };
+            let applied = self.propose(by, command).await?;
+            attempts += 1;
+            // All secrets got another data key in the meantime: seal this one again.
+            if applied.answer != Err(state_machine::Refusal::SecretsChanged) || attempts == SECRET_WRITE_ATTEMPTS {
+                return Ok(applied);
+            }
+        }
+    }
+
+    /// Creates the recovery key for backups and replicates the sealing key wrapped with it; the text is shown once.
+    pub async fn create_recovery_key(&self, by: &str) -> Result<Zeroizing<String>, ProposeError> {
+        let key = RecoveryKey::new(&self.core.world.entropy);
+        for _ in 0..SECRET_WRITE_ATTEMPTS {
+            let sealing = self.core.sealing.of(&self.latest());
+            let secret = key.wrap(&sealing, &self.core.world.entropy);
+            let command = Command::PutSecret { name: RECOVERY_SECRET.into(), secret };
+            let applied = self.propose(by, command).await?;
+            applied.answer.map_err(ProposeError::Refused)?;
+            // The sealing key may have been replaced in the meantime; the recovery key would then open nothing.
+            if self.is_recovery_key(&key.text()) {
+                return Ok(key.text());
+            }
+        }
+        Err(ProposeError::Refused(state_machine::Refusal::SecretsChanged))
+    }
+
+    /// Whether a text is the current recovery key.
+    pub fn is_recovery_key(&self, text: &str) -> bool {
+        let state = self.latest();
+        let sealing = RecoveryKey::parse(text).and_then(|key| key.unwrap(&state));
+        sealing.is_some_and(|sealing| sealing.bytes() == self.core.sealing.of(&state).bytes())
+    }
+
+    /// The latest State as a full backup: file name and content.
+    pub fn full_backup(&self) -> (String, Vec<u8>) {
+        let state = self.latest();
+        let now = self.core.world.clock.now_ms();
+        let head = backup::FullBackupHeader {
+            cluster_id: self.core.cluster_id.to_string(),
+            member: state.member(self.core.me).map(|member| member.name.clone()).unwrap_or_default(),
+            index: state.revision().0,
+            term: self.core.status().term,
+            taken_ms: now,
+            state_ms: state.now().0,
+            state_hash: crate::encoding::Blob(state.hash().to_vec().into()),
+            program: env!("CARGO_PKG_VERSION").into(),
+        };
+        let item = backup::BackupObject::Full { index: head.index, taken_ms: now };
+        (item.file_name(), format::full_to_file(&head, &state))
+    }
+
+    /// Creates a join token for one member; shown once. `name`: only for a member of this name; empty for any.
+    pub async fn create_join_token(
+        &self,
+        ttl: Duration,
+        name: &str,
+        role: MemberRole,
+        by: &str,
+    ) -> Result<String, ProposeError> {
+        self.create_token(JoinTokenRequest { ttl, name: name.into(), role, ..JoinTokenRequest::default() }, by).await
+    }
+
+    /// Creates a join token with conditions; shown once.
+    pub async fn create_token(&self, request: JoinTokenRequest, by: &str) -> Result<String, ProposeError> {
+        let core = &self.core;
+        let token = self.credential_from(&core.world.entropy)?;
+        let now = state_machine::Timestamp(core.world.clock.now_ms()).max(core.latest.borrow().now());
+        let row = JoinToken {
+            id: token.id.clone(),
+            secret_sha256: token.secret_sha256(),
+            name: request.name,
+            role: request.role,
+            created_at: now,
+            expires_at: now.after(request.ttl),
+            used_by: None,
+            uses: request.uses,
+            from: request.from,
+            ..JoinToken::default()
+        };
+        let applied = self.propose(by, Command::CreateJoinToken { token: row }).await?;
+        applied.answer.map_err(ProposeError::Refused)?;
+        Ok(token.text())
+    }
+
+    /// A join token made of these random bytes, for a caller that stores it itself.
+    pub fn join_credential(
+        &self,
+        random: impl FnMut(&mut [u8]) + Send + 'static,
+    ) -> Result<JoinCredential, ProposeError> {
+        self.credential_from(&world::Entropy::new(random))
+    }
+
+    fn credential_from(&self, entropy: &world::Entropy) -> Result<JoinCredential, ProposeError> {
+        let issuer = self.core.trust(&self.latest()).issuer;
+        let pin = pki::spki_sha256(&issuer.0)
+            .ok_or_else(|| ProposeError::Impossible("the cluster's certificate cannot be read".into()))?;
+        Ok(JoinCredential::new(&self.core.cluster_id, pin, entropy))
+    }
+
+    /// Transfers leadership to `to`, or to the most up-to-date voter; from any member.
+    pub async fn transfer_leader(&self, to: Option<MemberId>) -> Result<(), ProposeError> {
+        self.core.transfer_leader(to).await
+    }
+
+    /// Removes a member permanently; its id is never used again. From any member. Refused when the remaining voters
+    /// would have no quorum, unless `force`.
+    pub async fn remove_member(&self, id: MemberId, force: bool, by: &str) -> Result<(), ProposeError> {
+        self.core.remove_member(id, force, by).await
+    }
+
+    /// Transfers leadership (for at most a second, or two leases), stops, and closes the database.
+    pub async fn shutdown(&self) {
+        let core = &self.core;
+        if core.status().role == Role::Leader && core.status().voters.len() > 1 {
+            match timeout((self.timing().election_max() * 2).max(Duration::from_secs(1)), core.hand_over_here(None))
+                .await
+            {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => tracing::warn!(error, "leadership transfer failed"),
+                Err(_) => tracing::warn!("leadership transfer timed out"),
+            }
+        }
+        core.stopping.store(true, Ordering::SeqCst);
+        if let Err(error) = core.raft.shutdown().await {
+            tracing::warn!(%error, "Raft engine did not stop cleanly");
+        }
+        core.tasks.stop();
+        core.tasks.ended(Duration::from_secs(2)).await;
+        if timeout(Duration::from_secs(5), core.closed.wait()).await.is_err() {
+            tracing::warn!("database did not close in time");
+        }
+    }
+
+    /// Resolves when this member cannot continue. The process must end, with the exit code of this reason as a
+    /// [`StartError`](crate::StartError).
+    pub async fn fatal(&self) -> Fatal {
+        self.core.fatal.wait().await
+    }
+
+    /// Fault injection for drills.
+    pub fn drills(&self) -> &DrillController {
+        &self.core.dialer.drills
+    }
+
+    /// Injects a fault for a limited time, within a drill's session.
+    pub fn inject(&self, drill: &str, fault: Fault, within: Duration) -> Result<(), DrillError> {
+        self.drills().inject(drill, fault, within, &self.core.tasks)
+    }
+
+    /// Prometheus collectors.
+    pub fn metrics(&self) -> Metrics {
+        self.core.metrics.clone()
+    }
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "member {} of {}", self.core.me, self.core.cluster_id)
+    }
+}

@@ -1,0 +1,482 @@
+//! Starts a member: opens its folder, founds, joins or continues, and spawns its tasks.
+
+pub mod open;
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::{
+    FutureExt,
+    future::{BoxFuture, join_all},
+};
+use state_machine::{Member, MemberId, MemberState, State, mutants};
+use tokio::{
+    sync::{mpsc, watch},
+    time::{sleep, timeout},
+};
+use world::{Listener, World};
+
+use crate::{
+    backup,
+    encoding::PeerMethod,
+    engine::{
+        apply::{Raft, StateMachine},
+        handle::RaftHandle,
+        leadership::watch_engine,
+        log::Log,
+        network::PeerNetwork,
+        publish::StateReader,
+        ticks, timing,
+    },
+    health::{HealthTracker, RememberedProgress, exchange, own_status::publish_status},
+    integrity::{
+        damage::{self, watch_disk},
+        quarantine::QuarantineReport,
+        scrub::schedule,
+    },
+    interface::{
+        error::StartError,
+        fatal::{Fatal, FatalSignal},
+        metrics::Metrics,
+        options::{Options, Timing},
+        status::{Leadership, RaftStatus},
+    },
+    member::{
+        cluster::Cluster,
+        core::{MemberCore, ShutdownGuard},
+    },
+    membership::{announce::announce, founding, removal::watch_removal, voters},
+    pki::{
+        MemberTls,
+        renewal::{RenewalRequest, renew_if_due},
+        renewal_task,
+    },
+    requests::forward::ProposalForwarder,
+    runtime::{clock::EngineClock, drills::DrillController, task_group::TaskGroup},
+    sealing::{completion, keyring::Keyring},
+    storage::{
+        DatabaseClosed, Store,
+        disk_space::DiskSpace,
+        identity::{self, Identity, MemberDir, MemberDirInfo},
+        slow_disk,
+        snapshot::Snapshots,
+        space_monitor,
+    },
+    transport::{
+        self, AddressBook, Dialer,
+        deadline::Deadline,
+        link::{Lane, Links},
+        probes,
+        server::PeerService,
+    },
+};
+use open::{OpenedMember, open_member_dir};
+
+/// Starts this member.
+pub async fn start(options: Options, world: World) -> Result<Cluster, StartError> {
+    let metrics = Metrics::default();
+    let tasks = TaskGroup::here();
+    let mut opened = None;
+    let result = start_with(&options, &world, &metrics, &tasks, &mut opened).await;
+    if let Err(error) = &result {
+        tasks.stop();
+        // RocksDB aborts a process that exits with an open database, and the exit code would be lost.
+        if let Some(closed) = opened {
+            let _ = timeout(CLOSE_WITHIN, closed.wait()).await;
+        }
+        if let StartError::Integrity(_) = error {
+            QuarantineReport::new(&options, &world).report(&error.to_string());
+        }
+    }
+    result
+}
+
+/// Founds or joins a cluster on disk only and returns; the next start of the service continues from there. Returns the
+/// folder's member.
+pub fn prepare<'a>(options: &'a Options, world: &'a World) -> BoxFuture<'a, Result<MemberDirInfo, StartError>> {
+    // Boxed, so that it is compiled here and not with the binary.
+    prepare_folder(options, world).boxed()
+}
+
+async fn prepare_folder(options: &Options, world: &World) -> Result<MemberDirInfo, StartError> {
+    let (_listener, own_row) = listen(options, world).await?;
+    let (metrics, mut opened) = (Metrics::default(), None);
+    let prepared =
+        open_member_dir(options, world, &metrics, &own_row, &DrillController::forbidden(), &mut opened).await.map(drop);
+    if let Some(closed) = opened {
+        let _ = timeout(CLOSE_WITHIN, closed.wait()).await;
+    }
+    prepared?;
+    let owner = identity::member_dir_info(&*world.disk, &options.data_dir)?;
+    owner.ok_or_else(|| StartError::NoMember(options.data_dir.display().to_string()))
+}
+
+/// Binds the peer port before anything else: a port that is in use must not consume a join token.
+async fn listen(options: &Options, world: &World) -> Result<(Box<dyn Listener>, Member), StartError> {
+    let listener = world
+        .net
+        .listen(options.peer_listen)
+        .await
+        .map_err(|source| StartError::Listen { address: options.peer_listen.to_string(), source })?;
+    let port = listener.local_addr().map_or(options.peer_listen.port(), |address| address.port());
+    let own_row = announced_member(options, port)?;
+    Ok((listener, own_row))
+}
+
+/// Time for the database to close after a failed start.
+const CLOSE_WITHIN: Duration = Duration::from_secs(2);
+
+/// Stores in `opened` a handle that resolves when the database is closed, once it is open.
+async fn start_with(
+    options: &Options,
+    world: &World,
+    metrics: &Metrics,
+    tasks: &TaskGroup,
+    opened: &mut Option<DatabaseClosed>,
+) -> Result<Cluster, StartError> {
+    let (listener, mut own_row) = listen(options, world).await?;
+    let drills = if options.drills { DrillController::allowed() } else { DrillController::forbidden() };
+    let mut member = open_member_dir(options, world, metrics, &own_row, &drills, opened).boxed().await?;
+    prepare_identity(options, world, &mut member, &mut own_row)?;
+    let engine = start_engine(options, world, metrics, tasks, drills, &member).boxed().await?;
+    let (renewals, renewal_requests) = mpsc::channel(8);
+    let OpenedMember { store, mut identity, sealing, is_new, .. } = member;
+    let (core, feeds) = new_core(options, world, metrics, &identity, sealing, &engine, renewals);
+    let guard = ShutdownGuard { raft: core.raft.clone(), tasks: core.tasks.clone(), stopping: core.stopping.clone() };
+    let cluster = Cluster { core: core.clone(), _guard: Arc::new(guard) };
+    spawn_tasks(&core, options, listener, feeds, identity.incarnation, engine.samples, store);
+
+    if identity.authority_key.is_some() {
+        founding::finish(&core, options, &own_row, &mut identity).await?;
+        MemberDir { disk: &*world.disk, folder: &options.data_dir }.put_identity(&identity)?;
+    } else if is_new {
+        wait_for_admission(&core, options.join_within).await?;
+    }
+    if let Some(storage) = options.backup.clone() {
+        let (name, folder) = (options.name.clone(), options.data_dir.clone());
+        let agent = backup::run_backup_agent(core.clone(), storage, engine.log, name, folder);
+        core.spawn_vital("backup", agent.boxed());
+    }
+    core.spawn_vital("announcement", announce(core.clone(), own_row).boxed());
+    let renewal = renewal_task::renew_certificates(core.clone(), identity, options.clone(), renewal_requests);
+    core.spawn_vital("renewal", renewal.boxed());
+    Ok(cluster)
+}
+
+/// Checks that this member may start, and updates its identity for this start. Stores nothing.
+fn prepare_identity(
+    options: &Options,
+    world: &World,
+    member: &mut OpenedMember,
+    own_row: &mut Member,
+) -> Result<(), StartError> {
+    let (state, identity) = (&member.recovered.state.0, &mut member.identity);
+    let me = identity.member();
+    if state.member(me).is_some_and(|member| member.state == MemberState::Removed) {
+        return Err(StartError::Removed);
+    }
+    let (has, needs) = (options.feature_level, state.feature_level());
+    if needs > has {
+        return Err(Fatal::ProgramTooOld { has, needs }.into());
+    }
+    identity.incarnation += 1;
+    (own_row.id, own_row.incarnation) = (me, identity.incarnation);
+    (identity.listen, identity.address) = (options.peer_listen.to_string(), own_row.peer_address.clone());
+    identity.address_is_learned = options.address_is_learned;
+    renew_if_due(identity, state, &member.sealing.of(state), world, false)?;
+    Ok(())
+}
+
+/// The running Raft engine, and what the member shares with it.
+struct Engine {
+    raft: RaftHandle,
+    log: Log,
+    closed: DatabaseClosed,
+    dialer: Dialer,
+    published: StateReader,
+    /// States to fingerprint.
+    samples: watch::Receiver<Option<Arc<State>>>,
+}
+
+/// Stores the identity and starts the engine, after the other members were asked whether the folder is an old copy.
+async fn start_engine(
+    options: &Options,
+    world: &World,
+    metrics: &Metrics,
+    tasks: &TaskGroup,
+    drills: DrillController,
+    member: &OpenedMember,
+) -> Result<Engine, StartError> {
+    let OpenedMember { store, recovered, identity, .. } = member;
+    let tls = identity
+        .with_credentials(|credentials| MemberTls::new(credentials, world.clock.clone()))
+        .map_err(StartError::engine)?;
+    let snapshots = Snapshots::open(options.data_dir.join("snapshots"), world.disk.clone())
+        .map_err(|error| StartError::disk(&options.data_dir.join("snapshots"), error))?;
+    let snapshot_transfers = snapshots.transfers.clone();
+    let (mut machine, published) =
+        StateMachine::new(store.clone(), snapshots, recovered, options.feature_level, metrics.apply.clone());
+    if mutants::is_active("wall-clock-on-members") {
+        machine.use_wall_clock(world.clock.clone());
+    }
+    let samples = machine.samples();
+    let dialer = Dialer {
+        net: world.net.clone(),
+        tls,
+        cluster_id: identity.cluster_id.as_str().into(),
+        book: AddressBook::new(published.latest.clone(), identity.peers.iter().cloned()),
+        tasks: tasks.clone(),
+        clock: EngineClock::new(options.timing),
+        links: Links::default(),
+        drills,
+    };
+    if recovered.state.0.member(identity.member()).is_none() {
+        // Without a State these are the only members it knows.
+        identity.peers.iter().for_each(|(id, _)| dialer.links.with(MemberId(*id), |_| ()));
+    }
+    if !member.is_new && !mutants::is_active("rollback-not-noticed") {
+        let last = recovered.end().map_or(0, |last| last.index);
+        check_for_rollback(&dialer, &recovered.state.0, identity, last).await?;
+        // Active members follow every CA rotation. One that missed it can only talk to members that missed it too.
+        if let Some(theirs) = dialer.tls.take_newer() {
+            return Err(StartError::Outdated(theirs, identity.generation));
+        }
+    }
+    world::failpoint!("start.incarnation.before");
+    MemberDir { disk: &*world.disk, folder: &options.data_dir }.put_identity(identity)?;
+    world::failpoint!("start.engine.before");
+    let log = Log::new(store.clone(), recovered);
+    let config = Arc::new(engine_config(options, &identity.cluster_id)?);
+    let network = PeerNetwork::new(dialer.clone(), snapshot_transfers);
+    let raft = dialer.clock.scope(Raft::new(identity.member, config, network, log.clone(), machine));
+    let raft = RaftHandle::new(raft.await.map_err(engine_error)?, dialer.clock.clone());
+    world::failpoint!("start.engine.after");
+    Ok(Engine { raft, log, closed: store.closed(), dialer, published, samples })
+}
+
+/// The sending ends of what [`MemberCore`] watches.
+struct Feeds {
+    leadership: watch::Sender<Leadership>,
+    statuses: watch::Sender<RaftStatus>,
+    disk_space: watch::Sender<DiskSpace>,
+}
+
+fn new_core(
+    options: &Options,
+    world: &World,
+    metrics: &Metrics,
+    identity: &Identity,
+    sealing: Keyring,
+    engine: &Engine,
+    renewals: mpsc::Sender<RenewalRequest>,
+) -> (Arc<MemberCore>, Feeds) {
+    let (leadership_sender, leadership) = watch::channel(Leadership::default());
+    let (status_sender, statuses) = watch::channel(RaftStatus::default());
+    let (disk_space_sender, disk_space) = watch::channel(DiskSpace::default());
+    let core = MemberCore {
+        raft: engine.raft.clone(),
+        log: engine.log.weak(),
+        me: identity.member(),
+        feature_level: options.feature_level,
+        auto_remove_after: options.auto_remove_after,
+        arrival: options.arrival.clone(),
+        cluster_id: engine.dialer.cluster_id.clone(),
+        authority: identity.authority.0.to_vec(),
+        renewals,
+        sealing,
+        latest: engine.published.latest.clone(),
+        published: engine.published.clone(),
+        leadership,
+        dialer: engine.dialer.clone(),
+        forwarder: ProposalForwarder::default(),
+        world: world.clone(),
+        tasks: engine.dialer.tasks.clone(),
+        metrics: metrics.clone(),
+        health: HealthTracker::default(),
+        shared_config: Mutex::default(),
+        halted: watch::Sender::default(),
+        scrubbing: Mutex::default(),
+        quarantine_report: QuarantineReport::new(options, world),
+        disk_space,
+        relay_addresses: watch::Sender::default(),
+        needed_timing: watch::Sender::new(options.timing),
+        relay_packets: tokio::sync::broadcast::Sender::new(crate::transport::RELAY_PACKETS_MAX),
+        statuses,
+        fatal: FatalSignal::default(),
+        closed: engine.closed.clone(),
+        stopping: Arc::default(),
+    };
+    (Arc::new(core), Feeds { leadership: leadership_sender, statuses: status_sender, disk_space: disk_space_sender })
+}
+
+/// Starts all tasks that do not need the member's admission.
+fn spawn_tasks(
+    core: &Arc<MemberCore>,
+    options: &Options,
+    listener: Box<dyn Listener>,
+    feeds: Feeds,
+    incarnation: u64,
+    samples: watch::Receiver<Option<Arc<State>>>,
+    store: Store,
+) {
+    let (changed_sender, changed) = watch::channel(0);
+    let (raft, stopping, broken) = (core.raft.clone(), core.stopping.clone(), store.broken.clone());
+    let (fatal, dialer) = (core.fatal.clone(), core.dialer.clone());
+    let engine = watch_engine(raft, feeds.leadership, changed_sender, fatal, broken.clone(), stopping, dialer);
+    let service = PeerService(core.clone());
+    let vital: [(&'static str, BoxFuture<'static, ()>); 17] = [
+        ("engine", engine.boxed()),
+        ("disk", watch_disk(core.clone(), broken).boxed()),
+        ("integrity", damage::watch_state_agreement(core.clone()).boxed()),
+        (
+            "disk space",
+            space_monitor::watch(core.clone(), options.data_dir.clone(), options.space, feeds.disk_space).boxed(),
+        ),
+        ("scrub", schedule::scrub_weekly(core.clone()).boxed()),
+        ("health", exchange::exchange_reports(core.clone(), incarnation).boxed()),
+        ("probes", probes::probe_members(core.clone()).boxed()),
+        ("throughput", probes::measure_throughput(core.clone()).boxed()),
+        ("timing", timing::follow_network(core.clone(), options.timing).boxed()),
+        ("ticks", ticks::tick_when_needed(core.clone()).boxed()),
+        ("removal", watch_removal(core.clone()).boxed()),
+        ("status", publish_status(core.clone(), changed, feeds.statuses).boxed()),
+        ("peers", transport::listen::serve(listener, core.dialer.clone(), service).boxed()),
+        ("membership", voters::reconcile(core.clone()).boxed()),
+        ("slow disk", slow_disk::watch(core.clone(), options.timing).boxed()),
+        ("fingerprints", damage::record_fingerprints(core.clone(), samples, store.clone()).boxed()),
+        ("sealing key", completion::activate_successors(core.clone(), store).boxed()),
+    ];
+    for (what, task) in vital {
+        core.spawn_vital(what, task);
+    }
+}
+
+/// Timeouts for the other members: to accept a connection, and to answer. One that is down, or starting as well, is not
+/// waited for any longer.
+const CONNECTED_WITHIN: Duration = Duration::from_secs(1);
+const MEMORY_WITHIN: Duration = Duration::from_secs(5);
+
+/// A folder restored from an old copy is consistent in itself; only the other members can detect it. It must not take
+/// part: it would contradict its own votes, and the leader would find a log that became shorter.
+async fn check_for_rollback(dialer: &Dialer, state: &State, identity: &Identity, last: u64) -> Result<(), StartError> {
+    let others = state.active_members().filter(|member| member.id != identity.member());
+    let asked = others.map(|other| {
+        let answer = transport::call(dialer.control(other.id), PeerMethod::Remember, Bytes::new(), MEMORY_WITHIN);
+        let not_connected = async move {
+            sleep(CONNECTED_WITHIN).await;
+            !dialer.links.with(other.id, |link| link.is_connected(Lane::Control))
+        };
+        async move {
+            tokio::select! { biased;
+                answer = answer => (&other.name, answer),
+                true = not_connected => (&other.name, Err(tonic::Status::unavailable("no connection"))),
+            }
+        }
+    });
+    for (name, answer) in join_all(asked).await {
+        let memory: RememberedProgress = match answer {
+            Ok(memory) => memory,
+            Err(status) if status.code() == tonic::Code::PermissionDenied => return Err(StartError::Removed),
+            Err(_) => continue,
+        };
+        if memory.incarnation >= identity.incarnation {
+            return Err(StartError::Integrity(format!(
+                "the data directory was restored from an old copy: {name} has seen start {} of this member, but the \
+                 directory records only {}",
+                memory.incarnation,
+                identity.incarnation - 1
+            )));
+        }
+        if memory.has > last {
+            return Err(StartError::Integrity(format!(
+                "the data directory was restored from an old copy: {name} knows that this member had log entry {}, but \
+                 its log ends at {last}",
+                memory.has
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The row other members get about this member.
+fn announced_member(options: &Options, port: u16) -> Result<Member, StartError> {
+    let peer_address = match options.peer_advertise.rsplit_once(':') {
+        Some((host, "0")) => format!("{host}:{port}"),
+        Some((host, text)) if !host.is_empty() && text.parse::<u16>().is_ok() => options.peer_advertise.clone(),
+        _ => {
+            return Err(StartError::InvalidOption(format!(
+                "peer_advertise {:?} is not host:port",
+                options.peer_advertise
+            )));
+        }
+    };
+    Ok(Member {
+        name: options.name.clone(),
+        peer_address,
+        client_url: options.client_url.clone(),
+        version: options.version.clone(),
+        feature_level: options.feature_level,
+        relay: options.relay.clone(),
+        ..Member::default()
+    })
+}
+
+fn engine_config(options: &Options, cluster_id: &str) -> Result<openraft::Config, StartError> {
+    // The engine's clock makes this the cluster's timing (engine_clock.rs).
+    let (timing, every) = (Timing::lan(), options.snapshot_every.max(10));
+    openraft::Config {
+        cluster_name: cluster_id.into(),
+        heartbeat_interval: timing.heartbeat().as_millis() as u64,
+        election_timeout_min: timing.election_min_ms,
+        election_timeout_max: timing.election_max().as_millis() as u64,
+        enable_pre_vote: Some(true),
+        // Required for safety: a leader that lost an entry it had replicated but not synced must not lead the same term
+        // again (it would write another entry under the same id).
+        enable_leader_restore: Some(mutants::is_active("leader-restore")),
+        snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(every),
+        max_in_snapshot_log_to_keep: every / 6,
+        replication_lag_threshold: every * 2,
+        max_payload_entries: 1024,
+        // A restarted member learns of new entries after this time at the latest; clients writing there wait as long.
+        backoff: "50ms 100ms ...200ms".into(),
+        ..openraft::Config::default()
+    }
+    .validate()
+    .map_err(|error| StartError::InvalidOption(error.to_string()))
+}
+
+fn engine_error(fatal: openraft::errors::Fatal<crate::encoding::types::Types>) -> StartError {
+    match fatal {
+        openraft::errors::Fatal::StorageError(error) => StartError::Integrity(error.to_string()),
+        other => StartError::engine(other),
+    }
+}
+
+/// A new member has joined once it has applied its own admission.
+async fn wait_for_admission(core: &MemberCore, within: Duration) -> Result<(), StartError> {
+    let mut latest = core.latest.clone();
+    let admitted = async { latest.wait_for(|state| state.member(core.me).is_some()).await.is_ok() };
+    match Deadline::after(within, &core.dialer.links).without_limit().run(admitted).await {
+        Some(true) => Ok(()),
+        Some(false) => Err(StartError::Engine("Raft engine stopped".into())),
+        None => Err(StartError::CatchingUp),
+    }
+}
+
+impl Cluster {
+    /// Starts this member: founds a cluster, joins one or continues, depending on the folder and the options.
+    ///
+    /// Boxed: it needs tens of kilobytes, which the futures of its callers would hold several times over.
+    pub fn start(options: Options, world: &World) -> BoxFuture<'static, Result<Cluster, StartError>> {
+        let runtime = options.runtime.clone();
+        let started = start(options, world.clone()).boxed();
+        match runtime {
+            // openraft spawns on the runtime it is made on.
+            Some(runtime) => async move { runtime.spawn(started).await.map_err(StartError::engine)? }.boxed(),
+            None => started,
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! A new member joins, after its address was checked (address.rs).
+//!
+//! ```text
+//! joiner                                              any member
+//! TLS without a client certificate; the server's CA
+//! must match the token's pin, or nothing is sent
+//! token id, public key, member row, HMAC(secret hash,
+//! TLS exporter ‖ public key ‖ member row)     ───►  token known? proof valid? clocks close?
+//!                                                   AdmitMember through the log: its index is the member id
+//! member id, certificate, CA,                 ◄───  certificate signed with the cluster's (unsealed) key
+//! sealing key, addresses of the others
+//! ```
+//!
+//! The secret itself is never sent, and the proof is bound to its TLS connection. The request id is derived from token
+//! and public key, so a retry yields the same member; another joiner with the same token is refused. The leader then
+//! adds the member to Raft (tasks/membership.rs).
+
+pub mod address;
+pub mod client;
+pub mod server;
+
+use serde::{Deserialize, Serialize};
+use state_machine::{Refusal, codes::ErrorCode};
+
+use crate::{encoding::Blob, sealing::keyring::SealingKeySuccessor};
+
+#[derive(Serialize, Deserialize)]
+struct JoinRequest {
+    token: String,
+    public_key: Blob,
+    /// [`Member`], encoded.
+    member: Blob,
+    clock_ms: u64,
+    proof: Blob,
+    /// Name of a dead member that this one replaces; empty: none.
+    replaces: String,
+    /// Always true; 4bdd5f8 admits nobody without it while the sealing key is being replaced.
+    takes_successor: bool,
+}
+
+/// Everything a new member needs to start.
+#[derive(Serialize, Deserialize)]
+pub struct JoinResponse {
+    pub member: u64,
+    pub certificate: Blob,
+    pub sealing_key: Blob,
+    pub peers: Vec<(u64, String)>,
+    /// Number of CA rotations so far, and the chain and trust anchors while one is in progress.
+    pub generation: u64,
+    pub chain: Vec<Blob>,
+    pub trusted: Vec<Blob>,
+    /// The next sealing key while a rotation is in progress.
+    pub successor: Option<SealingKeySuccessor>,
+}
+
+/// Why a join was refused.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JoinRefusal {
+    /// Unknown, used or expired token, or a wrong secret; an unknown id and a wrong secret look the same to the joiner.
+    Token(String),
+    Clock {
+        behind_ms: i64,
+    },
+    /// The member row is invalid (for example, the name is taken).
+    Member(String),
+    /// Temporary; retry.
+    Later(String),
+}
+
+/// Refusals are sent as text with the error code at the end.
+fn with_code(why: &str, code: &ErrorCode) -> String {
+    format!("{why} [{code}]")
+}
+
+pub fn refusal_with_code(refusal: &Refusal) -> String {
+    with_code(&refusal.to_string(), refusal.code())
+}
+
+/// Input of the HMAC proof.
+pub fn proof_input(exporter: &[u8], public_key: &[u8], member: &[u8], replaces: &str) -> Vec<u8> {
+    let mut input = exporter.to_vec();
+    for part in [public_key, member, replaces.as_bytes()] {
+        input.extend((part.len() as u64).to_be_bytes());
+        input.extend(part);
+    }
+    input
+}
+
+impl JoinRefusal {
+    /// For the log of the refusing member.
+    fn why(&self) -> String {
+        match self {
+            JoinRefusal::Token(why) | JoinRefusal::Member(why) | JoinRefusal::Later(why) => why.clone(),
+            JoinRefusal::Clock { behind_ms } => format!("its clock is {behind_ms} ms behind"),
+        }
+    }
+}
+
+/// Frame kind of this request. 4bdd5f8 takes any frame for a join request, fails to decode it and refuses; the token is
+/// not used up.
+pub const SHARED_CONFIG_REQUEST: u32 = 1;
+
+/// Takes the place of a joiner's public key in the proof, so that neither proof is valid for the other request.
+const SHARED_CONFIG_PURPOSE: &[u8] = b"hsraft introduction";
+
+#[derive(Serialize, Deserialize)]
+struct SharedConfigRequest {
+    token_asked_with: String,
+    clock_ms: u64,
+    proof: Blob,
+}
+
+/// What all members have in common.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SharedConfig {
+    /// Text of a configuration file without machine-specific keys; empty: not available.
+    pub configuration: String,
+}

@@ -1,0 +1,5 @@
+//! Writes and linearizable reads, at the leader or through it.
+
+pub mod forward;
+pub mod propose;
+pub mod read;

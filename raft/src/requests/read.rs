@@ -1,0 +1,90 @@
+//! Linearizable reads: the leader returns a log index after confirming its quorum (ReadIndex, Raft thesis section 6.4),
+//! and the reader waits until it has applied that index. No clocks are involved.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use openraft::{
+    ReadPolicy,
+    errors::{LinearizableReadError, RaftError},
+};
+use state_machine::{MemberId, Revision, State, mutants};
+use tokio::time::timeout;
+
+use crate::{
+    encoding::{LeaderRejection, PeerMethod},
+    engine::publish::WaitError,
+    interface::error::ReadError,
+    member::core::MemberCore,
+    requests::forward::rejection_of_forward,
+    transport::{self, deadline::Deadline},
+};
+
+const PAUSE: Duration = Duration::from_millis(20);
+
+impl MemberCore {
+    /// The log index that covers everything committed so far; only the leader knows it.
+    pub async fn read_index_here(&self) -> Result<u64, LeaderRejection> {
+        if mutants::is_active("read-without-quorum") {
+            return Ok(self.latest.borrow().revision().0);
+        }
+        // A read would send heartbeats.
+        if self.raft.are_heartbeats_paused() {
+            return Err(LeaderRejection::NotYet);
+        }
+        match self.raft.call(|raft| async move { raft.get_read_linearizer(ReadPolicy::ReadIndex).await }).await {
+            Ok(linearizer) => Ok(linearizer.read_log_id().index()),
+            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
+                Err(rejection_of_forward(forward))
+            }
+            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => Err(LeaderRejection::NotYet),
+            Err(RaftError::Fatal(fatal)) => Err(LeaderRejection::Unknown(fatal.to_string())),
+        }
+    }
+
+    async fn read_index_of(&self, leader: MemberId) -> Result<u64, LeaderRejection> {
+        let within = self.dialer.timeout(leader);
+        let answer = transport::call(self.dialer.control(leader), PeerMethod::ReadIndex, Bytes::new(), within).await;
+        answer.map_err(|status| LeaderRejection::Unknown(format!("leader {leader}: {}", status.message())))?
+    }
+
+    /// A State that includes every write acknowledged before this call.
+    pub async fn confirm(&self, within: Duration) -> Result<Arc<State>, ReadError> {
+        let deadline = Deadline::after(within, &self.dialer.links);
+        let mut leadership = self.leadership.clone();
+        let mut why = "no leader known".to_string();
+        while !deadline.has_passed() {
+            if self.tasks.is_stopped() {
+                return Err(ReadError::Stopped);
+            }
+            let now = *leadership.borrow_and_update();
+            if now.alone {
+                return Err(ReadError::Deadline("this member is the leader but has no quorum".into()));
+            }
+            let leader = now.leader;
+            if let Some(leader) = leader {
+                let attempt = async {
+                    if leader == self.me { self.read_index_here().await } else { self.read_index_of(leader).await }
+                };
+                let answer = tokio::select! { biased;
+                    answer = deadline.run(attempt) => answer,
+                    _ = leadership.wait_for(|now| now.alone) => continue,
+                };
+                match answer {
+                    Some(Ok(index)) => return self.at_least(Revision(index), &deadline).await,
+                    Some(Err(declined)) => why = declined.to_string(),
+                    None => break,
+                }
+            }
+            let _ = timeout(PAUSE, leadership.changed()).await;
+        }
+        Err(ReadError::Deadline(why))
+    }
+
+    pub async fn at_least(&self, revision: Revision, deadline: &Deadline) -> Result<Arc<State>, ReadError> {
+        self.published.at_least(revision, deadline).await.map_err(|missed| match missed {
+            WaitError::Stopped => ReadError::Stopped,
+            WaitError::Deadline => ReadError::Deadline(format!("this member has not applied {revision} yet")),
+        })
+    }
+}

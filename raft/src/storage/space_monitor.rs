@@ -1,0 +1,81 @@
+//! Watches the free disk space; a leader with a full disk transfers its leadership.
+
+use std::{sync::Arc, time::Duration};
+
+use state_machine::MemberId;
+use tokio::time::{Instant, sleep_until};
+
+use crate::{
+    interface::{options::SpaceLimits, status::Role},
+    member::core::MemberCore,
+    storage::disk_space::{DiskSpace, free_reserve, keep_reserve, next_disk_space},
+};
+
+/// Asking the file system takes microseconds.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// Watches the free space for the member's lifetime.
+pub async fn watch(
+    core: Arc<MemberCore>,
+    folder: std::path::PathBuf,
+    space: SpaceLimits,
+    disk_space: tokio::sync::watch::Sender<DiskSpace>,
+) {
+    let disk = core.world.disk.clone();
+    // Nothing to do where the disk does not report its free space.
+    if !matches!(disk.free_bytes(&folder), Ok(Some(_))) {
+        return;
+    }
+    let mut next = Instant::now();
+    loop {
+        let before = *disk_space.borrow();
+        if let Ok(Some(free)) = disk.free_bytes(&folder) {
+            // A drill may simulate an almost full disk: below the limit, but with space for acknowledged data.
+            let free = if core.dialer.drills.disk_is_full() { free.min(space.low_bytes / 4) } else { free };
+            let now = next_disk_space(before, free, space);
+            if now.short && !before.short {
+                tracing::error!(free, needed = now.needed, "disk almost full: refusing writes");
+                if let Err(error) = free_reserve(&*disk, &folder) {
+                    tracing::warn!(%error, "cannot free the disk reserve");
+                }
+            }
+            if !now.short {
+                match keep_reserve(&*disk, &folder, space, free) {
+                    Ok(()) if before.short => tracing::info!(free, "enough free disk space again: accepting writes"),
+                    Ok(()) => {}
+                    Err(error) => tracing::warn!(%error, "cannot create the disk reserve"),
+                }
+            }
+            core.metrics.disk_free.set(i64::try_from(free).unwrap_or(i64::MAX));
+            core.metrics.disk_short.set(i64::from(now.short));
+            disk_space.send_replace(now);
+            if now.short {
+                hand_over_when_full(&core).await;
+            }
+        }
+        next = next.max(Instant::now()) + LOOK_EVERY;
+        sleep_until(next).await;
+    }
+}
+
+/// A leader with a full disk transfers its leadership to the most up-to-date voter with free space.
+async fn hand_over_when_full(core: &MemberCore) {
+    let status = core.status();
+    if status.role != Role::Leader {
+        return;
+    }
+    let has_disk_space = |voter: &MemberId| {
+        core.health
+            .report_of(*voter)
+            .is_some_and(|report| !report.disk_space.is_some_and(|disk_space| disk_space.short))
+    };
+    let along = |voter: &MemberId| status.members.get(voter).and_then(|progress| progress.matched);
+    let best =
+        status.voters.iter().copied().filter(|voter| *voter != core.me && has_disk_space(voter)).max_by_key(along);
+    if let Some(best) = best {
+        match core.hand_over_here(Some(best)).await {
+            Ok(()) => tracing::info!(to = %best, "transferred leadership: disk almost full"),
+            Err(error) => tracing::info!(error, "leadership transfer failed; retrying"),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Members calling members: gRPC over mutual TLS 1.3.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `dial.rs` | where a member is, and a channel to it |
+//! | `link.rs`, `meter.rs` | round trip, throughput and progress of the connections to each member |
+//! | `compress.rs` | compression of large frames |
+//! | `client.rs` | openraft's network: append, vote, snapshot, hand-over |
+//! | `voter_logs.rs` | what a new leader knows of its voters' logs |
+//! | `listen.rs` | accepting connections and learning who calls |
+//! | `server.rs`, `heartbeat.rs` | the methods |
+//! | `fault_stream.rs` | a stream that a drill can stall |
+//!
+//! Identities are proved by certificates: a server must present the certificate of the member that was addressed, and a
+//! caller is the member in its client certificate. Callers without one may only ask to join.
+
+mod compress;
+pub mod deadline;
+mod dial;
+mod fault_stream;
+pub mod link;
+pub mod listen;
+mod meter;
+pub mod probes;
+pub mod server;
+
+use std::{net::SocketAddr, time::Duration};
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use state_machine::MemberId;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+
+use crate::encoding::{PeerMethod, decode};
+
+pub use dial::{AddressBook, Dialer};
+
+/// Generated from `proto/peers.proto`.
+#[allow(clippy::all, missing_docs)]
+pub mod proto {
+    tonic::include_proto!("hsraft.peers");
+}
+
+/// A channel to one member.
+pub type Client = proto::peers_client::PeersClient<tonic::transport::Channel>;
+
+/// Calls a method of a member. Silence and an answer that cannot be read are errors like any other.
+pub async fn call<A: DeserializeOwned>(
+    mut client: Client,
+    method: PeerMethod,
+    data: impl Into<Bytes>,
+    within: Duration,
+) -> Result<A, Status> {
+    let frame = proto::Frame::new(method as u32, data);
+    let answer = timeout(within, client.call(frame)).await;
+    let answer = answer.map_err(|_| Status::deadline_exceeded("no answer in time"))??;
+    decode(&answer.into_inner().data).map_err(|error| Status::internal(error.to_string()))
+}
+
+/// Largest message of any method.
+pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// Largest command; several fit into a message.
+pub const COMMAND_BYTES_MAX: usize = 4 << 20;
+/// Largest snapshot a member takes.
+pub const SNAPSHOT_BYTES_MAX: usize = 2 << 30;
+/// Snapshots travel in pieces of this size.
+pub const SNAPSHOT_PIECE_BYTES: usize = 256 << 10;
+
+/// Forwarded packets that wait for the relay; beyond that the oldest are dropped.
+pub const RELAY_PACKETS_MAX: usize = 256;
+
+/// RFC 5705 label of the keying material a proof is made over.
+pub const EXPORTER_LABEL: &[u8] = b"EXPERIMENTAL hsraft join v1";
+
+/// The caller of a connection, authenticated by its certificate.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    /// None: no client certificate; may only ask to join.
+    pub member: Option<MemberId>,
+    /// Keying material of this very TLS connection: a proof over it cannot be replayed on another.
+    pub exporter: [u8; 32],
+    pub from: SocketAddr,
+    /// Cancelled when this connection is about to close; its streams then end by themselves.
+    pub leaving: CancellationToken,
+}

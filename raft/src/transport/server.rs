@@ -1,0 +1,224 @@
+//! The gRPC service for other members.
+
+use std::{pin::Pin, sync::Arc};
+
+use bytes::BytesMut;
+use futures::{Stream, StreamExt, stream};
+use state_machine::{MemberId, MemberState};
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::{
+    encoding::{
+        DecodeError, PeerMethod, SnapshotHeader, WireFormat, WireVote, decode, encode,
+        types::{AppendRequest, Snapshot, TransferRequest, VoteRequest},
+    },
+    interface::status::SnapshotProgress,
+    member::core::MemberCore,
+    membership::join::{self, address, server},
+    requests::propose,
+    transport::{
+        Caller, SNAPSHOT_BYTES_MAX,
+        proto::{Frame, peers_server::Peers},
+    },
+};
+
+/// Answers other members.
+#[derive(Clone)]
+pub struct PeerService(pub Arc<MemberCore>);
+
+type Frames = Pin<Box<dyn Stream<Item = Result<Frame, Status>> + Send>>;
+
+fn frame(data: impl Into<bytes::Bytes>) -> Frame {
+    Frame::new(0, data)
+}
+
+fn malformed(error: DecodeError) -> Status {
+    Status::invalid_argument(error.to_string())
+}
+
+fn unavailable(error: impl ToString) -> Status {
+    Status::unavailable(error.to_string())
+}
+
+/// Streams end when it is cancelled.
+fn leaving<T>(request: &Request<T>) -> CancellationToken {
+    request.extensions().get::<Caller>().map(|caller| caller.leaving.clone()).unwrap_or_default()
+}
+
+impl PeerService {
+    /// The calling member; removed members and unauthenticated callers are refused.
+    fn member<T>(&self, request: &Request<T>) -> Result<MemberId, Status> {
+        let caller = request
+            .extensions()
+            .get::<Caller>()
+            .ok_or_else(|| Status::internal("connection without caller information"))?;
+        let member = caller.member.ok_or_else(|| Status::unauthenticated("a member certificate is required"))?;
+        let state = self.0.latest.borrow();
+        if state.member(member).is_some_and(|known| known.state == MemberState::Removed) {
+            return Err(Status::permission_denied("this member was removed from the cluster"));
+        }
+        self.0.health.note_call();
+        Ok(member)
+    }
+}
+
+#[tonic::async_trait]
+impl Peers for PeerService {
+    type AppendStream = Frames;
+    type ProposeStream = Frames;
+
+    async fn append(&self, request: Request<Streaming<Frame>>) -> Result<Response<Frames>, Status> {
+        let from = self.member(&request)?;
+        let (core, leaving) = (self.0.clone(), leaving(&request));
+        let mut frames = request.into_inner();
+        let Some(first) = leaving.run_until_cancelled(frames.message()).await.transpose()?.flatten() else {
+            return Ok(Response::new(Box::pin(stream::empty())));
+        };
+        let are_heartbeats = first.kind == PeerMethod::Heartbeat as u32;
+        let frames = stream::iter([Ok(first)]).chain(frames.take_until(leaving.cancelled_owned())).boxed();
+        let requests = stream::unfold((frames, core.clone()), move |(mut frames, core)| async move {
+            let data = frames.next().await?.ok()?.into_data();
+            core.health.note_append(from);
+            match data.and_then(|data| AppendRequest::from_wire(&data).map_err(malformed)) {
+                // The leader sees the stream end and retries until there is space.
+                Ok(request) if !request.entries.is_empty() && core.disk_space().exhausted => {
+                    tracing::debug!(member = %from, "disk full: refusing entries");
+                    None
+                }
+                Ok(request) => Some((request, (frames, core))),
+                Err(status) => {
+                    tracing::warn!(member = %from, error = status.message(), "invalid append request");
+                    None
+                }
+            }
+        });
+        let answer = move |request| {
+            let core = core.clone();
+            async move { core.answer_heartbeat(request).await }
+        };
+        let results = match are_heartbeats {
+            true => requests.then(answer).boxed(),
+            false => self.0.raft.clone().stream_append(requests).boxed(),
+        };
+        Ok(Response::new(Box::pin(results.map(|result| match result {
+            Ok(result) => Ok(frame(result.to_wire())),
+            Err(fatal) => Err(unavailable(fatal)),
+        }))))
+    }
+
+    async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
+        let from = self.member(&request)?;
+        let (kind, data) = (request.get_ref().kind, request.into_inner().into_data()?);
+        let raft = &self.0.raft;
+        let call = PeerMethod::from_wire(kind).ok_or_else(|| Status::unimplemented(format!("call {kind}")))?;
+        let answer = match call {
+            PeerMethod::Vote => {
+                world::failpoint!("peers.vote.before", |error| Err(unavailable(error)));
+                let request = VoteRequest::from_wire(&data).map_err(malformed)?;
+                let answer = raft.call(|raft| async move { raft.vote(request).await }).await.map_err(unavailable)?;
+                world::failpoint!("peers.vote.after", |error| Err(unavailable(error)));
+                answer.to_wire()
+            }
+            PeerMethod::PreVote => {
+                let request = VoteRequest::from_wire(&data).map_err(malformed)?;
+                raft.call(|raft| async move { raft.pre_vote(request).await }).await.map_err(unavailable)?.to_wire()
+            }
+            PeerMethod::Append | PeerMethod::Heartbeat => {
+                let request = AppendRequest::from_wire(&data).map_err(malformed)?;
+                if !request.entries.is_empty() && self.0.disk_space().exhausted {
+                    return Err(Status::resource_exhausted("the disk of this member is full"));
+                }
+                raft.call(|raft| async move { raft.append_entries(request).await })
+                    .await
+                    .map_err(unavailable)?
+                    .to_wire()
+            }
+            PeerMethod::TransferLeader => {
+                world::failpoint!("peers.transfer.before", |error| Err(unavailable(error)));
+                let request = TransferRequest::from_wire(&data).map_err(malformed)?;
+                raft.call(|raft| async move { raft.handle_transfer_leader(request).await })
+                    .await
+                    .map_err(unavailable)?
+                    .to_wire()
+            }
+            PeerMethod::RequestTransfer => {
+                let to: Option<u64> = decode(&data).map_err(malformed)?;
+                encode(&self.0.hand_over_here(to.map(MemberId)).await)
+            }
+            PeerMethod::ReadIndex => encode(&self.0.read_index_here().await),
+            PeerMethod::Report => encode(&self.0.hear(from, decode(&data).map_err(malformed)?)),
+            PeerMethod::Remember => encode(&self.0.remember(from)),
+            PeerMethod::Probe => encode(&self.0.answer_probe(from)),
+            PeerMethod::Discard => encode(&()),
+            PeerMethod::DialBack => encode(&address::dial_back(&self.0, &decode(&data).map_err(malformed)?).await),
+            PeerMethod::Renew => encode(&self.0.renew_here().await),
+            PeerMethod::TakeSealingKey => {
+                let successor = decode(&data).map_err(malformed)?;
+                encode(&self.0.take_successor(successor).await)
+            }
+        };
+        Ok(Response::new(frame(answer)))
+    }
+
+    async fn relay(&self, request: Request<Streaming<Frame>>) -> Result<Response<Frame>, Status> {
+        self.member(&request)?;
+        let (leaving, mut frames) = (leaving(&request), request.into_inner());
+        while let Some(packet) = leaving.run_until_cancelled(frames.message()).await.transpose()?.flatten() {
+            // A member without a relay has no receiver.
+            let _ = self.0.relay_packets.send(packet.data);
+        }
+        Ok(Response::new(Frame::default()))
+    }
+
+    async fn snapshot(&self, request: Request<Streaming<Frame>>) -> Result<Response<Frame>, Status> {
+        self.member(&request)?;
+        let mut frames = request.into_inner();
+        let head = frames.message().await?.ok_or_else(|| Status::invalid_argument("snapshot without a header"))?;
+        let head: SnapshotHeader = decode(&head.into_data()?).map_err(malformed)?;
+        let vote = head.vote.ok_or_else(|| Status::invalid_argument("a snapshot without a vote"))?;
+        let total = head.bytes;
+        let meta = head.meta().map_err(malformed)?;
+        let mut data = BytesMut::new();
+        while let Some(piece) = frames.message().await? {
+            let piece = piece.into_data()?;
+            if data.len() + piece.len() > SNAPSHOT_BYTES_MAX {
+                return Err(Status::resource_exhausted("the snapshot is too large"));
+            }
+            data.extend_from_slice(&piece);
+            self.0.health.note_call();
+            if let Some(arrival) = &self.0.arrival {
+                arrival.send_replace(Some(SnapshotProgress { received: data.len() as u64, total }));
+            }
+        }
+        world::failpoint!("peers.snapshot.received", |error| Err(unavailable(error)));
+        let snapshot = Snapshot { meta, snapshot: data.freeze() };
+        let response = self
+            .0
+            .raft
+            .call(|raft| async move { raft.install_full_snapshot(vote.into(), snapshot).await })
+            .await
+            .map_err(unavailable)?;
+        Ok(Response::new(frame(encode(&WireVote::from(response.vote)))))
+    }
+
+    async fn propose(&self, request: Request<Streaming<Frame>>) -> Result<Response<Frames>, Status> {
+        let from = self.member(&request)?;
+        let leaving = leaving(&request);
+        Ok(Response::new(Box::pin(propose::serve_proposals(self.0.clone(), from, request.into_inner(), leaving))))
+    }
+
+    async fn join(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
+        let caller = request
+            .extensions()
+            .get::<Caller>()
+            .cloned()
+            .ok_or_else(|| Status::internal("connection without caller information"))?;
+        let Frame { kind, data, .. } = request.into_inner();
+        Ok(Response::new(frame(match kind {
+            join::SHARED_CONFIG_REQUEST => encode(&server::serve_shared_config(&self.0, &caller, &data).await),
+            address::ADDRESS_REQUEST => encode(&address::serve(&self.0, &caller, &data).await),
+            _ => encode(&server::serve(&self.0, &caller, &data).await),
+        })))
+    }
+}
