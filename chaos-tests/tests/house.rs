@@ -208,7 +208,7 @@ fn closer_clippy_files_repeat_the_bans() {
 #[test]
 fn every_refusal_has_a_code() {
     // Probes are no refusals: `/readyz` answers 503 by design.
-    let probes = ["node/server/src/monitoring.rs", "node/server/src/mockoidc.rs"];
+    let probes = ["node/server/src/listen/monitoring.rs", "node/server/src/login/mockoidc.rs"];
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut seen = 0;
     for file in sources(root, &["node/src", "node/server/src", "admin/src", "admin/api/src", "admin/cli/src"]) {

@@ -10,9 +10,9 @@ use std::{
 /// Where metrics get their names.
 const SOURCES: [&str; 5] = [
     "raft/src/interface/metrics.rs",
-    "node/server/src/observe.rs",
-    "node/server/src/cluster_metrics.rs",
-    "node/server/src/node_metrics.rs",
+    "node/server/src/observe/metrics.rs",
+    "node/server/src/observe/metrics/cluster.rs",
+    "node/server/src/observe/metrics/nodes.rs",
     "derp/src/metrics.rs",
 ];
 /// The page with a section for each alert, relative to docs/.

@@ -21,6 +21,7 @@ pub(crate) mod records;
 #[cfg(test)]
 mod reference;
 mod relay;
+pub(crate) mod replicated;
 mod resolvers;
 mod settings;
 pub mod shared;
@@ -51,7 +52,7 @@ use url::Url;
 use world::Disk;
 
 use crate::{
-    machine::LocalHost,
+    host::machine::LocalHost,
     options::{MemberStart, NoisePrivateKey, Options, ServerLimits},
 };
 use certificate::{acme, cluster_certificate, tls};

@@ -20,22 +20,31 @@
 //! | `route_pacing.rs` | limits how often an app connector's routes are written |
 //! | `misc.rs` | the rest of `/machine/…` |
 
+pub mod atlas;
 pub mod body;
 mod c2n;
 pub mod connection;
+pub(crate) mod draining;
+pub(crate) mod duplicated_nodes;
+pub(crate) mod elapse;
 pub mod first_maps;
 mod host_loss;
 pub mod isolation;
 pub mod key;
 mod map;
+pub(crate) mod member_loss;
 mod misc;
 pub mod noise;
 pub mod offered_services;
+pub(crate) mod presence;
+pub(crate) mod rebalance;
 pub mod redial;
 mod refused_keys;
 pub mod register;
 pub mod reports;
+pub mod rounds;
 mod route_pacing;
+pub(crate) mod router_probes;
 mod session;
 mod set_dns;
 mod ssh;
@@ -61,11 +70,10 @@ use world::{Clock, Entropy};
 use zeroize::Zeroizing;
 
 use crate::{
-    listen::{ConnectionSlot, forwarded::TrustedProxies},
+    control::{presence::Presence, rounds::Rounds},
+    net::{ConnectionSlot, forwarded::TrustedProxies},
     observe::Metrics,
     options::ServerLimits,
-    presence::Presence,
-    rounds::Rounds,
 };
 use body::{ControlResponse, error_response};
 use connection::ClientLink;
@@ -169,7 +177,7 @@ impl Control {
         let challenge = ChallengeKey(noise::public_key(&parts.entropy.bytes()).0);
         Control {
             noise_public: noise::public_key(&parts.noise_private),
-            token_key: crate::keys::derived(&parts.noise_private, "hsraft access tokens 1"),
+            token_key: crate::process::keys::derived(&parts.noise_private, "hsraft access tokens 1"),
             drain: CancellationToken::new(),
             away: Mutex::default(),
             streams: streams::OpenStreams::default(),

@@ -31,40 +31,31 @@
 // Futures of ACME orders are deeply nested: a dozen HTTP requests, each inside the other.
 #![recursion_limit = "256"]
 
-mod acme;
-pub mod atlas;
-mod cert_dns;
-mod cluster_metrics;
+mod certificates;
 pub mod config;
 pub mod control;
-pub mod failpoints;
-mod fetch;
-mod issuers;
-pub mod journal;
-mod keys;
+mod host;
 mod listen;
 mod login;
-pub mod machine;
-pub mod mockoidc;
-mod monitoring;
-mod node_metrics;
+mod net;
 pub mod observe;
 pub mod options;
-pub mod preflight;
-mod presence;
-pub mod proxy;
-pub mod public_address;
-pub mod quarantine_notice;
+mod process;
 mod relay;
 pub mod reload;
-pub mod rounds;
 mod server;
-pub mod service_manager;
-mod tasks;
+mod settings;
+mod webhooks;
 
-pub use acme::error_chain as with_causes;
 pub use admin::verdict;
+pub use certificates::acme::error_chain as with_causes;
+pub use control::{atlas, rounds};
+pub use host::{machine, preflight, public_address};
+pub use listen::quarantine_notice;
+pub use login::mockoidc;
+pub use net::proxy;
 pub use options::Options;
+pub use process::{failpoints, journal, service_manager};
 pub use server::{Server, StartError, raft_options};
 
 /// When the certificate in these files ends.
@@ -72,5 +63,5 @@ pub fn certificate_ends(
     files: &options::TlsFiles,
     disk: &dyn world::Disk,
 ) -> std::io::Result<state_machine::Timestamp> {
-    Ok(listen::tls::ServedCertificate::load(files, disk)?.expires_at())
+    Ok(certificates::tls::ServedCertificate::load(files, disk)?.expires_at())
 }

@@ -1,53 +1,41 @@
 //! Ports, TLS, and routing of paths.
 
-pub mod api_metrics;
-pub mod api_server;
-mod authority;
-pub mod bootstrap_dns;
 pub mod challenge;
 mod client;
 pub mod client_port;
-mod connection_limit;
-pub mod forwarded;
-mod http_version;
-pub mod tls;
+pub mod monitoring;
+pub mod quarantine_notice;
 mod vanishing;
 
 use std::{
     convert::Infallible,
     net::{IpAddr, SocketAddr},
     sync::Arc,
-    time::Duration,
 };
 
 use axum::{body::Body as AnyBody, extract::ConnectInfo};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::{TokioIo, TokioTimer};
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
+use hyper::{body::Incoming, service::service_fn};
+use hyper_util::rt::TokioIo;
 use rustls::ServerConfig;
 use state_machine::codes;
 use tailcfg::{DerpAdmitClientRequest, DerpAdmitClientResponse, from_client_json};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::task::TaskTracker;
 use tower::ServiceExt;
 use world::{BoxStream, Listener};
 
 use crate::{
     control::{
         Control,
-        body::{ControlResponse, empty, error_response, json, text},
+        body::{ControlResponse, empty, error_response, json, text, web_socket},
         key, ts2021,
     },
-    monitoring::MonitoringService,
+    listen::monitoring::MonitoringService,
+    net::{ConnectionLimiter, ConnectionSlot, ShutdownSignals, accept, api_server, http, with_security_headers},
     options::ServerLimits,
-    relay,
+    relay::{self, bootstrap_dns},
 };
 
-pub use connection_limit::{ConnectionLimiter, ConnectionSlot};
-
-/// After an `accept` that failed: no more file descriptors, most likely.
-const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
-/// How long connections in the accept queue are still served before a listener closes.
-const LAST_CONNECTIONS: Duration = Duration::from_millis(50);
 /// `/verify` takes this much (`headscale` draws the line there).
 const VERIFY_BYTES_MAX: usize = 4 << 10;
 
@@ -59,52 +47,6 @@ pub struct ClientServices {
     pub api: axum::Router,
     pub tls: Option<Arc<ServerConfig>>,
     pub limiter: Arc<ConnectionLimiter>,
-}
-
-/// When listeners close, and when connections that are still open are cut.
-#[derive(Clone, Default)]
-pub struct ShutdownSignals {
-    pub stop: CancellationToken,
-    pub cut: CancellationToken,
-}
-
-/// The accept loop of all ports: passes every stream to `serve` until told to stop. A failed `accept` is logged and
-/// retried: most likely file descriptors have run out, and some will be closed.
-pub async fn accept(
-    mut listener: Box<dyn Listener>,
-    what: &'static str,
-    stop: CancellationToken,
-    mut serve: impl FnMut(BoxStream, SocketAddr),
-) {
-    loop {
-        let accepted = tokio::select! { biased;
-            () = stop.cancelled() => break,
-            accepted = listener.accept() => accepted,
-        };
-        match accepted {
-            Ok((stream, from)) => serve(stream, from),
-            Err(error) => {
-                tracing::warn!(what, %error, "could not accept a connection");
-                tokio::time::sleep(ACCEPT_AGAIN).await;
-            }
-        }
-    }
-    // The accept queue may hold connections with requests: closing the listener at once would reset them.
-    let last = tokio::time::Instant::now() + LAST_CONNECTIONS;
-    while let Ok(Ok((stream, from))) = tokio::time::timeout_at(last, listener.accept()).await {
-        serve(stream, from);
-    }
-}
-
-/// HTTP/1.1 with everything bounded. Nobody needs a Date, and it would not come from the world's clock.
-fn http(limits: &ServerLimits) -> http1::Builder {
-    let mut builder = http1::Builder::new();
-    builder
-        .auto_date_header(false)
-        .timer(TokioTimer::new())
-        .header_read_timeout(limits.handshake)
-        .max_buf_size(limits.head_bytes_max.max(8192));
-    builder
 }
 
 async fn route(
@@ -188,19 +130,6 @@ fn serve_relay(services: &Arc<ClientServices>, mut request: Request<Incoming>, f
     answer
 }
 
-/// The answer to a request that wants a WebSocket with this protocol on it.
-pub(crate) fn web_socket(asked: &HeaderMap, protocol: &str) -> Option<ControlResponse> {
-    let headers = derp::web_socket::accepts(|name| asked.get(name)?.to_str().ok(), protocol)?;
-    let mut answer = empty(StatusCode::SWITCHING_PROTOCOLS);
-    for (name, value) in headers {
-        let name = HeaderName::try_from(name).expect("one of our values");
-        answer
-            .headers_mut()
-            .insert(name, HeaderValue::try_from(value).expect("words and base64 are valid header values"));
-    }
-    Some(answer)
-}
-
 async fn api(services: &ClientServices, mut request: Request<Incoming>, from: SocketAddr) -> Response<AnyBody> {
     // Failed logins are counted by address.
     request.extensions_mut().insert(ConnectInfo(from));
@@ -208,23 +137,6 @@ async fn api(services: &ClientServices, mut request: Request<Incoming>, from: So
         Ok(answer) => answer,
         Err(impossible) => match impossible {},
     }
-}
-
-/// What `headscale` puts on every answer.
-fn with_security_headers(mut answer: Response<AnyBody>) -> Response<AnyBody> {
-    if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
-        return answer;
-    }
-    let guards = [
-        (header::X_FRAME_OPTIONS, "DENY"),
-        (header::CONTENT_SECURITY_POLICY, "frame-ancestors 'none'"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::REFERRER_POLICY, "no-referrer"),
-    ];
-    for (name, value) in guards {
-        answer.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
-    }
-    answer
 }
 
 /// Whether a key may use a relay. Relays outside of this cluster ask this.

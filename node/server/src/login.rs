@@ -12,6 +12,8 @@
 
 mod apple_profile;
 pub mod flow;
+pub mod issuers;
+pub mod mockoidc;
 pub mod pages;
 pub mod provider;
 pub mod rules;

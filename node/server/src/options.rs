@@ -12,7 +12,7 @@ pub use admin::ConsoleFiles;
 use state_machine::{CertificateRequest, DerpRegion, Settings, Timestamp};
 use url::Url;
 
-use crate::service_manager::ServiceManager;
+use crate::process::service_manager::ServiceManager;
 
 /// Everything [`Server::start`](crate::Server::start) needs beside a world.
 #[derive(Clone, Debug)]
@@ -497,4 +497,10 @@ impl Options {
             relay_runtime: None,
         }
     }
+}
+
+/// A PEM file to trust instead of the system's.
+pub(crate) fn authorities(options: &Options) -> Option<PathBuf> {
+    let named = options.client_acme.as_ref().and_then(|acme| acme.authorities.clone());
+    named.or_else(|| options.derp.authorities.clone())
 }

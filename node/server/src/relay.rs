@@ -1,6 +1,10 @@
 //! The embedded DERP relay: sockets, certificate, and admission.
 
+pub mod address;
+pub mod bootstrap_dns;
+pub mod derp_map;
 mod mesh;
+pub mod probes;
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -11,7 +15,7 @@ use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use world::{DatagramSocket, Listener, World};
 
-use crate::{keys, listen, options};
+use crate::{certificates::tls, net::accept, options, process::keys};
 
 /// Between two looks at who is still admitted.
 const RECHECK_GAP: Duration = Duration::from_millis(100);
@@ -99,7 +103,7 @@ fn certificate(
     let invalid = |error: derp::CertificateError| io::Error::new(io::ErrorKind::InvalidData, error);
     match &options.tls {
         Some(files) => {
-            let (chain, key) = listen::tls::files(files, &*world.disk)?;
+            let (chain, key) = tls::files(files, &*world.disk)?;
             derp::Certificate::from_pem(&chain, &key).map(Some).map_err(invalid)
         }
         None if fetched.is_some() => fetched.map(derp::SelfSigned::certificate).transpose().map_err(invalid),
@@ -136,10 +140,9 @@ impl PreparedRelay {
         let (found, resolved) = watch::channel(Vec::new());
         options.bootstrap_dns = {
             let cluster = cluster.clone();
-            Box::new(move || listen::bootstrap_dns::known_names(&cluster.latest(), &resolved.borrow()))
+            Box::new(move || bootstrap_dns::known_names(&cluster.latest(), &resolved.borrow()))
         };
-        let (looked_up, stopped) =
-            (listen::bootstrap_dns::resolve(cluster.clone(), world.net.clone(), found), stop.clone());
+        let (looked_up, stopped) = (bootstrap_dns::resolve(cluster.clone(), world.net.clone(), found), stop.clone());
         tasks.spawn(async move {
             stopped.run_until_cancelled(looked_up).await;
         });
@@ -152,7 +155,7 @@ impl PreparedRelay {
         let relay = derp::Relay::start(options, Arc::new(admission), world);
         if let Some(listener) = self.listener {
             let (relay, served) = (relay.clone(), tasks.clone());
-            let accepted = listen::accept(listener, "the relay", stop.clone(), move |stream, from| {
+            let accepted = accept(listener, "the relay", stop.clone(), move |stream, from| {
                 let relay = relay.clone();
                 served.spawn(async move { relay.serve_tls(stream, from).await });
             });

@@ -4,10 +4,14 @@ use std::fmt;
 
 use state_machine::{Command, CommandResult, Feature, Outcome, State};
 
-use crate::{Server, listen, options::Options, tasks};
-
-/// What the author of a policy from `policy.path` begins with.
-pub(crate) const FILE_OF: &str = "file of ";
+use crate::{
+    Server,
+    certificates::{client_certificate, tls},
+    config::replicated::{FILE_OF, regions_for, shared_settings},
+    options::Options,
+    relay::derp_map::has_regions,
+    settings::{differences, differing_keys},
+};
 
 /// The result of a reload, key by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +66,7 @@ impl Server {
         for key in new.oidc.iter().flat_map(|oidc| &oidc.misspelled) {
             report.refused.push(format!("the oidc rules ({key} is unknown; see: hsraft configtest)"));
         }
-        let mut file = tasks::shared_settings(new);
+        let mut file = shared_settings(new);
         self.settings_file.replace(file.clone());
         let mut merged = self.settings_file.merged(&state);
         if new.extra_records_path.is_some() && file.extra_records.is_empty() && file.dns_aliases.is_empty() {
@@ -72,23 +76,23 @@ impl Server {
                 settings.dns_aliases.clone_from(&state.settings().dns_aliases);
             }
         }
-        if !state.has(Feature::SharedSignInRules) && file.oidc == tasks::shared_settings(&self.options).oidc {
+        if !state.has(Feature::SharedSignInRules) && file.oidc == shared_settings(&self.options).oidc {
             // This member follows the rules that it was started with.
             (merged.oidc, file.oidc) = (None, None);
         }
-        for kept in tasks::differences(&merged, &file) {
+        for kept in differences(&merged, &file) {
             report
                 .refused
                 .push(format!("{kept} (changed elsewhere, not in this file; copy the cluster's value into it)"));
         }
         let settings = merged.as_of(level);
-        let later = tasks::differing_keys(&settings, &merged);
+        let later = differing_keys(&settings, &merged);
         if !later.is_empty() {
             report.refused.push(format!("settings: {} (run hsraft upgrade finalize first)", later.join(", ")));
         }
-        let keys = tasks::differing_keys(state.settings(), &settings);
+        let keys = differing_keys(state.settings(), &settings);
         if !keys.is_empty() {
-            for difference in tasks::differences(state.settings(), &settings) {
+            for difference in differences(state.settings(), &settings) {
                 tracing::info!(difference, "applying a setting from the configuration file");
             }
             let command =
@@ -118,8 +122,8 @@ impl Server {
         }
         // With URLs the chore merges; it has the lists it was started with.
         if new.derp.urls.is_empty() {
-            let regions = tasks::regions_for(&state, &new.derp.fixed_regions());
-            if !tasks::has_regions(&state, &regions) {
+            let regions = regions_for(&state, &new.derp.fixed_regions());
+            if !has_regions(&state, &regions) {
                 report.heard("derp.paths", propose(Command::SetDerpRegions { regions }).await);
             }
         }
@@ -127,7 +131,7 @@ impl Server {
     }
 
     fn reload_certificates(&self, new: &Options, report: &mut ReloadReport) {
-        self.files.send_replace(tasks::client_certificate::CertificateFiles::of(new));
+        self.files.send_replace(client_certificate::CertificateFiles::of(new));
         let disk = &*self.world.disk;
         if let (Some(certificate), Some(files)) = (&self.certificate, &new.client_tls) {
             match certificate.reload(files, disk) {
@@ -138,7 +142,7 @@ impl Server {
         }
         let relays = self.relay().zip(new.relay.as_ref().and_then(|relay| relay.tls.as_ref()));
         if let Some((relay, files)) = relays {
-            let read = listen::tls::files(files, disk)
+            let read = tls::files(files, disk)
                 .map_err(|error| error.to_string())
                 .and_then(|(chain, key)| derp::Certificate::from_pem(&chain, &key).map_err(|error| error.to_string()));
             match read {

@@ -1,7 +1,9 @@
 //! One member: start, serve, drain.
 
 mod error;
+pub mod restart;
 mod startup;
+pub mod tasks;
 
 use std::{io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -15,16 +17,20 @@ use world::World;
 use zeroize::Zeroizing;
 
 use crate::{
-    control::{Control, noise},
-    keys, listen,
-    listen::{
-        ClientServices, ConnectionLimiter, ShutdownSignals,
-        tls::{CertificateChain, CertificateSource, ServedCertificate},
+    certificates::{
+        client_certificate,
+        tls::{self, CertificateChain, CertificateSource, ServedCertificate},
     },
+    config::replicated::{regions_for, shared_settings},
+    control::{Control, noise},
+    listen::ClientServices,
     login::{self, provider::Provider},
+    net::{ConnectionLimiter, ShutdownSignals},
     observe::Metrics,
     options::{MemberStart, NoisePrivateKey, Options, ServerLimits},
-    relay, tasks,
+    process::keys,
+    relay::{self, derp_map::has_regions},
+    settings::{SettingsFile, differences, extra_records},
 };
 pub use error::StartError;
 use startup::ServerParts;
@@ -49,12 +55,12 @@ pub struct Server {
     relay: Option<derp::Relay>,
     pub(crate) certificate: Option<Arc<ServedCertificate>>,
     /// Where own certificates are read.
-    pub(crate) files: watch::Sender<tasks::client_certificate::CertificateFiles>,
+    pub(crate) files: watch::Sender<client_certificate::CertificateFiles>,
     registry: Registry,
     limits: ServerLimits,
     /// What the policy file said when it was last read.
     pub(crate) policy_file: watch::Sender<Option<Arc<str>>>,
-    pub(crate) settings_file: tasks::SettingsFile,
+    pub(crate) settings_file: SettingsFile,
     /// Which file of extra records is watched.
     pub(crate) records_file: watch::Sender<Option<PathBuf>>,
     /// As it was started.
@@ -84,7 +90,7 @@ impl Server {
     }
 
     async fn assemble(options: Options, world: World) -> Result<Server, StartError> {
-        let options = Box::pin(crate::public_address::confirm_before_join(options, &world, || ())).await?;
+        let options = Box::pin(crate::host::public_address::confirm_before_join(options, &world, || ())).await?;
         let registry = Registry::new();
         let metrics = Metrics::new(&registry)?;
         let placeholder = placeholder(&options, &world)?;
@@ -98,7 +104,7 @@ impl Server {
         options.service_manager.set_status("waiting for the cluster's state from another member");
         let noise_private = noise_key(&cluster).await?;
         cluster.metrics().register(&registry)?;
-        warn_about_settings_drift(&cluster, &tasks::shared_settings(&options));
+        warn_about_settings_drift(&cluster, &shared_settings(&options));
         warn_about_derp_drift(&cluster, &options);
 
         let (tasks, closing) = (TaskTracker::new(), ShutdownSignals::default());
@@ -115,7 +121,7 @@ impl Server {
         let files = parts.follow_certificate(certificate.clone(), relay.clone());
         let tls = match (&relay, &certificate) {
             // On a shared port the relay's side of TLS spares its clients a round trip.
-            (Some(relay), Some(_)) if relay_addr.is_none() => Some(listen::tls::also_grpc(&relay.tls_config())),
+            (Some(relay), Some(_)) if relay_addr.is_none() => Some(tls::also_grpc(&relay.tls_config())),
             (_, certificate) => certificate.as_ref().map(ServedCertificate::config),
         };
         let pages = parts.login_pages(&control, provider, sign_in_key);
@@ -129,7 +135,7 @@ impl Server {
         let addresses = parts.open_ports(&control, services, certificate.as_ref()).await?;
 
         let ServerParts { options, world, cluster, registry, tasks, closing, .. } = parts;
-        let settings_file = tasks::SettingsFile::new(&cluster, &options);
+        let settings_file = SettingsFile::new(&cluster, &options);
         let stored = settings_file.clone().store_at_start(options.name.clone());
         let stored = tasks.spawn(closing.stop.clone().run_until_cancelled_owned(stored));
         if settings_file.is_new() {
@@ -137,7 +143,7 @@ impl Server {
             drop(tokio::time::timeout(SETTINGS_TIMEOUT, stored).await);
         }
         let (records_file, path) = watch::channel(options.extra_records_path.clone());
-        let watcher = tasks::extra_records::RecordsWatcher {
+        let watcher = extra_records::RecordsWatcher {
             cluster: cluster.clone(),
             disk: world.disk.clone(),
             settings_file: settings_file.clone(),
@@ -404,7 +410,7 @@ fn warn_about_settings_drift(cluster: &Cluster, file: &Settings) {
     if state.is_founded() {
         // Until the cluster has rules for sign-ins, the file's count.
         let file = Settings { oidc: state.settings().oidc.as_ref().and(file.oidc.clone()), ..file.clone() };
-        for difference in tasks::differences(state.settings(), &file) {
+        for difference in differences(state.settings(), &file) {
             tracing::warn!(
                 difference,
                 "the configuration file differs from the cluster's settings; send SIGHUP to apply changes made to the \
@@ -419,7 +425,7 @@ fn warn_about_derp_drift(cluster: &Cluster, options: &Options) {
     let state = cluster.latest();
     if options.derp.urls.is_empty()
         && !state.derp_regions().is_empty()
-        && !tasks::has_regions(&state, &tasks::regions_for(&state, &options.derp.fixed_regions()))
+        && !has_regions(&state, &regions_for(&state, &options.derp.fixed_regions()))
     {
         tracing::warn!("the regions in derp.paths differ from the cluster's; send SIGHUP to apply them");
     }

@@ -11,7 +11,7 @@ use state_machine::{AcmeChallengeKind, CertificateRequest};
 
 use super::{document::Document, names};
 use crate::{
-    acme::MANUAL_CERTIFICATE,
+    certificates::acme::MANUAL_CERTIFICATE,
     options::{AcmeOptions, ExternalAccount, TlsFiles},
 };
 

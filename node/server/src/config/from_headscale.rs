@@ -18,7 +18,7 @@ use super::{
     variables::{self, Variable},
     yaml::{self, at, put, take, text_at},
 };
-use crate::machine::LocalHost;
+use crate::host::machine::LocalHost;
 
 /// Where the member finds its files.
 pub const FOLDER: &str = "/etc/hsraft";

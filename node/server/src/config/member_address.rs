@@ -6,7 +6,7 @@ use raft::{MemberDirInfo, PEER_PORT};
 
 use super::document::Document;
 use crate::{
-    machine::{self, LocalHost},
+    host::machine::{self, LocalHost},
     options::AddressSource,
 };
 
@@ -156,7 +156,7 @@ mod tests {
     use state_machine::MemberId;
 
     use super::*;
-    use crate::machine::InterfaceAddress;
+    use crate::host::machine::InterfaceAddress;
 
     fn machine() -> LocalHost {
         let address = InterfaceAddress { interface: "eth0".into(), network: "10.0.0.2/24".parse().unwrap() };

@@ -68,7 +68,7 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         latest_client: client_version(document, "auto_update.latest_version"),
         secure_client: client_version(document, "auto_update.secure_version"),
         with_exit_node,
-        // `tasks::shared_settings` adds them.
+        // `shared_settings` adds them.
         oidc: None,
     }
 }

@@ -7,7 +7,10 @@ use state_machine::{
 };
 
 use super::{FoundingProblem, document::Document, keys::KEYS};
-use crate::{options::Options, tasks};
+use crate::{
+    config::replicated::{regions_for, shared_settings},
+    options::Options,
+};
 
 /// What would be refused of these options. `founds`: there is no cluster yet, so the policy meets an empty tailnet.
 pub fn refusal(d: &mut Document, options: &Options, founds: bool) -> Option<FoundingProblem> {
@@ -20,7 +23,7 @@ pub fn refusal(d: &mut Document, options: &Options, founds: bool) -> Option<Foun
             return Some(wrong(key, &refusal.to_string()));
         }
     }
-    let mut state = match founded(plain, tasks::shared_settings(options)) {
+    let mut state = match founded(plain, shared_settings(options)) {
         Ok(state) => state,
         Err(refusal) => {
             let why = refusal.to_string();
@@ -33,7 +36,7 @@ pub fn refusal(d: &mut Document, options: &Options, founds: bool) -> Option<Foun
             });
         }
     };
-    let regions = tasks::regions_for(&state, &options.derp.fixed_regions());
+    let regions = regions_for(&state, &options.derp.fixed_regions());
     if let Err(refusal) = apply(&mut state, Command::SetDerpRegions { regions }) {
         d.odd("derp.paths", &format!("{refusal}; clients receive none of these regions until this is fixed"));
     }

@@ -18,10 +18,10 @@ use world::{Disk, World};
 
 use super::{Config, ConfigProblem};
 use crate::{
-    keys,
-    listen::tls::ServedCertificate,
+    certificates::tls::ServedCertificate,
+    host::preflight,
     options::{Options, TlsFiles},
-    preflight,
+    process::keys,
 };
 
 /// `sockaddr_un` on Linux, without the final zero.
@@ -72,7 +72,9 @@ pub async fn judge(config: &Config, world: &World) -> Result<Vec<ConfigProblem>,
     if !raft::has_identity(disk, &options.data_dir) {
         preflight::free_space(options, world)
             .and_then(|()| raft::check_sealing_key(disk, &options.data_dir, options.sealing_key.as_deref()))
-            .map_err(|error| Problem::of(error.code(), crate::with_causes(&error)).exiting(error.exit_code()))?;
+            .map_err(|error| {
+                Problem::of(error.code(), crate::certificates::acme::error_chain(&error)).exiting(error.exit_code())
+            })?;
     }
     warnings.extend(no_relay(options));
     Ok(warnings.into_iter().map(|(key, why)| config.places.problem(key, &why)).collect())

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use state_machine::codes::{self, ErrorCode};
 use tokio::sync::mpsc;
@@ -116,4 +116,17 @@ pub(super) async fn collect(mut body: h2::RecvStream, bytes_max: usize) -> Resul
         all.extend_from_slice(&chunk);
     }
     Ok(Some(all.into()))
+}
+
+/// The answer to a request that wants a WebSocket with this protocol on it.
+pub(crate) fn web_socket(asked: &HeaderMap, protocol: &str) -> Option<ControlResponse> {
+    let headers = derp::web_socket::accepts(|name| asked.get(name)?.to_str().ok(), protocol)?;
+    let mut answer = empty(StatusCode::SWITCHING_PROTOCOLS);
+    for (name, value) in headers {
+        let name = HeaderName::try_from(name).expect("one of our values");
+        answer
+            .headers_mut()
+            .insert(name, HeaderValue::try_from(value).expect("words and base64 are valid header values"));
+    }
+    Some(answer)
 }

@@ -10,7 +10,7 @@ use state_machine::{NodeId, SessionId, State};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Control;
-use crate::tasks::router_probes;
+use crate::control::router_probes;
 
 /// A client that lost only its connection needs four round trips for a new stream, and half a second more if port 80
 /// does not answer (`controlhttp/client.go`, `httpsFallbackDelay`). The move should be over within two seconds.

@@ -197,7 +197,7 @@ async fn once(control: &Arc<Control>, node: &Node, request: &MapRequest) -> Cont
         return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, error.to_string());
     }
     let revision = control.cluster.latest().revision();
-    let atlas = crate::atlas::wait_for_revision(&mut control.atlas.clone(), revision).await;
+    let atlas = crate::control::atlas::wait_for_revision(&mut control.atlas.clone(), revision).await;
     let map = atlas.and_then(|atlas| netmap::full_map(&atlas, node.id, &control.moment()));
     match map.map(|map| coding(request).frame(&map)) {
         Some(Ok(frame)) => with_type(StatusCode::OK, "application/json", frame),

@@ -283,7 +283,7 @@ async fn propose(
 async fn begin(control: &Arc<Control>, peer: &NoisePeer, request: &RegisterRequest, version: u16) -> ControlResponse {
     let source = control.cluster.latest().has(Feature::LoginSources).then(|| peer.source.to_canonical());
     let client = ClientRegistration { source, ..registration(control, peer, request, version) };
-    let id = LoginId(format!("{LOGIN_TAG}{}", crate::keys::random_text(&control.entropy, LOGIN_ID_LENGTH)));
+    let id = LoginId(format!("{LOGIN_TAG}{}", crate::process::keys::random_text(&control.entropy, LOGIN_ID_LENGTH)));
     propose(control, Command::BeginLogin { client, id }, refused).await
 }
 

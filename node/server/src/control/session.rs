@@ -24,7 +24,7 @@ use super::{
     streams::StreamEntry,
     wire::{EncodedFrame, FrameEncoding},
 };
-use crate::rounds::Subscription;
+use crate::control::rounds::Subscription;
 
 /// A replaced stream whose client does not answer a ping within this time is dead.
 const REPLACED_PING_TIMEOUT: Duration = Duration::from_secs(10);
@@ -186,7 +186,7 @@ impl Session {
     async fn first_map(&self, revision: state_machine::Revision, priority: Priority) -> Result<Atlas, SessionEnd> {
         let mut newest = self.control.atlas.clone();
         let turn = async {
-            crate::atlas::wait_for_revision(&mut newest, revision).await.ok_or(SessionEnd::Stopped)?;
+            crate::control::atlas::wait_for_revision(&mut newest, revision).await.ok_or(SessionEnd::Stopped)?;
             self.wait_in_queue(priority).await
         };
         self.control.metrics.first_maps_waiting.inc();

@@ -16,7 +16,7 @@ use super::{
     Control, NoisePeer,
     body::{ControlResponse, error_response, json},
 };
-use crate::{atlas, keys};
+use crate::{control::atlas, process::keys};
 
 /// As many letters as a login's id has.
 const ID_LETTERS: usize = 24;

@@ -13,12 +13,12 @@ use world::BoxStream;
 
 use super::{
     Control, NoisePeer,
-    body::{Body, ControlResponse, error_response},
+    body::{Body, ControlResponse, error_response, web_socket},
     connection::{self, ClientLink},
     noise::{self, HandshakeError, NoiseError, NoiseStream, handshake::INITIATION_BYTES},
     redial,
 };
-use crate::listen::{self, ConnectionSlot};
+use crate::net::ConnectionSlot;
 
 /// Why an upgrade was refused; the text goes to the client.
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub fn upgrade(
         );
     }
     // A page in a browser can send no headers of its own, so its first message stands in the URL.
-    let web_socket = listen::web_socket(request.headers(), noise::PROTOCOL);
+    let web_socket = web_socket(request.headers(), noise::PROTOCOL);
     let initiation = match &web_socket {
         Some(_) => initiation_in_url(request.uri().query().unwrap_or_default()),
         None => initiation(request.method(), request.headers()),

@@ -21,10 +21,11 @@ use tokio_rustls::{LazyConfigAcceptor, server::TlsStream};
 use tokio_util::task::TaskTracker;
 use world::{BoxStream, Listener};
 
-use super::{ShutdownSignals, accept, generate_204, http};
+use super::generate_204;
 use crate::{
-    acme,
+    certificates::acme,
     control::body::{ControlResponse, error_response, text},
+    net::{ShutdownSignals, accept, http},
     options::ServerLimits,
 };
 

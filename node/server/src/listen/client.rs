@@ -8,10 +8,10 @@ use hyper_util::rt::TokioIo;
 use tokio_util::sync::CancellationToken;
 use world::BoxStream;
 
-use super::{
-    ClientServices, ConnectionLimiter, ConnectionSlot, ShutdownSignals, api_server, challenge, http as http_1,
+use super::{ClientServices, challenge, route};
+use crate::net::{
+    ConnectionLimiter, ConnectionSlot, ShutdownSignals, api_server, http as http_1,
     http_version::{self, HttpStream},
-    route,
 };
 
 /// A member that shuts down still answers on open connections: a request that is on its way would be lost, and the

@@ -4,14 +4,19 @@
 //! comes back to the same address. So a member that cannot serve closes its port, and opens it when it can. It stays open
 //! when nobody else could serve either. Without a quorum it closes only for moments (`control/isolation.rs`).
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use raft::{Cluster, ClusterHealth, Role};
 use state_machine::{MemberId, MemberState, State};
 use tokio::sync::watch;
 
-use super::{ClientServices, ShutdownSignals, accept, client};
-use crate::{control::Control, keys, observe::Metrics};
+use super::{ClientServices, client};
+use crate::{
+    control::Control,
+    net::{PortState, ShutdownSignals, accept},
+    observe::Metrics,
+    process::keys,
+};
 
 /// How often it is looked at, beside every change of the members or of the secrets.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -30,15 +35,6 @@ pub type ClosedReason = Option<&'static str>;
 
 /// The port is closed for a moment, and not reported so: proxies would drop every member of a cluster without a quorum.
 const ISOLATED: &str = "no quorum";
-
-/// The actual state of the port, as distinct from the wanted one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PortState {
-    /// Connections are taken here.
-    Open(SocketAddr),
-    /// Whoever dials is refused, and why.
-    Closed(String),
-}
 
 /// Publishes the state of the port: to `/readyz`, the metrics, and through the member health to the other members.
 pub struct PortStatusPublisher {

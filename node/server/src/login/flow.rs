@@ -39,7 +39,7 @@ use super::{
     pages::{self, Language},
     provider::{AuthRequest, Claims, Provider, ProviderError},
 };
-use crate::{control::Control, keys};
+use crate::{control::Control, process::keys};
 use cookies::{cookie, cookie_name, set_cookie};
 
 /// Random texts in URLs and pages; nearly 256 bits.

@@ -38,14 +38,12 @@ use tokio::{
 };
 use world::World;
 
-use self::{
-    dialects::{RawClaims, SignedIdToken},
-    http_client::OidcHttp,
-};
 use crate::{
-    fetch,
+    net::fetch,
     options::{OidcOptions, Pkce},
 };
+use dialects::{RawClaims, SignedIdToken};
+use http_client::OidcHttp;
 
 /// People at the provider at once; each holds a connection of ours for a second.
 const EXCHANGES_MAX: usize = 32;
@@ -223,7 +221,7 @@ impl Provider {
     /// The cluster's rules, or this member's until the cluster has some.
     fn rules(&self) -> SignInRules {
         let shared = self.cluster.get().and_then(|cluster| cluster.latest().settings().oidc.clone());
-        shared.unwrap_or_else(|| super::rules::of_file(&self.options))
+        shared.unwrap_or_else(|| crate::config::replicated::of_file(&self.options))
     }
 
     /// Why nobody signs in at this member, if so.

@@ -3,7 +3,6 @@
 use state_machine::{OidcIdentity, Role, SignInRules};
 
 use super::provider::Claims;
-use crate::options::OidcOptions;
 
 /// Why a user is not allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,27 +24,6 @@ impl SignInDenied {
             SignInDenied::Domain => "unauthorised domain: your email domain is not allowed to join this network",
             SignInDenied::User => "unauthorised user: your email address is not allowed to join this network",
         }
-    }
-}
-
-/// The rules of one member's file.
-pub fn of_file(options: &OidcOptions) -> SignInRules {
-    let console = options.console.clone();
-    SignInRules {
-        allowed_domains: options.allowed_domains.clone(),
-        allowed_groups: options.allowed_groups.clone(),
-        allowed_users: options.allowed_users.clone(),
-        email_verified_required: options.email_verified_required,
-        scope: options.scope.clone(),
-        username_claim: options.username_claim.clone(),
-        groups_claim: options.groups_claim.clone(),
-        use_expiry_from_token: options.use_expiry_from_token,
-        owner: console.owner,
-        admin: console.admin,
-        network_admin: console.network_admin,
-        it_admin: console.it_admin,
-        auditor: console.read_only,
-        member: console.user,
     }
 }
 
@@ -151,6 +129,7 @@ fn provider_id(issuer: &str, subject: &str) -> String {
 mod tests {
     use super::*;
     use crate::options::Pkce;
+    use crate::{config::replicated::of_file, options::OidcOptions};
 
     fn rules() -> OidcOptions {
         OidcOptions {

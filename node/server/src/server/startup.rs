@@ -12,19 +12,23 @@ use zeroize::Zeroizing;
 
 use super::{Addresses, StartError};
 use crate::{
-    atlas, cert_dns,
-    cluster_metrics::ClusterMetrics,
-    control::{Control, ControlDependencies, first_maps::FirstMaps, reports::Reports},
-    listen,
-    listen::{ClientServices, ShutdownSignals, client_port::PortState, tls::ServedCertificate},
+    certificates::{cert_dns, client_certificate, tls::ServedCertificate},
+    config::replicated::regions_for,
+    control::{
+        Control, ControlDependencies, atlas, draining, duplicated_nodes, first_maps::FirstMaps, presence::Presence,
+        rebalance, reports::Reports, rounds::Rounds, router_probes,
+    },
+    listen::{self, ClientServices, monitoring::MonitoringService},
     login::{self, provider::Provider},
-    monitoring::MonitoringService,
-    observe::Metrics,
-    options::{MemberStart, Options},
-    presence::Presence,
+    net::{PortState, ShutdownSignals, api_server, forwarded},
+    observe::{
+        Metrics,
+        metrics::{cluster::ClusterMetrics, requests},
+    },
+    options::{MemberStart, Options, authorities},
     relay,
-    rounds::Rounds,
-    tasks,
+    server::tasks,
+    webhooks::{self, sender},
 };
 
 /// After a proposal of the founder that no quorum answered.
@@ -105,15 +109,15 @@ impl ServerParts {
             cut: self.closing.cut.clone(),
         }));
         self.run("first maps", crate::control::first_maps::follow_uplink(control.clone()));
-        self.run("draining", tasks::draining::watch(cluster.clone(), control.clone()));
+        self.run("draining", draining::watch(cluster.clone(), control.clone()));
         self.run("isolation", crate::control::isolation::run(control.clone()));
-        self.run("duplicated nodes", tasks::duplicated_nodes::run(control.clone()));
+        self.run("duplicated nodes", duplicated_nodes::run(control.clone()));
         self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
         if self.options.rebalance_clients {
-            self.run("rebalancing", tasks::rebalance::run(control.clone()));
+            self.run("rebalancing", rebalance::run(control.clone()));
         }
         if has_probes {
-            self.run("router probes", tasks::router_probes::run(control.clone(), self.options.router_probes));
+            self.run("router probes", router_probes::run(control.clone(), self.options.router_probes));
         }
         control
     }
@@ -134,9 +138,9 @@ impl ServerParts {
         &self,
         certificate: Option<Arc<ServedCertificate>>,
         relay: Option<derp::Relay>,
-    ) -> watch::Sender<tasks::client_certificate::CertificateFiles> {
-        let (sender, files) = watch::channel(tasks::client_certificate::CertificateFiles::of(&self.options));
-        let follow = tasks::client_certificate::CertificateFollower {
+    ) -> watch::Sender<client_certificate::CertificateFiles> {
+        let (sender, files) = watch::channel(client_certificate::CertificateFiles::of(&self.options));
+        let follow = client_certificate::CertificateFollower {
             cluster: self.cluster.clone(),
             world: self.world.clone(),
             certificate,
@@ -174,7 +178,7 @@ impl ServerParts {
         certificate: Option<&Arc<ServedCertificate>>,
     ) -> Result<Addresses, StartError> {
         let ServerParts { options, world, cluster, metrics, closing, .. } = self;
-        let api = listen::forwarded::with_client_address(services.api, control.proxies.clone());
+        let api = forwarded::with_client_address(services.api, control.proxies.clone());
         let services = ClientServices { api, ..services };
         let grpc = self.open_grpc(&services, certificate).await?;
         let addr = options.client_listen;
@@ -204,13 +208,13 @@ impl ServerParts {
     ) -> Result<Option<SocketAddr>, StartError> {
         let Some(addr) = self.options.grpc_listen else { return Ok(None) };
         let (listener, bound) = self.listen("gRPC", addr).await?;
-        let port = listen::api_server::GrpcPort {
+        let port = api_server::GrpcPort {
             api: services.api.clone(),
             tls: certificate.filter(|_| !self.options.grpc_insecure).map(ServedCertificate::config),
             limiter: services.limiter.clone(),
             limits: self.options.limits,
         };
-        self.serve("grpc", listen::api_server::grpc(listener, port, self.tasks.clone(), self.closing.clone()));
+        self.serve("grpc", api_server::grpc(listener, port, self.tasks.clone(), self.closing.clone()));
         Ok(Some(bound))
     }
 
@@ -286,16 +290,16 @@ impl ServerParts {
     pub(super) fn api(&self, control: &Control, trusted: bool) -> axum::Router {
         let ServerParts { options, world, .. } = self;
         let (entropy, clock) = (world.entropy.clone(), world.clock.clone());
-        let sender = tasks::sender(&control.cluster, world, options);
+        let sender = sender(&control.cluster, world, options);
         let router = admin::RouterOptions {
             send_test_event: Arc::new(move |webhook, by| {
                 let sender = sender.clone();
-                Box::pin(async move { tasks::webhooks::test(&sender, &webhook, &by).await })
+                Box::pin(async move { webhooks::test(&sender, &webhook, &by).await })
             }),
-            issuers: Arc::new(crate::issuers::IssuerHttp {
+            issuers: Arc::new(crate::login::issuers::IssuerHttp {
                 cluster: control.cluster.clone(),
                 world: world.clone(),
-                authorities: tasks::authorities(options),
+                authorities: authorities(options),
             }),
             random: Arc::new(move |bytes: &mut [u8]| entropy.fill(bytes)),
             now: Arc::new(move || Timestamp(clock.now_ms())),
@@ -309,7 +313,7 @@ impl ServerParts {
             drills_freeze: options.drills_freeze.clone(),
             allowed_origins: options.allowed_origins.clone(),
         };
-        listen::api_metrics::with_metrics(admin::router(control.cluster.clone(), router), &control.metrics)
+        requests::with_metrics(admin::router(control.cluster.clone(), router), &control.metrics)
     }
 
     /// Proposes the founder's policy and DERP regions while the cluster has none. Without its policy the founder does not
@@ -324,7 +328,7 @@ impl ServerParts {
         if let (Some(text), None) = (&options.policy, state.policy()) {
             let command = Command::SetPolicy {
                 text: text.as_str().into(),
-                author: format!("{}{}", crate::reload::FILE_OF, options.name),
+                author: format!("{}{}", crate::config::replicated::FILE_OF, options.name),
             };
             match cluster.propose(&options.name, command.clone()).await {
                 Ok(applied) => drop(applied.answer.map_err(|refusal| StartError::Policy(refusal.to_string()))?),
@@ -336,7 +340,7 @@ impl ServerParts {
                 Err(_) => later.push(command),
             }
         }
-        let regions = tasks::regions_for(&state, &options.derp.fixed_regions());
+        let regions = regions_for(&state, &options.derp.fixed_regions());
         if state.derp_regions().is_empty() && !regions.is_empty() {
             later.push(Command::SetDerpRegions { regions });
         }

@@ -4,9 +4,12 @@ use http::StatusCode;
 use state_machine::{Command, Feature, OidcIdentity, Role, State, codes};
 
 use super::{SignInFailure, SignInHandler};
-use crate::login::{
-    provider::{Claims, Provider},
-    rules,
+use crate::{
+    config::replicated::of_file,
+    login::{
+        provider::{Claims, Provider},
+        rules,
+    },
 };
 
 /// A person who may sign in.
@@ -23,7 +26,7 @@ pub(super) async fn admit(
     claims: &Claims,
 ) -> Result<Admitted, SignInFailure> {
     let state = handler.control.cluster.confirm().await.map_err(|_| SignInFailure::no_quorum())?;
-    let in_force = state.settings().oidc.clone().unwrap_or_else(|| rules::of_file(&provider.options));
+    let in_force = state.settings().oidc.clone().unwrap_or_else(|| of_file(&provider.options));
     let identity = as_of_level(&state, rules::identity(&in_force, claims));
     let is_known = state.has(Feature::UserRoles) && state.user_by_provider_id(&identity.provider_id).is_some();
     let by = format!("oidc {}", rules::audit_name(claims));

@@ -21,12 +21,12 @@ use super::{
     is_text, redirect,
 };
 use crate::{
-    keys,
     login::{
         pages::{self, Language},
         provider::{Claims, Provider},
         rules,
     },
+    process::keys,
 };
 
 /// Keys of ended sessions that one sign-in deletes; it adds one, so they cannot pile up.

@@ -252,9 +252,9 @@ mod tests {
 
     #[tokio::test]
     async fn people_sign_in_with_the_tokens_of_every_provider() {
-        use crate::{
-            login::provider::tests::SignIn,
+        use crate::login::{
             mockoidc::{MockBehaviour, MockUserInfo},
+            provider::tests::SignIn,
         };
         let behaviour = MockBehaviour { user_info: MockUserInfo::Absent, ..MockBehaviour::default() };
         let sign_in = SignIn::start(behaviour, "").await;

@@ -7,7 +7,7 @@ use http::{HeaderValue, header};
 use openidconnect::{AsyncHttpClient, HttpRequest, HttpResponse};
 use world::World;
 
-use crate::fetch::{self, FetchError};
+use crate::net::fetch::{self, FetchError};
 
 /// Metadata, keys and tokens have a few kilobytes; somebody in a thousand groups has sixty.
 const ANSWER_BYTES_MAX: usize = 256 << 10;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::mockoidc::{self, MockBehaviour, MockProvider, MockUser, MockUserInfo};
+use crate::login::mockoidc::{self, MockBehaviour, MockProvider, MockUser, MockUserInfo};
 
 pub struct SignIn {
     pub mock: Arc<MockProvider>,

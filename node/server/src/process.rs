@@ -1,0 +1,7 @@
+//! What a member needs as a process: the service manager and its journal, background tasks, key files and failpoints.
+
+pub mod failpoints;
+pub mod journal;
+pub mod keys;
+pub mod service_manager;
+pub mod task;

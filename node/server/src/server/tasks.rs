@@ -1,0 +1,104 @@
+//! Starts the background tasks of all subjects.
+//!
+//! Every member runs every task; those of the leader wait while another member leads. A task has no state of its own:
+//! it reads the replicated state, proposes a command, and reads again. (Members announce themselves through the log.)
+//! So a task that panics is restarted without harm.
+
+use std::sync::Arc;
+
+use futures::{FutureExt, future::BoxFuture};
+use raft::Cluster;
+use tokio::sync::watch;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use world::World;
+
+use crate::{
+    certificates::{orders, text_records},
+    control::{elapse, member_loss},
+    host::addresses,
+    observe::{Metrics, activity_log},
+    options::{MemberStart, Options, authorities},
+    process::task::restart_on_panic,
+    relay::{address, derp_map, probes},
+    server::restart,
+    settings::policy_drift,
+    webhooks::{self, sender},
+};
+
+/// What every task is created from.
+#[derive(Clone)]
+struct Context {
+    cluster: Cluster,
+    world: World,
+    name: String,
+    options: Arc<Options>,
+    policy_file: watch::Receiver<Option<Arc<str>>>,
+    metrics: Metrics,
+}
+
+type StartTask = fn(Context) -> BoxFuture<'static, ()>;
+
+/// Starts all tasks; they end with `stop`.
+pub fn start(
+    cluster: &Cluster,
+    world: &World,
+    options: &Options,
+    policy_file: watch::Receiver<Option<Arc<str>>>,
+    metrics: &Metrics,
+    tasks: &TaskTracker,
+    stop: &CancellationToken,
+) {
+    let context = Context {
+        cluster: cluster.clone(),
+        world: world.clone(),
+        name: options.name.clone(),
+        options: Arc::new(without_secrets(options)),
+        policy_file,
+        metrics: metrics.clone(),
+    };
+    let (has_policy, has_urls) = (options.policy.is_some(), !options.derp.urls.is_empty());
+    // The names are labels of hsraft_task_panics_total.
+    let all: [(&'static str, bool, StartTask); 12] = [
+        ("elapse", true, |it| elapse::run(it.cluster, it.world.clock, it.name).boxed()),
+        ("member loss", true, |it| member_loss::run(it.cluster, it.name).boxed()),
+        ("news", true, |it| activity_log::run(it.cluster).boxed()),
+        ("addresses", true, |it| addresses::run(it.cluster, (*it.options).clone(), it.world).boxed()),
+        ("relay address", true, |it| address::run(it.cluster, it.options, it.world).boxed()),
+        ("restart", true, |it| restart::run(it.cluster, it.world, it.options.data_dir.clone(), it.name).boxed()),
+        ("policy drift", has_policy, |it| policy_drift::run(it.cluster, it.policy_file, it.metrics).boxed()),
+        ("webhooks", true, |it| {
+            webhooks::run(sender(&it.cluster, &it.world, &it.options), it.metrics, it.name).boxed()
+        }),
+        ("text records", true, |it| {
+            let (server, failures) = (it.options.cert_dns.update.clone(), it.metrics.cert_dns_failures);
+            text_records::run(it.cluster, it.world, server, it.name, failures).boxed()
+        }),
+        // Whoever leads orders for all, also for members whose files differ from its own.
+        ("orders", true, |it| {
+            let external_account = it.options.client_acme.as_ref().and_then(|acme| acme.external_account.clone());
+            let http = crate::certificates::acme::AcmeHttp {
+                world: it.world,
+                authorities: authorities(&it.options),
+                external_account,
+            };
+            orders::run(it.cluster, http, it.name).boxed()
+        }),
+        ("relay probes", true, |it| {
+            probes::run(it.cluster, it.options.derp.probe_interval, it.world, it.metrics, it.name).boxed()
+        }),
+        ("derp map", has_urls, |it| derp_map::run(it.cluster, it.options.derp.clone(), it.world, it.name).boxed()),
+    ];
+    for (what, _, run) in all.into_iter().filter(|(_, is_wanted, _)| *is_wanted) {
+        let context = context.clone();
+        let task = restart_on_panic(what, metrics.task_panics.clone(), Box::new(move || run(context.clone())));
+        let stop = stop.clone();
+        tasks.spawn(async move {
+            stop.run_until_cancelled(task).await;
+        });
+    }
+}
+
+/// Options without what was for the start alone: tasks that live on keep no secrets.
+fn without_secrets(options: &Options) -> Options {
+    Options { noise_private: None, start: MemberStart::Continue, ..options.clone() }
+}
