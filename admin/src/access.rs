@@ -4,13 +4,13 @@
 //! reads a state that has only the objects which the caller may see; and each command that it proposes is checked.
 //! Operations that the cluster performs itself, such as removing a member, pass only the first step.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `permission.rs` | scopes, and what a route needs |
-//! | `rights.rs` | what each role and key may do and see |
-//! | `changes.rs` | the check of a command: who, which change, which object |
-//! | `self_service.rs` | limits for users who manage their own objects |
-//! | `middleware.rs` | from a request to its caller |
+//! | [`permission`] | scopes, and what a route needs |
+//! | [`rights`] | what each role and key may do and see |
+//! | [`changes`] | the check of a command: who, which change, which object |
+//! | [`self_service`] | limits for users who manage their own objects |
+//! | [`middleware`] | from a request to its caller |
 
 mod changes;
 #[cfg(test)]

@@ -3,13 +3,13 @@
 //! A federated identity is an OAuth client without a secret. Its row says which ID tokens stand for it, and any member
 //! exchanges such a token for the same kind of access token that OAuth clients get (`keys/oauth.rs`).
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `exchange.rs` | `POST /api/v2/oauth/token-exchange` |
-//! | `id_token.rs` | reading an ID token, checking its claims, and the reasons for refusing one |
-//! | `rules.rs` | what an identity may ask of a token, and how patterns match |
-//! | `public_keys.rs`, `issuers.rs` | an issuer's keys; fetching and caching them |
-//! | `spent_keys.rs` | deleting the auth keys that finished jobs leave behind |
+//! | [`exchange`] | `POST /api/v2/oauth/token-exchange` |
+//! | [`id_token`] | reading an ID token, checking its claims, and the reasons for refusing one |
+//! | [`rules`] | what an identity may ask of a token, and how patterns match |
+//! | [`public_keys`], [`issuers`] | an issuer's keys; fetching and caching them |
+//! | [`spent_keys`] | deleting the auth keys that finished jobs leave behind |
 
 pub(crate) mod exchange;
 mod id_token;

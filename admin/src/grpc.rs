@@ -3,11 +3,11 @@
 //! Each method passes its request to the function that serves REST and converts the reply, so that both always agree.
 //! The path decides: callers that use HTTP/2 with prior knowledge reach REST and gRPC on one socket.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `service.rs` | `headscale.v1.HeadscaleService`, a method a few lines |
-//! | `wire.rs` | REST's objects as protobuf messages |
-//! | `health.rs` | `grpc.health.v1.Health` |
+//! | [`service`] | `headscale.v1.HeadscaleService`, a method a few lines |
+//! | [`wire`] | REST's objects as protobuf messages |
+//! | [`health`] | `grpc.health.v1.Health` |
 
 mod health;
 mod service;

@@ -6,24 +6,24 @@
 //!
 //! A resource has one module, with its table of routes and its handlers for every interface.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
 //! | `users`, `nodes`, `services`, `logins`, `keys`, `policies`, `settings` | the resources of the tailnet |
-//! | `cluster`, `health.rs` | members, join tokens, backups, the audit log and events; health checks |
-//! | `transfer.rs` | rows of a Headscale into the cluster and back |
-//! | `route.rs`, `v2.rs` | how a route is declared; the router and the errors of Tailscale's API |
+//! | `cluster`, [`health`] | members, join tokens, backups, the audit log and events; health checks |
+//! | [`transfer`] | rows of a Headscale into the cluster and back |
+//! | [`route`], [`v2`] | how a route is declared; the router and the errors of Tailscale's API |
 //! | `grpc` | the same operations for Headscale's own command line |
 //! | `console` | the files of the web console, and its sessions |
 //! | `access` | what each role may do, and the check of each request and change |
-//! | `auth.rs`, `throttle.rs`, `refused_keys.rs` | API keys, how often one may fail, and the log line when it does |
+//! | [`auth`], [`throttle`], [`refused_keys`] | API keys, how often one may fail, and the log line when it does |
 //! | `federation` | access tokens for workloads that present an OIDC token |
 //! | `openapi` | OpenAPI, Swagger and a page, derived from the routes and the types of their handlers |
-//! | `request`, `idempotency.rs` | reading requests; one that is sent twice changes once |
-//! | `prefixes.rs` | prefixes with host bits |
-//! | `status.rs` | refusal → HTTP status, one table |
-//! | `stale.rs`, `polled.rs` | replies that may be old; long replies that are cached |
-//! | `cors.rs` | which pages a browser may let ask |
-//! | `backend.rs` | what handlers ask of the cluster |
+//! | `request`, [`idempotency`] | reading requests; one that is sent twice changes once |
+//! | [`prefixes`] | prefixes with host bits |
+//! | [`status`] | refusal → HTTP status, one table |
+//! | [`stale`], [`polled`] | replies that may be old; long replies that are cached |
+//! | [`cors`] | which pages a browser may let ask |
+//! | [`backend`] | what handlers ask of the cluster |
 
 mod access;
 mod auth;

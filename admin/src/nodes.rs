@@ -1,15 +1,15 @@
 //! Nodes, which Tailscale's API calls devices, and their routes.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `v1.rs`, `pages.rs` | Headscale's operations; its list, streamed |
-//! | `legacy.rs` | paths that Headscale has removed |
-//! | `v2.rs` | Tailscale's operations |
-//! | `search.rs`, `details.rs`, `routes.rs` | what the console shows: a filtered page, one node, routes by prefix |
-//! | `change.rs` | one change to many nodes, and its undo |
-//! | `addresses.rs` | addresses and approval |
-//! | `attributes.rs` | posture attributes |
-//! | `warnings.rs`, `offer_warnings.rs` | problems of nodes, and of the services and apps that they offer |
+//! | [`v1`], [`pages`] | Headscale's operations; its list, streamed |
+//! | [`legacy`] | paths that Headscale has removed |
+//! | [`v2`] | Tailscale's operations |
+//! | [`search`], [`details`], [`routes`] | what the console shows: a filtered page, one node, routes by prefix |
+//! | [`change`] | one change to many nodes, and its undo |
+//! | [`addresses`] | addresses and approval |
+//! | [`attributes`] | posture attributes |
+//! | [`warnings`], [`offer_warnings`] | problems of nodes, and of the services and apps that they offer |
 
 mod addresses;
 mod attributes;

@@ -1,10 +1,10 @@
 //! Services: names with their own addresses, which approved nodes serve.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `v1.rs` | what the command line and the console show, and rebalancing |
-//! | `v2.rs` | Tailscale's operations, through which all definitions and approvals are written |
-//! | `hosts.rs` | the hosts of a service: what each needs next, and how many nodes it serves |
+//! | [`v1`] | what the command line and the console show, and rebalancing |
+//! | [`v2`] | Tailscale's operations, through which all definitions and approvals are written |
+//! | [`hosts`] | the hosts of a service: what each needs next, and how many nodes it serves |
 
 mod hosts;
 #[cfg(test)]

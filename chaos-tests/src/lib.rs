@@ -1,7 +1,7 @@
 //! Tests of the whole server: in a deterministic simulation, and with real processes and real faults.
 //!
 //! Three levels, cheapest first: scripts and unit tests are in the pure crates; [`sim`] runs clusters from one seed
-//! in simulated time; [`fleet`] starts real processes and real Tailscale clients. Start reading at [`sim`].
+//! in simulated time; [`lab_cluster`] and [`torture`] start real processes. Start reading at [`sim`].
 
 #[cfg(not(tokio_unstable))]
 compile_error!(

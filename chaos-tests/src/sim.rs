@@ -4,19 +4,19 @@
 //! and all invariants are checked. Then every fault is repaired and the *recovery phase* (`calm`) begins: all members
 //! must serve again by themselves, end at the same revision, and have kept everything that was acknowledged.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `plan.rs` | what to simulate, how it ended |
-//! | `run.rs` | the phases of a run |
-//! | `faults.rs` | injecting faults and repairing them |
-//! | `liveness.rs` | when the cluster must be able to commit |
-//! | `membership.rs` | members join, leave and are replaced |
-//! | `rolling_restart.rs` | members are restarted as planned |
-//! | `maintenance.rs` | certificates, CAs and keys are rotated; backups are restored on trial |
-//! | `member.rs`, `host.rs` | a member's process, a machine |
-//! | `net.rs`, `disk.rs`, `clock.rs`, `object_store.rs` | the traits of `world`, simulated |
-//! | `wide_area.rs` | distance, loss and limited uplinks between members |
-//! | `trace.rs` | a hash over everything that happened |
+//! | [`plan`] | what to simulate, how it ended |
+//! | [`run`] | the phases of a run |
+//! | [`faults`] | injecting faults and repairing them |
+//! | [`liveness`] | when the cluster must be able to commit |
+//! | [`membership`] | members join, leave and are replaced |
+//! | [`rolling_restart`] | members are restarted as planned |
+//! | [`maintenance`] | certificates, CAs and keys are rotated; backups are restored on trial |
+//! | [`member`], [`host`] | a member's process, a machine |
+//! | [`net`], [`disk`], [`clock`], [`object_store`] | the traits of `world`, simulated |
+//! | [`wide_area`] | distance, loss and limited uplinks between members |
+//! | [`trace`] | a hash over everything that happened |
 
 pub mod clock;
 pub mod disk;

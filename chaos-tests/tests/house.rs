@@ -4,6 +4,8 @@
 mod alerts;
 #[path = "house/features.rs"]
 mod features;
+#[path = "house/modules.rs"]
+mod modules;
 #[path = "house/operators.rs"]
 mod operators;
 #[path = "house/packages.rs"]

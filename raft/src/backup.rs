@@ -1,16 +1,16 @@
 //! Backups: everything needed to restore a cluster, stored in a folder or bucket.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `format.rs` | the two file types: full backup, log segment |
-//! | `repository.rs` | the backups of a cluster: list, read, write and verify, prune |
-//! | `folder.rs` | a folder as object storage; buckets are in the crate `bucket` |
-//! | `agent.rs` | the task that makes backups: which member, and what is due |
-//! | `probe.rs` | whether the storage can be used, and what is missing |
-//! | `replay.rs` | from a repository to the State at a point in time |
-//! | `recovery_key.rs` | the key that opens the secrets in it |
-//! | `restore.rs` | from a State to a member's folder: the same tailnet as a new cluster of one |
-//! | `recover.rs` | the same from what is left of a member's folder |
+//! | [`format`] | the two file types: full backup, log segment |
+//! | [`repository`] | the backups of a cluster: list, read, write and verify, prune |
+//! | [`folder`] | a folder as object storage; buckets are in the crate `bucket` |
+//! | [`agent`] | the task that makes backups: which member, and what is due |
+//! | [`probe`] | whether the storage can be used, and what is missing |
+//! | [`replay`] | from a repository to the State at a point in time |
+//! | [`recovery_key`] | the key that opens the secrets in it |
+//! | [`restore`] | from a State to a member's folder: the same tailnet as a new cluster of one |
+//! | [`recover`] | the same from what is left of a member's folder |
 //!
 //! The leader writes the cluster's repository; when it has no storage for backups, or nothing was archived for a while,
 //! another member does. Secrets are sealed in State and therefore in backups; the sealing key is included, wrapped with

@@ -236,7 +236,7 @@ pub enum PeerMethod {
     Report = 7,
     /// Requests what is known of a member that is about to start (health.rs).
     Remember = 8,
-    /// Measures the round trip, and asks what has arrived (peers/link.rs).
+    /// Measures the round trip, and asks what has arrived (transport/link.rs).
     Probe = 9,
     /// An append without entries, on a stream that carries nothing else. Older members take it for [`PeerMethod::Append`].
     Heartbeat = 10,

@@ -3,7 +3,7 @@
 //! Only the leader knows how far the other members are and when they last answered. So every member sends a health
 //! report to every other one once a second, and the leader answers with its view of all. Without a leader, members keep
 //! the last view and its age. The reports also show which members can reach each other: a learner is promoted only when
-//! it has connections to and from all voters (tasks/membership.rs). And members remember reports, so a member whose folder
+//! it has connections to and from all voters (membership/voters.rs). And members remember reports, so a member whose folder
 //! was restored from an old copy is refused ([`RememberedProgress`]).
 
 pub mod exchange;

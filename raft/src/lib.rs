@@ -4,28 +4,25 @@
 //! [`Cluster::watch`]. Nothing of openraft leaves this crate. State and Command are opaque here, except to `apply.rs`
 //! and where the members table is read.
 //!
-//! | file | content |
+//! | module | subject |
 //! |---|---|
-//! | `cluster.rs`, `options.rs`, `error.rs`, `fatal.rs` | public API, options, errors and exit codes |
-//! | `start.rs`, `start/`, `founding.rs`, `join.rs`, `join/`, `token.rs` | a member starts; founds a cluster or joins one |
-//! | `core.rs`, `tasks/` | what a member's tasks share, and the tasks |
-//! | `propose.rs`, `forward.rs`, `read.rs`, `deadline.rs` | the path of a command into the log; linearizable reads |
-//! | `apply.rs`, `publish.rs`, `snapshot.rs` | openraft's state machine, the published State, snapshots |
-//! | `raft_handle.rs` | calls to openraft that are safe to cancel |
-//! | `log.rs`, `store/` | openraft's log on one RocksDB |
-//! | `peers/` | gRPC between members |
-//! | `pki.rs`, `renewal.rs`, `certificates.rs`, `certificate_chain.rs` | the cluster's CA, member certificates, certificates for clients |
-//! | `seal.rs`, `keyring.rs`, `rotation.rs`, `identity.rs` | sealed secrets, sealing keys, the identity of this member |
-//! | `backup/` | backups: made, read, and restored |
-//! | `health.rs`, `quorum.rs`, `status.rs`, `engine.rs`, `metrics.rs` | health of all members, whether the cluster can commit, status of this member |
-//! | `fingerprints.rs`, `quarantine.rs`, `scrub.rs`, `disk_space.rs` | damaged State or disk, free disk space |
-//! | `upgrade.rs`, `restart.rs` | rolling upgrades and restarts |
-//! | `data_dir.rs`, `data_dir/` | what a data folder holds; its files are set aside, replaced or deleted |
-//! | `timing_profile.rs`, `engine_clock.rs` | the timing that a network needs; how the engine follows it |
-//! | `drills.rs` | fault injection for drills |
-//! | `types.rs`, `runtime.rs`, `encode.rs`, `task_group.rs` | openraft's type table, seedable runtime, encoding, tasks that end together |
+//! | [`interface`] | options, errors and exit codes, status, metrics |
+//! | [`runtime`] | tasks that end together, the engine's clock and randomness, fault injection for drills |
+//! | [`encoding`] | openraft's types, and their form on disk and on the wire |
+//! | [`storage`] | the data directory: RocksDB, snapshots, the member's identity; full and slow disks |
+//! | [`sealing`] | sealed secrets, sealing keys and their rotation |
+//! | [`pki`] | the cluster's CA, member certificates and their renewal, certificates for clients |
+//! | [`transport`] | gRPC between members, and measurement of the links |
+//! | [`integrity`] | scrubbing, comparison of States, quarantine |
+//! | [`engine`] | the adapter to openraft: log, state machine, network, timing |
+//! | [`requests`] | the path of a command into the log; linearizable reads |
+//! | [`health`] | health of all members, and whether the cluster can commit |
+//! | [`membership`] | founding, joining, voters, removal, upgrades |
+//! | [`backup`] | backups: made, read and restored |
+//! | [`member`] | [`MemberCore`](member::core::MemberCore), which holds a part of each subject; the start; [`Cluster`] |
 //!
-//! Each module only uses modules below it: `tasks/` know [`core::MemberCore`], which knows no task.
+//! A file imports only from its own subject and from those listed before it. Tasks and operations are the exception: they
+//! live with their subject, but work on the whole member, which imports none of them except to start or expose them.
 
 pub mod backup;
 mod encoding;

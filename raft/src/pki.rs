@@ -315,7 +315,7 @@ impl TlsConfigs {
         let roots = Arc::new(roots);
         let time: Arc<dyn TimeProvider> = Arc::new(WorldTime(clock.clone()));
 
-        // Callers without a certificate are accepted: they may only ask to join (peers/server.rs).
+        // Callers without a certificate are accepted: they may only ask to join (transport/server.rs).
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
             .allow_unauthenticated()
             .build()

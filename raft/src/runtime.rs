@@ -1,4 +1,4 @@
-//! tokio with a seedable random number generator and a clock of its own (engine_clock.rs): the same type in production and in simulation.
+//! tokio with a seedable random number generator and a clock of its own (runtime/clock.rs): the same type in production and in simulation.
 //!
 //! openraft needs random numbers for election timeouts and the phase of its ticks, only through
 //! [`AsyncRuntime::thread_rng`]. A simulation runs on one thread, so a generator of that thread, seeded once, makes
@@ -25,7 +25,7 @@ use state_machine::mutants;
 use crate::runtime::clock::{EngineInstant, inherit, real_span};
 
 /// openraft drops the answer to a heartbeat after one interval, and a vote after one election timeout. A late answer is
-/// an answer: calls end when their connection stops making progress (peers/link.rs), and this is only a backstop.
+/// an answer: calls end when their connection stops making progress (transport/link.rs), and this is only a backstop.
 const CALL_TIMEOUT_MIN: Duration = Duration::from_secs(10);
 
 static SIMULATED: AtomicBool = AtomicBool::new(false);

@@ -1,13 +1,16 @@
-//! One RocksDB per member: log, metadata and applied rows in three column families over one write-ahead log.
+//! The data directory. Its [`Store`] is one RocksDB: log, metadata and applied rows in three column families over one
+//! write-ahead log.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `mod.rs` | opening, reading, asking for writes |
-//! | `writer.rs` | the one place that writes: group commit |
-//! | `sync_mark.rs` | the last synced log id and vote, stored outside the database |
-//! | `open_db.rs` | closing, also while the process exits |
-//! | `recover.rs` | what a start finds, and what it refuses |
-//! | `scrub.rs` | everything read once more from the disk |
+//! | [`database`] | the tables, and the jobs of the writer |
+//! | [`writer`] | the one place that writes: group commit |
+//! | [`sync_mark`] | the last synced log id and vote, stored outside the database |
+//! | [`open_db`] | closing, also while the process exits |
+//! | [`recover`] | what a start finds, and what it refuses |
+//! | [`snapshot`], [`identity`], [`restart`] | the files beside the database |
+//! | [`data_dir`] | what the directory holds; its files are set aside, replaced or deleted |
+//! | [`disk_space`], [`space_monitor`], [`slow_disk`] | a disk that is full or slow |
 //!
 //! Everything is written by one queue, in order. So the write-ahead log has log entries before the rows applied from
 //! them, and a vote after the entries that came before it; any synced prefix of it is a consistent member.

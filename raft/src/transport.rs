@@ -1,15 +1,15 @@
 //! Members calling members: gRPC over mutual TLS 1.3.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `dial.rs` | where a member is, and a channel to it |
-//! | `link.rs`, `meter.rs` | round trip, throughput and progress of the connections to each member |
-//! | `compress.rs` | compression of large frames |
-//! | `client.rs` | openraft's network: append, vote, snapshot, hand-over |
-//! | `voter_logs.rs` | what a new leader knows of its voters' logs |
-//! | `listen.rs` | accepting connections and learning who calls |
-//! | `server.rs`, `heartbeat.rs` | the methods |
-//! | `fault_stream.rs` | a stream that a drill can stall |
+//! | [`dial`] | where a member is, and a channel to it |
+//! | [`link`], [`meter`] | round trip, throughput and progress of the connections to each member |
+//! | [`compress`] | compression of large frames |
+//! | [`probes`] | the task that measures the links and keeps them open |
+//! | [`deadline`] | deadlines that move while a transfer makes progress |
+//! | [`listen`] | accepting connections and learning who calls |
+//! | [`server`] | the methods |
+//! | [`fault_stream`] | a stream that a drill can stall |
 //!
 //! Identities are proved by certificates: a server must present the certificate of the member that was addressed, and a
 //! caller is the member in its client certificate. Callers without one may only ask to join.

@@ -4,24 +4,24 @@
 //! commands. Start reading at [`command`], then [`apply`](State::apply) and one file under `apply/`, then one file of
 //! `tests/scripts`.
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `model/` | the types of rows |
-//! | `command.rs`, `command_names.rs`, `outcome.rs` | all commands and results |
-//! | `state.rs` | the tables, and functions to read them; cloning is cheap |
-//! | `tables.rs`, `indexes.rs` | the only code that changes a row, and the indexes |
-//! | `apply.rs`, `apply/` | the commands, one file per group |
-//! | `allocate.rs`, `free_ranges.rs`, `names.rs`, `primaries.rs` | deterministic choices |
-//! | `hosts.rs`, `service_ports.rs`, `placement.rs` | which nodes may serve a service, and which one each viewer uses |
-//! | `policy_input.rs` | the tailnet in the types of the policy compiler |
-//! | `subset.rs` | a part of a state, for callers with limited rights |
-//! | `upgrade_losses.rs` | who loses access at the next feature level |
-//! | `deadlines.rs` | what happens without a request, and when |
-//! | `rows.rs`, `snapshot.rs`, `codec.rs` | storage formats, with versions |
-//! | `dns_names.rs` | what extra records and aliases mean |
-//! | `text.rs` | counts in messages |
-//! | `wording.rs` | how the texts that `apply` stores are shown |
-//! | `invariants.rs` | what must be true after every command |
+//! | [`model`] | the types of rows |
+//! | [`command`], [`command_names`], [`outcome`] | all commands and results |
+//! | [`state`] | the tables, and functions to read them; cloning is cheap |
+//! | [`tables`], [`indexes`] | the only code that changes a row, and the indexes |
+//! | [`apply`] | the commands, one file per group |
+//! | [`allocate`], [`free_ranges`], [`names`], [`primaries`] | deterministic choices |
+//! | [`hosts`], [`service_ports`], [`placement`] | which nodes may serve a service, and which one each viewer uses |
+//! | [`policy_input`] | the tailnet in the types of the policy compiler |
+//! | [`subset`] | a part of a state, for callers with limited rights |
+//! | [`upgrade_losses`] | who loses access at the next feature level |
+//! | [`deadlines`] | what happens without a request, and when |
+//! | [`rows`], [`snapshot`], [`codec`] | storage formats, with versions |
+//! | [`dns_names`] | what extra records and aliases mean |
+//! | [`text`] | counts in messages |
+//! | [`wording`] | how the texts that `apply` stores are shown |
+//! | [`invariants`] | what must be true after every command |
 
 mod allocate;
 mod apply;

@@ -1,18 +1,18 @@
 //! What both ends of the API share: the objects that travel, a client, and errors with their exit codes.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `types.rs` | the objects of REST v1, with Headscale's names |
-//! | `cluster.rs`, `certificates.rs`, `policy.rs`, `transfer.rs` | our own objects below `/api/v1/cluster` |
-//! | `services.rs`, `posture.rs` | services and their hosts; the attributes of a node |
-//! | `formats.rs` | how ids and times are written |
-//! | `client.rs` | HTTP over the local member's socket, or to a remote member |
-//! | `problem.rs` | why a command failed, and its exit code |
-//! | `key_format.rs`, `version.rs` | keys as text; the version of this program |
-//! | `secrets.rs` | which settings and which prefixes are secret |
-//! | `terminal.rs` | text of nodes and users without control characters |
-//! | `yaml.rs` | parsing YAML within limits |
-//! | `files.rs`, `systemd.rs` | files of the command line; how this machine's member is started |
+//! | [`types`] | the objects of REST v1, with Headscale's names |
+//! | [`cluster`], [`certificates`], [`policy`], [`transfer`] | our own objects below `/api/v1/cluster` |
+//! | [`services`], [`posture`] | services and their hosts; the attributes of a node |
+//! | [`formats`] | how ids and times are written |
+//! | [`client`] | HTTP over the local member's socket, or to a remote member |
+//! | [`problem`] | why a command failed, and its exit code |
+//! | [`key_format`], [`version`] | keys as text; the version of this program |
+//! | [`secrets`] | which settings and which prefixes are secret |
+//! | [`terminal`] | text of nodes and users without control characters |
+//! | [`yaml`] | parsing YAML within limits |
+//! | [`files`], [`systemd`] | files of the command line; how this machine's member is started |
 
 pub mod certificates;
 pub mod client;

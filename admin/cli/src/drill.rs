@@ -1,13 +1,13 @@
 //! `drill`: injects a fault under load, observes the cluster and reports the result.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `catalogue.rs` | the drills: the fault and the goals of each |
-//! | `criteria.rs` | preflight checks, abort conditions, verdicts: pure |
-//! | `target.rs`, `watch.rs`, `canary.rs` | the members and their clients; who replies and leads; the test clients |
-//! | `run.rs` | one run: inject, observe, heal, compare |
-//! | `restore.rs`, `dead_record.rs`, `replace.rs`, `disaster.rs`, `subprocess.rs` | drills with steps of their own |
-//! | `report.rs`, `html.rs`, `records.rs` | `hsraft.drill/v1` as JSON, Markdown and HTML; where reports are stored |
+//! | [`catalogue`] | the drills: the fault and the goals of each |
+//! | [`criteria`] | preflight checks, abort conditions, verdicts: pure |
+//! | [`target`], [`watch`], [`canary`] | the members and their clients; who replies and leads; the test clients |
+//! | [`run`] | one run: inject, observe, heal, compare |
+//! | [`restore`], [`dead_record`], [`replace`], [`disaster`], [`subprocess`] | drills with steps of their own |
+//! | [`report`], [`html`], [`records`] | `hsraft.drill/v1` as JSON, Markdown and HTML; where reports are stored |
 
 mod canary;
 mod catalogue;
@@ -212,7 +212,7 @@ impl DrillTargetArgs {
 
 fn settings(args: &RunArgs, drill: &Drill, stage: Option<&DrillCluster>) -> Settings {
     let calm = match drill.act {
-        // A leader hands over because of a slow disk at most once a minute (raft/src/slow_disk.rs).
+        // A leader hands over because of a slow disk at most once a minute (raft/src/storage/slow_disk.rs).
         FaultAction::SlowDisk => args.calm.max(Duration::from_secs(40)),
         _ => args.calm,
     };

@@ -2,13 +2,13 @@
 //!
 //! Nodes that all rules treat alike are evaluated once, and sources are sets, so no step visits pairs of nodes.
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `source_policy.rs` `source.rs` `before.rs` | what Headscale allowed, by its own rules |
-//! | `after.rs` | what the cluster will allow, by the compiler that members use |
-//! | `sets.rs` `permit.rs` | sets of addresses and ports, and their differences |
-//! | `names.rs` | names that give users new rights other than ports and logins |
-//! | `report.rs` | the differences with names |
+//! | [`source_policy`] [`source`] [`before`] | what Headscale allowed, by its own rules |
+//! | [`after`] | what the cluster will allow, by the compiler that members use |
+//! | [`sets`] [`permit`] | sets of addresses and ports, and their differences |
+//! | [`names`] | names that give users new rights other than ports and logins |
+//! | [`report`] | the differences with names |
 
 mod after;
 mod before;

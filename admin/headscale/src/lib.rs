@@ -1,19 +1,19 @@
 //! Reads and writes Headscale's databases, and compares access before and after an import.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `read.rs` | reads the SQLite database of Headscale 0.23 to 0.30 unchanged |
-//! | `postgres.rs` | the same from Postgres |
-//! | `repair.rs` | converts it to our rows, and lists the corrections |
-//! | `release.rs` | the releases between which the meaning of a policy changed |
-//! | `plan.rs` | what an import will send and what that means; start reading there |
-//! | `keep.rs` | changes rows and policy so that they allow what they allowed |
-//! | `access.rs`, `access/` | compares who reaches whom before and after |
-//! | `causes.rs` | explains the differences |
-//! | `merge.rs` | compares an import with the rows of the cluster |
-//! | `import.rs` | sends the rows to a member |
-//! | `write.rs` | rows of ours as a SQLite file that Headscale 0.29 opens |
-//! | `export_policy.rs`, `export_policy/` | a policy of ours as one that Headscale loads, and that allows no more |
+//! | [`read`] | reads the SQLite database of Headscale 0.23 to 0.30 unchanged |
+//! | [`postgres`] | the same from Postgres |
+//! | [`repair`] | converts it to our rows, and lists the corrections |
+//! | [`release`] | the releases between which the meaning of a policy changed |
+//! | [`plan`] | what an import will send and what that means; start reading there |
+//! | [`keep`] | changes rows and policy so that they allow what they allowed |
+//! | [`access`] | compares who reaches whom before and after |
+//! | [`causes`] | explains the differences |
+//! | [`merge`] | compares an import with the rows of the cluster |
+//! | [`import`] | sends the rows to a member |
+//! | [`write`] | rows of ours as a SQLite file that Headscale 0.29 opens |
+//! | [`export_policy`] | a policy of ours as one that Headscale loads, and that allows no more |
 
 pub mod access;
 pub mod causes;

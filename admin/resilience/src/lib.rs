@@ -1,12 +1,12 @@
 //! How a cluster bears faults: what the drills of the command line and the torture tests have in common.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `canaries.rs` | clients that write and read all the time, and their log |
-//! | `operation.rs` | one operation of theirs; outages, rates and latencies that follow from many |
-//! | `audit.rs` | acknowledged writes against what the members hold |
-//! | `figure.rs` | measured values against their limits |
-//! | `limits.rs` | what the cluster promises |
+//! | [`canaries`] | clients that write and read all the time, and their log |
+//! | [`operation`] | one operation of theirs; outages, rates and latencies that follow from many |
+//! | [`audit`] | acknowledged writes against what the members hold |
+//! | [`figure`] | measured values against their limits |
+//! | [`limits`] | what the cluster promises |
 //!
 //! How members are reached and broken is up to the caller.
 

@@ -1,18 +1,18 @@
 //! Torture tests: real members, real faults, and a report of what they cost.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `process_cluster.rs` | members as children of this process |
-//! | `cluster_network.rs` | loopback, or a network namespace for each member |
-//! | `impaired_relay.rs` | relays between members that delay and lose |
-//! | `canaries.rs` | test clients that write, read and register all the time; their engine is the crate `resilience` |
-//! | `emulated_clients.rs` | devices with a stream and the timers of the real client |
-//! | `consistency.rs` | what every member holds afterwards, against what was answered |
-//! | `kills.rs` | rounds of kill, freeze, and all at once, in an order a seed decides |
-//! | `failpoints.rs` | members stopped at every named point of the code, one after the other |
-//! | `corruption.rs` | damaged, emptied and rolled back folders |
-//! | `goals/` | the times of R1 to R14, each measured at least fifty times |
-//! | `report.rs` | measurements, goals, verdicts |
+//! | [`process_cluster`] | members as children of this process |
+//! | [`cluster_network`] | loopback, or a network namespace for each member |
+//! | [`impaired_relay`] | relays between members that delay and lose |
+//! | [`canaries`] | test clients that write, read and register all the time; their engine is the crate `resilience` |
+//! | [`emulated_clients`] | devices with a stream and the timers of the real client |
+//! | [`consistency`] | what every member holds afterwards, against what was answered |
+//! | [`kills`] | rounds of kill, freeze, and all at once, in an order a seed decides |
+//! | [`failpoints`] | members stopped at every named point of the code, one after the other |
+//! | [`corruption`] | damaged, emptied and rolled back folders |
+//! | [`goals`] | the times of R1 to R14, each measured at least fifty times |
+//! | [`report`] | measurements, goals, verdicts |
 //!
 //! A run in which too little was written proves nothing: it is VOID and fails. What is not possible on a machine is
 //! skipped with its reason.

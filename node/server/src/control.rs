@@ -1,24 +1,28 @@
-//! The HTTP paths of the Tailscale control protocol.
+//! The Tailscale control protocol: its HTTP paths, and the tasks that look after connected clients.
 //!
-//! | file | path |
+//! | module | holds |
 //! |---|---|
-//! | `key.rs` | `GET /key`: our Noise key |
-//! | `ts2021.rs` | `/ts2021`: upgrade → Noise → HTTP/2 |
-//! | `register.rs` | `/machine/register`: login, logout, and waiting for approval |
-//! | `refused_keys.rs` | the log line for a refused pre-auth key |
-//! | `map.rs`, `session.rs`, `wire.rs` | `/machine/map`: reports in, maps out |
-//! | `first_maps.rs` | the queue of clients that wait for their first map |
-//! | `reports.rs` | what clients report, many of them in one command |
-//! | `connection.rs`, `redial.rs` | HTTP/2: pings that detect frozen clients, GOAWAY, and who can take it |
-//! | `streams.rs` | the open map streams |
-//! | `isolation.rs` | without a quorum, lets clients look for a better member |
-//! | `set_dns.rs` | `/machine/set-dns`: TXT records for certificates of nodes |
-//! | `ssh.rs` | `/machine/ssh/action/…`: SSH connections that wait for approval |
-//! | `c2n.rs` | `/machine/c2n/…`: health reports that the server requests from nodes |
-//! | `offered_services.rs` | the same for the services that a node offers |
-//! | `host_loss.rs` | notices at once that a service host was stopped |
-//! | `route_pacing.rs` | limits how often an app connector's routes are written |
-//! | `misc.rs` | the rest of `/machine/…` |
+//! | [`key`] | `GET /key`: our Noise key |
+//! | [`ts2021`] | `/ts2021`: upgrade → Noise → HTTP/2 |
+//! | [`register`] | `/machine/register`: login, logout, and waiting for approval |
+//! | [`refused_keys`] | the log line for a refused pre-auth key |
+//! | [`map`], [`session`], [`wire`] | `/machine/map`: reports in, maps out |
+//! | [`first_maps`] | the queue of clients that wait for their first map |
+//! | [`reports`] | what clients report, many of them in one command |
+//! | [`connection`], [`redial`] | HTTP/2: pings that detect frozen clients, GOAWAY, and who can take it |
+//! | [`streams`] | the open map streams |
+//! | [`isolation`] | without a quorum, lets clients look for a better member |
+//! | [`set_dns`] | `/machine/set-dns`: TXT records for certificates of nodes |
+//! | [`ssh`] | `/machine/ssh/action/…`: SSH connections that wait for approval |
+//! | [`c2n`] | `/machine/c2n/…`: health reports that the server requests from nodes |
+//! | [`offered_services`] | the same for the services that a node offers |
+//! | [`host_loss`] | notices at once that a service host was stopped |
+//! | [`route_pacing`] | limits how often an app connector's routes are written |
+//! | [`misc`] | the rest of `/machine/…` |
+//! | [`atlas`], [`rounds`] | recompute the atlas, and pass it on to the map streams that it concerns |
+//! | [`presence`], [`member_loss`], [`elapse`] | report which nodes are connected, and what has expired |
+//! | [`rebalance`], [`draining`] | move clients to other members |
+//! | [`router_probes`], [`duplicated_nodes`] | find failed routers and cloned machines |
 
 pub mod atlas;
 pub mod body;

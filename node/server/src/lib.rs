@@ -3,30 +3,25 @@
 //! [`Server::start`] is the only entry point; production passes the machine's world, a simulation its own. Start
 //! reading there, then `control/session.rs`.
 //!
-//! | file | holds |
+//! | module | subject |
 //! |---|---|
-//! | `server.rs`, `server/` | [`Server`]: build, serve, drain |
-//! | `config.rs`, `config/` | Headscale-shaped file → [`options::Options`] |
-//! | `listen.rs` | ports, TLS, and routing of paths |
-//! | `preflight.rs` | checks disk and processor before a member is created |
-//! | `public_address.rs` | the address of this member for the others and for clients |
-//! | `wellness.rs` | health checks behind `/readyz` |
-//! | `quarantine_notice.rs` | the last scrape of a quarantined member |
-//! | `reload.rs` | what SIGHUP takes over |
-//! | `fetch.rs` | small HTTP requests |
-//! | `acme.rs` | certificates from an ACME server |
-//! | `cert_dns.rs`, `cert_dns/` | DNS for certificate authorities that validate nodes' names |
-//! | `control.rs`, `control/` | the paths a Tailscale client knows |
-//! | `login.rs`, `login/` | OpenID Connect: the pages a client sends people to |
-//! | `machine.rs` | host name and addresses of this machine |
-//! | `mockoidc.rs` | a mock login provider for tests |
-//! | `atlas.rs` | the task that recomputes the atlas when the state changes |
-//! | `rounds.rs` | passes new atlases on to the map streams that they concern |
-//! | `presence.rs` | reports the connected nodes to the cluster, in batches |
-//! | `chores.rs`, `chores/` | background tasks, most of them the leader's |
-//! | `relay.rs` | the embedded DERP relay |
-//! | `keys.rs`, `observe.rs` | long-lived keys; logs and metrics |
-//! | `journal.rs`, `service_manager.rs` | log lines for systemd's journal; sd_notify |
+//! | [`process`] | systemd and its journal, restarts of tasks, key files, failpoints |
+//! | [`options`] | what a member is told at its start |
+//! | [`observe`] | logs and metrics |
+//! | [`net`] | the accept loop, connection limits, HTTP servers, outgoing requests and their proxy |
+//! | [`certificates`] | the certificate for clients, ACME, DNS for the certificates of nodes |
+//! | [`host`] | this machine's name and addresses, and checks before a member is created |
+//! | [`config`] | from Headscale's file format to [`Options`] |
+//! | [`settings`] | differences between this member's files and the cluster's settings, policy and DNS records |
+//! | [`control`] | Tailscale's control protocol: registration, map streams, presence, placement of clients |
+//! | [`login`] | OpenID Connect, and the pages that a client sends people to |
+//! | [`relay`] | the embedded DERP relay, and external DERP regions |
+//! | [`webhooks`] | events for external receivers |
+//! | [`listen`] | the client port and its paths; the metrics port with `/readyz` |
+//! | [`server`] | [`Server`]: start, serve, drain |
+//! | [`reload`] | what SIGHUP takes over |
+//!
+//! A module imports only from those listed before it. A background task lives with its subject.
 
 // Futures of ACME orders are deeply nested: a dozen HTTP requests, each inside the other.
 #![recursion_limit = "256"]

@@ -1,4 +1,4 @@
-//! Ports, TLS, and routing of paths.
+//! The ports of a member, and routing of paths.
 
 pub mod challenge;
 mod client;

@@ -1,14 +1,16 @@
 //! Sign-in with OpenID Connect.
 //!
-//! | file | holds |
+//! | module | holds |
 //! |---|---|
-//! | `flow.rs` | the browser's way: login provider, confirmation, and the commands they propose |
+//! | [`flow`] | the browser's way: login provider, confirmation, and the commands they propose |
 //! | `flow/console.rs` | the same way for a session of the console |
 //! | `flow/admission.rs` | what a complete answer of the provider changes, and who is let in |
-//! | `provider.rs` | requests to the provider, and verification of its tokens |
-//! | `rules.rs` | allowed domains, groups and users, and which claims are stored |
-//! | `pages.rs` | the HTML pages |
-//! | `setup_pages.rs`, `apple_profile.rs` | how to connect Windows and Apple devices |
+//! | [`provider`] | requests to the provider, and verification of its tokens |
+//! | [`rules`] | allowed domains, groups and users, and which claims are stored |
+//! | [`pages`] | the HTML pages |
+//! | [`setup_pages`], [`apple_profile`] | how to connect Windows and Apple devices |
+//! | [`issuers`] | requests to the issuers of federated identities |
+//! | [`mockoidc`] | a mock provider for tests |
 
 mod apple_profile;
 pub mod flow;

@@ -67,7 +67,7 @@ pub fn start_logging(filter: &str, format: LogFormat) -> LogFilter {
 }
 
 /// The engine tells at `info` what it does with every message, and at `warn` each heartbeat a silent member did not
-/// answer, which we tell once (chores/member_loss.rs). Who wants that names it in the filter.
+/// answer, which we tell once (control/member_loss.rs). Who wants that names it in the filter.
 fn with_quiet_engine(filter: &str) -> String {
     // That it stopped is no error of whoever appends to it; why it did is told elsewhere.
     const QUIET: &str = ",openraft=error,openraft::raft::stream_append=off";

@@ -5,11 +5,11 @@ use std::fmt;
 use state_machine::{Command, CommandResult, Feature, Outcome, State};
 
 use crate::{
-    Server,
     certificates::{client_certificate, tls},
     config::replicated::{FILE_OF, regions_for, shared_settings},
     options::Options,
     relay::derp_map::has_regions,
+    server::Server,
     settings::{differences, differing_keys},
 };
 

@@ -4,12 +4,12 @@
 //! last delivered position. So a new leader continues where the previous one stopped, and events that may arrive twice
 //! carry an id. Failed deliveries are retried with growing delays; events whose rows are dropped meanwhile are lost.
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `batch.rs` | which events the next request has |
-//! | `event.rs` | rows of the state as events |
-//! | `format.rs` | the request and the reply of each format |
-//! | `chat.rs` | events as the text of a chat message |
+//! | [`batch`] | which events the next request has |
+//! | [`event`] | rows of the state as events |
+//! | [`format`] | the request and the reply of each format |
+//! | [`chat`] | events as the text of a chat message |
 
 mod batch;
 mod chat;

@@ -1,4 +1,4 @@
-//! Two kinds of file. Each is: magic, length and bytes of the head (encode.rs), the body, CRC32C of everything before.
+//! Two kinds of file. Each is: magic, length and bytes of the head (encoding.rs), the body, CRC32C of everything before.
 //!
 //! The body of a full backup is State's own snapshot; the body of a segment is log rows, each preceded by its length.
 

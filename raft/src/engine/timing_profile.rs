@@ -1,7 +1,7 @@
 //! The timing that a network and a disk need, and how both are measured before a member runs.
 //!
 //! An election takes two round trips and two syncs, and a leader's lease must outlast two round trips. A running cluster
-//! applies [`Timing::needed`] to what its members measure (tasks/timing.rs).
+//! applies [`Timing::needed`] to what its members measure (engine/timing.rs).
 
 use std::{io, path::Path, time::Duration};
 

@@ -1,8 +1,8 @@
 //! Scrubs the member's disk once a week, slowly, and on request: reads everything, so that damage is found before the
 //! data is needed.
 //!
-//! The database is read from disk with every checksum (store/scrub.rs), a State is rebuilt from its rows and compared
-//! with the one in memory, and the snapshot files are read. Damage quarantines the member (tasks/integrity.rs); a damaged
+//! The database is read from disk with every checksum (integrity/scrub/database.rs), a State is rebuilt from its rows and compared
+//! with the one in memory, and the snapshot files are read. Damage quarantines the member (integrity/damage.rs); a damaged
 //! snapshot file is only reported, because it is rebuilt from the rows.
 
 pub mod database;

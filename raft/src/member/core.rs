@@ -74,7 +74,7 @@ pub struct MemberCore {
     pub scrubbing: Mutex<ScrubStatus>,
     pub quarantine_report: QuarantineReport,
     pub disk_space: watch::Receiver<DiskSpace>,
-    /// What this member alone needs (tasks/timing.rs).
+    /// What this member alone needs (engine/timing.rs).
     pub needed_timing: watch::Sender<Timing>,
     /// Where clients reach this member's relay; none: not found yet.
     pub relay_addresses: watch::Sender<Option<RelayAddresses>>,

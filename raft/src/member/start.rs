@@ -425,7 +425,7 @@ fn announced_member(options: &Options, port: u16) -> Result<Member, StartError> 
 }
 
 fn engine_config(options: &Options, cluster_id: &str) -> Result<openraft::Config, StartError> {
-    // The engine's clock makes this the cluster's timing (engine_clock.rs).
+    // The engine's clock makes this the cluster's timing (runtime/clock.rs).
     let (timing, every) = (Timing::lan(), options.snapshot_every.max(10));
     openraft::Config {
         cluster_name: cluster_id.into(),

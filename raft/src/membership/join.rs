@@ -13,7 +13,7 @@
 //!
 //! The secret itself is never sent, and the proof is bound to its TLS connection. The request id is derived from token
 //! and public key, so a retry yields the same member; another joiner with the same token is refused. The leader then
-//! adds the member to Raft (tasks/membership.rs).
+//! adds the member to Raft (membership/voters.rs).
 
 pub mod address;
 pub mod client;

@@ -23,7 +23,7 @@ const GAP: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Renews the certificate for the member's lifetime: checks after every change of State, on request, and once an hour.
-/// New connections use the new certificate; old connections close by themselves (peers/listen.rs).
+/// New connections use the new certificate; old connections close by themselves (transport/listen.rs).
 pub async fn renew_certificates(
     core: Arc<MemberCore>,
     mut identity: Identity,

@@ -1,6 +1,6 @@
 //! Snapshots: one file each, written as a whole, the two newest kept.
 //!
-//! A file is: magic, length and bytes of the head (encode.rs), the state's own snapshot bytes, CRC32C of everything
+//! A file is: magic, length and bytes of the head (encoding.rs), the state's own snapshot bytes, CRC32C of everything
 //! before. On the wire the head goes first and the state's bytes follow in pieces.
 
 use std::{

@@ -1,7 +1,7 @@
 //! What this member knows of the way to each other member: round trip, throughput, and whether connections make progress.
 //!
 //! No call has a deadline for its total time, since nobody knows how long a megabyte takes. Instead each member is probed
-//! four times a second (tasks/links.rs), and its answer says how many bytes it has read from and written to each of this
+//! four times a second (transport/probes.rs), and its answer says how many bytes it has read from and written to each of this
 //! member's connections. A connection whose bytes stop arriving is closed, which ends its calls.
 
 use std::{

@@ -3,33 +3,33 @@
 //! A map is a function of an [`Atlas`] and a viewer ([`full_map`]); a delta is a function of two atlases ([`delta`]).
 //! This crate knows no sessions, sockets or clocks. Start reading at `atlas.rs`, then `fields.rs` and `delta.rs`.
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `atlas.rs` | [`Atlas`]: one state, prepared for rendering; `redraw` reuses what did not change |
-//! | `map.rs` | [`full_map`]: the complete map of a node |
-//! | `delta.rs` | [`delta`]: what changed between two atlases, computed once per class of viewers |
-//! | `fields.rs` | the table of the fields of a map, from which both are written |
-//! | `field_inputs.rs` | what those fields are computed from |
-//! | `node_info.rs` | the table of the facts about a node, each with its inputs |
-//! | `node.rs` `self_node.rs` | a node as its peers see it, and as it sees itself |
-//! | `policy_in_force.rs` | the compiled policy |
-//! | `node_routes.rs` | what of a node depends on the viewer |
-//! | `simple_fields.rs` `filter.rs` `ssh.rs` `dns.rs` `derp.rs` `dial_plan.rs` `profiles.rs` | the other fields of a map |
-//! | `source_pieces.rs` | long lists of sources in pieces, so that a delta has only those that changed |
-//! | `viewer_dns.rs` | the DNS configuration of one node: NextDNS profiles, aliases of its peers |
-//! | `services.rs` `service_hosts.rs` | names and capabilities of services; the routes to them through their hosts |
-//! | `host_groups.rs` `host_changes.rs` | those hosts in full maps and in deltas, shared between viewers |
-//! | `connectors.rs` | split DNS through app connectors |
-//! | `client_messages.rs` `feature_messages.rs` | health messages for users of clients |
-//! | `preview.rs` | the effect of a policy, without a server |
-//! | `capability.rs` | what older clients understand |
-//! | `frame.rs` | [`MapFrame`]: a frame in parts, some of which many clients share |
-//! | `peer_changes.rs` | the nodes that differ between two atlases |
-//! | `peer_delta.rs` | what classes are told about them, shared between classes that see the same |
-//! | `peer_ranges.rs` | the peers of full maps, cached by ranges of ids |
-//! | `wire.rs` | serialises frames |
-//! | `frame_rules.rs` | rules that every frame must follow; for tests |
-//! | `client_map.rs` | the netmap of a client; for tests and simulated clients |
+//! | [`atlas`] | [`Atlas`]: one state, prepared for rendering; `redraw` reuses what did not change |
+//! | [`map`] | [`full_map`]: the complete map of a node |
+//! | [`delta`] | [`delta`]: what changed between two atlases, computed once per class of viewers |
+//! | [`fields`] | the table of the fields of a map, from which both are written |
+//! | [`field_inputs`] | what those fields are computed from |
+//! | [`node_info`] | the table of the facts about a node, each with its inputs |
+//! | [`node`] [`self_node`] | a node as its peers see it, and as it sees itself |
+//! | [`policy_in_force`] | the compiled policy |
+//! | [`node_routes`] | what of a node depends on the viewer |
+//! | [`simple_fields`] [`filter`] [`ssh`] [`dns`] [`derp`] [`dial_plan`] [`profiles`] | the other fields of a map |
+//! | [`source_pieces`] | long lists of sources in pieces, so that a delta has only those that changed |
+//! | [`viewer_dns`] | the DNS configuration of one node: NextDNS profiles, aliases of its peers |
+//! | [`services`] [`service_hosts`] | names and capabilities of services; the routes to them through their hosts |
+//! | [`host_groups`] [`host_changes`] | those hosts in full maps and in deltas, shared between viewers |
+//! | [`connectors`] | split DNS through app connectors |
+//! | [`client_messages`] [`feature_messages`] | health messages for users of clients |
+//! | [`preview`] | the effect of a policy, without a server |
+//! | [`capability`] | what older clients understand |
+//! | [`frame`] | [`MapFrame`]: a frame in parts, some of which many clients share |
+//! | [`peer_changes`] | the nodes that differ between two atlases |
+//! | [`peer_delta`] | what classes are told about them, shared between classes that see the same |
+//! | [`peer_ranges`] | the peers of full maps, cached by ranges of ids |
+//! | [`wire`] | serialises frames |
+//! | [`frame_rules`] | rules that every frame must follow; for tests |
+//! | [`client_map`] | the netmap of a client; for tests and simulated clients |
 
 mod atlas;
 pub mod capability;

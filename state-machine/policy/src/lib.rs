@@ -2,23 +2,23 @@
 //!
 //! [`Policy::parse`] reads a text, [`CompiledPolicy::compile`] compiles it for a [`Tailnet`]. Start reading there.
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `hujson.rs`, `hujson/` | the text format: JSON with comments and trailing commas; its standard layout |
-//! | `saved_text.rs` | files as editors save them |
-//! | `wording.rs` | how the stored texts of errors are shown |
-//! | `edition.rs` | [`PolicyEdition`]: which texts are valid |
-//! | `language/` | text → document: all sections, aliases and errors |
-//! | `policy.rs` | [`Policy`]: what follows from the document alone: owners of tags, approvers of routes |
-//! | `attribute_effects.rs` | the table of node attributes: what each does, or why it does nothing |
-//! | `tailnet.rs` | [`Tailnet`]: users, nodes and services |
-//! | `service.rs` `app_connector.rs` | [`PolicyService`]; [`ConnectorApp`] and what a connector is |
-//! | `posture.rs` `posture_attributes.rs` | postures, and the attributes of a node that they test |
-//! | `compile/` | document and tailnet → relations between classes of nodes |
-//! | `compiled_policy.rs` | [`CompiledPolicy`]: packet filters, SSH rules, attributes, routes, who sees whom |
-//! | `checks.rs` `checks_by_class.rs` `subjects.rs` | the policy's own tests |
-//! | `ranges.rs` | sets of addresses |
-//! | `tag.rs` | [`check_tag`]: what a tag is |
+//! | [`hujson`] | the text format: JSON with comments and trailing commas; its standard layout |
+//! | [`saved_text`] | files as editors save them |
+//! | [`wording`] | how the stored texts of errors are shown |
+//! | [`edition`] | [`PolicyEdition`]: which texts are valid |
+//! | [`language`] | text → document: all sections, aliases and errors |
+//! | [`policy`] | [`Policy`]: what follows from the document alone: owners of tags, approvers of routes |
+//! | [`attribute_effects`] | the table of node attributes: what each does, or why it does nothing |
+//! | [`tailnet`] | [`Tailnet`]: users, nodes and services |
+//! | [`service`] [`app_connector`] | [`PolicyService`]; [`ConnectorApp`] and what a connector is |
+//! | [`posture`] [`posture_attributes`] | postures, and the attributes of a node that they test |
+//! | [`compile`] | document and tailnet → relations between classes of nodes |
+//! | [`compiled_policy`] | [`CompiledPolicy`]: packet filters, SSH rules, attributes, routes, who sees whom |
+//! | [`checks`] [`checks_by_class`] [`subjects`] | the policy's own tests |
+//! | [`ranges`] | sets of addresses |
+//! | [`tag`] | [`check_tag`]: what a tag is |
 
 pub mod hujson;
 pub mod saved_text;

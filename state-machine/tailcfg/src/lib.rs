@@ -3,13 +3,13 @@
 //! Only types, without behaviour of this server. Used by netmaps, server, DERP server and simulated clients.
 //! Numbers and field names come from `tailcfg/tailcfg.go` and `types/key` of the client.
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `keys.rs` `time.rs` `text.rs` | keys, timestamps, strings without escapes |
-//! | `lenient.rs` | parses messages of clients: [`from_client_json`] |
-//! | `map_request.rs` `register.rs` `hostinfo.rs` `requests.rs` | requests of clients, and short answers |
-//! | `node.rs` `derp_map.rs` `dns.rs` `filter.rs` `ssh.rs` `signals.rs` | the fields of a map |
-//! | `early.rs` | the first bytes of a Noise connection |
+//! | [`keys`] [`time`] [`text`] | keys, timestamps, strings without escapes |
+//! | [`lenient`] | parses messages of clients: [`from_client_json`] |
+//! | [`map_request`] [`register`] [`hostinfo`] [`requests`] | requests of clients, and short answers |
+//! | [`node`] [`derp_map`] [`dns`] [`filter`] [`ssh`] [`signals`] | the fields of a map |
+//! | [`early`] | the first bytes of a Noise connection |
 //!
 //! Output follows the stricter of two readers. Go's is lenient; the Rust client accepts no `null`, no missing field and
 //! no escaped string. The types here ensure what concerns a single value; `netmap::frame_rules` checks whole frames.

@@ -2,7 +2,7 @@
 //!
 //! The TXT records are rows of the state ([`state_machine::TextRecord`]). Either every member serves them (`zone.rs`:
 //! the answers, `serve.rs`: the sockets), or the leader sends them to an external DNS server (`update.rs`;
-//! `propagation.rs`: until its secondaries have them; `tasks/text_records.rs`: when).
+//! `propagation.rs`: until its secondaries have them; `certificates/text_records.rs`: when).
 
 pub mod propagation;
 pub mod serve;

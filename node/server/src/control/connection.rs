@@ -9,13 +9,13 @@
 //!
 //! A retired connection that has only its map stream left needs little of HTTP/2, and continues without `h2`.
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `link.rs` | what requests and sessions can ask of their connection, and when it is pinged |
-//! | `requests.rs` | a connection that takes requests, with `h2` |
-//! | `tap.rs` | follows the frames of `h2`, to find the moment at which its work can be taken over |
-//! | `single_stream.rs` | a connection with one map stream and nothing else |
-//! | `frames.rs` | reads the frames of HTTP/2 that these two need |
+//! | [`link`] | what requests and sessions can ask of their connection, and when it is pinged |
+//! | [`requests`] | a connection that takes requests, with `h2` |
+//! | [`tap`] | follows the frames of `h2`, to find the moment at which its work can be taken over |
+//! | [`single_stream`] | a connection with one map stream and nothing else |
+//! | [`frames`] | reads the frames of HTTP/2 that these two need |
 
 pub mod frames;
 mod link;

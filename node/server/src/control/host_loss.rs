@@ -2,7 +2,7 @@
 //!
 //! The operating system closes the connections of a `tailscaled` that was killed, so its member knows at once. A stream
 //! that the member ends, or that is lost with the member, says nothing about the host: for those the leader waits a
-//! probe's timeout (`tasks/router_probes.rs`).
+//! probe's timeout (`control/router_probes.rs`).
 
 use std::time::Duration;
 

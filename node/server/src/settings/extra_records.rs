@@ -1,7 +1,7 @@
 //! Watches the file of `dns.extra_records_path`: programs edit it and send no signal.
 //!
 //! The file is polled by its path, which also finds a renamed file and a swapped symbolic link. As with the other
-//! settings only an edit counts (`settings_drift.rs`), so members whose files differ do not take turns.
+//! settings only an edit counts (`settings.rs`), so members whose files differ do not take turns.
 
 use std::{
     path::{Path, PathBuf},

@@ -1,14 +1,14 @@
 //! Compiles a document for a tailnet, as relations between classes of nodes.
 //!
-//! | file | content |
+//! | module | content |
 //! |---|---|
-//! | `indexed.rs` | the aliases of a document, and an index to find those of a node |
-//! | `classes.rs` | classes of nodes that all rules treat the same |
-//! | `relations.rs` | sources and targets of every rule, and who sees whom |
-//! | `sources.rs` `filter.rs` | packet filters |
-//! | `ssh.rs` `attributes.rs` `routes.rs` | SSH rules, node attributes, routes |
-//! | `services.rs` `connectors.rs` | who may use which service, app connector and app route |
-//! | `explain.rs` | which rule allows a connection |
+//! | [`indexed`] | the aliases of a document, and an index to find those of a node |
+//! | [`classes`] | classes of nodes that all rules treat the same |
+//! | [`relations`] | sources and targets of every rule, and who sees whom |
+//! | [`sources`] [`filter`] | packet filters |
+//! | [`ssh`] [`attributes`] [`routes`] | SSH rules, node attributes, routes |
+//! | [`services`] [`connectors`] | who may use which service, app connector and app route |
+//! | [`explain`] | which rule allows a connection |
 
 pub(crate) mod attributes;
 pub(crate) mod bit_set;
