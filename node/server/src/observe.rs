@@ -3,6 +3,7 @@
 pub(crate) mod activity_log;
 mod log_lines;
 pub(crate) mod metrics;
+mod renamed_modules;
 
 use std::io::IsTerminal;
 
@@ -74,5 +75,5 @@ fn with_quiet_engine(filter: &str) -> String {
     let quiet = if filter.contains("openraft") { "" } else { QUIET };
     // The S3 client logs each retry; the backup agent reports the failure once an hour.
     let bucket = if filter.contains("object_store") { "" } else { ",object_store=error" };
-    format!("{filter}{quiet}{bucket}")
+    format!("{}{quiet}{bucket}", renamed_modules::with_current_names(filter))
 }
