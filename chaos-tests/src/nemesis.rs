@@ -16,6 +16,10 @@ pub enum FaultTarget {
     /// The leader at that moment; without one, the member with this number.
     Leader(u64),
     Member(u64),
+    /// The member after the leader.
+    Follower,
+    /// The member that holds the most map streams of Go devices.
+    BusiestWithGoDevices,
 }
 
 /// One thing that goes wrong.

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | [`plan`] | what to simulate, how it ended |
 //! | [`run`] | the phases of a run |
+//! | [`scripts`], [`mutants`] | fixed schedules of faults, and the deliberate errors that they must find |
 //! | [`faults`] | injecting faults and repairing them |
 //! | [`liveness`] | when the cluster must be able to commit |
 //! | [`membership`] | members join, leave and are replaced |
@@ -26,11 +27,13 @@ mod liveness;
 mod maintenance;
 pub mod member;
 mod membership;
+pub mod mutants;
 pub mod net;
 pub mod object_store;
 pub mod plan;
 mod rolling_restart;
 mod run;
+pub mod scripts;
 mod streams;
 pub mod trace;
 pub mod wide_area;

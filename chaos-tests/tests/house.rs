@@ -236,6 +236,23 @@ fn every_refusal_has_a_code() {
     assert!(seen > 3, "this test looks for the wrong words");
 }
 
+/// A mutant that is missing in the table, or whose script is, would never be run.
+#[test]
+fn every_mutant_in_the_source_has_a_script() {
+    use chaos_tests::sim::{mutants, scripts};
+    let mut in_source = BTreeSet::new();
+    for package in packages().iter().filter(|package| package["name"] != "rust-client") {
+        let folder = std::path::Path::new(package["manifest_path"].as_str().unwrap()).parent().unwrap();
+        for file in sources(folder, &["src"]) {
+            let text = read(file.to_str().unwrap());
+            in_source.extend(text.split("is_active(\"").skip(1).map(|rest| rest.split('"').next().unwrap().to_owned()));
+        }
+    }
+    let scripts = scripts::all();
+    let scripted = mutants::ALL.iter().filter(|mutant| scripts.iter().any(|script| script.name == mutant.script));
+    assert_eq!(in_source, scripted.map(|mutant| mutant.name.to_owned()).collect());
+}
+
 /// Every Rust file below some folders.
 fn sources(root: &std::path::Path, folders: &[&str]) -> Vec<std::path::PathBuf> {
     let mut found = Vec::new();

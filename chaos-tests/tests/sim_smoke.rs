@@ -1,10 +1,17 @@
-//! Three hundred seeds, twenty of them twice, and a test that a seed can fail.
+//! Three hundred seeds, twenty of them twice; every script and mutant; and a test that a seed can fail.
 
 use std::process::{Command, Output};
 
 /// Runs the simulator; it starts a process for each seed, as many at a time as there are processors.
+///
+/// Simulated time does not depend on real time, so it yields to the tests with real processes beside it.
 fn simulate(arguments: &[&str]) -> (Output, String) {
-    let output = Command::new(chaos_tests::programs::simulator().unwrap()).args(arguments).output().unwrap();
+    let output = Command::new("nice")
+        .args(["-n", "19"])
+        .arg(chaos_tests::programs::simulator().unwrap())
+        .args(arguments)
+        .output()
+        .unwrap();
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     (output, printed)
 }
@@ -21,10 +28,20 @@ fn seeds_keep_every_law() {
     keep_every_law(&["--seeds", "280", "--from", "21", "--quiet"]);
 }
 
-/// The first twenty, and each once more.
+/// Every class at least once; part of `make check`.
 #[test]
-fn twenty_seeds_give_the_same_trace_again() {
-    keep_every_law(&["--seeds", "20", "--twice", "--quiet"]);
+fn first_ten_seeds_give_the_same_trace_again() {
+    keep_every_law(&["--seeds", "10", "--twice", "--quiet"]);
+}
+
+#[test]
+fn next_ten_seeds_give_the_same_trace_again() {
+    keep_every_law(&["--seeds", "10", "--from", "11", "--twice", "--quiet"]);
+}
+
+#[test]
+fn scripts_pass_and_find_every_mutant() {
+    keep_every_law(&["mutants"]);
 }
 
 /// A test that cannot fail proves nothing: disks that ignore syncs must be detected.

@@ -8,7 +8,7 @@
 //! cargo sim --minimise 17               the fewest faults that still break the same invariant
 //! cargo sim replay run --only row       walks through a recorded run
 //! cargo sim night                       thousands of seeds and a report of one page
-//! cargo sim mutants                     runs every mutant and names the invariant that finds it
+//! cargo sim mutants                     runs every script, and names the invariant that finds each mutant
 //! ```
 
 mod many;
@@ -70,6 +70,9 @@ pub struct RunOptions {
     /// All seeds of this class, instead of what their number says: trio, churn, rough, patient or wide.
     #[arg(long, global = true)]
     class: Option<String>,
+    /// A fixed cluster and schedule of faults (chaos-tests/src/sim/scripts.rs), instead of those of the seed.
+    #[arg(long, global = true, conflicts_with = "class")]
+    script: Option<String>,
     /// Disks that answer syncs without doing them: invariants must break, so these seeds must fail.
     #[arg(long, global = true)]
     lying_disks: bool,
@@ -82,7 +85,7 @@ pub struct RunOptions {
 enum SimCommand {
     /// Walks through a recorded run.
     Replay(replay::Replay),
-    /// Runs every mutant.
+    /// Runs every script, without and with its mutants.
     Mutants(mutants::Mutants),
     /// Thousands of seeds and a report of one page.
     Night(night::Night),
@@ -112,7 +115,7 @@ fn reproduce(arguments: &Arguments, seed: u64) -> Result<()> {
         .without_time()
         .init();
     if let Some(name) = &arguments.run.mutant {
-        mutants::choose(name)?;
+        state_machine::mutants::activate(mutants::named(name)?.name);
     }
     let plan = arguments.run.plan(seed, arguments.trace.is_some())?;
     let begun = tokio::time::Instant::now();
@@ -142,8 +145,9 @@ impl RunOptions {
                 Some(numbers.collect::<Result<_, _>>().context("--only wants numbers: --only 3,4")?)
             }
         };
+        let script = self.script.as_deref().map(mutants::script_named).transpose()?;
         let class = match &self.class {
-            None => SeedClass::of(seed),
+            None => script.as_ref().map_or(SeedClass::of(seed), |script| script.class),
             Some(name) => SeedClass::ALL.into_iter().find(|class| class.name() == name).with_context(|| {
                 format!("no class is called {name:?}; there are trio, churn, rough, patient and wide")
             })?,
@@ -152,6 +156,7 @@ impl RunOptions {
         Ok(SimulationPlan {
             seed,
             class,
+            script,
             devices: self.devices,
             storm,
             only,
@@ -173,7 +178,9 @@ impl RunOptions {
         for (name, number) in [("--reproduce", seed), ("--devices", self.devices), ("--storm", self.storm)] {
             words.extend([name.to_string(), number.to_string()]);
         }
-        for (name, value) in [("--only", &self.only), ("--class", &self.class), ("--mutant", &self.mutant)] {
+        for (name, value) in
+            [("--only", &self.only), ("--class", &self.class), ("--script", &self.script), ("--mutant", &self.mutant)]
+        {
             words.extend(value.iter().flat_map(|value| [name.to_string(), value.clone()]));
         }
         if self.lying_disks {

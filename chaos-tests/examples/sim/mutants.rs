@@ -1,100 +1,98 @@
-//! Finds every mutant (state-machine/src/mutants.rs).
+//! Runs the scripts: without a mutant they must pass, and with one they must fail.
 
-use std::{fmt::Write, path::PathBuf};
+use std::collections::BTreeSet;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result};
+use chaos_tests::sim::{
+    mutants::{ALL, Mutant},
+    scripts::{self, Script},
+};
 use clap::Parser;
 use futures::StreamExt;
-use state_machine::mutants::ALL;
 
 use crate::{
     RunOptions,
-    many::{SeedResult, run_seeds},
+    many::{SeedResult, run_in_child},
     minimise::law_of,
 };
 
-/// Runs the simulation against every mutant.
+/// `--script` or `--mutant` selects one.
 #[derive(Clone, Parser)]
 pub struct Mutants {
-    /// Seeds each mutant may take.
-    #[arg(long, default_value_t = 500)]
+    /// Seeds that each mutant may take.
+    #[arg(long, default_value_t = 10)]
     within: u64,
-    /// Only this one.
+    /// Goes on after the first seed that finds a mutant, to show how reliable its script is.
     #[arg(long)]
-    name: Option<String>,
-    /// Writes the table into this file.
-    #[arg(long)]
-    table: Option<PathBuf>,
+    every_seed: bool,
 }
 
-pub fn choose(name: &str) -> Result<()> {
-    match state_machine::mutants::activate(name) {
-        true => Ok(()),
-        false => bail!("no mutant is called {name:?}"),
-    }
+pub fn named(name: &str) -> Result<&'static Mutant> {
+    let mutant = ALL.iter().find(|mutant| mutant.name == name);
+    mutant.with_context(|| format!("no mutant is called {name:?}; chaos-tests/src/sim/mutants.rs lists them"))
 }
 
-struct Detection {
-    seed: u64,
-    how: String,
-    simulated_secs: f64,
+pub fn script_named(name: &str) -> Result<Script> {
+    let script = scripts::all().into_iter().find(|script| script.name == name);
+    script.with_context(|| format!("no script is called {name:?}; chaos-tests/src/sim/scripts.rs lists them"))
 }
 
 impl Mutants {
-    /// Whether all were found.
+    /// Prints a Markdown table; returns whether all scripts passed and found their mutants.
     pub async fn find_all(&self, run: &RunOptions) -> Result<bool> {
-        let mut table = String::from(HEAD);
-        let mut missed = 0;
-        for (name, what) in ALL.iter().filter(|(name, _)| self.name.as_ref().is_none_or(|wanted| wanted == name)) {
-            match self.find(run, name).await {
-                Some(Detection { seed, how, simulated_secs }) => {
-                    println!("{name}: seed {seed} ({simulated_secs:.0} simulated s): {how}");
-                    let law = law_of(&how);
-                    _ = writeln!(table, "| `{name}` | {what} | {law} | {seed} | {seed} | {simulated_secs:.0} |");
-                }
-                None => {
-                    missed += 1;
-                    println!("{name}: NOT FOUND within {} seeds", self.within);
-                    _ = writeln!(table, "| `{name}` | {what} | **not found** | | > {} | |", self.within);
-                }
-            }
-            // Written after each mutant, so that a run can be followed.
-            if let Some(path) = &self.table {
-                world::real::world().disk.write(path, table.as_bytes())?;
-            }
+        let only = run.mutant.as_deref().map(named).transpose()?;
+        let scripts = match run.script.as_deref().or(only.map(|mutant| mutant.script)) {
+            Some(name) => vec![script_named(name)?],
+            None => scripts::all(),
+        };
+        println!("| script | mutant | seeds that found it | invariant |\n|---|---|---|---|");
+        let checks = scripts.iter().map(|script| {
+            let own = ALL.iter().filter(|mutant| mutant.script == script.name).collect();
+            self.check(run, script.name, only.map_or(own, |mutant| vec![mutant]))
+        });
+        let mut checks = futures::stream::iter(checks).buffer_unordered(run.jobs());
+        let mut failures = Vec::new();
+        while let Some(checked) = checks.next().await {
+            failures.extend(checked?);
         }
-        Ok(missed == 0)
+        println!("\n{} scripts, {} failures", scripts.len(), failures.len());
+        failures.iter().for_each(|failure| println!("* FAILED: {failure}"));
+        Ok(failures.is_empty())
     }
 
-    async fn find(&self, run: &RunOptions, name: &str) -> Option<Detection> {
-        let run = RunOptions { mutant: Some(name.into()), ..run.clone() };
-        let mut runs = std::pin::pin!(run_seeds(&run, 1..=self.within, false));
-        let mut simulated_secs = 0.0;
-        while let Some((seed, ended)) = runs.next().await {
-            let how = match ended {
-                SeedResult::Broken(verdict, how) => {
-                    simulated_secs += verdict.simulated_secs;
-                    how
+    /// Returns the failures of one script.
+    async fn check(&self, run: &RunOptions, script: &str, mutants: Vec<&Mutant>) -> Result<Vec<String>> {
+        let correct = RunOptions { script: Some(script.into()), mutant: None, ..run.clone() };
+        let mut failures = Vec::new();
+        // A failure is due to the mutant only if the same seed passes without it.
+        let mut controls: BTreeSet<u64> = (1..=if self.every_seed { self.within } else { 1 }).collect();
+        for Mutant { name, error, .. } in mutants {
+            let mutated = RunOptions { mutant: Some(name.to_string()), ..correct.clone() };
+            let (mut tried, mut found) = (0, Vec::new());
+            while tried < self.within && (self.every_seed || found.is_empty()) {
+                tried += 1;
+                match run_in_child(&mutated, tried).await? {
+                    SeedResult::Broken(_, why) | SeedResult::Died(why) => {
+                        found.push(law_of(&why));
+                        controls.insert(tried);
+                    }
+                    SeedResult::Passed(_) | SeedResult::Void(..) => {}
                 }
-                SeedResult::Died(why) => format!("the process ends: {why}"),
-                SeedResult::Passed(verdict) | SeedResult::Void(verdict, _) => {
-                    simulated_secs += verdict.simulated_secs;
-                    continue;
-                }
-            };
-            return Some(Detection { seed, how, simulated_secs });
+            }
+            let invariant = found.first().map_or("none", String::as_str);
+            println!("| {script} | {name} | {} of {tried} | {invariant} |", found.len());
+            if found.is_empty() {
+                failures.push(format!("{script} does not find {name}: {error}"));
+            }
         }
-        None
+        for seed in controls {
+            match run_in_child(&correct, seed).await? {
+                SeedResult::Passed(_) => {}
+                SeedResult::Broken(_, why) | SeedResult::Void(_, why) | SeedResult::Died(why) => {
+                    failures.push(format!("{why}; reproduce: {}", correct.command_line(seed)));
+                }
+            }
+        }
+        Ok(failures)
     }
 }
-
-const HEAD: &str = "\
-# Mutants, and what finds them
-
-Written by `cargo sim-mutants --table chaos-tests/MUTANTS.md`. Each mutant (state-machine/src/mutants.rs) changes
-one place of the code, in builds with the feature `mutants`. Seeds are tried from 1 upwards; a seed that breaks
-an invariant, or ends the process, has found it.
-
-| mutant | what is wrong | found by | seed | seeds needed | simulated seconds until then |
-|---|---|---|---|---|---|
-";

@@ -38,6 +38,8 @@ impl Simulation<'_> {
         let member = match strike.whom {
             FaultTarget::Leader(otherwise) => leader.unwrap_or(otherwise),
             FaultTarget::Member(member) => member,
+            FaultTarget::Follower => leader.unwrap_or(1) % self.plan.founders() + 1,
+            FaultTarget::BusiestWithGoDevices => self.busiest_with_go_devices(),
         };
         // Machines without a running or stopping member are skipped.
         let lives = self.shared.up.borrow().contains_key(&member) || self.shared.stopping.borrow().contains(&member);

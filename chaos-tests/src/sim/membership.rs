@@ -9,7 +9,7 @@ use super::{
     member::MemberCommand,
     plan::{SeedClass, SimulationPlan},
     run::Simulation,
-    trace,
+    scripts, trace,
 };
 
 /// Between two attempts at the same command.
@@ -60,7 +60,8 @@ impl Simulation<'_> {
                     self.membership.wanted = MembershipChange::Add(vec![4, 5]);
                 }
                 SeedClass::Churn if self.membership.gone.is_empty() && since_storm >= FIRST_CHANGE * 4 => {
-                    let first = u64::from(self.random()) % 5 + 1;
+                    let first =
+                        if self.plan.script.is_some() { scripts::REMOVED } else { u64::from(self.random()) % 5 + 1 };
                     self.remove_members([first, first % 5 + 1]);
                 }
                 SeedClass::Rough if self.membership.wiped.is_none() && self.down.is_empty() => self.wipe(),

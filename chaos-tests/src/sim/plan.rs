@@ -7,6 +7,14 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+use super::{
+    host::derive_seed,
+    maintenance::{self, MaintenanceTask},
+    scripts::Script,
+    wide_area::Conditions,
+};
+use crate::nemesis::{self, ScheduledFault};
+
 /// What a seed is about. Everything else is the same in all classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SeedClass {
@@ -53,6 +61,8 @@ impl SeedClass {
 pub struct SimulationPlan {
     pub seed: u64,
     pub class: SeedClass,
+    /// Decides the cluster and its faults; the seed then only varies workload and timing.
+    pub script: Option<Script>,
     pub devices: u64,
     /// How long faults are injected, in simulated time.
     pub storm: Duration,
@@ -70,12 +80,48 @@ impl SimulationPlan {
 
     /// Members of the cluster when the faults begin.
     pub fn founders(&self) -> u64 {
-        if self.class == SeedClass::Wide && self.seed / 10 % 2 == 1 { 5 } else { SimulationPlan::FOUNDERS }
+        match &self.script {
+            Some(script) => script.members,
+            None if self.class == SeedClass::Wide && self.seed / 10 % 2 == 1 => 5,
+            None => SimulationPlan::FOUNDERS,
+        }
     }
 
     /// How long faults begin.
     pub fn fault_phase(&self) -> Duration {
-        if self.class == SeedClass::Wide { self.storm * 6 } else { self.storm }
+        match &self.script {
+            Some(script) => script.lasting,
+            None if self.class == SeedClass::Wide => self.storm * 6,
+            None => self.storm,
+        }
+    }
+
+    /// The faults, in the order of their times.
+    pub fn faults(&self) -> Vec<ScheduledFault> {
+        let (only, seed) = (self.only.as_ref(), derive_seed(self.seed, 4));
+        let is_kept = |fault: &&ScheduledFault| only.is_none_or(|only| only.contains(&fault.number));
+        match (&self.script, self.class) {
+            (Some(script), _) => script.faults.iter().filter(is_kept).cloned().collect(),
+            (None, SeedClass::Wide) => nemesis::wide_area_schedule(seed, self.machines(), self.fault_phase(), only),
+            (None, _) => nemesis::fault_schedule(seed, self.machines(), self.fault_phase(), only),
+        }
+    }
+
+    /// What operators do besides the workload, and when.
+    pub fn maintenance(&self) -> Vec<(Duration, MaintenanceTask)> {
+        if let Some(script) = &self.script {
+            return script.maintenance.clone();
+        }
+        let tasks = maintenance::tasks(self.seed, self.storm, self.backups());
+        if self.restarts() { maintenance::and_sealing_keys(self.seed, self.storm, tasks) } else { tasks }
+    }
+
+    /// The network at the start, if the members are in different clouds.
+    pub fn wide_area(&self) -> Option<Conditions> {
+        match &self.script {
+            Some(script) => script.wide_area.clone(),
+            None => (self.class == SeedClass::Wide).then(|| nemesis::wide_area_conditions(derive_seed(self.seed, 10))),
+        }
     }
 
     /// Machines a member may run on.
@@ -96,12 +142,13 @@ impl SimulationPlan {
     /// Whether all members are restarted as planned, once during the faults and once after recovery, and get other
     /// sealing keys.
     pub fn restarts(&self) -> bool {
-        self.class != SeedClass::Wide && (self.seed % 6 == 5 || self.seed % 60 == 30)
+        let by_seed = self.class != SeedClass::Wide && (self.seed % 6 == 5 || self.seed % 60 == 30);
+        self.script.as_ref().map_or(by_seed, |script| script.restarts)
     }
 
     /// Whether the cluster has an object store for backups.
     pub fn backups(&self) -> bool {
-        self.seed % 4 == 1
+        self.script.as_ref().map_or(self.seed % 4 == 1, |script| script.backups)
     }
 
     /// Often enough that snapshots are built, sent and installed in every run; but for every other run with backups,
@@ -109,7 +156,7 @@ impl SimulationPlan {
     pub fn snapshot_every(&self) -> u64 {
         match self.class {
             SeedClass::Wide => 400,
-            _ if self.seed % 8 == 1 => 4000,
+            _ if self.script.as_ref().map_or(self.seed % 8 == 1, |script| script.backups) => 4000,
             _ => 80,
         }
     }

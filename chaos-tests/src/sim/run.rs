@@ -27,7 +27,7 @@ use crate::{
     checks::{Checker, Observation, backups_restore::TrialRestore, checkers},
     client::stream,
     monotonic_clock,
-    nemesis::{self, ScheduledFault},
+    nemesis::ScheduledFault,
     workload::{SimulationContext, device::DeviceState},
 };
 
@@ -154,9 +154,7 @@ impl Simulation<'_> {
             snapshot_every: plan.snapshot_every(),
             ..SimulationContext::default()
         });
-        let wide_area = (plan.class == SeedClass::Wide).then(|| {
-            WideArea::new(nemesis::wide_area_conditions(derive_seed(plan.seed, 10)), derive_seed(plan.seed, 11))
-        });
+        let wide_area = plan.wide_area().map(|conditions| WideArea::new(conditions, derive_seed(plan.seed, 11)));
         let mut machines = BTreeMap::new();
         for number in 1..=plan.machines() {
             let machine = Arc::new(Machine::new(&format!("hs{number}"), number, plan.seed).across(wide_area.clone()));
@@ -187,10 +185,6 @@ impl Simulation<'_> {
         }
         // No process runs there, so it needs no turns.
         net.crash("vanished");
-        let mut tasks = maintenance::tasks(plan.seed, plan.storm, plan.backups());
-        if plan.restarts() {
-            tasks = maintenance::and_sealing_keys(plan.seed, plan.storm, tasks);
-        }
         Simulation {
             plan: plan.clone(),
             net,
@@ -206,7 +200,7 @@ impl Simulation<'_> {
             repairs: Vec::new(),
             membership: Membership::default(),
             rolling: RollingRestart::default(),
-            tasks: tasks.into(),
+            tasks: plan.maintenance().into(),
             maintenance_rng: SmallRng::seed_from_u64(derive_seed(plan.seed, 7)),
             share_back: None,
             restored: Vec::new(),
@@ -252,11 +246,8 @@ impl Simulation<'_> {
         // Devices get in first: what goes wrong before anything was promised proves little.
         self.run_for(Duration::from_secs(2))?;
         let begin = self.net.elapsed();
-        let seed = derive_seed(self.plan.seed, 4);
         let is_wide = self.plan.class == SeedClass::Wide;
-        let schedule = if is_wide { nemesis::wide_area_schedule } else { nemesis::fault_schedule };
-        let strikes = schedule(seed, self.plan.machines(), self.plan.fault_phase(), self.plan.only.as_ref());
-        let mut strikes: VecDeque<ScheduledFault> = strikes.into();
+        let mut strikes: VecDeque<ScheduledFault> = self.plan.faults().into();
         let mut rolls_at = self.plan.restarts().then(|| rolling_restart::starts_at(self.plan.seed));
         // Across clouds the last fault lasts as long as the others.
         let is_lasting = |this: &Self| {
@@ -597,7 +588,10 @@ impl Simulation<'_> {
         if self.plan.restarts() {
             owed.push(("planned restarts", self.rolling.restarted, SimulationPlan::FOUNDERS));
         }
-        if storm && self.plan.class == SeedClass::Wide {
+        if self.plan.script.is_some() {
+            // One that finds its member down is left out.
+            owed.push(("faults", verdict.strikes.len() as u64, self.plan.faults().len().div_ceil(2) as u64));
+        } else if storm && self.plan.class == SeedClass::Wide {
             owed.push(("faults", verdict.strikes.len() as u64, 1));
         } else if storm {
             owed.extend([

@@ -24,6 +24,17 @@ impl Simulation<'_> {
         of_go.filter(|(_, state)| state.node.is_some()).map(|(number, state)| (*number, fate(state))).collect()
     }
 
+    pub fn busiest_with_go_devices(&self) -> u64 {
+        let devices = self.shared.devices.borrow();
+        let streams = |machine: &u64| {
+            devices
+                .iter()
+                .filter(|(number, state)| device::is_go(**number) && state.connected == Some(*machine))
+                .count()
+        };
+        self.machines.keys().copied().max_by_key(streams).expect("there are machines")
+    }
+
     /// Go sends its updates on other connections than its stream, so only TCP keep-alive finds out that the machine has
     /// been restarted. Nothing is learned by working meanwhile.
     pub fn wait_for_keep_alive_probes(&mut self) -> Result<(), String> {
