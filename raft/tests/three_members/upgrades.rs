@@ -132,10 +132,20 @@ async fn feature_level_needs_all_members() {
     }
 }
 
-/// What a member of 4bdd5f8 stored opens with all checks of a start, and its backup with the hash it wrote.
 #[tokio::test]
 async fn folder_and_backup_of_4bdd5f8_are_read() {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/old/4bdd5f8");
+    read_release("4bdd5f8", OLD).await;
+}
+
+#[tokio::test]
+async fn folder_and_backup_of_1043d04_are_read() {
+    let state = read_release("1043d04", 7).await;
+    assert!(state.service("svc:wiki").is_some());
+}
+
+/// What a member of a release stored opens with all checks of a start, and its backup with the hash it wrote.
+async fn read_release(commit: &str, level: u32) -> State {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/old").join(commit);
     let place = Place::new("hs1");
     super::copy_folder(&released.join("data"), &place.data_dir(), &place.world);
     let member = inspect_folder(&place.data_dir(), None, &place.world).await.unwrap();
@@ -143,7 +153,8 @@ async fn folder_and_backup_of_4bdd5f8_are_read() {
     let full = read_full(&file.into()).unwrap();
     let users = |state: &State| -> Vec<String> { state.users().values().map(|user| user.name.clone()).collect() };
     assert!(!users(&full.state).is_empty());
-    assert_eq!((users(&member.state), member.state.feature_level()), (users(&full.state), OLD));
+    assert_eq!((users(&member.state), member.state.feature_level()), (users(&full.state), level));
     let key = sealing_key_of(&place.data_dir().join("sealing.key"), &place.world).unwrap();
     assert_eq!((key.opens(&member.state), key.opens(&full.state)), (Some(true), Some(true)));
+    member.state
 }
