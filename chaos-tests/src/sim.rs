@@ -10,7 +10,7 @@
 //! | [`run`] | the phases of a run |
 //! | [`scripts`], [`mutants`] | fixed schedules of faults, and the deliberate errors that they must find |
 //! | [`faults`] | injecting faults and repairing them |
-//! | [`liveness`] | when the cluster must be able to commit |
+//! | [`liveness`], [`availability`] | when the cluster must be able to commit |
 //! | [`membership`] | members join, leave and are replaced |
 //! | [`rolling_restart`] | members are restarted as planned |
 //! | [`maintenance`] | certificates, CAs and keys are rotated; backups are restored on trial |
@@ -19,6 +19,7 @@
 //! | [`wide_area`] | distance, loss and limited uplinks between members |
 //! | [`trace`] | a hash over everything that happened |
 
+mod availability;
 pub mod clock;
 pub mod disk;
 mod faults;

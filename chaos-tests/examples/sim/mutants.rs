@@ -20,7 +20,7 @@ use crate::{
 #[derive(Clone, Parser)]
 pub struct Mutants {
     /// Seeds that each mutant may take.
-    #[arg(long, default_value_t = 10)]
+    #[arg(long, default_value_t = 20)]
     within: u64,
     /// Goes on after the first seed that finds a mutant, to show how reliable its script is.
     #[arg(long)]

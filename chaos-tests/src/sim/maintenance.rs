@@ -67,6 +67,8 @@ impl Simulation<'_> {
             let up: Vec<u64> = self.shared.up.borrow().keys().copied().collect();
             let (by, about) =
                 (self.maintenance_rng.random_range(0..u64::MAX), self.maintenance_rng.random_range(0..u64::MAX));
+            // A script must know which member is asked.
+            let by = if self.plan.script.is_some() { 0 } else { by };
             let choose = |rng: u64| up.get(rng as usize % up.len().max(1)).copied();
             trace::event("upkeep", 0, format!("{task:?}").as_bytes());
             match (task, choose(by), choose(about)) {

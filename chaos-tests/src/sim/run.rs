@@ -12,6 +12,7 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use state_machine::{MemberId, Revision, State};
 
 use super::{
+    availability::Availability,
     faults::Repair,
     host::{Machine, derive_seed},
     maintenance,
@@ -253,6 +254,7 @@ impl Simulation<'_> {
         let is_lasting = |this: &Self| {
             is_wide && (!this.repairs.is_empty() || !this.down.is_empty() || this.undisturbed_from > this.net.elapsed())
         };
+        let mut availability = Availability::default();
         while self.net.elapsed() < begin + self.plan.fault_phase() || is_lasting(self) {
             self.step()?;
             self.repair_due(false);
@@ -266,8 +268,9 @@ impl Simulation<'_> {
                 self.begin_restarts();
             }
             self.roll();
+            availability.observe(self);
         }
-        Ok(())
+        availability.check(self)
     }
 
     fn calm(&mut self) -> Result<(), String> {
@@ -582,6 +585,10 @@ impl Simulation<'_> {
             ("map frames", verdict.frames, 20),
             ("changes of services and attributes", self.shared.features.borrow().values().sum(), 10),
         ];
+        if self.plan.script.is_some() {
+            // Scripts are shorter, and stop the workload for much of their time.
+            owed.iter_mut().for_each(|(_, _, least)| *least /= 2);
+        }
         if self.plan.class == SeedClass::Patient {
             owed.push(("map frames after the watchdog", self.frames_after_watchdog(), HEARD_AFTER_WATCHDOG));
         }

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use raft::Quorum;
+
 use super::{
     SeedClass, SimulationPlan,
     maintenance::MaintenanceTask::{self, RotateCa, RotateSealingKey},
@@ -21,79 +23,84 @@ pub const REMOVED: u64 = 3;
 const LEADER: FaultTarget = FaultTarget::Leader(1);
 
 /// All scripts. Times are milliseconds since the start of the fault phase.
+#[rustfmt::skip]
 pub fn all() -> Vec<Script> {
     let isolate = |millis| Isolate { devices: false, lasting: ms(millis) };
     let kill = |millis| Kill { down: ms(millis) };
     let power_loss = |millis| PowerLoss { torn: false, down: ms(millis) };
-    let large_write = LargeWrite { bytes: 600_000, uplink_kbit: 1_000 };
+    let large_write = || LargeWrite { bytes: 600_000, uplink_kbit: 1_000 };
     vec![
         Script::new("no-faults", SeedClass::Trio, 10_000),
-        Script::new("leader-isolated", SeedClass::Trio, 15_000).repeat(500, 2_500, LEADER, isolate(1_500)),
-        Script::new("leader-hears-nothing", SeedClass::Trio, 15_000).repeat(
-            500,
-            2_000,
-            LEADER,
-            OneWay { deaf: true, lasting: ms(1_000) },
-        ),
-        Script::new("leader-killed", SeedClass::Trio, 15_000).repeat(500, 1_500, LEADER, kill(500)),
-        Script::new("leader-loses-unsynced-entries", SeedClass::Trio, 15_000).repeat(
-            500,
-            1_200,
-            LEADER,
-            SlowDiskPowerLoss { sync: ms(300), after: ms(200), down: ms(1) },
-        ),
+        Script::new("leader-isolated", SeedClass::Trio, 15_000)
+            .repeat(500, 2_500, LEADER, isolate(1_500)),
+        Script::new("clients-member-lags", SeedClass::Trio, 25_000)
+            .repeat(500, 5_000, BusiestWithGoDevices, isolate(3_500)),
+        Script::new("leader-killed", SeedClass::Trio, 15_000)
+            .repeat(500, 1_500, LEADER, kill(500)),
+        Script::new("leader-loses-unsynced-entries", SeedClass::Trio, 15_000)
+            .repeat(500, 1_200, LEADER, SlowDiskPowerLoss { sync: ms(300), after: ms(200), down: ms(1) }),
         // It returns to a purged log, and loses power again around the time at which it installs a snapshot.
-        Script::new("power-loss-after-snapshot", SeedClass::Trio, 21_000)
-            .repeat(500, 7_000, Member(2), power_loss(5_000))
-            .repeat(5_800, 7_200, Member(2), power_loss(100)),
-        Script::new("device-loses-power", SeedClass::Trio, 15_000).repeat(
-            500,
-            1_000,
-            LEADER,
-            DeviceOff { device: 0, down: ms(200) },
-        ),
+        Script::new("power-loss-after-snapshot", SeedClass::Trio, 30_000)
+            .repeat(500, 10_000, Member(2), power_loss(8_000))
+            .repeat(8_800, 10_300, Member(2), power_loss(100)),
+        Script::new("device-loses-power", SeedClass::Trio, 15_000)
+            .repeat(500, 1_000, LEADER, DeviceOff { device: 0, down: ms(200) }),
         Script { backups: true, ..Script::new("backups", SeedClass::Trio, 5_000) },
         Script { restarts: true, ..Script::new("rolling-restart", SeedClass::Trio, 8_000) },
         Script::new("ca-rotation-with-member-down", SeedClass::Trio, 12_000)
             .once(500, Follower, kill(10_000))
             .maintain(1_000, RotateCa),
-        // The follower's slow disk keeps it between having the next key and using it.
+        // While the rotation waits for the third member, the second has the next key and does not use it yet.
         Script::new("kill-during-key-rotation", SeedClass::Trio, 6_000)
-            .once(900, LEADER, SlowDisk { sync: ms(200), lasting: ms(1_000) })
-            .once(900, Follower, SlowDisk { sync: ms(200), lasting: ms(1_000) })
+            .once(900, Member(3), Hold { lasting: ms(800) })
             .maintain(1_000, RotateSealingKey)
-            .once(1_300, LEADER, KillAll { down: ms(100) }),
-        Script::new("join-during-ca-rotation", SeedClass::Churn, 12_000).maintain(2_020, RotateCa),
+            .once(1_400, Member(2), kill(50))
+            .once(5_000, Member(2), kill(50)),
+        Script::new("members-join-and-leave", SeedClass::Churn, 8_000),
+        Script::new("join-during-ca-rotation", SeedClass::Churn, 12_000)
+            .maintain(2_020, RotateCa),
         Script::new("removed-while-isolated-before-ca-rotation", SeedClass::Churn, 28_000)
             .once(7_500, Member(REMOVED), isolate(20_000))
             .maintain(20_000, RotateCa),
         Script::new("old-disk", SeedClass::Rough, 8_000),
-        Script::new("old-disk-after-ca-rotation", SeedClass::Rough, 15_000).maintain(10_000, RotateCa),
-        Script::across_clouds("host-vanishes", 3, 70, 6_000).once(5_000, BusiestWithGoDevices, power_loss(140_000)),
-        Script::across_clouds("member-isolated", 3, 70, 6_000).once(5_000, BusiestWithGoDevices, isolate(70_000)),
-        Script::across_clouds("far-leader-killed", 3, 250, 6_000).once(5_000, LEADER, kill(15_000)),
-        Script::across_clouds("round-trip-grows", 3, 1, 15_000).once(1_000, LEADER, Distance { round_trip: ms(250) }),
-        Script::across_clouds("large-write-on-slow-uplink", 3, 1, 30_000).once(1_000, LEADER, large_write.clone()),
-        Script::across_clouds("failover-after-large-write", 3, 120, 21_000).once(1_000, LEADER, large_write).once(
-            20_000,
-            LEADER,
-            kill(15_000),
-        ),
-        Script::across_clouds("followers-have-slow-disks", 3, 30, 2_000).once(
-            1_000,
-            LEADER,
-            OtherDisksSlow { sync: ms(1_100), lasting: ms(20_000) },
-        ),
+        Script::new("old-disk-after-ca-rotation", SeedClass::Rough, 15_000)
+            .maintain(10_000, RotateCa),
+        Script::across_clouds("host-vanishes", 3, 70, 6_000)
+            .once(5_000, BusiestWithGoDevices, power_loss(140_000)),
+        Script::across_clouds("member-isolated", 3, 70, 6_000)
+            .once(5_000, BusiestWithGoDevices, isolate(70_000)),
+        Script::across_clouds("far-leader-killed", 3, 250, 6_000)
+            .once(5_000, LEADER, kill(15_000)),
+        // The two copies need 7.9 s. The queue on the uplink appears at once, and must not end the leader's lease.
+        Script::across_clouds("large-write-on-slow-uplink", 3, 1, 20_000)
+            .once(1_000, LEADER, large_write())
+            .writes_pause_at_most(9_500)
+            .leader_reports(&[Quorum::Available, Quorum::Slow]),
+        // No entry is answered for half a minute, so the lease rests on heartbeats, which take longer than their interval.
+        Script::across_clouds("long-transfer-far-away", 3, 250, 2_000)
+            .once(1_000, LEADER, LargeWrite { bytes: 1_000_000, uplink_kbit: 500 })
+            .leader_reports(&[Quorum::Available, Quorum::Slow]),
+        // A vote takes longer than the election timeout of a LAN.
+        Script::across_clouds("election-after-round-trip-grew", 3, 30, 23_000)
+            .once(1_000, LEADER, Distance { round_trip: ms(600) })
+            .once(6_000, LEADER, kill(15_000))
+            .once(22_000, LEADER, Distance { round_trip: ms(30) }),
+        // Searching for the end of a follower's log would send the large entry again.
+        Script::across_clouds("failover-after-large-write", 3, 120, 16_000)
+            .once(10_000, LEADER, LargeWrite { bytes: 150_000, uplink_kbit: 1_000 })
+            .once(15_000, LEADER, kill(8_000))
+            .writes_pause_at_most(6_000),
+        Script::across_clouds("followers-have-slow-disks", 3, 30, 2_000)
+            .once(1_000, LEADER, OtherDisksSlow { sync: ms(1_100), lasting: ms(20_000) })
+            .leader_reports(&[Quorum::Available]),
         // The full uplink loses probes, which must not slow the election down.
         Script::across_clouds("partial-partition", 5, 70, 9_000)
             .once(1_000, LEADER, FullUplink { lasting: ms(5_000) })
             .once(8_000, LEADER, PartialPartition { lasting: ms(12_000) }),
         // A handshake that spans the first outage must not delay noticing the second.
-        Script::across_clouds("two-outages", 3, 70, 14_000).once(1_000, Follower, isolate(10_000)).once(
-            13_000,
-            LEADER,
-            power_loss(12_000),
-        ),
+        Script::across_clouds("two-outages", 3, 70, 14_000)
+            .once(1_000, Follower, isolate(10_000))
+            .once(13_000, LEADER, power_loss(12_000)),
     ]
 }
 
@@ -109,7 +116,12 @@ pub struct Script {
     /// The fault phase. Across clouds, it goes on until the last fault has ended.
     pub lasting: Duration,
     pub faults: Vec<ScheduledFault>,
+    /// At the first member that runs.
     pub maintenance: Vec<(Duration, MaintenanceTask)>,
+    /// The longest time without an acknowledged write.
+    pub pause_max: Option<Duration>,
+    /// All that the leader reports, in the order of first appearance.
+    pub quorums: Option<&'static [Quorum]>,
 }
 
 impl Script {
@@ -124,6 +136,8 @@ impl Script {
             lasting: ms(lasting_ms),
             faults: Vec::new(),
             maintenance: Vec::new(),
+            pause_max: None,
+            quorums: None,
         }
     }
 
@@ -149,6 +163,14 @@ impl Script {
     fn repeat(self, first_ms: u64, every_ms: usize, whom: FaultTarget, fault: Fault) -> Script {
         let times = (first_ms..self.lasting.as_millis() as u64).step_by(every_ms);
         times.fold(self, |script, at_ms| script.once(at_ms, whom, fault.clone()))
+    }
+
+    fn writes_pause_at_most(self, millis: u64) -> Script {
+        Script { pause_max: Some(ms(millis)), ..self }
+    }
+
+    fn leader_reports(self, quorums: &'static [Quorum]) -> Script {
+        Script { quorums: Some(quorums), ..self }
     }
 
     fn maintain(mut self, at_ms: u64, task: MaintenanceTask) -> Script {

@@ -291,7 +291,7 @@ enum Event {
 impl<S: Stream<Item = AppendRequest> + Unpin> AppendSession<'_, S> {
     async fn event(&mut self) -> Event {
         let AppendSession { input, exchange, asked_all, connection, unanswered } = self;
-        let has_deadline = mutants::is_active("append-deadline") || mutants::is_active("stall-reported-healthy");
+        let has_deadline = mutants::is_active("append-deadline");
         let deadline = async { tokio::time::sleep(connection.dialer.timing().election_min()).await };
         tokio::select! { biased;
             answer = exchange.answers.message() => Event::Answer(answer),

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
-use state_machine::MemberId;
+use state_machine::{MemberId, mutants};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
@@ -102,6 +102,7 @@ pub async fn exchange_reports(core: Arc<MemberCore>, incarnation: u64) {
         // Not decided by the known leader: an isolated member keeps the last leader it knew.
         let called = core.health.take_called();
         let newer = core.dialer.tls.take_newer().filter(|_| !heard_anybody && !called);
+        let newer = newer.filter(|_| !mutants::is_active("newer-ca-not-noticed"));
         alone_among_newer = if newer.is_some() { alone_among_newer + 1 } else { 0 };
         if let Some(theirs) = newer.filter(|_| alone_among_newer >= ROUNDS_UNTIL_OUTDATED) {
             let ours = core.latest.borrow().authority_generation();
