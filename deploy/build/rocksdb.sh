@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # Compiles the RocksDB that Cargo.lock names into the cache, once, and prints the folder of librocksdb.a.
-# rocksdb.sh ZIG_TARGET compiles it with the zig on the PATH, for a target such as aarch64-linux-gnu.2.28.
+#
+#   rocksdb.sh [debug]       for the development build
+#   rocksdb.sh release       for `cargo build --release`
+#   rocksdb.sh ZIG_TARGET    for packages, with the zig on the PATH; for example aarch64-linux-gnu.2.28
 #
 # The crate librocksdb-sys would compile 343 sources one by one, and every one reads the same headers again. Here
 # neighbours are compiled in units, which takes a quarter of the time. How far it is goes to standard error.
@@ -12,15 +15,24 @@ source deploy/build/common.sh
 version=$(awk '/^name = "librocksdb-sys"$/ { getline; gsub(/version = |"/, ""); print; exit }' Cargo.lock)
 [ -n "$version" ] || die "Cargo.lock does not name librocksdb-sys; is the checkout complete?"
 folder=$(cache_directory)/rocksdb-$version
-per_unit=${ROCKSDB_UNIT:-20}
-if [ $# -gt 0 ]; then
+kind=${1:-debug}
+per_unit=${ROCKSDB_UNIT:-20} optimisation=-O1 unused='^$' checksums=/crc32c
+if [ "$kind" = debug ]; then
+    # Half the time. These features are only referred to by functions of the C API that the linker discards.
+    per_unit=${ROCKSDB_UNIT:-39} optimisation=-Og
+    unused='^(tools|utilities/(backup|blob_db|cassandra|persistent_cache|simulator_cache))/'
+    unused+='|^utilities/transactions/[^s]|transaction_test_util' # All but snapshot_checker.cc.
+    # It does not compile with -Og.
+    checksums+='|/xxhash'
+fi
+if [[ $kind = *-* ]]; then
     # Each version of zig brings its own C++ runtime, and the library fits only that one.
     folder+=/$1-zig-$(zig version)
     # Unless told otherwise, zig writes debug information and keeps frame pointers. It takes -O1 for -O2.
     compiler="zig c++ -target $1 -g0 -fomit-frame-pointer" archiver=(zig ar) machine=${1%%-*}
     arm_checksum_flags=-mcpu=generic+crc+crypto
 else
-    folder+=/lib
+    folder+=/$kind
     compiler=${CXX:-g++} archiver=(ar) machine=$(uname -m)
     arm_checksum_flags=-march=armv8-a+crc+crypto
 fi
@@ -42,7 +54,7 @@ trap 'rm -rf "$work"' EXIT
 
 # -O1 is enough: the state is in memory, and RocksDB takes a few per cent of a member's time even while it only writes.
 # The defines of librocksdb-sys: they decide about the layout of classes, which the simulation's faults rely on.
-flags=(-std=c++20 -O1 -fPIC -w -ffunction-sections -fdata-sections -include cstdint
+flags=(-std=c++20 "$optimisation" -fPIC -w -ffunction-sections -fdata-sections -include cstdint
     -I rocksdb/include -I rocksdb -I . -I rocksdb/third-party/gtest-1.8.1/fused-src
     -DNDEBUG=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX
     -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT)
@@ -54,10 +66,10 @@ aarch64) checksum_flags=$arm_checksum_flags ;;
 *) checksum_flags="" ;;
 esac
 
-tr -d ' \t\r' <rocksdb_lib_sources.txt | grep . | grep -v '^util/build_version.cc$' | sed 's#^#rocksdb/#' >"$work/sources"
+tr -d ' \t\r' <rocksdb_lib_sources.txt | grep . | grep -vE "^util/build_version.cc$|$unused" | sed 's#^#rocksdb/#' >"$work/sources"
 echo build_version.cc >>"$work/sources"
-grep '/crc32c' "$work/sources" >"$work/unit.checksums"
-grep -v '/crc32c' "$work/sources" | split -l "$per_unit" -d -a 3 - "$work/unit."
+grep -E "$checksums" "$work/sources" >"$work/unit.checksums"
+grep -vE "$checksums" "$work/sources" | split -l "$per_unit" -d -a 3 - "$work/unit."
 
 # zig would keep a copy of every object, which no later build can use.
 export ZIG_LOCAL_CACHE_DIR=$work/zig

@@ -20,7 +20,8 @@ fn main() {
     if env::var("TARGET") != env::var("HOST") {
         return println!("cargo::error=to cross-compile, run `make package ARCH=…`, or set ROCKSDB_COMPILE=1");
     }
-    let built = Command::new("../../deploy/build/rocksdb.sh").stderr(Stdio::inherit()).output();
+    let profile = env::var("PROFILE").expect("Cargo says debug or release");
+    let built = Command::new("../../deploy/build/rocksdb.sh").arg(profile).stderr(Stdio::inherit()).output();
     let built = built.expect("the repository has deploy/build/rocksdb.sh");
     assert!(built.status.success(), "RocksDB did not compile; deploy/build/prepare.sh installs what it needs");
     let folder = String::from_utf8_lossy(&built.stdout);
