@@ -18,7 +18,7 @@ PROGRAM = deploy/build/program.sh
 RELEASED = $${HSRAFT_BIN:-$$(deploy/build/release.sh)}
 TARGET = $${CARGO_TARGET_DIR:-target}
 
-.PHONY: help run stop check test features lint lint-scripts lint-dependencies audit package release network bench sim night torture fuzz
+.PHONY: help run stop check test features lint lint-rust lint-scripts lint-dependencies audit package release network bench sim night torture fuzz
 
 help:
 	@echo "make run      build hsraft and start a three-member cluster on this machine; a second run keeps its data"
@@ -63,8 +63,10 @@ features:
 	@hakari="$$(deploy/build/tool.sh cargo-hakari)"; \
 	PATH="$${hakari%/*}:$$PATH" cargo hakari generate
 
+lint: lint-scripts lint-dependencies lint-rust
+
 # The Rust client is linted while it is built: `cargo clippy` would go through all its dependencies once more.
-lint: lint-scripts lint-dependencies
+lint-rust:
 	@$(ROCKSDB)
 	@cargo fmt --all --check
 	@cargo lint

@@ -47,6 +47,10 @@ prepare_slow_tier() {
 }
 
 for tier; do
-    [ "$tier" != slow ] || prepare_slow_tier >/dev/null
-    env "$marker" "$nextest" nextest run --workspace --tests --profile "$tier"
+    selection=()
+    if [ "$tier" = slow ]; then
+        prepare_slow_tier >/dev/null
+        selection=(--ignore-default-filter --filterset 'not default()')
+    fi
+    env "$marker" "$nextest" nextest run --workspace --tests --profile "$tier" "${selection[@]}"
 done

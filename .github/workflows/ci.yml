@@ -27,13 +27,14 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 22
-      # RocksDB, the Tailscale client and the linters; the Rust build is too large for the cache.
+      # RocksDB, the Tailscale client and the tools; the Rust build is too large for the cache.
       - uses: actions/cache@v4
         with:
           path: |
             /var/cache/hsraft/rocksdb-*
             /var/cache/hsraft/tailscale-*
-            /var/cache/hsraft/cargo-deny-*
+            /var/cache/hsraft/cargo-*
+            /var/cache/hsraft/helm-*
             /var/cache/hsraft/actionlint-*
           key: tools-${{ hashFiles('Cargo.lock', 'chaos-tests/tailscale/go.*', 'deploy/build/*.sh') }}
       - run: rustup component add clippy rustfmt

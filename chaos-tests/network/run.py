@@ -37,6 +37,7 @@ from scenarios import (
     routers,
     services,
     slow_links,
+    smoke,
     upgrade,
 )
 from scenarios.context import Context
@@ -68,6 +69,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "far-member": failover.lose_near_member,
     **in_all_variants("lost-quorum", lost_quorum.run),
     **in_all_variants("clone", client_cost.clone),
+    "smoke": smoke.run,
     "bad-address": bad_address.run,
     "backup": slow_links.upload_backup,
     "relay": slow_links.fill_uplink_with_relay_traffic,

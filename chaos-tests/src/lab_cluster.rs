@@ -2,22 +2,20 @@
 
 pub mod api;
 pub mod forwarder;
+mod ports;
 
 use std::{
-    collections::VecDeque,
-    net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::Stdio,
-    sync::Mutex,
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tokio::process::Command;
-use world::World;
 
 use crate::programs;
+pub use ports::free_ports;
 
 /// Ports a laboratory takes: ten for each member.
 const PORTS_PER_MEMBER: u16 = 10;
@@ -103,42 +101,6 @@ pub fn parse_api_key(printed: &str) -> Result<String> {
     let value: serde_json::Value = serde_json::from_str(printed.trim()).unwrap_or_else(|_| json!(printed.trim()));
     let key = value.as_str().or(value["apiKey"].as_str()).or(value["key"].as_str());
     Ok(key.with_context(|| format!("no API key in {printed:?}"))?.to_string())
-}
-
-/// Port ranges this process has handed out lately: their owner may be restarting and will use them again.
-static RECENT_PORTS: Mutex<VecDeque<std::ops::Range<u16>>> = Mutex::new(VecDeque::new());
-/// How many of them are remembered; far fewer clusters run at the same time.
-const RECENT_PORTS_MAX: usize = 1000;
-
-/// A range of free ports that this process did not hand out before. Another process may take one before we do; that is
-/// rare, and fails loudly.
-pub async fn free_ports(world: &World, count: u16) -> Result<u16> {
-    for _ in 0..500 {
-        // Below the range of ephemeral ports.
-        let base = 10_000 + world.entropy.below(20_000) as u16;
-        let run = base..base + count;
-        {
-            let mut given = RECENT_PORTS.lock().expect("no panic while locked");
-            if given.iter().any(|other| other.start < run.end && run.start < other.end) {
-                continue;
-            }
-            given.push_back(run.clone());
-            if given.len() > RECENT_PORTS_MAX {
-                given.pop_front();
-            }
-        }
-        let mut held = Vec::new();
-        for port in run {
-            match world.net.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await {
-                Ok(listener) => held.push(listener),
-                Err(_) => break,
-            }
-        }
-        if held.len() == usize::from(count) {
-            return Ok(base);
-        }
-    }
-    bail!("no {count} free ports in a row")
 }
 
 /// A file as text; nothing when it cannot be read.

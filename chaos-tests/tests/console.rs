@@ -4,52 +4,73 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Command,
 };
 
 use chaos_tests::{programs, skip::skip};
 
 #[test]
-fn the_console_is_sound_and_walked() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../admin/console");
-    if !npm(&folder, &["--version"]).is_some_and(|output| output.status.success()) {
-        return skip("the_console_is_sound_and_walked", "npm is not installed");
-    }
-    // What the lock file names, once.
-    if !folder.join("node_modules/.package-lock.json").exists() {
-        let fetched = npm(&folder, &["ci", "--no-audit", "--no-fund", "--loglevel=error"]);
-        if !fetched.is_some_and(|output| output.status.success()) {
-            return skip("the_console_is_sound_and_walked", "`npm ci` fails in admin/console");
-        }
-    }
-    for words in [["test", "--silent"], ["run", "check"], ["run", "lint"]] {
-        succeeds(&folder, &words);
-    }
-    dist_is_current(&folder);
-    let chromium = std::env::var_os("CHROMIUM").map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);
-    if !chromium.exists() {
-        return skip("the_console_is_sound_and_walked", "Chromium is not installed; no screen was opened");
-    }
-    succeeds(&folder, &["run", "walk"]);
+fn console_unit_tests_pass() {
+    let Some(mut npm) = npm("console_unit_tests_pass") else { return };
+    succeeds(npm.args(["test", "--silent"]));
+}
+
+#[test]
+fn console_types_are_correct() {
+    let Some(mut npm) = npm("console_types_are_correct") else { return };
+    succeeds(npm.args(["run", "check"]));
+}
+
+#[test]
+fn console_lints_pass() {
+    let Some(mut npm) = npm("console_lints_pass") else { return };
+    succeeds(npm.args(["run", "lint"]));
 }
 
 /// The program embeds `dist`, so sources that were changed and not built would be tested nowhere.
-fn dist_is_current(folder: &Path) {
+#[test]
+fn console_dist_is_current() {
+    let Some(mut npm) = npm("console_dist_is_current") else { return };
     let built = tempfile::tempdir().unwrap();
-    succeeds(folder, &["run", "build", "--", "--outDir", built.path().to_str().unwrap()]);
-    let compared = Command::new("diff").arg("-rq").arg(folder.join("dist")).arg(built.path()).output().unwrap();
+    succeeds(npm.args(["run", "build", "--", "--outDir"]).arg(built.path()));
+    let compared = Command::new("diff").arg("-rq").arg(folder().join("dist")).arg(built.path()).output().unwrap();
     let differences = String::from_utf8_lossy(&compared.stdout);
     assert!(compared.status.success(), "admin/console/dist is stale; run there: npm run build\n{differences}");
 }
 
-/// None: there is no such program.
-fn npm(folder: &Path, words: &[&str]) -> Option<Output> {
-    let mut npm = Command::new("npm");
-    npm.args(words).current_dir(folder).env("HSRAFT_BIN", programs::hsraft().unwrap()).output().ok()
+#[test]
+fn console_works_in_a_browser() {
+    let Some(mut npm) = npm("console_works_in_a_browser") else { return };
+    let chromium = std::env::var_os("CHROMIUM").map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);
+    if !chromium.exists() {
+        return skip("console_works_in_a_browser", "Chromium is not installed");
+    }
+    succeeds(npm.args(["run", "walk"]).env("HSRAFT_BIN", programs::hsraft().unwrap()));
 }
 
-fn succeeds(folder: &Path, words: &[&str]) {
-    let output = npm(folder, words).expect("npm was there a moment ago");
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../admin/console")
+}
+
+/// npm, with the packages of the lock file. None, and `test` is skipped, without a Node.js that can run them.
+fn npm(test: &str) -> Option<Command> {
+    let version = |program| -> Option<Vec<u32>> {
+        let printed = String::from_utf8(Command::new(program).arg("--version").output().ok()?.stdout).ok()?;
+        Some(printed.split(['v', '.']).filter_map(|number| number.parse().ok()).collect())
+    };
+    if version("npm").is_none() || version("node") < Some(vec![20, 19]) {
+        skip(test, "needs npm and Node.js 20.19 or later");
+        return None;
+    }
+    // Tests run at the same time, and a changed lock file must not be tested with the old packages.
+    let install = "cmp -s package-lock.json node_modules/.installed || \
+                   { npm ci --no-audit --no-fund --loglevel=error && cp package-lock.json node_modules/.installed; }";
+    succeeds(Command::new("flock").args([".", "sh", "-c", install]));
+    Some(Command::new("npm"))
+}
+
+fn succeeds(command: &mut Command) {
+    let output = command.current_dir(folder()).output().unwrap();
     let (actual, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "npm {}:\n{actual}\n{errors}", words.join(" "));
+    assert!(output.status.success(), "{command:?}:\n{actual}\n{errors}");
 }

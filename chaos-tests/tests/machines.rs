@@ -3,6 +3,8 @@
 //! The quick start runs in a network namespace. The other pages run on machines with systemd and nothing but our package,
 //! which need root, debootstrap, systemd-nspawn, ip, dpkg-deb and loop devices; elsewhere those tests are skipped.
 
+#[path = "machines/across_clouds.rs"]
+mod across_clouds;
 #[path = "machines/hosts.rs"]
 mod hosts;
 #[path = "machines/page.rs"]

@@ -28,15 +28,15 @@ fn seeds_keep_every_law() {
     keep_every_law(&["--seeds", "280", "--from", "21", "--quiet"]);
 }
 
-/// Every class at least once; part of `make check`.
+/// Part of `make check`.
 #[test]
-fn first_ten_seeds_give_the_same_trace_again() {
-    keep_every_law(&["--seeds", "10", "--twice", "--quiet"]);
+fn first_seeds_give_the_same_trace_again() {
+    keep_every_law(&["--seeds", "3", "--twice", "--quiet"]);
 }
 
 #[test]
-fn next_ten_seeds_give_the_same_trace_again() {
-    keep_every_law(&["--seeds", "10", "--from", "11", "--twice", "--quiet"]);
+fn further_seeds_give_the_same_trace_again() {
+    keep_every_law(&["--seeds", "17", "--from", "4", "--twice", "--quiet"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Looks at the chart with what is there. Always: hsraft.yaml is what the chart renders, and its configuration is one that
-# hsraft takes ($HSRAFT_BIN). With helm ($HELM): lint, and every kind of values renders. With kubernetes-validate (PyPI): all of it
-# is valid for the oldest and the newest Kubernetes that it knows of those we name.
+# Tests the chart: hsraft.yaml is what it renders, hsraft ($HSRAFT_BIN) accepts its configuration, helm ($HELM) lints it and
+# renders every kind of values, and all of that is valid for the oldest and the newest Kubernetes that we name.
+# What those variables do not name is built or installed.
 set -euo pipefail
 cd "$(dirname "$0")"
 fail() {
@@ -16,16 +16,15 @@ version=$(sed -n 's/^version = "\(.*\)"/\1/p' ../../Cargo.toml)
 grep -qF "image: \"hsraft:$version\"" hsraft.yaml || fail "appVersion in Chart.yaml is not $version, the version of the program"
 ./test-scripts.sh
 
-if [ -x "${HSRAFT_BIN:-}" ]; then
-    awk '/^  config.yaml: \|/ { on = 1; next } on && !/^    / { exit } on { print substr($0, 5) }' hsraft.yaml >"$work/config"
-    mkdir "$work/tls"
-    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj /CN=hs.example.com \
-        -addext subjectAltName=DNS:hs.example.com -keyout "$work/tls/tls.key" -out "$work/tls/tls.crt" 2>/dev/null
-    said=$("$HSRAFT_BIN" configtest --config "$work/config" 2>&1) || fail "$said"
-    [ "$said" = "the configuration is valid" ] || fail "$said"
-fi
+HSRAFT_BIN=${HSRAFT_BIN:-$(../build/program.sh hsraft)}
+awk '/^  config.yaml: \|/ { on = 1; next } on && !/^    / { exit } on { print substr($0, 5) }' hsraft.yaml >"$work/config"
+mkdir "$work/tls"
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj /CN=hs.example.com \
+    -addext subjectAltName=DNS:hs.example.com -keyout "$work/tls/tls.key" -out "$work/tls/tls.crt" 2>/dev/null
+said=$("$HSRAFT_BIN" configtest --config "$work/config" 2>&1) || fail "$said"
+[ "$said" = "the configuration is valid" ] || fail "$said"
 
-helm=$(command -v "${HELM:-helm}") || { echo "skipped: helm is not installed; the chart was compared and not rendered"; exit 0; }
+helm=${HELM:-$(../build/tool.sh helm)}
 "$helm" lint --quiet hsraft --set serverUrl=https://hs.example.com 2>/dev/null || fail "helm lint"
 render() { # NAME VALUES…
     "$helm" template tailnet hsraft "${@:2}" >"$work/$1.yaml" 2>"$work/error" || fail "$1: $(grep -v 'symbolic link' "$work/error")"
@@ -69,12 +68,12 @@ refuses "replicas" --set "$url,replicas=2"
 refuses 'relays need TLS' --set "$url,tls.enabled=false"
 [ "$(grep -c 'alert: ' "$work/five.yaml")" = "$(cat ../prometheus/{backup-and-integrity,clients,cluster,nodes}.yml | grep -c 'alert: ')" ] || fail "rules are missing"
 
-command -v kubernetes-validate >/dev/null || { echo "skipped: kubernetes-validate is not installed; rendered and not validated"; exit 0; }
+tools=$(../build/python-tools.sh kubernetes deploy/build/kubernetes-requirements.txt)
 for release in 1.26 1.37; do
     for file in "$work"/*.yaml; do
         # What cert-manager and the operator of Prometheus add is not Kubernetes' own.
         awk 'BEGIN { RS = "\n---\n"; ORS = "\n---\n" } !/apiVersion: (cert-manager.io|monitoring.coreos.com)/' "$file" >"$work/own"
-        kubernetes-validate --strict --quiet -k "$release" "$work/own" || fail "$file for Kubernetes $release"
+        PYTHONPATH=$tools "$tools/bin/kubernetes-validate" --strict --quiet -k "$release" "$work/own" || fail "$file for Kubernetes $release"
     done
 done
 echo "valid for Kubernetes 1.26 and 1.37"

@@ -30,12 +30,7 @@ pub struct Machines {
 impl Machines {
     /// None, and `test` is skipped, where machines cannot be started.
     pub fn new(test: &str) -> Option<Machines> {
-        let is_root = Command::new("id").arg("-u").output().is_ok_and(|output| output.stdout == b"0\n");
-        let tools = ["debootstrap", "systemd-nspawn", "ip", "dpkg-deb", "mkfs.ext4"];
-        let missing = tools.into_iter().find(|tool| on_path(tool).is_none());
-        let missing = missing.or((!Path::new("/dev/loop-control").exists()).then_some("loop devices"));
-        if let Some(missing) = (!is_root).then_some("root").or(missing) {
-            skip(test, &format!("machines with systemd need {missing}"));
+        if !can_start(test, &[]) {
             return None;
         }
         let directory = tempfile::Builder::new().prefix("machines-").tempdir_in("/var/tmp").unwrap();
@@ -136,9 +131,22 @@ impl Drop for Machines {
     }
 }
 
+/// Whether machines can be started here, and `more_tools` are installed. If not, `test` is skipped.
+pub fn can_start(test: &str, more_tools: &[&str]) -> bool {
+    let is_root = Command::new("id").arg("-u").output().is_ok_and(|output| output.stdout == b"0\n");
+    let tools = ["debootstrap", "systemd-nspawn", "ip", "dpkg-deb", "mkfs.ext4"];
+    let missing = tools.iter().chain(more_tools).copied().find(|tool| on_path(tool).is_none());
+    let missing = missing.or((!Path::new("/dev/loop-control").exists()).then_some("loop devices"));
+    if let Some(missing) = (!is_root).then_some("root").or(missing) {
+        skip(test, &format!("machines with systemd need {missing}"));
+        return false;
+    }
+    true
+}
+
 /// The .deb of the binary under test, packed once for all tests.
 #[expect(clippy::disallowed_methods, reason = "pack.sh writes a real file")]
-fn package() -> &'static [u8] {
+pub fn package() -> &'static [u8] {
     static PACKAGE: OnceLock<Vec<u8>> = OnceLock::new();
     PACKAGE.get_or_init(|| {
         let dist = tempfile::tempdir_in("/var/tmp").unwrap();

@@ -166,19 +166,9 @@ fn relay(ip: IpAddr, key_path: std::path::PathBuf) -> EmbeddedRelayOptions {
     }
 }
 
-/// A port that is free on all three addresses; another process may take it before we do: rare, and it fails loudly.
+/// A port that no other test takes, on any address.
 pub async fn free_port(world: &World) -> u16 {
-    for _ in 0..100 {
-        let port = 10_000 + world.entropy.below(20_000) as u16;
-        let mut held = Vec::new();
-        for number in 0..3 {
-            held.extend(world.net.listen(SocketAddr::new(address(number), port)).await.ok());
-        }
-        if held.len() == 3 {
-            return port;
-        }
-    }
-    panic!("no port is free on 127.0.0.1 to 127.0.0.3");
+    chaos_tests::lab_cluster::free_ports(world, 1).await.unwrap()
 }
 
 async fn auth_key(cluster: &raft::Cluster) -> String {

@@ -1,5 +1,5 @@
 /** A lab cluster of the program `HSRAFT_BIN`, on ports that are free, with its mock login provider on request. */
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,8 @@ import { vi } from 'vitest';
 import { ClusterClient, newChangeKey } from '../../src/api/client';
 import type { OneNode, TimedStatus } from '../../src/api/types';
 
-const PROGRAM = resolve(process.env['HSRAFT_BIN'] ?? '../../target/debug/hsraft');
+const build = (): string => execFileSync('../../deploy/build/program.sh', ['hsraft'], { encoding: 'utf8' }).trim();
+const PROGRAM = resolve(process.env['HSRAFT_BIN'] ?? build());
 /** Below the ports that the system gives to outgoing connections. */
 const FIRST_PORT = 18_000;
 const PORTS = 30;
