@@ -93,7 +93,7 @@ pub struct JoinToken {
     pub expires_at: Timestamp,
     /// The member that used it.
     pub used_by: Option<MemberId>,
-    /// The CA that it contains ([`CertificateAuthority::generation`]); set by apply.
+    /// The CA that it contains ([`crate::CertificateAuthority::generation`]); set by apply.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub generation: u64,
     /// How many members it admits; zero means one. With more than one, [`JoinToken::used`] counts.
