@@ -5,7 +5,7 @@
 //! | [`v1`], [`pages`] | Headscale's operations; its list, streamed |
 //! | [`legacy`] | paths that Headscale has removed |
 //! | [`v2`] | Tailscale's operations |
-//! | [`search`], [`details`], [`routes`] | what the console shows: a filtered page, one node, routes by prefix |
+//! | [`search`], [`details`], [`mod@routes`] | what the console shows: a filtered page, one node, routes by prefix |
 //! | [`change`] | one change to many nodes, and its undo |
 //! | [`addresses`] | addresses and approval |
 //! | [`attributes`] | posture attributes |

@@ -7,7 +7,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`plan`] | what to simulate, how it ended |
-//! | [`run`] | the phases of a run |
+//! | [`mod@run`] | the phases of a run |
 //! | [`scripts`], [`mutants`] | fixed schedules of faults, and the deliberate errors that they must find |
 //! | [`faults`] | injecting faults and repairing them |
 //! | [`liveness`], [`availability`] | when the cluster must be able to commit |

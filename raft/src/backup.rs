@@ -2,15 +2,15 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`format`] | the two file types: full backup, log segment |
+//! | [`mod@format`] | the two file types: full backup, log segment |
 //! | [`repository`] | the backups of a cluster: list, read, write and verify, prune |
-//! | [`folder`] | a folder as object storage; buckets are in the crate `bucket` |
+//! | [`mod@folder`] | a folder as object storage; buckets are in the crate `bucket` |
 //! | [`agent`] | the task that makes backups: which member, and what is due |
 //! | [`probe`] | whether the storage can be used, and what is missing |
-//! | [`replay`] | from a repository to the State at a point in time |
+//! | [`mod@replay`] | from a repository to the State at a point in time |
 //! | [`recovery_key`] | the key that opens the secrets in it |
 //! | [`restore`] | from a State to a member's folder: the same tailnet as a new cluster of one |
-//! | [`recover`] | the same from what is left of a member's folder |
+//! | [`mod@recover`] | the same from what is left of a member's folder |
 //!
 //! The leader writes the cluster's repository; when it has no storage for backups, or nothing was archived for a while,
 //! another member does. Secrets are sealed in State and therefore in backups; the sealing key is included, wrapped with

@@ -5,7 +5,7 @@
 //! | [`catalogue`] | the drills: the fault and the goals of each |
 //! | [`criteria`] | preflight checks, abort conditions, verdicts: pure |
 //! | [`target`], [`watch`], [`canary`] | the members and their clients; who replies and leads; the test clients |
-//! | [`run`] | one run: inject, observe, heal, compare |
+//! | [`mod@run`] | one run: inject, observe, heal, compare |
 //! | [`restore`], [`dead_record`], [`replace`], [`disaster`], [`subprocess`] | drills with steps of their own |
 //! | [`report`], [`html`], [`records`] | `hsraft.drill/v1` as JSON, Markdown and HTML; where reports are stored |
 

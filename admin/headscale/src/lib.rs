@@ -12,7 +12,7 @@
 //! | [`causes`] | explains the differences |
 //! | [`merge`] | compares an import with the rows of the cluster |
 //! | [`import`] | sends the rows to a member |
-//! | [`write`] | rows of ours as a SQLite file that Headscale 0.29 opens |
+//! | [`mod@write`] | rows of ours as a SQLite file that Headscale 0.29 opens |
 //! | [`export_policy`] | a policy of ours as one that Headscale loads, and that allows no more |
 
 pub mod access;

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`batch`] | which events the next request has |
 //! | [`event`] | rows of the state as events |
-//! | [`format`] | the request and the reply of each format |
+//! | [`mod@format`] | the request and the reply of each format |
 //! | [`chat`] | events as the text of a chat message |
 
 mod batch;

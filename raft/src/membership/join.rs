@@ -28,7 +28,7 @@ use crate::{encoding::Blob, sealing::keyring::SealingKeySuccessor};
 struct JoinRequest {
     token: String,
     public_key: Blob,
-    /// [`Member`], encoded.
+    /// [`state_machine::Member`], encoded.
     member: Blob,
     clock_ms: u64,
     proof: Blob,

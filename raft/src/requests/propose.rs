@@ -253,7 +253,7 @@ fn rejection_of(error: RaftError<Types, ClientWriteError<Types>>) -> LeaderRejec
     }
 }
 
-/// The leader's side of [`forward_proposals`]: writes commands and responds in batches. Never forwards again.
+/// The leader's side of [`super::forward`]: writes commands and responds in batches. Never forwards again.
 pub fn serve_proposals(
     core: Arc<MemberCore>,
     from: MemberId,

@@ -87,7 +87,7 @@ pub struct WriteJob {
     pub durability: Durability,
     pub note: MarkUpdate,
     pub waiter: Waiter,
-    /// Number of the log job, for [`Store::written`].
+    /// Number of the log job, for [`super::Store::written`].
     pub number: u64,
 }
 

@@ -1,13 +1,13 @@
 //! Renders netmaps: what one node is told about the tailnet.
 //!
-//! A map is a function of an [`Atlas`] and a viewer ([`full_map`]); a delta is a function of two atlases ([`delta`]).
+//! A map is a function of an [`Atlas`] and a viewer ([`full_map`]); a delta is a function of two atlases ([`delta()`]).
 //! This crate knows no sessions, sockets or clocks. Start reading at `atlas.rs`, then `fields.rs` and `delta.rs`.
 //!
 //! | module | content |
 //! |---|---|
 //! | [`atlas`] | [`Atlas`]: one state, prepared for rendering; `redraw` reuses what did not change |
 //! | [`map`] | [`full_map`]: the complete map of a node |
-//! | [`delta`] | [`delta`]: what changed between two atlases, computed once per class of viewers |
+//! | [`mod@delta`] | [`delta()`]: what changed between two atlases, computed once per class of viewers |
 //! | [`fields`] | the table of the fields of a map, from which both are written |
 //! | [`field_inputs`] | what those fields are computed from |
 //! | [`node_info`] | the table of the facts about a node, each with its inputs |
