@@ -8,6 +8,7 @@ LAB_DIR ?= lab
 LAB_PORT ?= 8080
 LAB_MEMBERS ?= 3
 
+ANNOUNCE = deploy/build/announce.sh
 PREPARE = deploy/build/prepare.sh
 # What the pinned tailscaled and its tests need.
 CLIENT_TOOLS = go=golang-go update-ca-certificates=ca-certificates ip=iproute2 ssh=openssh-client
@@ -38,23 +39,23 @@ help:
 	@echo "make night    run $(NIGHT_SEEDS) seeds and every mutant; the report is in night.md (hours)"
 
 run:
-	@deploy/build/announce.sh run
+	@$(ANNOUNCE) run
 	@$(PREPARE)
 	@$(ROCKSDB)
-	@program="$$($(PROGRAM) hsraft)"; \
-	"$$program" lab up --members $(LAB_MEMBERS) --dir "$(LAB_DIR)" --base-port $(LAB_PORT)
+	@$(PROGRAM) hsraft >/dev/null
+	@"$(TARGET)/debug/hsraft" lab up --members $(LAB_MEMBERS) --dir "$(LAB_DIR)" --base-port $(LAB_PORT)
 
 stop:
 	@"$(TARGET)/debug/hsraft" lab down --dir "$(LAB_DIR)"
 
 check:
-	@deploy/build/announce.sh check
+	@$(ANNOUNCE) check
 	@$(PREPARE) python3=python3
 	@$(ROCKSDB)
 	@chaos-tests/list-skips.sh chaos-tests/run-tests.sh quick
 
 test:
-	@deploy/build/announce.sh test
+	@$(ANNOUNCE) test
 	@$(PREPARE) $(CLIENT_TOOLS) pip3=python3-pip openssl=openssl pgrep=procps
 	@$(ROCKSDB)
 	@chaos-tests/list-skips.sh chaos-tests/run-tests.sh quick slow

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs tiers of tests, which .config/nextest.toml defines, and stops after one that fails: run-tests.sh quick [slow]
+# Runs tiers of tests, and stops after one that fails: run-tests.sh quick [slow]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=deploy/build/common.sh
@@ -33,24 +33,30 @@ nextest=$(deploy/build/tool.sh cargo-nextest)
 
 cargo build --workspace --tests --bin hsraft --example sim
 HSRAFT_BIN=$(deploy/build/program.sh hsraft)
-HSRAFT_SIM=$(deploy/build/program.sh sim)
-export HSRAFT_BIN HSRAFT_SIM
+HSRAFT_TEST_SIM=$(deploy/build/program.sh sim)
+export HSRAFT_BIN HSRAFT_TEST_SIM
 
 # A test would install these itself, but at the expense of its time limit and of the tests beside it.
 prepare_slow_tier() {
-    HSRAFT_RUST_CLIENT=$(deploy/build/program.sh rust-client)
-    export HSRAFT_RUST_CLIENT
+    HSRAFT_TEST_RUST_CLIENT=$(deploy/build/program.sh rust-client)
+    export HSRAFT_TEST_RUST_CLIENT
     [ -n "${TAILSCALED:-}" ] || chaos-tests/tailscale/build.sh
     deploy/build/tool.sh helm
     deploy/build/python-tools.sh schemathesis chaos-tests/openapi/requirements.txt
     deploy/build/python-tools.sh kubernetes deploy/build/kubernetes-requirements.txt
 }
 
+# Each test is in exactly one tier.
+quick='not (binary_id(chaos-tests::*) or binary_id(node::process) or binary_id(policy::oracle) or test(impact_why_and_the_maps))
+    or binary_id(chaos-tests::manual)
+    or (binary_id(chaos-tests::house) and not test(/^(operators::the_|packages::|alerts::promtool)/))
+    or test(/^(first_seeds|console_unit_tests|console_dist)/)'
+
 for tier; do
-    selection=()
+    selection=$quick
     if [ "$tier" = slow ]; then
         prepare_slow_tier >/dev/null
-        selection=(--ignore-default-filter --filterset 'not default()')
+        selection="not ($quick)"
     fi
-    env "$marker" "$nextest" nextest run --workspace --tests --profile "$tier" "${selection[@]}"
+    env "$marker" "$nextest" nextest run --workspace --tests --profile "$tier" --filterset "$selection"
 done

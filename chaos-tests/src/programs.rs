@@ -17,16 +17,16 @@ pub fn hsraft() -> Result<PathBuf> {
     named_or_built("HSRAFT_BIN", "hsraft", &BUILT)
 }
 
-/// The simulator, `cargo sim`, or what HSRAFT_SIM names.
+/// The simulator, `cargo sim`, or what HSRAFT_TEST_SIM names.
 pub fn simulator() -> Result<PathBuf> {
     static BUILT: Built = Built::new();
-    named_or_built("HSRAFT_SIM", "sim", &BUILT)
+    named_or_built("HSRAFT_TEST_SIM", "sim", &BUILT)
 }
 
-/// A device of Tailscale's Rust client, or what HSRAFT_RUST_CLIENT names.
+/// A device of Tailscale's Rust client, or what HSRAFT_TEST_RUST_CLIENT names.
 pub fn rust_client() -> Result<PathBuf> {
     static BUILT: Built = Built::new();
-    named_or_built("HSRAFT_RUST_CLIENT", "rust-client", &BUILT)
+    named_or_built("HSRAFT_TEST_RUST_CLIENT", "rust-client", &BUILT)
 }
 
 /// `tailscaled` and its command line, `tailscale`.

@@ -79,8 +79,8 @@ impl Shell {
             .env_clear()
             .env("HOME", checkout)
             .env("PATH", format!("{}/bin:{}", checkout.display(), std::env::var("PATH").unwrap()))
-            // `make run` runs its real recipe, without the two steps that have built the binary under test.
-            .env("MAKEFLAGS", "PREPARE=true BUILD=true")
+            // `make run` runs its real recipe, without the steps that have built the binary under test.
+            .env("MAKEFLAGS", "ANNOUNCE=true PREPARE=true ROCKSDB=true PROGRAM=true")
             // The namespace has only a loopback interface; the client would wait for another.
             .env("TS_ASSUME_NETWORK_UP_FOR_TEST", "1")
             .env("TS_DISABLE_PORTMAPPER", "1")
