@@ -22,7 +22,10 @@ stop_leftovers() {
         done
     done
 }
-trap stop_leftovers EXIT
+# Tests that run together reserve gigabytes, and /tmp may be in memory. Some of them start processes as other users.
+scratch=$(mktemp -d "${TMPDIR:-/var/tmp}/hsraft.XXXX")
+chmod 1777 "$scratch"
+trap 'stop_leftovers; rm -rf --one-file-system "$scratch"' EXIT
 
 if cargo fmt --version >/dev/null 2>&1; then
     cargo fmt --all --check
@@ -58,5 +61,5 @@ for tier; do
         prepare_slow_tier >/dev/null
         selection="not ($quick)"
     fi
-    env "$marker" "$nextest" nextest run --workspace --tests --profile "$tier" --filterset "$selection"
+    env "$marker" TMPDIR="$scratch" "$nextest" nextest run --workspace --tests --profile "$tier" --filterset "$selection"
 done

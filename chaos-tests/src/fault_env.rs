@@ -40,6 +40,10 @@ fn c_path(folder: &Path) -> CString {
     CString::new(folder.to_string_lossy().as_bytes()).expect("no path of the simulation holds a zero byte")
 }
 
+/// Where the database of a simulated disk is. The crate `rocksdb` creates this directory on the real disk too, whatever the
+/// `Env`, so it is one that exists, and in which nothing can be written by mistake.
+pub const DATABASE: &str = "/proc";
+
 /// A simulated disk and the `Env` that writes to it.
 pub struct FaultEnv {
     /// Owned by `env`; valid as long as that is.
@@ -123,7 +127,7 @@ mod tests {
         let mut options = rocksdb::Options::default();
         options.create_if_missing(true);
         options.set_env(&platters.env());
-        rocksdb::DB::open(&options, "/db").unwrap()
+        rocksdb::DB::open(&options, DATABASE).unwrap()
     }
 
     #[test]
@@ -164,17 +168,17 @@ mod tests {
         db.put("first", "1").unwrap();
         db.flush_wal(true).unwrap();
         drop(db);
-        let copy = platters.copy(Path::new("/db"));
+        let copy = platters.copy(Path::new(DATABASE));
         let db = open(&platters);
         db.put("second", "1").unwrap();
         db.flush_wal(true).unwrap();
         drop(db);
-        platters.restore(Path::new("/db"), Some(&copy));
+        platters.restore(Path::new(DATABASE), Some(&copy));
         let db = open(&platters);
         assert!(db.get("first").unwrap().is_some());
         assert!(db.get("second").unwrap().is_none());
         drop(db);
-        platters.restore(Path::new("/db"), None);
+        platters.restore(Path::new(DATABASE), None);
         assert!(open(&platters).get("first").unwrap().is_none());
     }
 

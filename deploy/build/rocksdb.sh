@@ -18,7 +18,7 @@ folder=$(cache_directory)/rocksdb-$version
 kind=${1:-debug}
 per_unit=${ROCKSDB_UNIT:-20} optimisation=-O1 unused='^$' checksums=/crc32c
 if [ "$kind" = debug ]; then
-    # Half the time. These features are only referred to by functions of the C API that the linker discards.
+    # These features are only referred to by functions of the C API that the linker discards.
     per_unit=${ROCKSDB_UNIT:-39} optimisation=-Og
     unused='^(tools|utilities/(backup|blob_db|cassandra|persistent_cache|simulator_cache))/'
     unused+='|^utilities/transactions/[^s]|transaction_test_util' # All but snapshot_checker.cc.

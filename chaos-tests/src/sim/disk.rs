@@ -13,7 +13,7 @@ use std::{
 
 use world::{Disk, SyncMode};
 
-use crate::fault_env::{self, FaultEnv};
+use crate::fault_env::{self, DATABASE, FaultEnv};
 
 /// How long a simulated sync takes: between a good SSD and a busy one.
 const SYNC_MIN: Duration = Duration::from_micros(500);
@@ -40,9 +40,6 @@ pub struct DiskImage {
     database: fault_env::FolderCopy,
     files: BTreeMap<PathBuf, Vec<u8>>,
 }
-
-/// Where members keep their database, below their folder.
-const DATABASE: &str = "/data/db";
 
 impl SimDisk {
     /// A copy of everything. Call it while the machine is down.
@@ -176,6 +173,10 @@ impl Disk for SimDisk {
 
     fn database_env(&self) -> Option<rocksdb::Env> {
         Some(self.platters.env())
+    }
+
+    fn database_path(&self, _path: &Path) -> PathBuf {
+        DATABASE.into()
     }
 
     fn syncing(&self) -> SyncMode {
