@@ -218,7 +218,8 @@ mod tests {
 
     #[test]
     fn service_advice_names_the_systemd_unit() {
-        let nas = std::env::temp_dir().join(format!("nas-{}", std::process::id()));
+        // Directly below a system directory, which TMPDIR need not be.
+        let nas = Path::new("/tmp").join(format!("nas-{}", std::process::id()));
         let file = nas.join("hsraft/full");
         let message = read_only(&file, true);
         assert!(message.contains(&format!("{} does not exist on this host", nas.display())), "{message}");
