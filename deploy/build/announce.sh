@@ -10,15 +10,15 @@ if [ "$1" = test ]; then deploy/build/check-system.sh --tests; else deploy/build
 packages="g++, make, libclang" cached=RocksDB
 case $1 in
 run)
-    time="10 minutes the first time, then seconds"
+    time="12 minutes the first time, then seconds"
     remains="three members on this machine, until you run: make stop"
     ;;
 check)
-    time="20 minutes the first time, then 3"
+    time="30 minutes the first time, then 3"
     packages+=", Python" cached+=", cargo-nextest"
     ;;
 test)
-    time="45 minutes the first time, then 20"
+    time="65 minutes the first time, then 35"
     packages+=", Python, pip, Go, iproute2, procps, ssh, openssl"
     cached+=", cargo-nextest, tailscaled, helm, schemathesis, kubernetes-validate"
     ;;
