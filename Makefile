@@ -100,7 +100,7 @@ NETWORK ?= --jobs 2 --report network.md all
 OLD_RELEASE ?= 1043d04
 OLD_DEB ?= $(if $(filter all upgrade join-older,$(NETWORK)),$$(deploy/package/old-release.sh $(OLD_RELEASE)))
 NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \
-	promtool=prometheus \
+	promtool=prometheus faketime=faketime \
 	nft=nftables ping=iputils-ping openssl=openssl pgrep=procps
 
 network:
@@ -144,6 +144,11 @@ night:
 	@$(ROCKSDB)
 	@cargo sim night --count $(NIGHT_SEEDS) --first $(NIGHT_FIRST) \
 		--of "$$(git describe --always --dirty 2>/dev/null || true)" --report night.md || failed=1; \
+	printf '\n## Partial failures\n\n' >> night.md; \
+	for size in three five; do \
+		cargo sim --seeds $$(($(NIGHT_SEEDS) / 10)) --from $(NIGHT_FIRST) --script partial-failures-of-$$size --quiet | \
+			tee -a night.md || failed=1; \
+	done; \
 	printf '\n## Mutants\n\n' >> night.md; \
 	cargo sim mutants --every-seed | tee -a night.md || failed=1; \
 	echo "night.md"; exit "$${failed:-0}"

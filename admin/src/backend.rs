@@ -62,6 +62,10 @@ pub trait Backend: Send + Sync + 'static {
     fn full_backup(&self) -> Result<(String, Vec<u8>), BackendError>;
     /// Makes the key that opens backups; shown once.
     fn create_recovery_key<'a>(&'a self, by: &'a str) -> BoxFuture<'a, Result<String, BackendError>>;
+    /// Finds out which other member is at this address, and uses it from now on.
+    fn connect_to<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, Result<MemberId, BackendError>> {
+        Box::pin(async { Err(BackendError::InvalidRequest("there is no other member".into())) })
+    }
     /// Has all members compare their states at one log index.
     fn compare_states(&self) -> BoxFuture<'_, Result<raft::StateComparison, BackendError>> {
         Box::pin(async { Err(BackendError::InvalidRequest("there are no members to compare".into())) })

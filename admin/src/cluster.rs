@@ -3,6 +3,8 @@
 mod audit;
 mod backup;
 pub mod certificates;
+mod clock;
+mod diagnosis;
 mod discovery;
 pub mod drills;
 mod events;
@@ -37,6 +39,9 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/cluster/members/{member}/draining" => members::set_draining, write(Cluster), "SetMemberDraining", "Drain a member or return it to service";
     POST "/api/v1/cluster/transfer-leader" => members::transfer_leader, write(Cluster), "TransferLeader", "Transfer leadership to a given member or to the most up-to-date one";
     GET "/api/v1/cluster/status" => members::status, read(Cluster), "ClusterStatus", "Show cluster health; works without a quorum";
+    POST "/api/v1/cluster/connect" => members::connect, write(Cluster), "ConnectMember", "Tell this member the new address of another one; works without a quorum";
+    GET "/api/v1/cluster/clock" => clock::status, write(Cluster), "ClockStatus", "Compare cluster time with the clocks, and list what a reset would make valid again";
+    POST "/api/v1/cluster/clock/reset" => clock::reset, write(Cluster), "ResetClock", "Set cluster time back to the clocks if it is ahead, and return the status before that";
     GET "/api/v1/cluster/relays" => relays::list, read(Cluster), "ListRelays", "List the DERP relays with their addresses and keys";
     GET "/api/v1/cluster/audit" => audit::list, read(Cluster), "ListAudit", "List entries of the hash-chained audit log";
     GET "/api/v1/cluster/events" => events::follow, read(Cluster), "FollowEvents", "Stream changes as server-sent events; the event id is the log index, and Last-Event-ID resumes the stream";

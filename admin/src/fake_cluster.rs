@@ -236,6 +236,7 @@ impl Backend for FakeCluster {
             applied: revision,
             contacts: contacts.iter().cloned().collect(),
             halted: None,
+            own_report: raft::HealthReport::default(),
             seen_by: Some(me),
             // Without a quorum the last leader's view grows old.
             seen_ago: if leader.is_some() { Duration::ZERO } else { Duration::from_secs(37) },

@@ -185,6 +185,7 @@ fn happen(cluster: &Arc<FakeCluster>, deed: &str) -> String {
             let link = raft::LinkHealth { round_trip_us: Some(70_400), bits_per_second: Some(9_500_000), silent_ms };
             let contact = MemberContact {
                 lag: Some(2),
+                report: (silent_ms < 5_000).then(|| raft::HealthReport { term: 3, ..raft::HealthReport::default() }),
                 silent_for: Some(duration::parse(silence).unwrap()),
                 clock_ahead_ms: Some(-1),
                 certificate_ends: Some(cluster.now().after(Duration::from_secs(27 * 86_400 + 3600))),

@@ -233,8 +233,10 @@ def cluster(api: Client) -> None:
     api.call("ConfirmRecoveryKey", body=api.call("CreateRecoveryKey"))
     for operation in "BeginScrub SaveBackup CompareStates UpgradeStatus FinalizeUpgrade ScrubStatus".split():
         api.call(operation)
-    for operation in "RenewCertificate ResealSecrets RotateSealingKey ListCertificates".split():
+    for operation in "RenewCertificate ResealSecrets RotateSealingKey ListCertificates ClockStatus ResetClock".split():
         api.call(operation)
+    other = next(member for member in api.call("ListMembers")["members"] if not member["me"])
+    api.call("ConnectMember", body={"address": other["peerAddress"]})
     api.call("TransferLeader", body={"to": "hs1"})
     api.call("SetMemberDraining", "hs3", body={"draining": True})
     api.call("SetMemberRole", "hs3", body={"role": "learner"})

@@ -29,6 +29,7 @@ pub mod relays_are_distinct;
 pub mod revocations_arrive;
 pub mod rollback_is_noticed;
 pub mod services_stay_hidden;
+pub mod time_follows_majority;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,6 +46,8 @@ use crate::{history::History, workload::device::DeviceState};
 pub struct Observation<'a> {
     /// Simulated time since the run began.
     pub at: Duration,
+    /// The time of day on the clocks of most members.
+    pub majority_time_ms: u64,
     /// The latest state of every running member, by machine.
     pub states: &'a BTreeMap<u64, Arc<State>>,
     /// Raft status of every running member.
@@ -90,6 +93,7 @@ pub fn checkers() -> Vec<Box<dyn Checker>> {
         Box::new(election_safety::ElectionSafety::default()),
         Box::new(log_matching::LogMatching::default()),
         Box::new(members_agree::MembersAgree::default()),
+        Box::new(time_follows_majority::TimeFollowsMajority::default()),
         Box::new(one_address_one_owner::OneAddressOneOwner::default()),
         Box::new(ids_never_reused::IdsNeverReused::default()),
         Box::new(one_use_keys::OneUseKeys::default()),

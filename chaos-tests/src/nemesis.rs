@@ -53,6 +53,8 @@ pub enum Fault {
     Drift { ppm: i64, lasting: Duration },
     /// A planned change of leadership.
     HandOver,
+    /// An operator drains the member, or ends that.
+    Drain { draining: bool },
     /// A device loses power and comes back; its connections are not closed. Counted from the first.
     DeviceOff { device: u64, down: Duration },
     /// From now on all members are this far apart.
@@ -85,6 +87,7 @@ impl Fault {
             Fault::Flap { .. } => "flap",
             Fault::Slow { .. } => "slow network",
             Fault::SlowDisk { .. } => "slow disk",
+            Fault::Drain { .. } => "drain",
             Fault::SetClock { .. } => "clock jump",
             Fault::Drift { .. } => "clock drift",
             Fault::HandOver => "hand-over",

@@ -10,6 +10,7 @@
 //! | [`mod@run`] | the phases of a run |
 //! | [`scripts`], [`mutants`] | fixed schedules of faults, and the deliberate errors that they must find |
 //! | [`faults`] | injecting faults and repairing them |
+//! | [`partial_failures`] | members that are wrong rather than dead, and how the cluster must cope |
 //! | [`liveness`], [`availability`] | when the cluster must be able to commit |
 //! | [`membership`] | members join, leave and are replaced |
 //! | [`rolling_restart`] | members are restarted as planned |
@@ -17,11 +18,13 @@
 //! | [`member`], [`host`] | a member's process, a machine |
 //! | [`net`], [`disk`], [`clock`], [`object_store`] | the traits of `world`, simulated |
 //! | [`wide_area`] | distance, loss and limited uplinks between members |
+//! | [`edge`] | public addresses, firewalls and DNS |
 //! | [`trace`] | a hash over everything that happened |
 
 mod availability;
 pub mod clock;
 pub mod disk;
+pub mod edge;
 mod faults;
 pub mod host;
 mod liveness;
@@ -31,6 +34,7 @@ mod membership;
 pub mod mutants;
 pub mod net;
 pub mod object_store;
+pub mod partial_failures;
 pub mod plan;
 mod rolling_restart;
 mod run;

@@ -58,6 +58,10 @@ pub struct SimulationContext {
     pub features: RefCell<BTreeMap<String, u64>>,
     /// Machines that were restored to an earlier state; `true` once their member refused to start.
     pub rolled_back: RefCell<BTreeMap<u64, bool>>,
+    /// A machine that was restored and has no network yet, so that its member may start; until that has stopped itself.
+    pub offline_copy: Cell<Option<u64>>,
+    /// A second process of a member has refused to start.
+    pub clone_stopped: Cell<bool>,
 }
 
 impl SimulationContext {

@@ -115,6 +115,20 @@ groups:
         annotations:
           summary: "The clock of a member differs from the others by more than 250 ms"
           runbook: "incidents/alerts.md#hsraftclockoff"
+      - alert: HsraftClusterTimeAhead
+        expr: min(hsraft_cluster_time_ahead_seconds and hsraft_cluster_can_commit == 1) > 60
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Cluster time is more than a minute ahead of the clocks"
+          runbook: "incidents/alerts.md#hsraftclustertimeahead"
+      - alert: HsraftDegraded
+        expr: max(hsraft_cluster_healthy) == 0 and max(hsraft_raft_voters_silent) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "All voters respond, but the cluster is not healthy"
+          runbook: "incidents/alerts.md#hsraftdegraded"
       - alert: HsraftUpgradeUnfinished
         expr: max(hsraft_feature_level_possible) > max(hsraft_feature_level)
         for: 3d

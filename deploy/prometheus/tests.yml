@@ -126,6 +126,30 @@ tests:
       - { series: 'hsraft_raft_voters_silent{instance="hs1"}', values: "0x9 1x20" }
     alert_rule_test:
       - { eval_time: 30m, alertname: HsraftOneMoreLossStopsWrites }
+  # All clocks were eight hours ahead, and are corrected.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_cluster_time_ahead_seconds{instance="hs1"}', values: "1x9 28800x20" }
+      - { series: 'hsraft_cluster_can_commit{instance="hs1"}', values: "1x30" }
+      - { series: 'hsraft_cluster_healthy{instance="hs1"}', values: "1x9 0x20" }
+      - { series: 'hsraft_raft_voters_silent{instance="hs1"}', values: "0x30" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: HsraftClusterTimeAhead }
+      - eval_time: 12m
+        alertname: HsraftClusterTimeAhead
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: "Cluster time is more than a minute ahead of the clocks"
+              runbook: "incidents/alerts.md#hsraftclustertimeahead"
+      - { eval_time: 20m, alertname: HsraftDegraded }
+      - eval_time: 26m
+        alertname: HsraftDegraded
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "All voters respond, but the cluster is not healthy"
+              runbook: "incidents/alerts.md#hsraftdegraded"
   # Every three minutes another term, and nothing before.
   - interval: 1m
     input_series:

@@ -95,8 +95,17 @@ pub async fn snapshot(
             }
             output.done(&format!("{} removed", counted(gone, "file")))?;
         }
-        SnapshotCommand::Restore { target, at, data_dir, name, key } => {
-            restore::restore(&location(target)?, at, &data_dir, &name, &key, output, world).await?;
+        SnapshotCommand::Restore { target, at, data_dir, name, reset_clock, key } => {
+            restore::restore(
+                &location(target)?,
+                restore::RestoreTime { at, reset_clock },
+                &data_dir,
+                &name,
+                &key,
+                output,
+                world,
+            )
+            .await?;
         }
     }
     Ok(exit::OK)
@@ -200,7 +209,12 @@ async fn verify(
         }
     }
     if dry_run {
-        let (backup, sealing) = found.open_newest(target, &RestoreKey::read(key, world)?, output)?;
+        let (backup, sealing) = found.open_newest(
+            target,
+            &RestoreKey::read(key, world)?,
+            state_machine::Timestamp(world.clock.now_ms()),
+            output,
+        )?;
         let scratch = std::env::temp_dir().join(format!("hsraft-dry-run-{}", world.entropy.u64()));
         let settled =
             raft::backup::restore_folder(&scratch, "dry-run", backup.state, backup.term, &sealing, world).await;

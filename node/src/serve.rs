@@ -137,6 +137,8 @@ async fn run(options: Options, shared: String, join: Option<&JoinArgs>, mut relo
     }
     let options = node::machine::with_certificate_name(options, &world).await;
     let service = ServiceManager::new(std::env::var_os("NOTIFY_SOCKET"), &world.net);
+    let watchdog = service.clone().feed_watchdog(tokio::runtime::Handle::current(), world.disk.clone());
+    let _watchdog = options.raft_runtime.as_ref().map(|runtime| AbortOnDrop(runtime.spawn(watchdog)));
     let options =
         Options { service_manager: service.clone(), console: ConsoleFiles::new(console_files::FILES), ..options };
     // Before the service manager is notified: a signal at that moment must still cause a clean shutdown.

@@ -10,6 +10,7 @@ pub mod exchange;
 pub mod own_status;
 pub mod quorum;
 mod reports;
+pub mod staleness;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -23,10 +24,13 @@ use tokio::time::Instant;
 use crate::{
     integrity::fingerprints::{FINGERPRINTS_REPORTED, Fingerprint},
     interface::status::{RaftStatus, ReplicationProgress, Role},
+    storage::write_check::WriteCheck,
+    transport::hello::RememberedProgress,
 };
+
 pub use reports::{
-    BackupHealth, ClientCertificate, ClusterHealth, HealthReport, MemberCertificate, MemberHealth, RememberedProgress,
-    ReportResponse, WireClusterHealth, WireMemberHealth,
+    BackupHealth, ClientCertificate, ClusterHealth, Detour, HealthReport, MemberCertificate, MemberHealth, PortProbe,
+    PublicPort, ReportResponse, WireClusterHealth, WireMemberHealth,
 };
 
 /// Entries that wait for this long are worth a warning.
@@ -44,7 +48,6 @@ const SAMPLES: usize = 10;
 struct ReceivedReport {
     report: HealthReport,
     pub at: Instant,
-    clock_ahead_ms: i64,
 }
 
 #[derive(Default)]
@@ -74,6 +77,10 @@ pub struct Inner {
     pub client_port_closed: Option<String>,
     failing_services: BTreeMap<String, String>,
     duplicated_nodes: Vec<NodeId>,
+    pub staleness: staleness::Staleness,
+    pub write_check: WriteCheck,
+    pub detours: BTreeMap<u64, Detour>,
+    pub port_probes: Vec<PortProbe>,
     /// Set by calls from other members; cleared once a second.
     called: bool,
 }
@@ -224,10 +231,19 @@ impl HealthTracker {
         self.inner().backup.clone()
     }
 
-    pub fn hear(&self, from: MemberId, report: HealthReport, clock_ms: u64) {
-        let theirs = report.clock_ms.saturating_add(report.round_trip_ms.min(10_000) / 2);
-        let clock_ahead_ms = i64::try_from(i128::from(theirs) - i128::from(clock_ms)).unwrap_or(i64::MAX);
-        self.inner().received.insert(from, ReceivedReport { report, at: Instant::now(), clock_ahead_ms });
+    pub fn hear(&self, from: MemberId, report: HealthReport) {
+        let mut inner = self.inner();
+        inner.staleness.note_applied_elsewhere(report.applied);
+        inner.received.insert(from, ReceivedReport { report, at: Instant::now() });
+    }
+
+    /// Stores a leader's view, unless that leader was replaced and has not noticed. `term`: this member's.
+    pub fn see(&self, view: WireClusterHealth, term: u64) {
+        let seen = &mut self.inner().seen;
+        let newest = seen.as_ref().map_or(term, |(_, known)| known.term.max(term));
+        if view.term >= newest {
+            *seen = Some((Instant::now(), view));
+        }
     }
 
     pub fn sample(&self, status: &RaftStatus, now: Instant) {
@@ -259,21 +275,6 @@ impl HealthTracker {
         }
     }
 
-    /// How far this member's clock is behind the majority, in milliseconds (negative: ahead), by recent reports. None
-    /// with fewer than two reports: of two clocks nobody knows which is wrong.
-    pub fn clock_behind_ms(&self) -> Option<i64> {
-        let inner = self.inner();
-        let fresh = inner.received.values().filter(|received| received.at.elapsed() < FRESH);
-        let mut ahead: Vec<i64> = fresh.map(|received| received.clock_ahead_ms).collect();
-        if ahead.len() < 2 {
-            return None;
-        }
-        ahead.push(0);
-        ahead.sort_unstable();
-        let middle = [ahead[(ahead.len() - 1) / 2], ahead[ahead.len() / 2]];
-        middle.into_iter().min_by_key(|ahead| ahead.unsigned_abs())
-    }
-
     /// The feature level all programs can apply, and for how long without interruption; on the leader.
     pub fn able(&self) -> Option<(u32, Duration)> {
         self.inner().able.map(|(level, since)| (level, since.elapsed()))
@@ -290,6 +291,7 @@ impl HealthTracker {
         self.inner().received.get(&member).map_or_else(RememberedProgress::default, |received| RememberedProgress {
             incarnation: received.report.incarnation,
             has: received.report.settled,
+            acknowledged: None,
         })
     }
 }
@@ -310,7 +312,7 @@ impl Inner {
             lag: progress.lag,
             last_contact_ms: progress.last_contact.map(|silence| silence.as_millis() as u64),
             per_second: self.matched.get(&member).and_then(per_second),
-            clock_ahead_ms: received.map(|received| received.clock_ahead_ms),
+            clock_ahead_ms: None,
             stalled: self.waiting.get(&member).is_some_and(|(_, since)| since.elapsed() >= STALLED_AFTER),
             report: received.map(|received| received.report.clone()),
         }
@@ -405,23 +407,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn clock_skew_needs_a_majority() {
+    async fn the_view_of_a_replaced_leader_is_ignored() {
         let health = HealthTracker::default();
-        let tell = |member, ahead_ms: u64| {
-            let report = HealthReport { clock_ms: 100_000 + ahead_ms, ..HealthReport::default() };
-            health.hear(MemberId(member), report, 100_000);
+        let see = |by, term, own_term| {
+            health.see(WireClusterHealth { by, term, ..WireClusterHealth::default() }, own_term);
+            health.inner().seen.as_ref().map(|(_, view)| view.by)
         };
-        assert_eq!(health.clock_behind_ms(), None);
-        tell(2, 3_000);
-        assert_eq!(health.clock_behind_ms(), None, "who of two is wrong?");
-        tell(3, 2_900);
-        assert_eq!(health.clock_behind_ms(), Some(2_900));
-        tell(3, 5);
-        assert_eq!(health.clock_behind_ms(), Some(5), "the other one is off");
-        tell(4, 3_000);
-        assert_eq!(health.clock_behind_ms(), Some(5), "two against two: nothing is certain");
-        tokio::time::advance(FRESH).await;
-        assert_eq!(health.clock_behind_ms(), None);
+        assert_eq!(see(1, 3, 4), None);
+        assert_eq!(see(2, 5, 4), Some(2));
+        assert_eq!(see(1, 4, 4), Some(2));
     }
 
     #[tokio::test(start_paused = true)]
@@ -435,12 +429,12 @@ mod tests {
             round_trip_ms: 40,
             ..HealthReport::default()
         };
-        health.hear(MemberId(2), report.clone(), 9_000);
+        health.hear(MemberId(2), report.clone());
         assert_eq!(health.report_of(MemberId(2)), Some(report));
-        assert_eq!(health.inner().received[&MemberId(2)].clock_ahead_ms, 1_020);
+
         tokio::time::advance(FRESH).await;
         assert_eq!(health.report_of(MemberId(2)), None);
-        assert_eq!(health.remember(MemberId(2)), RememberedProgress { incarnation: 7, has: 90 });
+        assert_eq!(health.remember(MemberId(2)), RememberedProgress { incarnation: 7, has: 90, acknowledged: None });
         assert_eq!(health.remember(MemberId(3)), RememberedProgress::default());
     }
 }

@@ -7,7 +7,7 @@
 //! | module | subject |
 //! |---|---|
 //! | [`interface`] | options, errors and exit codes, status, metrics |
-//! | [`runtime`] | tasks that end together, the engine's clock and randomness, fault injection for drills |
+//! | [`runtime`] | tasks that end together, the cluster's time of day, the engine's clock and randomness, fault injection for drills |
 //! | [`encoding`] | openraft's types, and their form on disk and on the wire |
 //! | [`storage`] | the data directory: RocksDB, snapshots, the member's identity; full and slow disks |
 //! | [`sealing`] | sealed secrets, sealing keys and their rotation |
@@ -17,7 +17,7 @@
 //! | [`engine`] | the adapter to openraft: log, state machine, network, timing |
 //! | [`requests`] | the path of a command into the log; linearizable reads |
 //! | [`health`] | health of all members, and whether the cluster can commit |
-//! | [`membership`] | founding, joining, voters, removal, upgrades |
+//! | [`membership`] | founding, joining, addresses, voters, choice of the leader, removal, upgrades |
 //! | [`backup`] | backups: made, read and restored |
 //! | [`member`] | [`MemberCore`](member::core::MemberCore), which holds a part of each subject; the start; [`Cluster`] |
 //!
@@ -40,7 +40,10 @@ mod storage;
 mod transport;
 
 pub use engine::{log::LogEntryInfo, timing_profile};
-pub use health::{ClientCertificate, ClusterHealth, HealthReport, MemberCertificate, MemberHealth};
+pub use health::{
+    ClientCertificate, ClusterHealth, Detour, HealthReport, MemberCertificate, MemberHealth, PortProbe, PublicPort,
+    staleness::STALE_AFTER,
+};
 pub use integrity::{
     damage::StateComparison,
     fingerprints::{Fingerprint, StateAgreement},
@@ -64,11 +67,13 @@ pub use membership::{
         client::fetch_shared_config,
     },
     token::token_cluster_id,
-    voters::CLOCK_SKEW_LIMIT_MS,
 };
 pub use pki::{certificate_chain, operations::CaInfo, renewal::RenewedCertificate};
 pub use requests::propose::AppliedCommand;
-pub use runtime::drills::{self, DrillController, DrillError, DrillView, Fault};
+pub use runtime::{
+    cluster_clock::{CLOCK_SKEW_LIMIT_MS, ClockTrust, ClusterClock, ClusterTime},
+    drills::{self, DrillController, DrillError, DrillView, Fault},
+};
 pub use sealing::{keyring::check_sealing_key, rotation::SealingKeyRotation};
 pub use storage::{
     data_dir,
@@ -76,5 +81,9 @@ pub use storage::{
     identity::{MemberDirInfo, has_identity, is_founding_pending, member_dir_info},
     restart,
 };
-pub use transport::link::LinkHealth;
+pub use transport::{
+    connect::{DialFailure, DialStep},
+    hello::StoppedCopy,
+    link::LinkHealth,
+};
 pub use world::{World, real::permission};

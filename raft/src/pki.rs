@@ -37,6 +37,8 @@ use tokio::sync::watch;
 use world::{Clock, Entropy, World};
 use zeroize::Zeroizing;
 
+/// Negotiated between members that begin a connection with `transport/hello.rs`; with older ones it is `h2`.
+pub const HELLO_PROTOCOL: &[u8] = b"hsraft/2";
 /// How long a member's certificate is valid.
 pub const LEAF_DAYS: u64 = 30;
 /// Validity of the CA.
@@ -322,11 +324,11 @@ impl TlsConfigs {
             .map_err(|error| PkiError::Malformed(error.to_string()))?;
         let mut server = ServerConfig::builder_with_details(provider(), time.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])?
-            .with_client_cert_verifier(verifier)
+            .with_client_cert_verifier(Arc::new(validity::CallerVerifier(verifier)))
             .with_cert_resolver(shown.clone());
         // Every connection is authenticated; sessions are not resumed.
         server.send_tls13_tickets = 0;
-        server.alpn_protocols = vec![b"h2".to_vec()];
+        server.alpn_protocols = vec![HELLO_PROTOCOL.to_vec(), b"h2".to_vec()];
 
         let mut client = ClientConfig::builder_with_details(provider(), time)
             .with_protocol_versions(&[&rustls::version::TLS13])?
@@ -340,7 +342,7 @@ impl TlsConfigs {
             }))
             .with_client_cert_resolver(shown);
         client.resumption = rustls::client::Resumption::disabled();
-        client.alpn_protocols = vec![b"h2".to_vec()];
+        client.alpn_protocols = vec![HELLO_PROTOCOL.to_vec(), b"h2".to_vec()];
         Ok(TlsConfigs {
             server: Arc::new(server),
             client: Arc::new(client),
@@ -367,11 +369,14 @@ impl ServerCertVerifier for NewerCaDetector {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let verified = self.inner.verify_server_cert(end_entity, intermediates, name, ocsp, now);
-        if matches!(verified, Err(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)))
+        let verify = |time| self.inner.verify_server_cert(end_entity, intermediates, name, ocsp, time);
+        let verified = validity::verify_when_valid(end_entity, intermediates, now, verify);
+        // During a second rotation the chain fails by its length, before its issuer is looked at.
+        if let Err(rustls::Error::InvalidCertificate(error)) = &verified
             && let (Some((ours, cluster)), Some((theirs, claimed))) = (&self.ours, authority_of(end_entity))
             && *cluster == claimed
             && theirs > *ours
+            && (theirs - *ours > 1 || *error == rustls::CertificateError::UnknownIssuer)
         {
             self.newer.fetch_max(theirs, Ordering::Relaxed);
         }
@@ -569,3 +574,4 @@ pub mod renewal;
 pub mod renewal_task;
 #[cfg(test)]
 mod tests;
+pub mod validity;

@@ -6,6 +6,7 @@
 //! silently make the seed meaningless.
 
 pub(crate) mod clock;
+pub(crate) mod cluster_clock;
 pub mod drills;
 pub(crate) mod task_group;
 

@@ -26,6 +26,7 @@ pub mod slow_disk;
 pub mod snapshot;
 pub mod space_monitor;
 mod sync_mark;
+pub mod write_check;
 mod writer;
 
 use std::{

@@ -2,7 +2,9 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`dial`] | where a member is, and a channel to it |
+//! | [`address_book`] | where a member may be |
+//! | [`connect`], [`dial`] | a connection to it, and the channels that use those |
+//! | [`hello`] | the first exchange on a connection, which stops a copy of a member |
 //! | [`link`], [`meter`] | round trip, throughput and progress of the connections to each member |
 //! | [`compress`] | compression of large frames |
 //! | [`probes`] | the task that measures the links and keeps them open |
@@ -14,10 +16,13 @@
 //! Identities are proved by certificates: a server must present the certificate of the member that was addressed, and a
 //! caller is the member in its client certificate. Callers without one may only ask to join.
 
+pub mod address_book;
 mod compress;
+pub mod connect;
 pub mod deadline;
 mod dial;
 mod fault_stream;
+pub mod hello;
 pub mod link;
 pub mod listen;
 mod meter;
@@ -35,7 +40,7 @@ use tonic::Status;
 
 use crate::encoding::{PeerMethod, decode};
 
-pub use dial::{AddressBook, Dialer};
+pub use dial::Dialer;
 
 /// Generated from `proto/peers.proto`.
 #[allow(clippy::all, missing_docs)]

@@ -199,6 +199,10 @@ async fn states_are_compared_each_minute() {
     });
     let members = three(&places).await;
     clock.0.store(60_000, std::sync::atomic::Ordering::Relaxed);
+    let stepped = world::Clock::now_ms(&*clock);
+    for member in &members {
+        status_where(member, "a majority has the new time", |_| member.now_ms() >= stepped).await;
+    }
     write(&members[1], "a-new-minute").await;
     for member in &members {
         soon("all are found to be the same", async {

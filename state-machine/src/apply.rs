@@ -21,6 +21,7 @@ mod presence;
 mod register;
 mod report;
 mod requests;
+mod reset_clock;
 mod roles;
 mod routes;
 mod secrets;
@@ -34,6 +35,7 @@ mod webhooks;
 
 pub use self::policy::policy_edition_at;
 pub use feature_levels::{BASE_LEVEL, FEATURE_LEVEL, Feature};
+pub use reset_clock::ValidAgain;
 
 use crate::{
     command::{Command, LogEntry},
@@ -114,6 +116,7 @@ impl State {
             Command::FailCertificate { name, error, retry_at } => self.fail_certificate(&name, error, retry_at),
             Command::SetDerpRegions { regions } => self.set_derp_regions(regions),
             Command::RegionHealth { region, responds } => self.set_region_health(region, responds),
+            Command::RelayHealth { member, responds } => self.set_relay_health(member, responds),
 
             Command::CreateUser { name, display_name, email, profile_pic_url } => {
                 self.create_user(name, display_name, email, profile_pic_url)
@@ -212,6 +215,7 @@ impl State {
             Command::ForgetTextRecord { name, value } => self.forget_text_record(&name, &value),
 
             Command::Elapse => self.elapse(),
+            Command::ResetClock => self.reset_clock(stamp.at),
         }
     }
 }

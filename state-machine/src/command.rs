@@ -172,6 +172,11 @@ pub enum Command {
         region: u32,
         responds: bool,
     },
+    /// The same for a member's relay.
+    RelayHealth {
+        member: MemberId,
+        responds: bool,
+    },
 
     // users
     CreateUser {
@@ -503,6 +508,8 @@ pub enum Command {
     // time
     /// Executes what is due ([`State::next_deadline`](crate::State::next_deadline)).
     Elapse,
+    /// Sets the time back to that of this entry.
+    ResetClock,
 }
 
 /// Fields of a later level are not written with their default, so that older entries keep their bytes.

@@ -51,7 +51,7 @@ mod text;
 mod upgrade_losses;
 pub mod wording;
 
-pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature, policy_edition_at};
+pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature, ValidAgain, policy_edition_at};
 pub use codec::DecodeError;
 pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange};
 pub use dns_names::DnsNames;

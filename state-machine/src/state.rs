@@ -65,7 +65,7 @@ pub(crate) struct Tables {
 #[serde(default)]
 pub(crate) struct LogClock {
     pub revision: Revision,
-    /// The latest time of a command; never goes back.
+    /// The latest time of a command; only [`Command::ResetClock`](crate::Command::ResetClock) sets it back.
     pub now: Timestamp,
 }
 

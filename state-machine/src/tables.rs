@@ -2,7 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::{deadlines, indexes::CurrentPolicy, model::*, primaries, state::*};
+use crate::{
+    deadlines,
+    indexes::{CurrentPolicy, Indexes},
+    model::*,
+    primaries,
+    state::*,
+};
 
 impl State {
     /// The cluster row is small and is changed in place.
@@ -26,6 +32,20 @@ impl State {
             let node = self.tables.nodes.get(&id).cloned();
             self.elect(node.iter().flat_map(|node| primaries::subnet_routes(node)));
             self.review_offers_of(id);
+        }
+    }
+
+    /// Sets the time back, after times in the rows have changed without their indexes.
+    pub(crate) fn rewind_clock(&mut self, to: Timestamp) {
+        self.tables.clock.now = to;
+        let before = std::mem::replace(&mut self.indexes, Indexes::build(&self.tables));
+        // Placements change when the indexes of hosts do.
+        (self.indexes.hosts, self.indexes.eligible_hosts) = (before.hosts, before.eligible_hosts);
+        let changed =
+            self.tables.nodes.values().filter(|node| before.expired.contains_key(&node.id) != self.is_expired(node.id));
+        for node in changed.cloned().collect::<Vec<_>>() {
+            self.elect(primaries::subnet_routes(&node));
+            self.review_offers_of(node.id);
         }
     }
 

@@ -41,7 +41,7 @@ fn invariants_hold_and_refusals_change_nothing() {
             let known = entry.request.is_some_and(|id| state.answer_to(id).is_some());
             let answer = state.apply_entry(revision, &entry);
             assert_eq!(state.revision(), revision);
-            assert!(state.now() >= before.now(), "time never goes back");
+            assert!(state.now() >= before.now() || entry.command == Command::ResetClock, "time went back");
             match &answer {
                 _ if known => {
                     let changed = state.changed_rows(&before);

@@ -296,6 +296,50 @@ pub struct NewJoinToken {
     pub ttl_secs: u64,
 }
 
+/// Cluster time, compared with the clocks.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ClockStatus {
+    /// The latest time of a write. It decides what has expired.
+    pub cluster_time: Timestamp,
+    /// The time according to a majority of the voters.
+    pub now: Timestamp,
+    /// Whether cluster time is more than a minute ahead of that.
+    pub is_ahead: bool,
+    /// What has expired early, and is valid again after a reset.
+    pub valid_again: Vec<EarlyExpiry>,
+}
+
+/// A node or key that has expired only because cluster time is ahead.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct EarlyExpiry {
+    /// `node`, `pre-auth key`, `API key` or `join token`.
+    pub kind: String,
+    /// Its id or prefix; for a node, followed by its name.
+    pub name: String,
+    /// When it expires after a reset.
+    pub expiry: Timestamp,
+}
+
+impl ClockStatus {
+    pub fn of(state: &state_machine::State, now: Timestamp) -> ClockStatus {
+        let is_ahead = state.is_ahead_of(now);
+        let rows = if is_ahead { state.with_clock_reset(now).1 } else { Vec::new() };
+        let rows =
+            rows.into_iter().map(|row| EarlyExpiry { kind: row.kind.into(), name: row.name, expiry: row.expiry });
+        ClockStatus { cluster_time: state.now(), now, is_ahead, valid_again: rows.collect() }
+    }
+}
+
+/// The member that answered at an address.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ConnectedMember {
+    /// Its name.
+    pub name: String,
+}
+
 /// The status of an upgrade.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]

@@ -81,6 +81,9 @@ pub enum SnapshotCommand {
         /// Name of the new member (cluster.name)
         #[arg(long)]
         name: String,
+        /// If the backup's time is ahead of this host's clock, set it back, and list what becomes valid again
+        #[arg(long)]
+        reset_clock: bool,
         #[command(flatten)]
         key: KeyArgs,
     },

@@ -5,7 +5,8 @@ use std::{io::IsTerminal, time::Duration};
 use api::{
     client::escape,
     cluster::{
-        ClusterStatus, ClusterSummary, ClusterVerdict, JoinTokenList, MemberInfo, MemberList, NewJoinToken, bit_rate,
+        ClusterStatus, ClusterSummary, ClusterVerdict, ConnectedMember, JoinTokenList, MemberInfo, MemberList,
+        NewJoinToken, bit_rate,
     },
     problem::{Problem, exit},
 };
@@ -54,6 +55,13 @@ pub enum MemberCommand {
     Demote {
         /// Name or id
         member: String,
+    },
+    /// Tell this member the new address of another one, after several addresses have changed; needs no quorum
+    #[command(after_help = "Example:\n  hsraft member connect 203.0.113.7:7443")]
+    Connect {
+        /// Host and peer port of the other member
+        #[arg(value_name = "HOST:PORT")]
+        peer: String,
     },
 }
 
@@ -155,6 +163,11 @@ pub async fn member(word: MemberCommand, ctx: &CommandContext) -> Result<(), Pro
             }
             remove(&member, risk_quorum, ctx).await?;
             ctx.output.done("Member removed")
+        }
+        MemberCommand::Connect { peer: address } => {
+            let found: ConnectedMember =
+                ctx.client.post("/api/v1/cluster/connect", &json!({ "address": address })).await?;
+            ctx.output.show_native(&found, || format!("Connected to {} at {address}; see: hsraft status\n", found.name))
         }
         MemberCommand::Promote { member } => {
             set_role(&member, "voter", ctx).await?;

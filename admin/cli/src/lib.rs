@@ -13,6 +13,7 @@ mod audit;
 pub mod backup;
 mod bundle;
 pub mod certificates;
+pub mod clock;
 pub mod cluster;
 pub mod context;
 mod debug;
@@ -221,6 +222,9 @@ pub enum CliCommand {
     /// Upgrade the cluster: check a new version, show progress, finalize
     #[command(subcommand)]
     Upgrade(upgrade::UpgradeCommand),
+    /// Inspect cluster time, and set it back after a wrong clock has moved it ahead
+    #[command(subcommand)]
+    Clock(clock::ClockCommand),
 
     /// Import the database of a Headscale server
     #[command(
@@ -442,6 +446,7 @@ async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result
         CliCommand::Member(command) => cluster::member(command, ctx).await,
         CliCommand::Status => return cluster::status(ctx).await,
         CliCommand::Token(command) => cluster::token(command, ctx).await,
+        CliCommand::Clock(command) => clock::run(command, ctx).await,
         CliCommand::Upgrade(command) => return upgrade::run(command, ctx).await,
         CliCommand::TransferLeader(args) => cluster::transfer_leader(args, ctx).await,
         CliCommand::Drain(args) => cluster::drain(args, true, ctx).await,

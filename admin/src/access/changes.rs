@@ -109,6 +109,8 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::Presence { .. }
         | Command::RouterHealth { .. }
         | Command::RegionHealth { .. }
+        | Command::RelayHealth { .. }
+        | Command::ResetClock
         | Command::ForgetSessions { .. }
         | Command::MemberSilence { .. }
         | Command::CreateWebhook { .. }

@@ -1,10 +1,17 @@
 //! Members: list, remove, transfer leadership, status.
 
-use api::{Empty, cluster::MemberList, types};
+use std::time::Duration;
+
+use api::{
+    Empty,
+    cluster::{ConnectedMember, MemberList},
+    types,
+};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, MemberId, MemberRole, MemberState, State};
+use tokio::time::{Instant, sleep};
 
 use super::view;
 use crate::{
@@ -28,6 +35,7 @@ pub(crate) async fn list(
     Shared(api): Shared<Api>,
     query: Query<MemberListQuery>,
 ) -> Result<Reply<MemberList>, ApiError> {
+    await_reports(&api).await;
     let state = api.read(&query).await?;
     Ok(Reply(view::members(&state, &api.backend.raft_view(), query.all)))
 }
@@ -36,7 +44,43 @@ pub(crate) async fn list(
 pub(crate) async fn status(Shared(api): Shared<Api>) -> Reply<TimedStatus> {
     // Brings this member up to date; or, after a failure a moment ago, waits until that has been noticed.
     let _ = tokio::time::timeout(QUORUM_TIMEOUT, api.backend.confirm()).await;
+    await_reports(&api).await;
     Reply(TimedStatus::of(&api))
+}
+
+/// After an election or a join, the members' reports are some round trips away.
+async fn await_reports(api: &Api) {
+    const WAIT_MAX: Duration = Duration::from_secs(2);
+    const POLL_INTERVAL: Duration = Duration::from_millis(50);
+    let until = Instant::now() + WAIT_MAX;
+    while Instant::now() < until && view::lacks_only_reports(&api.backend.latest(), &api.backend.raft_view()) {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Where another member is now.
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ConnectRequest {
+    /// Its host and peer port, such as `203.0.113.7:7443`.
+    #[schemars(length(max = ADDRESS_BYTES_MAX))]
+    address: String,
+}
+
+/// A DNS name and a port.
+const ADDRESS_BYTES_MAX: usize = 260;
+
+/// `POST /cluster/connect`.
+pub(crate) async fn connect(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(ConnectRequest { address }): Json<ConnectRequest>,
+) -> Result<Reply<ConnectedMember>, ApiError> {
+    if address.len() > ADDRESS_BYTES_MAX || !address.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(ApiError::invalid("the address must be host:port, such as 203.0.113.7:7443"));
+    }
+    let member = api.backend.connect_to(&address).await?;
+    tracing::info!(by = caller.by, %member, address, "connected to a member at the given address");
+    Ok(Reply(ConnectedMember { name: view::name_of(&api.backend.latest(), member) }))
 }
 
 /// The target of a leadership transfer.

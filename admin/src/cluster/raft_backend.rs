@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use api::key_format::NewKey;
 use futures::future::BoxFuture;
-use raft::{Cluster, DrillController, DrillError, Fault, ProposeError, ReadError};
+use raft::{Cluster, DrillController, DrillError, Fault, ProposeError, PublicPort, ReadError};
 use state_machine::{Command, CommandResult, MemberId, RequestId, SealedSecret, State, Timestamp};
 
 use super::view::{MemberContact, RaftView, backup_status};
@@ -79,6 +79,11 @@ impl Backend for Cluster {
         };
         let contact = |id: MemberId, seen: &raft::MemberHealth| MemberContact {
             same_state: same_state(id),
+            report: seen.report.clone(),
+            port_failures: [PublicPort::Client, PublicPort::Relay]
+                .into_iter()
+                .filter_map(|port| Some((port, cluster_health.public_port(id, port)?.err()?)))
+                .collect(),
             stalled: seen.stalled,
             links: seen
                 .report
@@ -87,7 +92,11 @@ impl Backend for Cluster {
                 .map(|(to, link)| (MemberId(*to), *link))
                 .collect(),
             relay_key: seen.report.as_ref().map(|report| report.relay_key.clone()).unwrap_or_default(),
-            lag: Some(seen.lag),
+            lag: Some(match (seen.matched, &seen.report) {
+                // A new leader counts the whole log until it has found where the member's ends.
+                (None, Some(report)) => seen.lag.saturating_sub(report.applied),
+                _ => seen.lag,
+            }),
             silent_for: seen.last_contact,
             per_second: seen.per_second,
             clock_ahead_ms: seen.clock_ahead_ms,
@@ -118,6 +127,7 @@ impl Backend for Cluster {
             applied: status.applied.unwrap_or_default(),
             contacts: cluster_health.members.iter().map(|(id, seen)| (*id, contact(*id, seen))).collect(),
             halted: self.halted(),
+            own_report: self.own_report(),
             seen_by: cluster_health.by,
             seen_ago: cluster_health.age,
             leading_for: cluster_health.leading_for,
@@ -172,6 +182,10 @@ impl Backend for Cluster {
 
     fn rotate_data_key<'a>(&'a self, by: &'a str) -> BoxFuture<'a, RefusableResult<(u32, usize)>> {
         Box::pin(async move { Ok(Cluster::rotate_data_key(self, by).await?) })
+    }
+
+    fn connect_to<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<MemberId, BackendError>> {
+        Box::pin(async move { Ok(Cluster::connect_to(self, address).await?) })
     }
 
     fn compare_states(&self) -> BoxFuture<'_, Result<raft::StateComparison, BackendError>> {

@@ -12,7 +12,7 @@ const DEFAULT_PORT: u16 = 443;
 pub(crate) async fn list(Shared(api): Shared<Api>) -> Reply<RelayList> {
     let (state, raft_view) = (api.backend.latest(), api.backend.raft_view());
     let or_default = |port: u16| if port == 0 { DEFAULT_PORT } else { port };
-    let own = state.active_members().filter(|member| !member.silent).filter_map(|member| {
+    let own = state.active_members().filter(|member| !member.silent && !member.relay_down).filter_map(|member| {
         let relay = member.relay.as_ref()?;
         Some(RelayNode {
             region: member.region_id,

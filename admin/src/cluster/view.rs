@@ -6,10 +6,10 @@ use std::{
 };
 
 use api::cluster::{BACKUP_OLD, BackupStatus, ClusterStatus, ClusterSummary, ClusterVerdict, MemberInfo, MemberList};
-use raft::{LinkHealth, Quorum};
-use state_machine::{MemberId, MemberRole, MemberState, State, Timestamp, codes};
+use raft::{HealthReport, LinkHealth, PublicPort, Quorum};
+use state_machine::{MemberId, MemberRole, MemberState, State, Timestamp, codes, mutants};
 
-use super::tolerance::failures_tolerated;
+use super::{diagnosis, tolerance::failures_tolerated};
 
 /// What Raft knows at this member.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -41,6 +41,8 @@ pub struct RaftView {
     pub able: Option<(u32, Duration)>,
     /// The time of day at this member.
     pub now: Timestamp,
+    /// The last health report of this member.
+    pub own_report: HealthReport,
 }
 
 /// Members receive the leader's view once a second; an older one is outdated.
@@ -57,6 +59,18 @@ impl RaftView {
         self.contacts.values().flat_map(|contact| &contact.duplicated_nodes).copied().collect()
     }
 
+    /// The recent health reports, this member's first.
+    pub(super) fn reports(&self) -> impl Iterator<Item = (MemberId, &HealthReport)> {
+        let others = self.contacts.iter().filter(|(id, _)| **id != self.me && self.seen_ago <= SILENT);
+        [(self.me, &self.own_report)]
+            .into_iter()
+            .chain(others.filter_map(|(id, contact)| Some((*id, contact.report.as_ref()?))))
+    }
+
+    pub(super) fn report_of(&self, member: MemberId) -> Option<&HealthReport> {
+        self.reports().find_map(|(id, report)| (id == member).then_some(report))
+    }
+
     /// Without a quorum there is no leader, whatever was reported last.
     fn working_leader(&self) -> Option<MemberId> {
         self.leader.filter(|_| self.quorum.can_commit())
@@ -69,7 +83,7 @@ impl RaftView {
     }
 
     /// How long `to` has not answered `from`, by the report of `from`.
-    fn silence(&self, from: MemberId, to: MemberId) -> Option<Duration> {
+    pub(super) fn silence(&self, from: MemberId, to: MemberId) -> Option<Duration> {
         Some(Duration::from_millis(self.contacts.get(&from)?.links.get(&to)?.silent_ms))
     }
 
@@ -81,6 +95,10 @@ impl RaftView {
 /// The leader's view of a member.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MemberContact {
+    /// Its last health report, if that is recent.
+    pub report: Option<HealthReport>,
+    /// Its public ports that no other member reaches any more, with the last error.
+    pub port_failures: BTreeMap<PublicPort, String>,
     /// Entries it lacks.
     pub lag: Option<u64>,
     /// How long ago it answered.
@@ -145,8 +163,6 @@ const CLOCK_MS: u64 = 250;
 pub(super) const SILENT: Duration = Duration::from_secs(5);
 /// A report is some seconds old: a shorter silence in it shows that a member answered after it fell silent for the leader.
 pub(super) const REACHED: Duration = Duration::from_millis(1500);
-/// A lag above this many entries causes a warning.
-const LAG: u64 = 1000;
 
 /// Members in the order they came, without the removed ones unless `removed_too`.
 pub fn members(state: &State, raft_view: &RaftView, removed_too: bool) -> MemberList {
@@ -268,7 +284,7 @@ fn member_state(raft_view: &RaftView, member: &state_machine::Member) -> &'stati
     }
 }
 
-fn name_of(state: &State, id: MemberId) -> String {
+pub(super) fn name_of(state: &State, id: MemberId) -> String {
     state.member(id).map_or_else(|| format!("member {id}"), |member| member.name.clone())
 }
 
@@ -314,10 +330,20 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         ));
     }
     for (id, contact) in &raft_view.contacts {
+        // A clock that is further off is part of the verdict, which also knows whether it is the leader's.
+        let is_reported = |id| {
+            raft_view
+                .report_of(id)
+                .and_then(|report| report.clock_ahead_ms)
+                .is_some_and(|ahead| ahead.unsigned_abs() > raft::CLOCK_SKEW_LIMIT_MS)
+        };
+        if is_reported(*id) || raft_view.seen_by.is_some_and(is_reported) {
+            continue;
+        }
         if let Some(ahead) = contact.clock_ahead_ms.filter(|ahead| ahead.unsigned_abs() > CLOCK_MS) {
             warnings.push(format!(
                 "the clock of {} differs from the leader's by {ahead:+} ms: check its time synchronization (NTP); \
-                 above {} ms, a member reports itself as not ready and gives up leadership",
+                 above {} ms, a member reports itself as not ready and uses the majority's time",
                 name_of(state, *id),
                 raft::CLOCK_SKEW_LIMIT_MS
             ));
@@ -330,6 +356,7 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
                 .into(),
         );
     }
+    warnings.extend(diagnosis::warnings(state, raft_view));
     warnings.extend(failing_services(state, raft_view));
     warnings.extend(super::tailnet_warnings::warnings(state, raft_view));
     warnings.extend(super::certificates::warnings(state, raft_view));
@@ -379,12 +406,18 @@ pub fn verdict(cluster: &raft::Cluster) -> Verdict {
     judge(&state, &raft_view, &member_infos(&state, &raft_view, false))
 }
 
+/// Whether nothing is known to be wrong, but some reports have not arrived.
+pub(super) fn lacks_only_reports(state: &State, raft_view: &RaftView) -> bool {
+    diagnosis::missing_evidence(state, raft_view)
+        .is_some_and(|missing| judge(state, raft_view, &member_infos(state, raft_view, false)).reasons == [missing])
+}
+
 fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict {
     if !raft_view.quorum.can_commit() {
         return Verdict {
             verdict: ClusterVerdict::NoQuorum,
             can_lose: None,
-            reasons: vec![no_quorum(state, raft_view)],
+            reasons: [vec![no_quorum(state, raft_view)], diagnosis::own_findings(state, raft_view)].concat(),
         };
     }
     let halted = raft_view.halted.as_ref().map(|why| {
@@ -398,11 +431,14 @@ fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict
          progress"
             .to_owned()
     });
-    let reasons: Vec<String> = halted.into_iter().chain(slow).chain(advice_for(members)).collect();
+    let reasons: Vec<String> =
+        halted.into_iter().chain(slow).chain(diagnosis::reasons(state, raft_view, members)).collect();
     let takes_entries = |id: &MemberId| {
         let is_stuck =
             |contact: &MemberContact| contact.stalled || contact.disk_space.is_some_and(|disk| disk.exhausted);
-        raft_view.is_heard(*id) && !raft_view.contacts.get(id).is_some_and(is_stuck)
+        let works = raft_view.report_of(*id).is_some_and(|report| report.disk_failure.is_none());
+        let is_believed = mutants::is_active("tolerance-counts-heartbeats");
+        raft_view.is_heard(*id) && (is_believed || (works && !raft_view.contacts.get(id).is_some_and(is_stuck)))
     };
     let usable: Vec<MemberId> = raft_view.voters.iter().copied().filter(takes_entries).collect();
     let reach = |one: &MemberId, other: &MemberId| !raft_view.are_cut_off(*one, *other);
@@ -486,74 +522,4 @@ fn no_quorum(state: &State, raft_view: &RaftView) -> String {
     format!(
         "no quorum: writes need {quorum} of {voters} voters and {why}; connected clients keep their network maps; {next}"
     )
-}
-
-/// Advice for the operator, in the order of the members.
-fn advice_for(members: &[MemberInfo]) -> Vec<String> {
-    let mut worries = Vec::new();
-    for member in members {
-        let name = &member.name;
-        match (member.state.as_str(), member.role.as_str()) {
-            ("unreachable", _) if !member.reached_by.is_empty() => worries.push(format!(
-                "{name} is running but cut off from the leader (it is reachable from {}): check the network between it \
-                 and the leader",
-                member.reached_by.join(", ")
-            )),
-            ("unreachable", _) => {
-                let silence = match member.last_contact_ms {
-                    Some(silence) => format!("unreachable for {} s", silence / 1000),
-                    None => "unreachable since the current leader was elected".to_owned(),
-                };
-                worries.push(format!(
-                    "{name} has been {silence}: start it, or check its network; if the machine is permanently lost, \
-                     run hsraft token create --name {name}, then on the new machine: hsraft join … --replace {name}"
-                ));
-            }
-            _ if member.disk_full => worries.push(format!(
-                "the disk of {name} is almost full ({} MiB free): it accepts no writes and cannot be the leader; free \
-                 or add space for its data directory, and it will resume automatically [{}]",
-                member.disk_free_bytes.unwrap_or_default() >> 20,
-                codes::NO_SPACE
-            )),
-            _ if member.same_state == Some(false) => worries.push(format!(
-                "{name} has a different state than the other members, so its memory, disk or binary is faulty; stop it \
-                 and replace it: run hsraft token create --name {name}, then on its machine: hsraft data set-aside, \
-                 hsraft join … --replace {name}"
-            )),
-            (_, "learner") if !member.cut_off_from.is_empty() => worries.push(format!(
-                "{name} cannot vote yet: it and {} cannot reach each other; open the peer port (TCP) in both \
-                 directions",
-                member.cut_off_from.join(", ")
-            )),
-            _ if member.stalled => worries.push(format!(
-                "{name} responds but is not storing log entries, so it does not count toward the quorum: check its \
-                 disk and network"
-            )),
-            _ if !member.cut_off_from.is_empty() => worries.push(format!(
-                "{name} cannot reach {}, so the cluster may lose its quorum if the leader fails; open the peer port \
-                 (TCP) in both directions",
-                member.cut_off_from.join(", ")
-            )),
-            _ if member.draining => {
-                worries.push(format!("{name} is drained; after the maintenance, run: hsraft undrain {name}"));
-            }
-            _ if member.has_shut_clients_out() => worries.push(format!(
-                "the client port of {name} is closed ({}): clients use other members; the port reopens automatically \
-                 once the cause is fixed",
-                member.client_port_closed.as_deref().unwrap_or_default()
-            )),
-            (_, "none") => worries.push(format!("{name} was admitted but has not connected yet: check its log")),
-            (_, "learner") if member.lag.is_some_and(|lag| lag > LAG) => {
-                worries.push(format!("{name} is still catching up: {} entries left", member.lag.unwrap_or_default()));
-            }
-            _ if member.lag.is_some_and(|lag| lag > LAG) => {
-                worries.push(format!(
-                    "{name} lags by {} entries: check its disk and network",
-                    member.lag.unwrap_or_default()
-                ));
-            }
-            _ => {}
-        }
-    }
-    worries
 }

@@ -37,6 +37,7 @@ impl Fixture {
     pub fn sight(&self) -> Observation<'_> {
         Observation {
             at: self.at,
+            majority_time_ms: 0,
             states: &self.states,
             statuses: &self.statuses,
             logs: &self.logs,

@@ -27,6 +27,7 @@ const OLDER_NOTES: usize = 4;
 pub struct SimDisk {
     platters: FaultEnv,
     frozen: AtomicBool,
+    full: AtomicBool,
     files: Mutex<BTreeMap<PathBuf, Vec<u8>>>,
     /// Earlier contents of notes, oldest first; nothing makes them durable.
     older_notes: Mutex<BTreeMap<PathBuf, VecDeque<Vec<u8>>>>,
@@ -45,6 +46,11 @@ impl SimDisk {
     /// A copy of everything. Call it while the machine is down.
     pub fn copy(&self) -> DiskImage {
         self.assert_closed();
+        self.snapshot()
+    }
+
+    /// The same while the machine runs.
+    pub fn snapshot(&self) -> DiskImage {
         let files = self.files.lock().expect("no panic while locked").clone();
         DiskImage { database: self.platters.copy(Path::new(DATABASE)), files }
     }
@@ -60,6 +66,11 @@ impl SimDisk {
     /// From here on every sync takes so long; zero: as usual.
     pub fn slow_down(&self, sync: Duration) {
         self.slow_ms.store(sync.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// Another program has filled the file system, all but a little.
+    pub fn set_full(&self, is_full: bool) {
+        self.full.store(is_full, Ordering::Relaxed);
     }
 
     /// Answers syncs from here on without doing them.
@@ -169,6 +180,14 @@ impl Disk for SimDisk {
             true => Ok(Box::new(FolderLock { folder: folder.to_path_buf(), locks: self.locks.clone() })),
             false => Err(io::Error::new(io::ErrorKind::AddrInUse, format!("{} is in use", folder.display()))),
         }
+    }
+
+    fn free_bytes(&self, _folder: &Path) -> io::Result<Option<u64>> {
+        Ok(Some(if self.full.load(Ordering::Relaxed) { 1 << 20 } else { 1 << 34 }))
+    }
+
+    fn allocate(&self, path: &Path, bytes: u64) -> io::Result<()> {
+        self.write(path, &vec![0; bytes as usize])
     }
 
     fn database_env(&self) -> Option<rocksdb::Env> {

@@ -33,14 +33,18 @@ pub enum Repair {
 const LATENCY: Duration = Duration::from_millis(2);
 
 impl Simulation<'_> {
-    pub fn inject(&mut self, strike: &ScheduledFault) {
+    pub fn member_of(&self, target: FaultTarget) -> u64 {
         let leader = self.leader();
-        let member = match strike.whom {
+        match target {
             FaultTarget::Leader(otherwise) => leader.unwrap_or(otherwise),
             FaultTarget::Member(member) => member,
             FaultTarget::Follower => leader.unwrap_or(1) % self.plan.founders() + 1,
             FaultTarget::BusiestWithGoDevices => self.busiest_with_go_devices(),
-        };
+        }
+    }
+
+    pub fn inject(&mut self, strike: &ScheduledFault) {
+        let (leader, member) = (self.leader(), self.member_of(strike.whom));
         // Machines without a running or stopping member are skipped.
         let lives = self.shared.up.borrow().contains_key(&member) || self.shared.stopping.borrow().contains(&member);
         if !lives && !matches!(strike.fault, Fault::KillAll { .. }) {
@@ -159,6 +163,11 @@ impl Simulation<'_> {
             Fault::Distance { round_trip } => self.change_network(|now| (now.round_trip, now.far) = (round_trip, None)),
             Fault::FarMember { round_trip } => {
                 self.change_network(|now| (now.round_trip, now.far) = (LATENCY, Some((member, round_trip))));
+            }
+            Fault::Drain { draining } => {
+                let id = self.shared.up.borrow()[&member].cluster.me();
+                let command = state_machine::Command::SetMemberDraining { id, draining };
+                self.send(member, MemberCommand::Propose(Box::new(command)));
             }
             Fault::PartialPartition { lasting } => {
                 let after = |steps: u64| (member + steps - 1) % 5 + 1;

@@ -57,10 +57,13 @@ impl Simulation<'_> {
         revisions.iter().all(|revision| newest - revision <= CAUGHT_UP_LAG_MAX)
     }
 
-    /// The majority that a fault leaves may need a member that still lacks a snapshot, with all large writes in it.
+    /// The majority that a fault leaves may need a member that still lacks a snapshot, with all large writes in it. And a
+    /// new leader must send a large entry again, to every follower, if the fault has interrupted its transfer.
     fn time_to_catch_up(&self) -> Duration {
-        let network = self.wide_area.as_ref().filter(|_| !self.have_caught_up());
-        network.map_or(Duration::ZERO, |network| network.conditions().time_to_send(self.large_write_bytes))
+        let is_sending = self.shared.up.borrow().values().any(|running| running.cluster.quorum() == raft::Quorum::Slow);
+        let copies = if is_sending { self.plan.machines() as usize - 1 } else { usize::from(!self.have_caught_up()) };
+        let network = self.wide_area.as_ref();
+        network.map_or(Duration::ZERO, |network| network.conditions().time_to_send(self.large_write_bytes * copies))
     }
 
     pub fn liveness(&self, statuses: &BTreeMap<u64, RaftStatus>) -> Liveness {

@@ -109,6 +109,9 @@ pub async fn run_member(machine: Arc<Machine>, founders: u64, shared: Rc<Simulat
                     shared.rolled_back.borrow_mut().insert(number, true);
                     return process_ended(number, &shared).await;
                 }
+                if matches!(why, Fatal::Quarantined(_)) && shared.offline_copy.take() == Some(number) {
+                    return process_ended(number, &shared).await;
+                }
                 shared.deaths.borrow_mut().push(format!("{} died: {why}", machine.name));
                 return Err(why.to_string().into());
             }
@@ -133,6 +136,19 @@ pub async fn run_member(machine: Arc<Machine>, founders: u64, shared: Rc<Simulat
     shared.stopping.borrow_mut().remove(&number);
     shared.stopped.borrow_mut().insert(number);
     // The simulation ends the process, as the system would.
+    std::future::pending().await
+}
+
+/// Starts a second process of a running member, from a copy of its disk. It must refuse.
+pub async fn run_clone(spare: Arc<Machine>, original: Arc<Machine>, shared: Rc<SimulationContext>) -> turmoil::Result {
+    match Server::start(options(&original, MemberStart::Continue, &shared), spare.world().1).await {
+        Err(error) if error.exit_code() == QUARANTINE && error.to_string().contains("another process") => {
+            shared.clone_stopped.set(true)
+        }
+        other => {
+            shared.deaths.borrow_mut().push(format!("a second process stops: its start gave {:?}", other.map(drop)))
+        }
+    }
     std::future::pending().await
 }
 
@@ -295,6 +311,7 @@ fn options(machine: &Machine, start: MemberStart, shared: &SimulationContext) ->
         client_listen: anywhere(CLIENT_PORT),
         client_url: format!("http://{}:{CLIENT_PORT}", machine.name),
         snapshot_every: shared.snapshot_every,
+        space: raft::SpaceLimits { reserve_bytes: 64, ..raft::SpaceLimits::default() },
         backup_bucket: shared.backups.clone().map(|backups| BackupStore(backups)),
         // No kernel here notices a device that lost power.
         limits: ServerLimits { ping_clients: Some(Duration::from_secs(20)), ..ServerLimits::default() },
@@ -309,7 +326,9 @@ fn options(machine: &Machine, start: MemberStart, shared: &SimulationContext) ->
 fn behind_nat(mut options: Options, machine: &Machine) -> Options {
     let resident = raft::member_dir_info(&*machine.disk, &options.data_dir).ok().flatten();
     (options.peer_advertise, options.address_source) = match resident {
-        _ if machine.number == 1 => (format!("{}:{PEER_PORT}", turmoil::lookup("hs1")), AddressSource::Configured),
+        _ if matches!(options.start, MemberStart::Found) => {
+            (format!("{}:{PEER_PORT}", turmoil::lookup("hs1")), AddressSource::Configured)
+        }
         Some(resident) if resident.address_is_learned => (resident.address, AddressSource::Learned),
         _ => (format!("refusing:{PEER_PORT}"), AddressSource::Guessed),
     };

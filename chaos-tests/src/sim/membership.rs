@@ -227,6 +227,11 @@ impl Simulation<'_> {
         }
         self.repair_due(false);
         self.shared.rolled_back.borrow_mut().remove(&machine);
+        self.replace(machine, time_limit)
+    }
+
+    /// Wipes a machine that is down, and waits until a new member votes there.
+    pub fn replace(&mut self, machine: u64, time_limit: Duration) -> Result<(), String> {
         self.empty(machine);
         self.finish(time_limit)
     }

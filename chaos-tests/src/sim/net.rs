@@ -1,16 +1,18 @@
 //! The network of a simulated host: turmoil's, behind the traits of `world`.
 
 use std::{
+    future::poll_fn,
     io,
     net::{IpAddr, SocketAddr},
     pin::Pin,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use world::{BoxFuture, BoxStream, DatagramSocket, Listener, Net};
 
 use super::{
+    edge::{self, Route},
     trace,
     wide_area::{WideArea, WideAreaStream},
 };
@@ -36,12 +38,12 @@ impl SimNet {
     fn distant_member(&self, stream: &turmoil::net::TcpStream) -> Option<(&WideArea, u64)> {
         let network = self.wide_area.as_ref()?;
         let name = turmoil::reverse_lookup(stream.peer_addr().ok()?.ip())?;
-        Some((network, name.strip_prefix("hs")?.parse().ok()?))
+        Some((network, edge::machine_named(&name)?))
     }
 
-    fn wrap(&self, stream: turmoil::net::TcpStream) -> BoxStream {
+    fn wrap(&self, stream: turmoil::net::TcpStream, route: Option<Route>) -> BoxStream {
         let distant = self.distant_member(&stream);
-        let stream = TracedStream { inner: stream, host: self.host };
+        let stream = TracedStream { inner: stream, host: self.host, route };
         match distant {
             Some((network, other)) => Box::new(WideAreaStream::new(stream, network.clone(), self.host, other)),
             None => Box::new(stream),
@@ -60,19 +62,25 @@ impl Net for SimNet {
     fn connect<'a>(&'a self, host_port: &'a str) -> BoxFuture<'a, io::Result<BoxStream>> {
         Box::pin(async move {
             trace::event("dial", self.host, host_port.as_bytes());
-            let dialled = tokio::time::timeout(DIAL, turmoil::net::TcpStream::connect(host_port)).await;
+            let route = Route::new(self.host, host_port);
+            let connected = async {
+                poll_fn(|context| poll_open(route, context)).await;
+                turmoil::net::TcpStream::connect(route.map_or_else(|| host_port.to_owned(), Route::destination)).await
+            };
+            let dialled = tokio::time::timeout(DIAL, connected).await;
             let stream = dialled.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
             if let Some((network, other)) = self.distant_member(&stream) {
                 // TCP's handshake.
                 tokio::time::sleep(network.conditions().round_trip_between(self.host, other)).await;
             }
-            Ok(self.wrap(stream))
+            Ok(self.wrap(stream, route))
         })
     }
 
     fn resolve<'a>(&'a self, host: &'a str) -> BoxFuture<'a, io::Result<Vec<IpAddr>>> {
         let found = match host {
-            SHARED_NAME => Ok(["hs1", "hs2", "hs3"].map(turmoil::lookup).into()),
+            SHARED_NAME => Ok([1, 2, 3].map(edge::dns_record).into()),
+            name if edge::machine_named(name).is_some() || name == "refusing" => Ok(vec![turmoil::lookup(name)]),
             literal => literal.parse().map(|ip| vec![ip]).map_err(|_| io::ErrorKind::NotFound.into()),
         };
         Box::pin(async { found })
@@ -95,7 +103,7 @@ impl Listener for SimListener {
         Box::pin(async move {
             let (stream, from) = self.inner.accept().await?;
             trace::event("accept", self.net.host, from.to_string().as_bytes());
-            Ok((self.net.wrap(stream), from))
+            Ok((self.net.wrap(stream, None), edge::translate_source(from)))
         })
     }
 
@@ -125,16 +133,24 @@ impl DatagramSocket for SimDatagrams {
 struct TracedStream {
     inner: turmoil::net::TcpStream,
     host: u64,
+    /// At the end that dialed.
+    route: Option<Route>,
+}
+
+fn poll_open(route: Option<Route>, context: &Context<'_>) -> Poll<()> {
+    route.map_or(Poll::Ready(()), |route| route.poll_open(context))
 }
 
 impl AsyncRead for TracedStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        ready!(poll_open(self.route, cx));
         Pin::new(&mut self.inner).poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for TracedStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        ready!(poll_open(self.route, cx));
         let host = self.host;
         let polled = Pin::new(&mut self.inner).poll_write(cx, bytes);
         if let Poll::Ready(Ok(written)) = &polled {

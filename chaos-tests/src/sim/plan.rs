@@ -155,7 +155,7 @@ impl SimulationPlan {
     /// where the log is kept long enough to be archived in segments.
     pub fn snapshot_every(&self) -> u64 {
         match self.class {
-            SeedClass::Wide => 400,
+            SeedClass::Wide if !self.script.as_ref().is_some_and(|script| script.backups) => 400,
             _ if self.script.as_ref().map_or(self.seed % 8 == 1, |script| script.backups) => 4000,
             _ => 80,
         }

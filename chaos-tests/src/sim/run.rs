@@ -101,6 +101,8 @@ pub(super) struct Simulation<'a> {
     pub undisturbed_from: Duration,
     /// Of all large writes so far.
     pub large_write_bytes: usize,
+    /// By how much all clocks were set together.
+    pub common_step_ms: i64,
     pub machines: BTreeMap<u64, Arc<Machine>>,
     pub devices: BTreeMap<u64, Arc<Machine>>,
     pub shared: Rc<SimulationContext>,
@@ -192,6 +194,7 @@ impl Simulation<'_> {
             wide_area,
             undisturbed_from: Duration::ZERO,
             large_write_bytes: 0,
+            common_step_ms: 0,
             machines,
             devices,
             shared,
@@ -225,6 +228,7 @@ impl Simulation<'_> {
     fn play(&mut self) -> Result<(), String> {
         self.form()?;
         self.storm()?;
+        self.run_partial_failures()?;
         self.calm()?;
         self.trial_restore()?;
         self.examine(|law, sight| law.end(sight))
@@ -290,6 +294,11 @@ impl Simulation<'_> {
         self.wait_for_keep_alive_probes()?;
         self.isolate_follower();
         self.run_for(HEALED_WORK)?;
+        // It may need a snapshot with all large writes in it, and the uplinks are still limited.
+        if self.large_write_bytes > 0 && !self.is_intact() {
+            self.wait_for("the follower does not catch up", TIMEOUT, Self::is_intact)?;
+            self.run_for(HEALED_WORK)?;
+        }
         self.settled = true;
         // The checks must have seen who is connected before a device disconnects.
         self.run_for(Duration::from_millis(100))?;
@@ -327,7 +336,9 @@ impl Simulation<'_> {
         while self.net.elapsed() < rests_since + QUIET_PERIOD {
             self.step()?;
             let now = (self.revisions(), self.shared.history.borrow().counts.frames);
-            if now != rest || !self.all_connected() {
+            // A member that receives a snapshot over a slow link shows no change until it has all of it.
+            let is_catching_up = now.0.values().min() != now.0.values().max();
+            if now != rest || is_catching_up || !self.all_connected() {
                 (rests_since, rest) = (self.net.elapsed(), now);
             }
             if self.net.elapsed() > time_limit {
@@ -455,6 +466,7 @@ impl Simulation<'_> {
         let (history, devices) = (self.shared.history.borrow(), self.shared.devices.borrow());
         let sight = Observation {
             at: self.net.elapsed(),
+            majority_time_ms: self.majority_time_ms(),
             states: &states,
             statuses: &statuses,
             logs: &logs,
@@ -507,7 +519,7 @@ impl Simulation<'_> {
         self.states().iter().map(|(member, state)| (*member, state.revision())).collect()
     }
 
-    fn acknowledged(&self) -> BTreeMap<u64, u64> {
+    pub fn acknowledged(&self) -> BTreeMap<u64, u64> {
         self.shared.history.borrow().acknowledged_by.clone()
     }
 

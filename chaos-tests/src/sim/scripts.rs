@@ -9,7 +9,13 @@ use raft::Quorum;
 
 use super::{
     SeedClass, SimulationPlan,
+    edge::Direction::{Inbound, Outbound},
     maintenance::MaintenanceTask::{self, RotateCa, RotateSealingKey},
+    partial_failures::{
+        DAY_MS,
+        PartialFailure::{self, *},
+        YEAR_MS,
+    },
     wide_area::Conditions,
 };
 use crate::nemesis::{
@@ -97,10 +103,25 @@ pub fn all() -> Vec<Script> {
         Script::across_clouds("partial-partition", 5, 70, 9_000)
             .once(1_000, LEADER, FullUplink { lasting: ms(5_000) })
             .once(8_000, LEADER, PartialPartition { lasting: ms(12_000) }),
+        // The leader cannot hand over, because the only follower that it keeps is drained.
+        Script::across_clouds("partial-partition-without-successor", 5, 70, 19_000)
+            .once(1_000, Member(5), Drain { draining: true })
+            .once(4_000, Member(1), PartialPartition { lasting: ms(12_000) })
+            .once(18_000, Member(5), Drain { draining: false }),
         // A handshake that spans the first outage must not delay noticing the second.
         Script::across_clouds("two-outages", 3, 70, 14_000)
             .once(1_000, Follower, isolate(10_000))
             .once(13_000, LEADER, power_loss(12_000)),
+        Script::partial("wrong-clock", 3, &[(LEADER, ClockStep(YEAR_MS)), (Follower, BootWithClock(YEAR_MS))]),
+        Script::partial("all-clocks-ahead", 3, &[(LEADER, AllClocksAhead(25 * DAY_MS))]),
+        Script::partial("long-pause", 3, &[(LEADER, LongPause(YEAR_MS))]),
+        Script::partial("disk-fails", 3, &[(BusiestWithGoDevices, DiskFull), (LEADER, DiskHangs)]),
+        Script::partial("peer-port-closed", 3, &[(LEADER, PeerPortClosed(Inbound)), (LEADER, PeerPortClosed(Outbound))]),
+        Script::partial("client-port-closed", 3, &[(Follower, ClientPortClosed)]),
+        Script::partial("addresses-change", 3, &[(LEADER, AddressChanges), (LEADER, AllAddressesChange)]),
+        Script::partial("copies", 3, &[(Follower, SecondProcess), (Follower, OldCopy)]),
+        Script::partial("partial-failures-of-three", 3, &[(LEADER, Any); 2]),
+        Script::partial("partial-failures-of-five", 5, &[(LEADER, Any); 2]),
     ]
 }
 
@@ -116,6 +137,8 @@ pub struct Script {
     /// The fault phase. Across clouds, it goes on until the last fault has ended.
     pub lasting: Duration,
     pub faults: Vec<ScheduledFault>,
+    /// After the fault phase, one at a time.
+    pub partial_failures: Vec<(FaultTarget, PartialFailure)>,
     /// At the first member that runs.
     pub maintenance: Vec<(Duration, MaintenanceTask)>,
     /// The longest time without an acknowledged write.
@@ -135,6 +158,7 @@ impl Script {
             restarts: false,
             lasting: ms(lasting_ms),
             faults: Vec::new(),
+            partial_failures: Vec::new(),
             maintenance: Vec::new(),
             pause_max: None,
             quorums: None,
@@ -151,6 +175,10 @@ impl Script {
             congested: None,
         };
         Script { members, wide_area: Some(conditions), ..Script::new(name, SeedClass::Wide, lasting_ms) }
+    }
+
+    fn partial(name: &'static str, members: u64, failures: &[(FaultTarget, PartialFailure)]) -> Script {
+        Script { backups: true, partial_failures: failures.into(), ..Script::across_clouds(name, members, 70, 0) }
     }
 
     fn once(mut self, at_ms: u64, whom: FaultTarget, fault: Fault) -> Script {

@@ -42,7 +42,7 @@ mod server;
 mod settings;
 mod webhooks;
 
-pub use admin::verdict;
+pub use admin::{Verdict, verdict};
 pub use certificates::acme::error_chain as with_causes;
 pub use control::{atlas, rounds};
 pub use host::{machine, preflight, public_address};

@@ -3,6 +3,7 @@
 pub mod address;
 pub mod bootstrap_dns;
 pub mod derp_map;
+pub mod member_probes;
 mod mesh;
 pub mod probes;
 

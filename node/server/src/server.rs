@@ -9,7 +9,8 @@ use std::{io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use prometheus::Registry;
-use raft::{Cluster, StartMode};
+use raft::{Cluster, ClusterClock, StartMode};
+use startup::ServerParts;
 use state_machine::Settings;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
@@ -32,8 +33,8 @@ use crate::{
     relay::{self, derp_map::has_regions},
     settings::{SettingsFile, differences, extra_records},
 };
+
 pub use error::StartError;
-use startup::ServerParts;
 
 /// A joiner's state arrives with a snapshot or the log; the Noise key is in it.
 const NOISE_KEY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -91,6 +92,9 @@ impl Server {
 
     async fn assemble(options: Options, world: World) -> Result<Server, StartError> {
         let options = Box::pin(crate::host::public_address::confirm_before_join(options, &world, || ())).await?;
+        // From here on, nothing reads this host's clock alone.
+        let clock = ClusterClock::new(world.clock.clone());
+        let world = World { clock: Arc::new(clock.clone()), ..world };
         let registry = Registry::new();
         let metrics = Metrics::new(&registry)?;
         let placeholder = placeholder(&options, &world)?;
@@ -100,7 +104,7 @@ impl Server {
 
         let facts = relay.as_ref().and_then(relay::PreparedRelay::facts);
         options.service_manager.set_status("reading the data directory");
-        let cluster = Cluster::start(raft_options(&options, facts, &world), &world).await?;
+        let cluster = Cluster::start_with_clock(raft_options(&options, facts, &world), &world, clock).await?;
         options.service_manager.set_status("waiting for the cluster's state from another member");
         let noise_private = noise_key(&cluster).await?;
         cluster.metrics().register(&registry)?;

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet, path::Path};
 
-use api::{files, problem::Problem, systemd};
+use api::{cluster::ClockStatus, files, problem::Problem, systemd};
 use cli::{Output, backup::KeyArgs};
 use raft::{
     World,
@@ -13,10 +13,16 @@ use state_machine::{State, Timestamp, codes};
 use super::{Location, failed, read_file, users_and_nodes};
 use crate::data;
 
+/// The flags that decide the time of the restored state.
+pub struct RestoreTime {
+    pub at: Option<Timestamp>,
+    pub reset_clock: bool,
+}
+
 /// `snapshot restore`.
 pub async fn restore(
     location: &Location,
-    at: Option<Timestamp>,
+    RestoreTime { at, reset_clock }: RestoreTime,
     data_dir: &Path,
     name: &str,
     key: &KeyArgs,
@@ -30,8 +36,18 @@ pub async fn restore(
     // Before the backups are read, which can take minutes.
     raft::data_dir::require_no_member(&*world.disk, data_dir).map_err(data::problem)?;
     let found = read_backups(location, at, output, world).await?;
-    let (Backup { state, term, source }, sealing) =
-        found.open_newest(&location.name, &RestoreKey::read(key, world)?, output)?;
+    let now = Timestamp(world.clock.now_ms());
+    let (Backup { mut state, term, source }, sealing) =
+        found.open_newest(&location.name, &RestoreKey::read(key, world)?, now, output)?;
+    if state.is_ahead_of(now) {
+        output.notice(&cli::clock::page(&ClockStatus::of(&state, now)));
+        if reset_clock {
+            state = state.with_clock_reset(now).0;
+            output.notice("clients still have the wrong time; once they have reconnected, restart the member");
+        } else {
+            output.notice("if this host's clock is right, start the member and run: hsraft clock reset");
+        }
+    }
     let (upto, changed_at) = (state.revision(), state.now());
     let next = systemd::start_restored(&state.settings().server_url);
     let settled = raft::backup::restore_folder(data_dir, name, state, term, &sealing, world).await.map_err(failed)?;
@@ -195,10 +211,13 @@ impl RestorableStates {
         mut self,
         location: &str,
         key: &RestoreKey,
+        now: Timestamp,
         output: &Output,
     ) -> Result<(Backup, SealingKey), Problem> {
         // Of two clusters the one that changed last; within a cluster the backup with the highest revision.
-        self.0.sort_by_key(|backup| Reverse((backup.state.now(), backup.state.revision())));
+        // A date in the future says nothing. A restored cluster continues the revisions of the one before.
+        let has_dates = !self.0.iter().any(|backup| backup.state.is_ahead_of(now));
+        self.0.sort_by_key(|backup| Reverse((has_dates.then(|| backup.state.now()), backup.state.revision())));
         let newest = self.0.first().ok_or_else(|| Problem::of(&codes::BACKUP_NONE, "nothing to restore"))?;
         let count = self.0.iter().map(|backup| backup.state.cluster_id()).collect::<BTreeSet<_>>().len();
         if count > 1 {
@@ -264,7 +283,7 @@ mod tests {
         let key = RestoreKey::Sealing(key, String::new());
         let newest = async || {
             let found = read_backups(&location, None, &output, &world).await.unwrap();
-            found.open_newest(target, &key, &output).unwrap().0
+            found.open_newest(target, &key, Timestamp(u64::MAX), &output).unwrap().0
         };
         let Backup { state, .. } = newest().await;
         assert_eq!((state.cluster_id(), text.lock().unwrap().as_str()), ("old", ""));

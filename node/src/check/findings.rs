@@ -333,7 +333,7 @@ const CLOCK_WARN_MS: u64 = 250;
 const CLOCK_FAIL_MS: u64 = 2_000;
 
 pub fn clock(status: &Result<ClusterStatus, Problem>) -> Vec<CheckResult> {
-    let why = "expiry times and certificates depend on the clock, and log entries use the leader's time";
+    let why = "expiry times and certificates depend on the clock, and members use the majority's time";
     let status = match status {
         Ok(status) => status,
         Err(problem) => return vec![unasked("clock", why, problem)],

@@ -8,8 +8,8 @@ use std::{collections::BTreeMap, future::poll_fn, path::PathBuf, pin::pin, sync:
 
 use futures::future::BoxFuture;
 use openraft::storage::RaftLogReader;
-use state_machine::{MemberId, State};
-use tokio::time::{Instant, sleep_until};
+use state_machine::{MemberId, State, Timestamp};
+use tokio::time::{Instant, sleep, sleep_until};
 use world::ObjectStorage;
 
 use crate::{
@@ -23,6 +23,8 @@ use crate::{
     engine::log::Log,
     health::BackupHealth,
     member::core::MemberCore,
+    runtime::cluster_clock::age_ms,
+    transport::link::PROBE_EVERY,
 };
 
 /// Maximum age of an acknowledged write that may be missing from the backups.
@@ -51,7 +53,7 @@ fn is_responsible(
     if leader == Some(me) {
         return true;
     }
-    let is_fresh = |report: &BackupHealth| now_ms.saturating_sub(report.archived_at_ms) < SILENT_MS;
+    let is_fresh = |report: &BackupHealth| is_within(SILENT_MS, report.archived_at_ms, now_ms);
     // A substitute continues until the leader has taken over, so that they do not alternate.
     let leader_does =
         leader.and_then(|leader| reported.get(&leader)).is_some_and(|report| is_fresh(report) && report.acting);
@@ -63,7 +65,11 @@ fn is_responsible(
         return false;
     }
     let is_lowest = others().all(|(id, report)| *id > me || !report.error.is_empty());
-    is_lowest && now_ms.saturating_sub(newest_ms) >= SILENT_MS
+    is_lowest && !is_within(SILENT_MS, newest_ms, now_ms)
+}
+
+fn is_within(span_ms: u64, at_ms: u64, now_ms: u64) -> bool {
+    age_ms(at_ms, now_ms).is_some_and(|age| age < span_ms)
 }
 
 /// Interval of log lines about a continuing failure; `hsraft status` shows it all the time.
@@ -78,7 +84,9 @@ struct BackupAgent {
     report: BackupHealth,
     /// Last time any member archived something; initially the start of this member.
     newest_ms: u64,
-    trial_due_ms: u64,
+    trial_failed_ms: u64,
+    /// Cluster time at the last backup.
+    cluster_time: Timestamp,
     /// Last log line about a failure; none: backups succeed.
     failure_logged: Option<Instant>,
     /// Objects are written but cannot be read: the next attempt, and the pause after it.
@@ -121,7 +129,13 @@ pub async fn run_backup_agent(
     name: String,
     folder: PathBuf,
 ) {
-    let now = core.world.clock.now_ms();
+    // A member that no majority has answered yet knows neither the date nor whether its data is an old copy.
+    let now = loop {
+        match core.stamp() {
+            Some(now) => break now.0,
+            None => sleep(PROBE_EVERY).await,
+        }
+    };
     let repository = BackupRepository::new(place.clone(), &*core.cluster_id, core.world.disk.clone());
     let note = core.world.disk.read(&folder.join(TRIAL_NOTE)).ok().flatten();
     let verified_at_ms = note.and_then(|bytes| decode::<u64>(&bytes).ok()).unwrap_or_default();
@@ -134,7 +148,8 @@ pub async fn run_backup_agent(
         folder,
         report,
         newest_ms: now,
-        trial_due_ms: 0,
+        trial_failed_ms: 0,
+        cluster_time: Timestamp(0),
         failure_logged: None,
         pause: None,
     };
@@ -160,7 +175,8 @@ impl BackupAgent {
     async fn turn(&mut self, is_trying: bool) {
         let now = self.core.world.clock.now_ms();
         let reported = self.core.health.backups();
-        self.newest_ms = reported.values().map(|report| report.archived_at_ms).fold(self.newest_ms, u64::max);
+        let times = reported.values().map(|report| report.archived_at_ms).chain([self.newest_ms]);
+        self.newest_ms = times.filter(|at| age_ms(*at, now).is_some()).max().unwrap_or(now);
         let leader = self.core.leadership.borrow().leader;
         if !is_responsible(self.core.me, leader, &reported, self.newest_ms, now) {
             if self.report.acting {
@@ -168,6 +184,7 @@ impl BackupAgent {
             }
             // It would outlive its cause: only the member that makes the backups tries again.
             self.report.prune_error.clear();
+            self.report.dated_ahead_ms = None;
             self.report = BackupHealth { acting: false, error: String::new(), ..std::mem::take(&mut self.report) };
             self.core.health.report_backup(self.report.clone());
             return;
@@ -215,6 +232,7 @@ impl BackupAgent {
     /// Continues where another member, or an earlier start, ended.
     async fn pick_up(&mut self) -> Result<(), BackupError> {
         let items = self.repository.items().await?;
+        self.note_future_dates(&items);
         let full = items.iter().rev().find(|item| matches!(item, BackupObject::Full { .. }));
         (self.report.full_at_ms, self.report.index) = match full {
             Some(full) => (full.taken_ms(), contiguous_end(&items, full.last())),
@@ -228,6 +246,12 @@ impl BackupAgent {
         Ok(())
     }
 
+    fn note_future_dates(&mut self, items: &[BackupObject]) {
+        let fulls = items.iter().filter(|item| matches!(item, BackupObject::Full { .. }));
+        let now = self.core.world.clock.now_ms();
+        self.report.dated_ahead_ms = fulls.map(BackupObject::taken_ms).max().filter(|at| age_ms(*at, now).is_none());
+    }
+
     async fn step(&mut self, is_trying: bool) -> Result<(), BackupError> {
         let state = self.core.latest.borrow().clone();
         if !state.is_founded() {
@@ -238,13 +262,17 @@ impl BackupAgent {
         if complete && index > self.report.index {
             complete = self.archive_log(index, now).await?;
         }
-        if !complete || now.saturating_sub(self.report.full_at_ms) >= FULL_EVERY_MS {
+        // A restore to a point in time cannot replay the entries from before a reset of the clock: they are dated later.
+        let cluster_time = state.now();
+        if !complete || cluster_time < self.cluster_time || !is_within(FULL_EVERY_MS, self.report.full_at_ms, now) {
+            // While cluster time is wrong, the older backups are the better ones.
+            let may_prune = !is_trying && !state.is_ahead_of(Timestamp(now));
             self.archive_full(state, now).await?;
-            if !is_trying {
+            if may_prune && self.core.quorum().can_commit() {
                 self.prune(now).await;
             }
         }
-        self.report.archived_at_ms = now;
+        (self.report.archived_at_ms, self.cluster_time) = (now, cluster_time);
         Ok(())
     }
 
@@ -306,15 +334,19 @@ impl BackupAgent {
             tracing::warn!(error, "cannot delete old backups; retrying every hour");
         }
         self.report.prune_error = error;
+        if let Ok(items) = self.repository.items().await {
+            self.note_future_dates(&items);
+        }
     }
 
     /// Once a week, and an hour after a failure: restores the last day as a test and compares all States on the way.
     fn begin_trial(&self) -> Option<Trial> {
         let now = self.core.world.clock.now_ms();
         let reported = self.core.health.backups();
-        let last = reported.values().map(|report| report.verified_at_ms).fold(self.report.verified_at_ms, u64::max);
-        let ready = self.report.full_at_ms > 0 && self.report.error.is_empty() && now >= self.trial_due_ms;
-        if !ready || now.saturating_sub(last) < TRIAL_EVERY_MS {
+        let mut verified = reported.values().chain([&self.report]).map(|report| report.verified_at_ms);
+        let has_just_failed = is_within(FULL_EVERY_MS, self.trial_failed_ms, now);
+        let ready = self.report.full_at_ms > 0 && self.report.error.is_empty() && !has_just_failed;
+        if !ready || verified.any(|at| is_within(TRIAL_EVERY_MS, at, now)) {
             return None;
         }
         let repository = self.repository.clone();
@@ -344,7 +376,7 @@ impl BackupAgent {
             Err(why) => {
                 tracing::error!(why, "test restore failed; writing a new full backup");
                 self.report.trial_error = why;
-                self.trial_due_ms = self.core.world.clock.now_ms() + FULL_EVERY_MS;
+                self.trial_failed_ms = self.core.world.clock.now_ms();
                 // A new full backup makes the repository usable from here on.
                 self.report.full_at_ms = 0;
             }
@@ -358,7 +390,8 @@ pub fn update_backup_metrics(core: &MemberCore, own: Option<BackupHealth>) {
     let now = core.world.clock.now_ms();
     let mut reports: Vec<BackupHealth> = core.health.backups().into_values().collect();
     reports.extend(own);
-    let newest = |of: fn(&BackupHealth) -> u64| reports.iter().map(of).max().filter(|at| *at > 0);
+    let newest =
+        |of: fn(&BackupHealth) -> u64| reports.iter().map(of).filter(|at| *at > 0 && age_ms(*at, now).is_some()).max();
     let age = |at: Option<u64>| at.map_or(-1, |at| (now.saturating_sub(at) / 1000) as i64);
     let metrics = &core.metrics;
     metrics.backup_age.set(age(newest(|report| report.full_at_ms)));

@@ -1,13 +1,14 @@
 //! The backups of one cluster in object storage. File names describe the content, so that listing requires no reading.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     io,
     sync::Arc,
 };
 
 use bytes::Bytes;
-use state_machine::State;
+use state_machine::{State, mutants};
 use world::{Disk, ObjectStorage};
 
 use crate::{
@@ -16,6 +17,7 @@ use crate::{
         format::{self, FullBackup, FullBackupHeader, LogSegmentHeader},
     },
     encoding::{Blob, types::Entry},
+    runtime::cluster_clock::age_ms,
     storage::run_blocking,
 };
 
@@ -86,28 +88,34 @@ impl Default for RetentionPolicy {
 const LOG_RETENTION_MS: u64 = 7 * 24 * HOUR_MS;
 const HOUR_MS: u64 = 3_600_000;
 
-/// Objects that can be deleted: full backups beyond the newest of each hour, day and week, and segments older than a
-/// week or than the oldest full backup.
+/// Objects that can be deleted: full backups beyond the newest of each hour, day and week, and segments that are older than
+/// the oldest full backup, or older than both a week and the daily backups.
+///
+/// Only hours, days and weeks that have a backup count, and "newest" means the log index. So neither a long outage nor a
+/// wrong date costs more than one backup of each kind.
 pub fn expired_objects(items: &[BackupObject], kept: RetentionPolicy, now_ms: u64) -> Vec<BackupObject> {
     let mut fulls: Vec<&BackupObject> = items.iter().filter(|item| matches!(item, BackupObject::Full { .. })).collect();
-    fulls.sort_by_key(|item| std::cmp::Reverse(item.taken_ms()));
-    let mut keep: Vec<&BackupObject> = fulls.first().copied().into_iter().collect();
-    for (span, many) in [(HOUR_MS, kept.hours), (24 * HOUR_MS, kept.days), (168 * HOUR_MS, kept.weeks)] {
+    fulls.sort_by_key(|item| Reverse((item.last(), age_ms(item.taken_ms(), now_ms).is_some(), item.taken_ms())));
+    let newest_of_each = |span: u64, count: u64| {
         let mut slots = BTreeSet::new();
-        for full in &fulls {
-            let slot = full.taken_ms() / span;
-            if now_ms / span - slot.min(now_ms / span) < many && slots.insert(slot) {
-                keep.push(full);
-            }
-        }
-    }
+        let is_too_old =
+            move |slot: u64| (now_ms / span).saturating_sub(slot) >= count && mutants::is_active("retention-by-age");
+        let is_kept =
+            move |full: &&BackupObject| slots.insert(full.taken_ms() / span) && !is_too_old(full.taken_ms() / span);
+        fulls.iter().copied().filter(is_kept).take(count as usize)
+    };
+    let mut keep = Vec::from_iter(fulls.first().copied());
+    keep.extend(newest_of_each(HOUR_MS, kept.hours).chain(newest_of_each(24 * HOUR_MS, kept.days)));
+    let oldest_daily_index = keep.iter().map(|item| item.last()).min().unwrap_or(0);
+    keep.extend(newest_of_each(168 * HOUR_MS, kept.weeks));
     let oldest_index = keep.iter().map(|item| item.last()).min().unwrap_or(0);
     items
         .iter()
         .filter(|item| match item {
             BackupObject::Full { .. } => !keep.contains(item),
             BackupObject::Segment { last, taken_ms, .. } => {
-                *last <= oldest_index || taken_ms.saturating_add(LOG_RETENTION_MS) < now_ms
+                *last <= oldest_index
+                    || (*last <= oldest_daily_index && taken_ms.saturating_add(LOG_RETENTION_MS) < now_ms)
             }
         })
         .cloned()

@@ -199,6 +199,14 @@ fn retention_keeps_hours_days_and_weeks() {
         expired_objects(&[full(900)], RetentionPolicy { hours: 0, days: 0, weeks: 0 }, now).is_empty(),
         "the last one stays"
     );
+    let year_ms = 365 * 24 * 3_600_000;
+    let is_full = |item: &BackupObject| matches!(item, BackupObject::Full { .. });
+    let mut left: Vec<BackupObject> = left.into_iter().cloned().collect();
+    let later = expired_objects(&left, RetentionPolicy::default(), now + year_ms);
+    assert!(!later.iter().any(is_full) && !later.contains(&segment(5 * 24)), "time alone deletes no backup: {later:?}");
+    left.push(BackupObject::Full { index: full(0).last(), taken_ms: now + year_ms });
+    let displaced = expired_objects(&left, RetentionPolicy::default(), now);
+    assert!(displaced.iter().filter(|item| is_full(item)).count() <= 3 && !displaced.contains(&full(0)));
 }
 
 /// A place in memory that can be down, full, or change what it is given.
@@ -318,9 +326,11 @@ async fn storage_that_deletes_nothing_gets_one_full_backup_an_hour() {
     place.set(Mood::Down);
     let options = options(&home.path().join("data"), Some(place.clone()), founding());
     let one = Cluster::start(options, &world).await.unwrap();
-    // An old backup, to be deleted with the next one.
-    let old = BackupObject::Full { index: 1, taken_ms: 1 }.file_name();
-    place.objects.lock().unwrap().insert(format!("{}/{old}", one.cluster_id()), Vec::new());
+    // Two backups of the same hour, of which one is to be deleted after the next.
+    for taken_ms in [0, 1] {
+        let old = BackupObject::Full { index: 1, taken_ms }.file_name();
+        place.objects.lock().unwrap().insert(format!("{}/{old}", one.cluster_id()), Vec::new());
+    }
     place.set(Mood::Keeping);
     write(&one, "alice").await;
     archived(&one).await;
@@ -329,7 +339,7 @@ async fn storage_that_deletes_nothing_gets_one_full_backup_an_hour() {
     write(&one, "bob").await;
     archived(&one).await;
     let fulls = place.objects.lock().unwrap().keys().filter(|name| name.ends_with(".hsfull")).count();
-    assert_eq!(fulls, 2, "the old one, and one more");
+    assert_eq!(fulls, 3, "the old ones, and one more");
     let probe = super::probe_storage(&*place, &*world.clock).await;
     assert!(probe.write.is_none() && probe.read.is_none() && probe.list.is_none() && probe.delete.is_some());
     one.shutdown().await;

@@ -15,8 +15,8 @@ use crate::{
         *,
     },
     health::{
-        BackupHealth, ClientCertificate, HealthReport, MemberCertificate, RememberedProgress, ReportResponse,
-        WireClusterHealth, WireMemberHealth,
+        BackupHealth, ClientCertificate, HealthReport, MemberCertificate, ReportResponse, WireClusterHealth,
+        WireMemberHealth,
     },
     integrity::fingerprints::Fingerprint,
     pki::renewal::RenewedCertificate,
@@ -25,6 +25,7 @@ use crate::{
         keyring::{self, SealingKeySuccessor},
     },
     storage::disk_space::DiskSpace,
+    transport::hello::RememberedProgress,
 };
 
 fn entry(index: u64, payload: types::EntryPayload) -> types::Entry {
@@ -52,6 +53,7 @@ fn entries() -> Vec<types::Entry> {
 
 fn backup() -> BackupHealth {
     BackupHealth {
+        dated_ahead_ms: None,
         archived_at_ms: 5,
         full_at_ms: 4,
         index: 9,
@@ -118,6 +120,7 @@ fn heard() -> ReportResponse {
         report: Some(report()),
     };
     ReportResponse {
+        report: None,
         cluster_health: Some(WireClusterHealth {
             by: 1,
             term: 3,
@@ -129,7 +132,7 @@ fn heard() -> ReportResponse {
 }
 
 fn memory() -> RememberedProgress {
-    RememberedProgress { incarnation: 7, has: 9 }
+    RememberedProgress { incarnation: 7, has: 9, acknowledged: None }
 }
 
 /// As it lies beside the sealing key, and as members hand it to each other.

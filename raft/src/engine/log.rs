@@ -65,6 +65,13 @@ impl WeakLog {
         Some(Log { store: self.store.upgrade()?, cache: self.cache.clone() })
     }
 
+    /// The term of the last vote that was synced, and the last index.
+    pub fn position(&self) -> (u64, u64) {
+        let cache = self.cache.lock().expect("no panic while locked");
+        let last = cache.last.iter().chain(&cache.purged).map(|id| id.index).max();
+        (cache.vote.map_or(0, |vote| vote.leader_id.term), last.unwrap_or_default())
+    }
+
     /// The last vote that was synced.
     pub fn stored_vote(&self) -> Option<Vote> {
         self.cache.lock().expect("nobody panics while holding the facts").vote

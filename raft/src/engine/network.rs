@@ -52,7 +52,7 @@ impl PeerNetwork {
 
     fn connection(&self, to: u64, node: &RaftNode, lane: Lane) -> PeerConnection {
         let (dialer, to) = (self.dialer.clone(), MemberId(to));
-        dialer.book.hear(to, &node.address);
+        dialer.book.set_initial(to, &node.address);
         let client = if lane == Lane::Snapshot { dialer.channel(to, lane) } else { dialer.shared(to, lane) };
         let (snapshot_transfers, voter_logs) = (self.snapshot_transfers.clone(), self.voter_logs.clone());
         PeerConnection { dialer, to, lane, client, snapshot_transfers, voter_logs, at_rest: None }

@@ -1,6 +1,10 @@
 //! Exchanges health reports with all members once a second.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -10,110 +14,182 @@ use tokio::time::{Instant, sleep_until};
 use crate::{
     backup,
     encoding::{PeerMethod, encode},
-    health::{HealthReport, ReportResponse},
-    interface::fatal::Fatal,
+    health::{HealthReport, ReportResponse, staleness::STALE_AFTER},
+    interface::{fatal::Fatal, status::RaftStatus},
     member::core::MemberCore,
     pki,
     storage::disk_space::DiskSpace,
-    transport::{self, Client, link::Link},
+    transport::{self, Client, address_book::Hint, link::Link},
 };
 
-/// This member is outdated after this many rounds without an answer while another server presents a newer CA.
-const ROUNDS_UNTIL_OUTDATED: u32 = 5;
+/// This member is outdated after this many periods without an answer while another server presents a newer CA.
+const PERIODS_UNTIL_OUTDATED: u32 = 5;
 /// Interval of the health reports.
 const PERIOD: Duration = Duration::from_secs(1);
+/// After a change of the leader or the members, `status` cannot say "healthy" until reports have reached the leader and its
+/// view has come back. So one is sent at once, and the next after this time. More would load a slow uplink too much.
+const EARLY_PERIOD: Duration = Duration::from_millis(300);
+/// A report cannot be timed as a probe can; this is assumed to be its longest delay.
+const REPORT_DELAY_MAX: Duration = Duration::from_secs(10);
 
-/// Exchanges health reports once a second for the member's lifetime. A member that learns that it was removed ends.
-pub async fn exchange_reports(core: Arc<MemberCore>, incarnation: u64) {
-    let mut next = Instant::now();
+/// Exchanges health reports for the member's lifetime. A member that learns that it was removed ends.
+///
+/// `configured_address`: none if the address was learned.
+pub async fn exchange_reports(core: Arc<MemberCore>, configured_address: Option<String>) {
+    let mut statuses = core.statuses.clone();
     let mut round_trip = Duration::ZERO;
     // A member gets its next report when it has answered the last one, so a slow member delays nobody else's.
     let (mut pending, mut asked) = (FuturesUnordered::new(), BTreeSet::new());
     let mut reaches = BTreeSet::new();
-    let mut settled = 0;
-    let mut alone_among_newer = 0;
+    let (mut outdated, mut has_changed) = (OutdatedCheck::default(), true);
+    let standing = |status: &RaftStatus| (status.term, status.leader, status.voters.len() + status.learners.len());
     loop {
-        let status = core.status();
+        let (before, status) = (standing(&statuses.borrow()), core.status());
         core.health.sample(&status, Instant::now());
         for (to, sent_at) in core.dialer.links.map(Link::sent_at) {
             sent_at.inspect(|at| core.health.note_transfer(to, *at));
         }
         let others = core.others();
         reaches.retain(|member| others.contains(&MemberId(*member)));
-        let (client_port_closed, relay_key) = {
-            let inner = core.health.inner();
-            (inner.client_port_closed.clone(), inner.relay_key.clone())
-        };
         core.health.take_able(core.common_level(&status), Instant::now());
         let report = HealthReport {
-            incarnation,
-            term: status.term,
-            applied: status.applied.unwrap_or_default(),
-            settled: std::mem::replace(&mut settled, status.applied.unwrap_or_default()),
-            clock_ms: core.world.clock.now_ms(),
             round_trip_ms: round_trip.as_millis() as u64,
-            certificate_ends_ms: pki::not_after_ms(&core.dialer.tls.certificate()).unwrap_or(0),
             reaches: reaches.clone(),
-            append_p99_us: core.metrics.store.pace.p99().map(|p99| p99.as_micros() as u64),
-            stepped_aside_ms_ago: core.health.own_step_aside_ago().map(|ago| ago.as_millis() as u64),
-            backup: core.health.backup().map(|backup| backup.at(core.world.clock.now_ms())),
-            fingerprints: core.health.fingerprints(),
-            feature_level: core.feature_level,
-            disk_space: Some(core.disk_space()).filter(|disk_space| *disk_space != DiskSpace::default()),
-            scrubbed_ms: core.health.scrubbed_ms(),
-            certificate: core.member_certificate(),
-            client_certificate: core.health.client_certificate(),
-            failing_services: core.health.failing_services(),
-            duplicated_nodes: core.health.duplicated_nodes(),
-            client_port_closed,
-            links: core.dialer.links.map(Link::health).into_iter().map(|(to, link)| (to.0, link)).collect(),
-            relay_key,
+            outdated_address: configured_address.clone().filter(|it| *it != *core.dialer.greeter.address.borrow()),
+            ..own_report(&core, &status)
         };
         backup::update_backup_metrics(&core, report.backup.clone());
         core.health.inner().own = report.clone();
         let report = Bytes::from(encode(&report));
-        let mut heard_anybody = false;
         for to in others.into_iter().filter(|to| asked.insert(*to)) {
             pending.push(send_report(core.dialer.control(to), to, report.clone(), core.dialer.timeout(to)));
         }
-        next = next.max(Instant::now()) + PERIOD;
+        let next = Instant::now() + if std::mem::take(&mut has_changed) { EARLY_PERIOD } else { PERIOD };
+
         loop {
+            let changed =
+                async { statuses.wait_for(|now| now.leader.is_some() && standing(now) != before).await.is_ok() };
             let (member, outcome) = tokio::select! { biased;
                 Some(answered) = pending.next() => answered,
                 () = sleep_until(next) => break,
+                true = changed => {
+                    has_changed = true;
+                    break;
+                }
             };
             asked.remove(&member);
             match outcome {
                 ReportOutcome::Answered(response, took) => {
-                    heard_anybody = true;
+                    core.health.note_call();
                     reaches.insert(member.0);
                     round_trip = took;
-                    if let Some(cluster_health) = response.cluster_health {
-                        core.health.inner().seen = Some((Instant::now(), cluster_health));
-                    }
+                    core.take_response(member, *response);
                 }
-                ReportOutcome::Removed => {
-                    core.fatal.report(Fatal::Removed);
-                    return;
-                }
+                ReportOutcome::Removed => return core.fatal.report(Fatal::Removed),
                 ReportOutcome::NoAnswer => _ = reaches.remove(&member.0),
             }
         }
-        // Not decided by the known leader: an isolated member keeps the last leader it knew.
-        let called = core.health.take_called();
-        let newer = core.dialer.tls.take_newer().filter(|_| !heard_anybody && !called);
-        let newer = newer.filter(|_| !mutants::is_active("newer-ca-not-noticed"));
-        alone_among_newer = if newer.is_some() { alone_among_newer + 1 } else { 0 };
-        if let Some(theirs) = newer.filter(|_| alone_among_newer >= ROUNDS_UNTIL_OUTDATED) {
-            let ours = core.latest.borrow().authority_generation();
-            core.fatal.report(Fatal::Outdated { theirs, ours });
-            return;
+        if let Some(why) = outdated.check(&core) {
+            return core.fatal.report(why);
         }
     }
 }
 
+fn own_report(core: &MemberCore, status: &RaftStatus) -> HealthReport {
+    let (client_port_closed, relay_key, detours, port_probes) = {
+        let inner = core.health.inner();
+        (inner.client_port_closed.clone(), inner.relay_key.clone(), inner.detours.clone(), inner.port_probes.clone())
+    };
+    let (time, failures) = (core.clock.read(), core.dialer.links.map(|link| link.failure.clone()));
+    HealthReport {
+        incarnation: core.dialer.greeter.incarnation,
+        term: status.term,
+        applied: status.applied.unwrap_or_default(),
+        settled: status.applied.unwrap_or_default().min(core.metrics.store.synced.load(Ordering::Acquire)),
+        clock_ms: time.host_ms,
+        certificate_ends_ms: pki::not_after_ms(&core.dialer.tls.certificate()).unwrap_or(0),
+        append_p99_us: core.metrics.store.pace.p99().map(|p99| p99.as_micros() as u64),
+        stepped_aside_ms_ago: core.health.own_step_aside_ago().map(|ago| ago.as_millis() as u64),
+        backup: core.health.backup().map(|backup| backup.at(time.now_ms)),
+        fingerprints: core.health.fingerprints(),
+        feature_level: core.feature_level,
+        disk_space: Some(core.disk_space()).filter(|disk_space| *disk_space != DiskSpace::default()),
+        scrubbed_ms: core.health.scrubbed_ms(),
+        certificate: core.member_certificate(),
+        client_certificate: core.health.client_certificate(),
+        failing_services: core.health.failing_services(),
+        duplicated_nodes: core.health.duplicated_nodes(),
+        client_port_closed,
+        links: core.dialer.links.map(Link::health).into_iter().map(|(to, link)| (to.0, link)).collect(),
+        relay_key,
+        clock_ahead_ms: time.host_ahead_ms,
+        disk_failure: core.disk_failure(),
+        stale_ms: Some(core.behind_for()).filter(|span| *span >= STALE_AFTER).map(|span| span.as_millis() as u64),
+        dial_failures: failures.into_iter().filter_map(|(to, failure)| Some((to.0, failure?))).collect(),
+        detours,
+        copies: core.dialer.greeter.stopped_copies(),
+        port_probes,
+        ..HealthReport::default()
+    }
+}
+
+impl MemberCore {
+    /// Receives a health report; a leader answers with its view of all members.
+    pub fn answer_report(&self, from: MemberId, report: HealthReport) -> ReportResponse {
+        self.take_report(from, report);
+        let is_one_way = !self.health.inner().own.reaches.contains(&from.0);
+        let report = is_one_way.then(|| self.health.inner().own.clone()).filter(|own| own.incarnation > 0);
+        ReportResponse { cluster_health: self.local_cluster_health(), report }
+    }
+
+    fn take_response(&self, from: MemberId, response: ReportResponse) {
+        if let Some(view) = response.cluster_health {
+            let term = self.leadership.borrow().term;
+            self.health.see(view, term);
+        }
+        if let Some(report) = response.report {
+            self.take_report(from, report);
+        }
+    }
+
+    fn take_report(&self, from: MemberId, report: HealthReport) {
+        let fresh = self.dialer.fresh();
+        let has_clock =
+            |link: &Link| link.answered_within(fresh) && link.response().is_some_and(|it| it.member.is_some());
+        if self.dialer.links.get(from, has_clock) != Some(true) {
+            self.clock.record(from, report.clock_ms, REPORT_DELAY_MAX);
+        }
+        for (member, detour) in &report.detours {
+            self.dialer.book.add_hint(MemberId(*member), Hint::Reported, &detour.address);
+        }
+        self.health.hear(from, report);
+    }
+}
+
+/// Notices that this member has missed a rotation of the CA.
+#[derive(Default)]
+struct OutdatedCheck {
+    checked_at: Option<Instant>,
+    periods: u32,
+}
+
+impl OutdatedCheck {
+    fn check(&mut self, core: &MemberCore) -> Option<Fatal> {
+        if self.checked_at.is_some_and(|at| at.elapsed() < PERIOD) {
+            return None;
+        }
+        self.checked_at = Some(Instant::now());
+        // Not decided by the known leader: an isolated member keeps the last leader it knew.
+        let is_alone = !core.health.take_called();
+        let newer = core.dialer.tls.take_newer().filter(|_| is_alone && !mutants::is_active("newer-ca-not-noticed"));
+        self.periods = if newer.is_some() { self.periods + 1 } else { 0 };
+        let theirs = newer.filter(|_| self.periods >= PERIODS_UNTIL_OUTDATED)?;
+        Some(Fatal::Outdated { theirs, ours: core.latest.borrow().authority_generation() })
+    }
+}
+
 enum ReportOutcome {
-    Answered(ReportResponse, Duration),
+    Answered(Box<ReportResponse>, Duration),
     NoAnswer,
     Removed,
 }

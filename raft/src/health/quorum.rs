@@ -5,10 +5,10 @@ use std::time::Duration;
 use state_machine::{MemberId, mutants};
 
 use crate::{
-    health::STALLED_AFTER,
+    health::{STALLED_AFTER, staleness::STALE_AFTER},
     interface::status::Quorum,
     member::core::MemberCore,
-    transport::link::{Link, ProbeResponse},
+    transport::link::{Link, MemberFacts, ProbeResponse},
 };
 
 /// A transfer counts as running for so long after it last made progress.
@@ -56,6 +56,26 @@ impl MemberCore {
             election_min_ms: self.needed_timing.borrow().election_min_ms,
             quorum: self.quorum_as_leader(),
             transferring: links.sent_at().is_some_and(|at| at.elapsed() < TRANSFER_GAP),
+            member: Some(self.own_facts()),
         }
+    }
+
+    pub fn own_facts(&self) -> MemberFacts {
+        let (timing, applied) = (self.dialer.timing(), self.latest.borrow().revision().0);
+        let links = self.dialer.links.map(|link| link.works_both_ways(timing));
+        MemberFacts {
+            process: self.dialer.greeter.process,
+            clock_ms: self.clock.read().host_ms,
+            applied,
+            can_write: !self.disk_space().short && self.disk_failure().is_none() && self.behind_for() < STALE_AFTER,
+            connected: links.into_iter().filter(|(_, works)| *works).map(|(member, _)| member.0).collect(),
+        }
+    }
+
+    /// For how long this member has lacked entries that another one has applied.
+    pub fn behind_for(&self) -> Duration {
+        let applied = self.latest.borrow().revision().0;
+        let behind_for = self.health.inner().staleness.behind_for(applied);
+        if mutants::is_active("stale-member-serves") { Duration::ZERO } else { behind_for }
     }
 }

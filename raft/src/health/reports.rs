@@ -11,8 +11,9 @@ use state_machine::MemberId;
 use super::FRESH;
 use crate::{
     integrity::fingerprints::{self, Fingerprint, StateAgreement},
+    runtime::cluster_clock::age_ms,
     storage::disk_space::DiskSpace,
-    transport::link::LinkHealth,
+    transport::{connect::DialFailure, hello::StoppedCopy, link::LinkHealth},
 };
 
 /// The health report a member sends about itself.
@@ -23,7 +24,7 @@ pub struct HealthReport {
     pub incarnation: u64,
     pub term: u64,
     pub applied: u64,
-    /// Applied at the time of the previous report, and certainly synced since.
+    /// Applied and synced.
     pub settled: u64,
     /// Its clock when the report was written, in milliseconds since 1970.
     pub clock_ms: u64,
@@ -71,6 +72,58 @@ pub struct HealthReport {
     /// The public key of its relay; empty: it has none, or does not say.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub relay_key: String,
+    /// How far its host's clock is ahead of the majority's; none: no majority answers it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock_ahead_ms: Option<i64>,
+    /// What is wrong with its disk, to follow "the disk".
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_failure: Option<String>,
+    /// For how long it has lacked entries that others have applied, once that is too long to serve clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale_ms: Option<u64>,
+    /// The address in its configuration, if the others reach it only at another one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outdated_address: Option<String>,
+    /// Why it cannot connect to other members.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub dial_failures: BTreeMap<u64, DialFailure>,
+    /// Members that it reaches, but not at their advertised address.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub detours: BTreeMap<u64, Detour>,
+    /// Copies of other members that it has met.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub copies: BTreeMap<u64, StoppedCopy>,
+    /// Its probes of the other members' public ports.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub port_probes: Vec<PortProbe>,
+}
+
+/// Where a member is reached, and why not at its advertised address.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Detour {
+    pub address: String,
+    pub failure: DialFailure,
+}
+
+/// A port of a member that clients use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PublicPort {
+    Client,
+    Relay,
+}
+
+/// What one member has found at a public port of another. A port that it has never reached has none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortProbe {
+    #[serde(rename = "m")]
+    pub member: MemberId,
+    #[serde(rename = "p")]
+    pub port: PublicPort,
+    /// The address and the last error; none: the port answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
 }
 
 /// One member as the leader sees it.
@@ -93,6 +146,13 @@ pub struct MemberHealth {
 }
 
 impl ClusterHealth {
+    /// Whether any other member reaches a public port, or else why not; none: nobody knows.
+    pub fn public_port(&self, member: MemberId, port: PublicPort) -> Option<Result<(), String>> {
+        let probes = self.members.values().flat_map(|seen| &seen.report).flat_map(|report| &report.port_probes);
+        let results = probes.filter(|probe| (probe.member, probe.port) == (member, port));
+        results.map(|probe| probe.failure.clone().map_or(Ok(()), Err)).reduce(Result::or)
+    }
+
     /// Members that have had an answer from `member` within this time, by their last reports.
     pub fn reaching(&self, member: MemberId, within: Duration) -> Vec<MemberId> {
         let reaches = |report: &HealthReport| {
@@ -169,16 +229,9 @@ pub struct ReportResponse {
     /// From the leader only.
     #[serde(rename = "board")]
     pub cluster_health: Option<WireClusterHealth>,
-}
-
-/// What other members know of a member that is about to start.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct RememberedProgress {
-    /// The latest start that was reported.
-    pub incarnation: u64,
-    /// The last log index it certainly has on disk.
-    pub has: u64,
+    /// The answering member's own report, if it cannot connect to the caller to send it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub report: Option<HealthReport>,
 }
 
 impl WireClusterHealth {
@@ -224,12 +277,15 @@ pub struct BackupHealth {
     /// Why old backups could not be deleted; empty: they were.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub prune_error: String,
+    /// The latest date of a full backup, if that lies in the future.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dated_ahead_ms: Option<u64>,
 }
 
 impl BackupHealth {
     /// With the age computed for `now_ms`.
     pub fn at(mut self, now_ms: u64) -> BackupHealth {
-        self.behind_ms = (self.archived_at_ms > 0).then(|| now_ms.saturating_sub(self.archived_at_ms));
+        self.behind_ms = age_ms(self.archived_at_ms, now_ms).filter(|_| self.archived_at_ms > 0);
         self
     }
 }

@@ -1,6 +1,9 @@
 //! Prometheus metrics of this crate.
 
-use std::{cell::RefCell, sync::Arc};
+use std::{
+    cell::RefCell,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, IntGauge, Registry, core::Collector};
 
@@ -20,6 +23,8 @@ pub struct Metrics {
     pub(crate) learners: IntGauge,
     pub(crate) lag_max: IntGauge,
     pub(crate) clock_behind: IntGauge,
+    pub(crate) time_ahead: IntGauge,
+    pub(crate) behind: Gauge,
     pub(crate) changes_halted: IntGauge,
     pub(crate) level_possible: IntGauge,
     pub(crate) certificate_left: IntGauge,
@@ -46,6 +51,8 @@ pub struct StoreMetrics {
     pub(crate) sync_seconds: Histogram,
     /// The last seconds of it.
     pub(crate) pace: SyncLatency,
+    /// The last log index that this process has synced.
+    pub(crate) synced: Arc<AtomicU64>,
 }
 
 /// The state machine.
@@ -74,7 +81,11 @@ impl Default for Metrics {
         let counter = |name: &str, help: &str| keep(&all, IntCounter::new(name, help));
         let mut metrics = Metrics {
             collectors: Arc::default(),
-            store: StoreMetrics { sync_seconds: keep(&all, Histogram::with_opts(sync)), pace: SyncLatency::default() },
+            store: StoreMetrics {
+                sync_seconds: keep(&all, Histogram::with_opts(sync)),
+                pace: SyncLatency::default(),
+                synced: Arc::default(),
+            },
             apply: ApplyMetrics {
                 entries: counter("hsraft_raft_applied_entries_total", "Number of log entries applied by this member."),
                 rows: counter(
@@ -100,8 +111,19 @@ impl Default for Metrics {
             ),
             clock_behind: gauge(
                 "hsraft_clock_behind_milliseconds",
-                "How far this member's clock is behind the majority. Negative if it is ahead, and 0 if fewer than two \
-                 other members report their clocks.",
+                "How far this member's clock is behind the majority. Negative if it is ahead, and 0 if no majority \
+                 responds.",
+            ),
+            time_ahead: gauge(
+                "hsraft_cluster_time_ahead_seconds",
+                "How far the time of the replicated state is ahead of the clocks of the majority.",
+            ),
+            behind: keep(
+                &all,
+                Gauge::new(
+                    "hsraft_member_behind_seconds",
+                    "For how long this member has lacked log entries that another member has applied.",
+                ),
             ),
             changes_halted: gauge(
                 "hsraft_changes_halted",

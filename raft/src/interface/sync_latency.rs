@@ -65,6 +65,11 @@ impl SyncLatency {
         inner.recent.iter().rev().take(3).map(|(_, span)| *span).min().unwrap_or_default()
     }
 
+    /// How slow the disk is now; none while it is idle. Of fewer than a hundred syncs, the p99 is just the slowest.
+    pub fn current(&self) -> Option<Duration> {
+        Some(self.sustained().max(self.running_for())).filter(|time| !time.is_zero())
+    }
+
     /// For how long the current write has been running.
     pub fn running_for(&self) -> Duration {
         self.inner().under_way.map(|begun| begun.elapsed()).unwrap_or_default()
@@ -117,11 +122,21 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn one_slow_sync_is_not_a_slow_disk() {
+        let pace = SyncLatency::default();
+        for (millis, expected) in [(2, 2), (500, 2), (3, 2), (200, 3), (300, 3), (400, 200)] {
+            append(&pace, millis).await;
+            assert_eq!(pace.current(), Some(Duration::from_millis(expected)));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn hanging_sync_is_reported() {
         let pace = SyncLatency::default();
         pace.begin();
         tokio::time::advance(Duration::from_secs(30)).await;
         assert_eq!(pace.p99(), Some(Duration::from_secs(30)));
+        assert_eq!(pace.current(), pace.p99());
         pace.end(false);
         assert_eq!(pace.p99(), None, "what was not synced says nothing of the disk");
     }

@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use crate::{
     backup::{self, RecoveryKey, format},
     engine::log::LogEntryInfo,
-    health::ClusterHealth,
+    health::{ClusterHealth, HealthReport, PortProbe},
     integrity::{
         damage::StateComparison,
         fingerprints::StateAgreement,
@@ -231,10 +231,34 @@ impl Cluster {
         Some(self.core.disk_space()).filter(|disk_space| *disk_space != DiskSpace::default())
     }
 
-    /// How far this member's clock is behind the majority (negative: ahead), in milliseconds; none when fewer than two
-    /// other members reported their clock.
+    /// How far this host's clock is behind the majority (negative: ahead), in milliseconds; none without a majority.
     pub fn clock_behind_ms(&self) -> Option<i64> {
-        self.core.health.clock_behind_ms()
+        self.core.clock.read().host_ahead_ms.map(|ahead| -ahead)
+    }
+
+    /// For how long this member has lacked entries that another one has applied; see [`crate::STALE_AFTER`].
+    pub fn behind_for(&self) -> Duration {
+        self.core.behind_for()
+    }
+
+    /// What is wrong with this member's disk, to follow "the disk".
+    pub fn disk_failure(&self) -> Option<String> {
+        self.core.disk_failure()
+    }
+
+    /// The last health report of this member.
+    pub fn own_report(&self) -> HealthReport {
+        self.core.health.inner().own.clone()
+    }
+
+    /// The last health report that another member sent to this one, if it is recent.
+    pub fn report_of(&self, member: MemberId) -> Option<HealthReport> {
+        self.core.health.report_of(member)
+    }
+
+    /// Tells the others which of their public ports this member reaches.
+    pub fn report_port_probes(&self, probes: Vec<PortProbe>) {
+        self.core.health.inner().port_probes = probes;
     }
 
     /// The status after every change of leader, term or membership, and once a second.

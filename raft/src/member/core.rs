@@ -19,12 +19,10 @@ use zeroize::Zeroizing;
 use crate::{
     encoding::{Blob, LeaderRejection},
     engine::{handle::RaftHandle, log::WeakLog, publish::StateReader},
-    health::{
-        ClusterHealth, HealthReport, HealthTracker, MemberCertificate, RememberedProgress, ReportResponse,
-        WireClusterHealth, WireMemberHealth,
-    },
+    health::{ClusterHealth, HealthTracker, MemberCertificate, WireClusterHealth, WireMemberHealth},
     integrity::{fingerprints::FINGERPRINT_AUTHOR, quarantine::QuarantineReport, scrub::ScrubStatus},
     interface::{
+        error::StartError,
         fatal::FatalSignal,
         metrics::Metrics,
         options::Timing,
@@ -36,10 +34,18 @@ use crate::{
         renewal::{CaTrust, RenewalRequest, RenewedCertificate},
     },
     requests::forward::ProposalForwarder,
-    runtime::task_group::{self, TaskGroup},
+    runtime::{
+        cluster_clock::{ClockTrust, ClusterClock},
+        task_group::{self, TaskGroup},
+    },
     sealing::{keyring::Keyring, unseal},
-    storage::{DatabaseClosed, disk_space::DiskSpace, identity::Identity},
-    transport::{Dialer, link::Link},
+    storage::{
+        DatabaseClosed,
+        disk_space::DiskSpace,
+        identity::{Identity, MemberDir},
+        run_blocking,
+    },
+    transport::{Dialer, hello::RememberedProgress},
 };
 
 /// State shared by the tasks of a member.
@@ -63,7 +69,11 @@ pub struct MemberCore {
     pub leadership: watch::Receiver<Leadership>,
     pub dialer: Dialer,
     pub forwarder: ProposalForwarder,
+    /// Its clock is [`MemberCore::clock`].
     pub world: World,
+    pub clock: ClusterClock,
+    /// What the identity file contains; locked while that is written.
+    pub identity: tokio::sync::Mutex<Identity>,
     pub tasks: TaskGroup,
     pub metrics: Metrics,
     pub health: HealthTracker,
@@ -126,14 +136,18 @@ impl MemberCore {
     }
 
     /// The view of this member, if it leads.
-    fn local_cluster_health(&self) -> Option<WireClusterHealth> {
+    pub fn local_cluster_health(&self) -> Option<WireClusterHealth> {
         let status = self.status();
         if status.role != Role::Leader {
             return None;
         }
         let inner = self.health.inner();
+        let seen = |id, progress| WireMemberHealth {
+            clock_ahead_ms: self.clock.ahead_of_host_ms(id),
+            ..inner.seen(id, progress)
+        };
         let mut members: BTreeMap<u64, WireMemberHealth> =
-            status.members.iter().map(|(id, progress)| (id.0, inner.seen(*id, progress))).collect();
+            status.members.iter().map(|(id, progress)| (id.0, seen(*id, progress))).collect();
         let own = WireMemberHealth {
             matched: status.last_log,
             last_contact_ms: Some(0),
@@ -147,16 +161,20 @@ impl MemberCore {
         Some(WireClusterHealth { by: self.me.0, term: status.term, members, leading_ms, able })
     }
 
-    /// Receives a health report; a leader answers with its view of all members.
-    pub fn hear(&self, from: MemberId, report: HealthReport) -> ReportResponse {
-        // A report has one round trip for all members, which may be at different distances.
-        let round_trip = self.dialer.links.get(from, Link::round_trip).flatten();
-        let round_trip_ms = round_trip.map_or(report.round_trip_ms, |round_trip| round_trip.as_millis() as u64);
-        self.health.hear(from, HealthReport { round_trip_ms, ..report }, self.world.clock.now_ms());
-        ReportResponse { cluster_health: self.local_cluster_health() }
+    /// Replaces the identity file. The caller has locked [`MemberCore::identity`].
+    pub async fn store_identity(&self, identity: &Identity) -> Result<(), StartError> {
+        let (disk, folder, identity) =
+            (self.world.disk.clone(), self.quarantine_report.folder.clone(), identity.clone());
+        // The directory stays locked until the file is written, also if the member stops meanwhile.
+        let log = self.log.upgrade().ok_or_else(|| StartError::engine("this member has stopped"))?;
+        let write = move || {
+            let _locked = log;
+            MemberDir { disk: &*disk, folder: &folder }.put_identity(&identity)
+        };
+        run_blocking(&self.world.disk, write).await.map_err(StartError::engine)?
     }
 
-    /// What this member knows of one that is about to start.
+    /// What this member knows of another one's data.
     pub fn remember(&self, member: MemberId) -> RememberedProgress {
         let memory = self.health.remember(member);
         let status = self.status();
@@ -164,6 +182,7 @@ impl MemberCore {
         RememberedProgress {
             incarnation: memory.incarnation.max(stated),
             has: memory.has.max(durable_index(&status, member)),
+            acknowledged: status.members.get(&member).and_then(|progress| Some((status.term, progress.matched?))),
         }
     }
 
@@ -184,9 +203,15 @@ impl MemberCore {
         })
     }
 
-    /// The leader's clock, never behind an earlier timestamp.
-    pub fn stamp(&self) -> Timestamp {
-        Timestamp(self.world.clock.now_ms()).max(self.latest.borrow().now())
+    /// The time for a log entry; none while it would rest on this host's clock alone. Apply keeps time from going back.
+    pub fn stamp(&self) -> Option<Timestamp> {
+        let time = self.clock.read();
+        (time.trust != ClockTrust::Unconfirmed).then_some(Timestamp(time.now_ms))
+    }
+
+    pub fn update_voters_of_clock(&self) {
+        let membership = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        self.clock.set_voters(membership.membership().voter_ids());
     }
 
     /// Why this leader refuses writes now.
@@ -268,7 +293,10 @@ impl MemberCore {
         metrics.voters.set(status.voters.len() as i64);
         metrics.learners.set(status.learners.len() as i64);
         metrics.lag_max.set(status.members.values().map(|progress| progress.lag).max().unwrap_or(0) as i64);
-        metrics.clock_behind.set(self.health.clock_behind_ms().unwrap_or(0));
+        metrics.clock_behind.set(-self.clock.read().host_ahead_ms.unwrap_or(0));
+        let ahead = self.stamp().map(|now| self.latest.borrow().now().since(now));
+        metrics.time_ahead.set(ahead.unwrap_or_default().as_secs() as i64);
+        metrics.behind.set(self.behind_for().as_secs_f64());
         metrics.changes_halted.set(i64::from(self.halted.borrow().is_some()));
         metrics.level_possible.set(self.health.able().map_or(0, |(level, _)| i64::from(level)));
     }

@@ -3,7 +3,7 @@
 pub mod open;
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 
@@ -12,6 +12,7 @@ use futures::{
     FutureExt,
     future::{BoxFuture, join_all},
 };
+use open::{OpenedMember, open_member_dir};
 use state_machine::{Member, MemberId, MemberState, State, mutants};
 use tokio::{
     sync::{mpsc, watch},
@@ -31,7 +32,7 @@ use crate::{
         publish::StateReader,
         ticks, timing,
     },
-    health::{HealthTracker, RememberedProgress, exchange, own_status::publish_status},
+    health::{HealthTracker, exchange, own_status::publish_status},
     integrity::{
         damage::{self, watch_disk},
         quarantine::QuarantineReport,
@@ -48,14 +49,15 @@ use crate::{
         cluster::Cluster,
         core::{MemberCore, ShutdownGuard},
     },
-    membership::{announce::announce, founding, removal::watch_removal, voters},
+    membership::{announce::announce, discovery, founding, handover, removal::watch_removal, voters},
     pki::{
         MemberTls,
         renewal::{RenewalRequest, renew_if_due},
         renewal_task,
+        validity::EarliestTime,
     },
     requests::forward::ProposalForwarder,
-    runtime::{clock::EngineClock, drills::DrillController, task_group::TaskGroup},
+    runtime::{clock::EngineClock, cluster_clock::ClusterClock, drills::DrillController, task_group::TaskGroup},
     sealing::{completion, keyring::Keyring},
     storage::{
         DatabaseClosed, Store,
@@ -63,24 +65,26 @@ use crate::{
         identity::{self, Identity, MemberDir, MemberDirInfo},
         slow_disk,
         snapshot::Snapshots,
-        space_monitor,
+        space_monitor, write_check,
     },
     transport::{
-        self, AddressBook, Dialer,
+        self, Dialer,
+        address_book::AddressBook,
         deadline::Deadline,
+        hello::{Greeter, RememberedProgress},
         link::{Lane, Links},
         probes,
         server::PeerService,
     },
 };
-use open::{OpenedMember, open_member_dir};
 
 /// Starts this member.
-pub async fn start(options: Options, world: World) -> Result<Cluster, StartError> {
+async fn start(options: Options, world: World, clock: ClusterClock) -> Result<Cluster, StartError> {
+    let world = World { clock: Arc::new(clock.clone()), ..world };
     let metrics = Metrics::default();
     let tasks = TaskGroup::here();
     let mut opened = None;
-    let result = start_with(&options, &world, &metrics, &tasks, &mut opened).await;
+    let result = start_with(&options, &world, &clock, &metrics, &tasks, &mut opened).await;
     if let Err(error) = &result {
         tasks.stop();
         // RocksDB aborts a process that exits with an open database, and the exit code would be lost.
@@ -133,6 +137,7 @@ const CLOSE_WITHIN: Duration = Duration::from_secs(2);
 async fn start_with(
     options: &Options,
     world: &World,
+    clock: &ClusterClock,
     metrics: &Metrics,
     tasks: &TaskGroup,
     opened: &mut Option<DatabaseClosed>,
@@ -140,18 +145,22 @@ async fn start_with(
     let (listener, mut own_row) = listen(options, world).await?;
     let drills = if options.drills { DrillController::allowed() } else { DrillController::forbidden() };
     let mut member = open_member_dir(options, world, metrics, &own_row, &drills, opened).boxed().await?;
-    prepare_identity(options, world, &mut member, &mut own_row)?;
-    let engine = start_engine(options, world, metrics, tasks, drills, &member).boxed().await?;
+    prepare_identity(options, world, clock, &mut member, &mut own_row)?;
+    let engine = start_engine(options, world, clock, metrics, tasks, drills, &member).boxed().await?;
     let (renewals, renewal_requests) = mpsc::channel(8);
     let OpenedMember { store, mut identity, sealing, is_new, .. } = member;
     let (core, feeds) = new_core(options, world, metrics, &identity, sealing, &engine, renewals);
+    let weak = Arc::downgrade(&core);
+    let memory = move |member| weak.upgrade().map(|core| core.remember(member)).unwrap_or_default();
+    core.dialer.greeter.memory.get_or_init(|| Box::new(memory));
     let guard = ShutdownGuard { raft: core.raft.clone(), tasks: core.tasks.clone(), stopping: core.stopping.clone() };
     let cluster = Cluster { core: core.clone(), _guard: Arc::new(guard) };
-    spawn_tasks(&core, options, listener, feeds, identity.incarnation, engine.samples, store);
+    spawn_tasks(&core, options, listener, feeds, engine.samples, store);
 
     if identity.authority_key.is_some() {
         founding::finish(&core, options, &own_row, &mut identity).await?;
         MemberDir { disk: &*world.disk, folder: &options.data_dir }.put_identity(&identity)?;
+        *core.identity.lock().await = identity;
     } else if is_new {
         wait_for_admission(&core, options.join_within).await?;
     }
@@ -161,7 +170,8 @@ async fn start_with(
         core.spawn_vital("backup", agent.boxed());
     }
     core.spawn_vital("announcement", announce(core.clone(), own_row).boxed());
-    let renewal = renewal_task::renew_certificates(core.clone(), identity, options.clone(), renewal_requests);
+    core.spawn_vital("discovery", discovery::follow_addresses(core.clone()).boxed());
+    let renewal = renewal_task::renew_certificates(core.clone(), options.name.clone(), renewal_requests);
     core.spawn_vital("renewal", renewal.boxed());
     Ok(cluster)
 }
@@ -170,6 +180,7 @@ async fn start_with(
 fn prepare_identity(
     options: &Options,
     world: &World,
+    clock: &ClusterClock,
     member: &mut OpenedMember,
     own_row: &mut Member,
 ) -> Result<(), StartError> {
@@ -182,11 +193,14 @@ fn prepare_identity(
     if needs > has {
         return Err(Fatal::ProgramTooOld { has, needs }.into());
     }
-    identity.incarnation += 1;
+    // State knows a later start if a clone once ran beside this member, which 0.2.0 allowed.
+    identity.incarnation = identity.incarnation.max(state.member(me).map_or(0, |member| member.incarnation)) + 1;
+    clock.start_as(me, state.now().0);
+    clock.set_voters(member.recovered.membership.membership().voter_ids());
     (own_row.id, own_row.incarnation) = (me, identity.incarnation);
     (identity.listen, identity.address) = (options.peer_listen.to_string(), own_row.peer_address.clone());
     identity.address_is_learned = options.address_is_learned;
-    renew_if_due(identity, state, &member.sealing.of(state), world, false)?;
+    renew_if_due(identity, state, &member.sealing.of(state), world, clock.read(), false)?;
     Ok(())
 }
 
@@ -195,6 +209,7 @@ struct Engine {
     raft: RaftHandle,
     log: Log,
     closed: DatabaseClosed,
+    clock: ClusterClock,
     dialer: Dialer,
     published: StateReader,
     /// States to fingerprint.
@@ -205,15 +220,14 @@ struct Engine {
 async fn start_engine(
     options: &Options,
     world: &World,
+    clock: &ClusterClock,
     metrics: &Metrics,
     tasks: &TaskGroup,
     drills: DrillController,
     member: &OpenedMember,
 ) -> Result<Engine, StartError> {
     let OpenedMember { store, recovered, identity, .. } = member;
-    let tls = identity
-        .with_credentials(|credentials| MemberTls::new(credentials, world.clock.clone()))
-        .map_err(StartError::engine)?;
+
     let snapshots = Snapshots::open(options.data_dir.join("snapshots"), world.disk.clone())
         .map_err(|error| StartError::disk(&options.data_dir.join("snapshots"), error))?;
     let snapshot_transfers = snapshots.transfers.clone();
@@ -223,11 +237,16 @@ async fn start_engine(
         machine.use_wall_clock(world.clock.clone());
     }
     let samples = machine.samples();
+    let earliest = Arc::new(EarliestTime { clock: clock.clone(), latest: published.latest.clone() });
+    let tls =
+        identity.with_credentials(|credentials| MemberTls::new(credentials, earliest)).map_err(StartError::engine)?;
+    let log = Log::new(store.clone(), recovered);
     let dialer = Dialer {
         net: world.net.clone(),
         tls,
         cluster_id: identity.cluster_id.as_str().into(),
-        book: AddressBook::new(published.latest.clone(), identity.peers.iter().cloned()),
+        book: AddressBook::new(published.latest.clone(), &identity.peers),
+        greeter: new_greeter(member, &log, &published, world),
         tasks: tasks.clone(),
         clock: EngineClock::new(options.timing),
         links: Links::default(),
@@ -237,9 +256,8 @@ async fn start_engine(
         // Without a State these are the only members it knows.
         identity.peers.iter().for_each(|(id, _)| dialer.links.with(MemberId(*id), |_| ()));
     }
-    if !member.is_new && !mutants::is_active("rollback-not-noticed") {
-        let last = recovered.end().map_or(0, |last| last.index);
-        check_for_rollback(&dialer, &recovered.state.0, identity, last).await?;
+    if !member.is_new {
+        check_for_rollback(&dialer, &recovered.state.0, identity).await?;
         // Active members follow every CA rotation. One that missed it can only talk to members that missed it too.
         if let Some(theirs) = dialer.tls.take_newer() {
             return Err(StartError::Outdated(theirs, identity.generation));
@@ -248,13 +266,29 @@ async fn start_engine(
     world::failpoint!("start.incarnation.before");
     MemberDir { disk: &*world.disk, folder: &options.data_dir }.put_identity(identity)?;
     world::failpoint!("start.engine.before");
-    let log = Log::new(store.clone(), recovered);
     let config = Arc::new(engine_config(options, &identity.cluster_id)?);
     let network = PeerNetwork::new(dialer.clone(), snapshot_transfers);
     let raft = dialer.clock.scope(Raft::new(identity.member, config, network, log.clone(), machine));
     let raft = RaftHandle::new(raft.await.map_err(engine_error)?, dialer.clock.clone());
     world::failpoint!("start.engine.after");
-    Ok(Engine { raft, log, closed: store.closed(), dialer, published, samples })
+    Ok(Engine { raft, log, closed: store.closed(), clock: clock.clone(), dialer, published, samples })
+}
+
+fn new_greeter(member: &OpenedMember, log: &Log, published: &StateReader, world: &World) -> Arc<Greeter> {
+    let log = log.weak();
+    Arc::new(Greeter {
+        process: world.entropy.u64(),
+        incarnation: member.identity.incarnation,
+        address: watch::Sender::new(member.identity.address.clone()),
+        latest: published.latest.clone(),
+        own_log: Box::new(move || log.position()),
+        memory: OnceLock::new(),
+        has_connected: false.into(),
+        exposed: OnceLock::new(),
+        // This also keeps anything more from being written.
+        stop: member.store.broken.clone(),
+        copies: Mutex::default(),
+    })
 }
 
 /// The sending ends of what [`MemberCore`] watches.
@@ -293,6 +327,8 @@ fn new_core(
         dialer: engine.dialer.clone(),
         forwarder: ProposalForwarder::default(),
         world: world.clone(),
+        clock: engine.clock.clone(),
+        identity: identity.clone().into(),
         tasks: engine.dialer.tasks.clone(),
         metrics: metrics.clone(),
         health: HealthTracker::default(),
@@ -318,7 +354,6 @@ fn spawn_tasks(
     options: &Options,
     listener: Box<dyn Listener>,
     feeds: Feeds,
-    incarnation: u64,
     samples: watch::Receiver<Option<Arc<State>>>,
     store: Store,
 ) {
@@ -327,7 +362,8 @@ fn spawn_tasks(
     let (fatal, dialer) = (core.fatal.clone(), core.dialer.clone());
     let engine = watch_engine(raft, feeds.leadership, changed_sender, fatal, broken.clone(), stopping, dialer);
     let service = PeerService(core.clone());
-    let vital: [(&'static str, BoxFuture<'static, ()>); 17] = [
+    let configured_address = (!options.address_is_learned).then(|| core.dialer.greeter.address.borrow().clone());
+    let vital: [(&'static str, BoxFuture<'static, ()>); 19] = [
         ("engine", engine.boxed()),
         ("disk", watch_disk(core.clone(), broken).boxed()),
         ("integrity", damage::watch_state_agreement(core.clone()).boxed()),
@@ -336,7 +372,7 @@ fn spawn_tasks(
             space_monitor::watch(core.clone(), options.data_dir.clone(), options.space, feeds.disk_space).boxed(),
         ),
         ("scrub", schedule::scrub_weekly(core.clone()).boxed()),
-        ("health", exchange::exchange_reports(core.clone(), incarnation).boxed()),
+        ("health", exchange::exchange_reports(core.clone(), configured_address).boxed()),
         ("probes", probes::probe_members(core.clone()).boxed()),
         ("throughput", probes::measure_throughput(core.clone()).boxed()),
         ("timing", timing::follow_network(core.clone(), options.timing).boxed()),
@@ -345,6 +381,8 @@ fn spawn_tasks(
         ("status", publish_status(core.clone(), changed, feeds.statuses).boxed()),
         ("peers", transport::listen::serve(listener, core.dialer.clone(), service).boxed()),
         ("membership", voters::reconcile(core.clone()).boxed()),
+        ("handover", handover::hand_over_to_better(core.clone()).boxed()),
+        ("write check", write_check::check_writes(core.clone()).boxed()),
         ("slow disk", slow_disk::watch(core.clone(), options.timing).boxed()),
         ("fingerprints", damage::record_fingerprints(core.clone(), samples, store.clone()).boxed()),
         ("sealing key", completion::activate_successors(core.clone(), store).boxed()),
@@ -359,9 +397,9 @@ fn spawn_tasks(
 const CONNECTED_WITHIN: Duration = Duration::from_secs(1);
 const MEMORY_WITHIN: Duration = Duration::from_secs(5);
 
-/// A folder restored from an old copy is consistent in itself; only the other members can detect it. It must not take
-/// part: it would contradict its own votes, and the leader would find a log that became shorter.
-async fn check_for_rollback(dialer: &Dialer, state: &State, identity: &Identity, last: u64) -> Result<(), StartError> {
+/// Connects to the others before the engine starts, so that a copy normally stops before it has changed anything
+/// (transport/hello.rs). Members that run 0.2.0 or older send no hello, and are asked only here.
+async fn check_for_rollback(dialer: &Dialer, state: &State, identity: &Identity) -> Result<(), StartError> {
     let others = state.active_members().filter(|member| member.id != identity.member());
     let asked = others.map(|other| {
         let answer = transport::call(dialer.control(other.id), PeerMethod::Remember, Bytes::new(), MEMORY_WITHIN);
@@ -376,26 +414,18 @@ async fn check_for_rollback(dialer: &Dialer, state: &State, identity: &Identity,
             }
         }
     });
-    for (name, answer) in join_all(asked).await {
+    let answers = join_all(asked).await;
+    if let Some(why) = dialer.greeter.exposed.get() {
+        return Err(StartError::Integrity(why.clone()));
+    }
+    for (name, answer) in answers {
         let memory: RememberedProgress = match answer {
             Ok(memory) => memory,
             Err(status) if status.code() == tonic::Code::PermissionDenied => return Err(StartError::Removed),
             Err(_) => continue,
         };
-        if memory.incarnation >= identity.incarnation {
-            return Err(StartError::Integrity(format!(
-                "the data directory was restored from an old copy: {name} has seen start {} of this member, but the \
-                 directory records only {}",
-                memory.incarnation,
-                identity.incarnation - 1
-            )));
-        }
-        if memory.has > last {
-            return Err(StartError::Integrity(format!(
-                "the data directory was restored from an old copy: {name} knows that this member had log entry {}, but \
-                 its log ends at {last}",
-                memory.has
-            )));
+        if let Some(why) = dialer.greeter.contradiction(name, &memory, true) {
+            return Err(StartError::Integrity(why));
         }
     }
     Ok(())
@@ -471,8 +501,17 @@ impl Cluster {
     ///
     /// Boxed: it needs tens of kilobytes, which the futures of its callers would hold several times over.
     pub fn start(options: Options, world: &World) -> BoxFuture<'static, Result<Cluster, StartError>> {
+        Cluster::start_with_clock(options, world, ClusterClock::new(world.clock.clone()))
+    }
+
+    /// The same, for a caller that reads the cluster's time of day too.
+    pub fn start_with_clock(
+        options: Options,
+        world: &World,
+        clock: ClusterClock,
+    ) -> BoxFuture<'static, Result<Cluster, StartError>> {
         let runtime = options.runtime.clone();
-        let started = start(options, world.clone()).boxed();
+        let started = start(options, world.clone(), clock).boxed();
         match runtime {
             // openraft spawns on the runtime it is made on.
             Some(runtime) => async move { runtime.spawn(started).await.map_err(StartError::engine)? }.boxed(),

@@ -10,13 +10,14 @@ use crate::{interface::status::RelayAddresses, member::core::MemberCore, request
 /// Updates this member's row in State when address, version, feature level or relay changed.
 pub async fn announce(core: Arc<MemberCore>, configured: Member) {
     let (mut latest, mut found) = (core.latest.clone(), core.relay_addresses.subscribe());
+    let mut address = core.dialer.greeter.address.subscribe();
     let mut pause = Duration::from_millis(100);
     loop {
         // Another process may have joined for this one: the row arrives with the State.
         let known = latest.wait_for(|state| state.member(core.me).is_some()).await;
         let Some(known) = known.ok().and_then(|state| state.member(core.me).cloned()) else { return };
         let relay = with_addresses(configured.relay.as_ref(), found.borrow_and_update().clone(), known.relay.as_ref());
-        let row = Member { relay, ..configured.clone() };
+        let row = Member { relay, peer_address: address.borrow_and_update().clone(), ..configured.clone() };
         if known.state == MemberState::Active && is_news(&row, &known) {
             world::failpoint!("member.announce.before");
             match core.propose(core.new_request(), &configured.name, Command::AnnounceMember { member: row }).await {
@@ -32,8 +33,10 @@ pub async fn announce(core: Arc<MemberCore>, configured: Member) {
                 }
             }
         }
-        if found.changed().await.is_err() {
-            return;
+        // Both senders belong to `core`.
+        tokio::select! { biased;
+            _ = found.changed() => {}
+            _ = address.changed() => {}
         }
     }
 }

@@ -10,7 +10,6 @@
 //! | learners that caught up, stayed so, and have connections to and from all voters | promotes them |
 //! | member that was admitted and never started | removes it after a quarter of an hour |
 //! | voter silent for longer than `auto_remove_after`, and a learner that can replace it | removes it |
-//! | clock of this leader more than two seconds off the majority | transfers leadership |
 //!
 //! The number of voters stays odd: 1, 3, 5, 7. A single learner beside three or more voters is a warm standby and
 //! replaces a removed voter at once, unless an operator promotes it. Two voters occur only on the way from one to
@@ -53,9 +52,6 @@ const TRANSFER_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 
 /// An admitted member starts within seconds; after this time it never will.
 const COME_UP_WITHIN: Duration = Duration::from_secs(15 * 60);
-
-/// Clocks further off than this are unreliable: timestamps in State would jump at a change of leader.
-pub const CLOCK_SKEW_LIMIT_MS: u64 = 2_000;
 
 /// Time after an election until the leader has a report of every healthy member and each of them has the leader's view:
 /// reports are sent once a second (health.rs), and one may be lost.
@@ -137,14 +133,13 @@ fn next_step(core: &MemberCore, status: &RaftStatus, history: &mut ReconcileHist
     remove_fenced(core.me, &state, &membership, status, fresh)
         .or_else(|| demote(core.me, &state, status, fresh))
         .or_else(|| hand_over_when_draining(core.me, &state, status, fresh))
-        .or_else(|| hand_over_on_clock_skew(core.me, core.health.clock_behind_ms(), &state, status, fresh))
         .or_else(|| add_missing(&state, &membership))
         .or_else(|| promote(&state, status, fresh, ready))
         .or_else(|| remove_silent_voter(&state, status, history, core.auto_remove_after, fresh, now, ready))
         .or_else(|| {
             // On a slow link it may still be receiving its first snapshot.
             let receives = core.dialer.links.sent_at().is_some_and(|at| at.elapsed() < fresh);
-            remove_never_started(&state, core.stamp()).filter(|_| !receives)
+            remove_never_started(&state, core.stamp()?).filter(|_| !receives)
         })
 }
 
@@ -192,20 +187,6 @@ fn hand_over_when_draining(
 ) -> Option<MembershipStep> {
     let draining = state.member(me).is_some_and(|known| known.draining);
     (draining && another_can_lead(me, state, status, fresh)).then_some(MembershipStep::HandOver)
-}
-
-/// The leader stamps every entry with its time: one whose clock differs from the majority transfers leadership. The
-/// next leader's clock agrees with the majority, so this happens once.
-fn hand_over_on_clock_skew(
-    me: MemberId,
-    behind_ms: Option<i64>,
-    state: &State,
-    status: &RaftStatus,
-    fresh: Duration,
-) -> Option<MembershipStep> {
-    let behind_ms = behind_ms.filter(|behind| behind.unsigned_abs() > CLOCK_SKEW_LIMIT_MS)?;
-    tracing::warn!(behind_ms, "clock differs from the majority; transferring leadership; check NTP");
-    another_can_lead(me, state, status, fresh).then_some(MembershipStep::HandOver)
 }
 
 fn another_can_lead(me: MemberId, state: &State, status: &RaftStatus, fresh: Duration) -> bool {
@@ -376,7 +357,7 @@ async fn propose_removal(core: &Arc<MemberCore>, id: MemberId, why: &str) {
 }
 
 impl MemberCore {
-    /// Hands leadership to `to`, or to the voter that is furthest along.
+    /// Hands leadership to `to`, or to the best other voter.
     pub async fn hand_over_here(&self, to: Option<MemberId>) -> Result<(), String> {
         let status = self.status();
         if status.role != Role::Leader {
@@ -388,11 +369,7 @@ impl MemberCore {
         let state = self.latest.borrow().clone();
         let fresh = self.dialer.fresh();
         let name = |id: MemberId| state.member(id).map_or_else(|| format!("member {id}"), |known| known.name.clone());
-        let fit = |member: &MemberId| {
-            *member != self.me
-                && state.member(*member).is_none_or(|known| known.state == MemberState::Active && !known.draining)
-                && status.heard_within(*member, fresh)
-        };
+
         let successor = match to {
             Some(to) if !status.voters.contains(&to) => return Err(format!("member {to} is not a voter")),
             // The leader would refuse writes until another member is elected.
@@ -400,10 +377,7 @@ impl MemberCore {
                 return Err(format!("{} does not respond; leadership was not transferred", name(to)));
             }
             Some(to) => to,
-            None => {
-                let along = |member: &&MemberId| status.members.get(member).and_then(|progress| progress.matched);
-                *status.voters.iter().filter(|voter| fit(voter)).max_by_key(along).ok_or("no other voter is healthy")?
-            }
+            None => self.best_successor(&status).ok_or("no other voter is healthy")?.0,
         };
         let mut leadership = self.leadership.clone();
         world::failpoint!("leader.transfer.before", |error: std::io::Error| Err(error.to_string()));

@@ -1,15 +1,18 @@
 //! Renewal of a member's certificate: long before it expires, and when the cluster's CA is rotated, while the member
 //! runs.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
-use state_machine::State;
+use state_machine::{State, mutants};
 use tokio::sync::oneshot;
-use world::World;
+use world::{Clock, World};
 
 use crate::{
     encoding::Blob,
     interface::error::StartError,
     pki::{self, TlsCredentials},
+    runtime::cluster_clock::{ClockTrust, ClusterTime},
     sealing::{CA_SECRET, SealingKey, unseal},
     storage::identity::Identity,
 };
@@ -80,18 +83,40 @@ impl Identity {
     }
 }
 
-/// Updates certificate and trust anchors: signs a new certificate when the old one is about to expire, when the CA is
-/// being rotated, or on request. Every member can sign: it has the sealing key. Returns whether anything changed.
+/// The time for which a member needs a certificate. Without a majority that is its host's time: the others may be
+/// rejecting its certificate because it has missed a step of all clocks, or a pause of its own.
+pub fn certificate_time_ms(time: ClusterTime) -> u64 {
+    if time.trust == ClockTrust::Confirmed { time.now_ms } else { time.host_ms }
+}
+
+struct FixedTime(u64);
+
+impl Clock for FixedTime {
+    fn now_ms(&self) -> u64 {
+        self.0
+    }
+}
+
+/// Updates certificate and trust anchors: signs a new certificate when the old one is about to expire or not valid
+/// yet, when the CA is being rotated, or on request. Every member can sign: it has the sealing key. Returns whether anything
+/// changed.
 pub fn renew_if_due(
     identity: &mut Identity,
     state: &State,
     sealing: &SealingKey,
     world: &World,
+    time: ClusterTime,
     asked: bool,
 ) -> Result<bool, StartError> {
     let trust = CaTrust::of(state, identity);
-    let ends = pki::not_after_ms(&identity.certificate.0);
-    let due = ends.is_none_or(|not_after| not_after < world.clock.now_ms() + RENEW_BEFORE_MS);
+    let now = certificate_time_ms(time);
+    // A clock that is behind the log is wrong itself, and the certificate is not.
+    let is_plausible = time.trust == ClockTrust::Confirmed || now >= state.now().0;
+    let due = pki::PeerCertificateInfo::of(&identity.certificate.0).is_none_or(|info| {
+        info.not_after_ms < now + RENEW_BEFORE_MS
+            || (info.not_before_ms > now && is_plausible && !mutants::is_active("future-certificate-kept"))
+    });
+    let world = &World { clock: Arc::new(FixedTime(now)), ..world.clone() };
     let mut changed = false;
     if (due || asked || trust.generation != identity.generation)
         && state.authority_generation() == trust.generation
@@ -178,8 +203,9 @@ mod tests {
             generation: 1,
             ..Identity::default()
         };
-        assert!(renew_if_due(&mut identity, &state, &sealing, &world, false).unwrap());
+        let time = crate::ClusterClock::new(world.clock.clone()).read();
+        assert!(renew_if_due(&mut identity, &state, &sealing, &world, time, false).unwrap());
         assert_eq!((&*identity.authority.0, &*identity.certificate.0), (&*new, &*leaf));
-        assert!(!renew_if_due(&mut identity, &state, &sealing, &world, false).unwrap(), "once is enough");
+        assert!(!renew_if_due(&mut identity, &state, &sealing, &world, time, false).unwrap(), "once is enough");
     }
 }

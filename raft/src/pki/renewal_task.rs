@@ -6,35 +6,35 @@ use state_machine::{Command, State};
 use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
-    interface::{error::StartError, options::Options},
+    interface::error::StartError,
     member::core::MemberCore,
     pki::{
         self, MemberTls,
-        renewal::{RenewalRequest, RenewedCertificate, renew_if_due},
+        renewal::{RenewalRequest, RenewedCertificate, certificate_time_ms, renew_if_due},
     },
-    storage::identity::{Identity, MemberDir},
+    runtime::cluster_clock::{ClusterClock, ClusterTime, FUTURE_LIMIT_MS},
+    storage::identity::Identity,
 };
 
 /// Interval of the expiry check.
 const LOOK_EVERY: Duration = Duration::from_secs(3600);
 /// Several changes in a row are handled once.
 const GAP: Duration = Duration::from_millis(100);
+const CLOCK_CHECK_EVERY: Duration = Duration::from_secs(1);
 /// After a failure.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// Renews the certificate for the member's lifetime: checks after every change of State, on request, and once an hour.
+/// Renews the certificate for the member's lifetime: checks after every change of State or step of the clock, on
+/// request, and once an hour.
 /// New connections use the new certificate; old connections close by themselves (transport/listen.rs).
-pub async fn renew_certificates(
-    core: Arc<MemberCore>,
-    mut identity: Identity,
-    options: Options,
-    mut requests: mpsc::Receiver<RenewalRequest>,
-) {
+pub async fn renew_certificates(core: Arc<MemberCore>, name: String, mut requests: mpsc::Receiver<RenewalRequest>) {
     let mut latest = core.latest.clone();
     let mut request: Option<RenewalRequest> = None;
     loop {
         let state = latest.borrow_and_update().clone();
-        let renewed = renew(&core, &mut identity, &state, &options, request.is_some());
+        let time = core.clock.read();
+        let renewed = renew(&core, &state, time, request.is_some()).await;
+        let identity = core.identity.lock().await.clone();
         if let Err(error) = &renewed {
             tracing::warn!(%error, "certificate renewal failed; retrying");
         }
@@ -48,7 +48,7 @@ pub async fn renew_certificates(
         core.metrics.certificate_left(core.dialer.tls.left(&identity.certificate.0));
         let authority_left = core.dialer.tls.left(&identity.authority.0);
         core.metrics.authority_left.set(i64::try_from(authority_left.as_secs()).unwrap_or(i64::MAX));
-        let behind = renewed.is_err() || !announce_renewal(&core, &identity, &state, &options.name).await;
+        let behind = renewed.is_err() || !announce_renewal(&core, &identity, &state, &name).await;
         let next = if behind { RETRY } else { LOOK_EVERY };
         tokio::select! { biased;
             asked = requests.recv() => match asked {
@@ -62,21 +62,30 @@ pub async fn renew_certificates(
                 sleep(GAP).await;
             }
             () = sleep(next) => {}
+            () = clock_changes(&core.clock, time) => {}
         }
     }
 }
 
-fn renew(
-    core: &MemberCore,
-    identity: &mut Identity,
-    state: &State,
-    options: &Options,
-    asked: bool,
-) -> Result<(), StartError> {
+/// Returns when the time has jumped, or a majority begins or ceases to confirm it.
+async fn clock_changes(clock: &ClusterClock, mut before: ClusterTime) {
+    loop {
+        sleep(CLOCK_CHECK_EVERY).await;
+        let now = clock.read();
+        if now.trust != before.trust || certificate_time_ms(now).abs_diff(certificate_time_ms(before)) > FUTURE_LIMIT_MS
+        {
+            return;
+        }
+        before = now;
+    }
+}
+
+async fn renew(core: &MemberCore, state: &State, time: ClusterTime, asked: bool) -> Result<(), StartError> {
+    let mut identity = core.identity.lock().await;
     let mut next = identity.clone();
-    if renew_if_due(&mut next, state, &core.sealing.of(state), &core.world, asked)? {
+    if renew_if_due(&mut next, state, &core.sealing.of(state), &core.world, time, asked)? {
         world::failpoint!("certificate.save.before");
-        MemberDir { disk: &*core.world.disk, folder: &options.data_dir }.put_identity(&next)?;
+        core.store_identity(&next).await?;
         world::failpoint!("certificate.swap.before");
         replace(&core.dialer.tls, &next).map_err(StartError::engine)?;
         *identity = next;

@@ -166,6 +166,16 @@ async fn members_trust_each_other_during_ca_rotation() {
     let left_behind = member(1, false, &only_old);
     assert!(!meet(left_behind.client(), &bare(2), "member-2.abcd2345.hsraft").await.0);
     assert_eq!((left_behind.take_newer(), left_behind.take_newer()), (Some(1), None));
+    // Also while the rotation after that one is under way.
+    let (next_key, key) = (super::new_key(&old.world.entropy), super::new_key(&old.world.entropy));
+    let next = new_authority(&next_key, old.id, 2, &old.world).unwrap();
+    let next_cross = cross_sign(&new, &new_key, &next_key, old.id, 2, &old.world).unwrap();
+    let leaf = sign_member(&next, &next_key, &public_key(&key).unwrap(), MemberId(2), old.id, &old.world).unwrap();
+    let credentials =
+        TlsCredentials { certificate: &leaf, key: &key, chain: &[&next, &next_cross, &new], trusted: &[&next, &new] };
+    let rotating = MemberTls::new(credentials, old.world.clock.clone()).unwrap();
+    assert!(!meet(left_behind.client(), &rotating, "member-2.abcd2345.hsraft").await.0);
+    assert_eq!(left_behind.take_newer(), Some(2));
     let newest = bare(2);
     assert!(!meet(newest.client(), &member(1, false, &only_old), "member-1.abcd2345.hsraft").await.0);
     assert_eq!(newest.take_newer(), None);

@@ -108,7 +108,9 @@ impl MemberCore {
                 }
             };
             attempts.learn(rejection, leader, self)?;
-            let _ = timeout(pause, leadership.changed()).await;
+            if let Ok(Err(_engine_stopped)) = timeout(pause, leadership.changed()).await {
+                return Err(ProposeError::Stopped);
+            }
             pause = (pause * 2).min(PAUSE_MAX);
         }
         Err(match attempts.sent {
@@ -162,7 +164,7 @@ impl MemberCore {
         {
             return Err(closed);
         }
-        entry.at = self.stamp();
+        entry.at = self.stamp().ok_or(LeaderRejection::NotYet)?;
         let payload = Blob(codec::encode_entry(&entry).into());
         let mut leadership = self.leadership.clone();
         let write = self.raft.call(|raft| async move { raft.client_write(payload).await });

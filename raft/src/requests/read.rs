@@ -54,7 +54,8 @@ impl MemberCore {
         let mut leadership = self.leadership.clone();
         let mut why = "no leader known".to_string();
         while !deadline.has_passed() {
-            if self.tasks.is_stopped() {
+            // The sender ends with the engine, and nothing below would wait any more.
+            if self.tasks.is_stopped() || leadership.has_changed().is_err() {
                 return Err(ReadError::Stopped);
             }
             let now = *leadership.borrow_and_update();

@@ -57,7 +57,7 @@ pub struct Identity {
     /// The advertised address was found from outside, behind NAT.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub address_is_learned: bool,
-    /// Addresses of the other members at the time of the join, for the first connections.
+    /// Where the other members were last reached; at first, their addresses at the time of the join.
     #[serde(default)]
     pub peers: Vec<(u64, String)>,
 }

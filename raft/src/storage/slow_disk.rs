@@ -1,7 +1,7 @@
 //! A leader with a slow disk transfers its leadership.
 //!
-//! Every write waits for the leader's disk, but only for the faster half of the followers' disks. So when the 99th
-//! percentile of the leader's sync times exceeds half of the shortest election timeout for ten seconds without
+//! Every write waits for the leader's disk, but only for the faster half of the followers' disks. So when the
+//! leader's latest syncs all take more than half of the shortest election timeout for ten seconds without
 //! interruption, leadership goes to the voter with the fastest disk. Never when no voter is much faster, and at most
 //! once a minute in the whole cluster: frequent changes of the leader cost more than a slow one.
 
@@ -39,7 +39,7 @@ struct DiskObservation {
     /// Half of the shortest election timeout.
     limit: Duration,
     /// This member's sync times; none: no recent writes.
-    append_p99: Option<Duration>,
+    own_syncs: Option<Duration>,
     /// Time since any member last transferred its leadership because of a slow disk.
     stepped_aside_ago: Option<Duration>,
     /// Healthy voters that may lead.
@@ -55,10 +55,10 @@ struct SlowDiskDetector {
 impl SlowDiskDetector {
     /// The next leader; `None`: no change.
     fn slower_than_limit(&mut self, observation: &DiskObservation, now: Instant) -> Option<MemberId> {
-        match observation.append_p99 {
-            Some(p99) if p99 > observation.limit => _ = self.since.get_or_insert(now),
+        match observation.own_syncs {
+            Some(time) if time > observation.limit => _ = self.since.get_or_insert(now),
             // Once slow, a disk counts as slow until it is clearly fast: no toggling around the limit.
-            Some(p99) if p99 > observation.limit / 2 => {}
+            Some(time) if time > observation.limit / 2 => {}
             _ => self.since = None,
         }
         let slow_for = now.duration_since(self.since?);
@@ -88,7 +88,7 @@ pub async fn watch(core: Arc<MemberCore>, configured: Timing) {
         detector = SlowDiskDetector::default();
         core.health.note_stepping_aside();
         core.metrics.stepped_aside.inc();
-        let append_p99_ms = observation.append_p99.unwrap_or_default().as_millis() as u64;
+        let append_p99_ms = core.metrics.store.pace.p99().unwrap_or_default().as_millis() as u64;
         let limit_ms = observation.limit.as_millis() as u64;
         tracing::warn!(append_p99_ms, limit_ms, %successor, "slow disk: transferring leadership");
         if let Err(error) = core.hand_over_here(Some(successor)).await {
@@ -114,7 +114,7 @@ fn observe(core: &MemberCore, configured: Timing) -> DiskObservation {
     };
     DiskObservation {
         limit: configured.election_min() / 2,
-        append_p99: core.metrics.store.pace.p99(),
+        own_syncs: core.metrics.store.pace.current(),
         stepped_aside_ago: core.health.stepped_aside_ago(),
         others: status.voters.iter().filter(|id| fit(id)).filter_map(other).collect(),
     }
@@ -134,7 +134,7 @@ mod tests {
             let elapsed = Duration::from_secs(second as u64);
             let observation = DiskObservation {
                 limit: Duration::from_millis(75),
-                append_p99: millis(word.parse().ok()),
+                own_syncs: millis(word.parse().ok()),
                 stepped_aside_ago: stepped_aside_secs_ago.map(|ago| Duration::from_secs(ago) + elapsed),
                 others: [2, 3]
                     .map(|id| LeaderCandidate { id: MemberId(id), append_p99: millis(others[id as usize - 2]), lag: 0 })
@@ -180,7 +180,7 @@ mod tests {
         });
         let observation = DiskObservation {
             limit: Duration::from_millis(75),
-            append_p99: Some(Duration::from_secs(2)),
+            own_syncs: Some(Duration::from_secs(2)),
             stepped_aside_ago: None,
             others: others.to_vec(),
         };

@@ -1,12 +1,11 @@
-//! Watches the free disk space; a leader with a full disk transfers its leadership.
+//! Watches the free disk space.
 
 use std::{sync::Arc, time::Duration};
 
-use state_machine::MemberId;
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
-    interface::{options::SpaceLimits, status::Role},
+    interface::options::SpaceLimits,
     member::core::MemberCore,
     storage::disk_space::{DiskSpace, free_reserve, keep_reserve, next_disk_space},
 };
@@ -49,33 +48,8 @@ pub async fn watch(
             core.metrics.disk_free.set(i64::try_from(free).unwrap_or(i64::MAX));
             core.metrics.disk_short.set(i64::from(now.short));
             disk_space.send_replace(now);
-            if now.short {
-                hand_over_when_full(&core).await;
-            }
         }
         next = next.max(Instant::now()) + LOOK_EVERY;
         sleep_until(next).await;
-    }
-}
-
-/// A leader with a full disk transfers its leadership to the most up-to-date voter with free space.
-async fn hand_over_when_full(core: &MemberCore) {
-    let status = core.status();
-    if status.role != Role::Leader {
-        return;
-    }
-    let has_disk_space = |voter: &MemberId| {
-        core.health
-            .report_of(*voter)
-            .is_some_and(|report| !report.disk_space.is_some_and(|disk_space| disk_space.short))
-    };
-    let along = |voter: &MemberId| status.members.get(voter).and_then(|progress| progress.matched);
-    let best =
-        status.voters.iter().copied().filter(|voter| *voter != core.me && has_disk_space(voter)).max_by_key(along);
-    if let Some(best) = best {
-        match core.hand_over_here(Some(best)).await {
-            Ok(()) => tracing::info!(to = %best, "transferred leadership: disk almost full"),
-            Err(error) => tracing::info!(error, "leadership transfer failed; retrying"),
-        }
     }
 }

@@ -163,6 +163,7 @@ impl Writer {
             {
                 self.mark.last = last;
                 lowered = true;
+                self.metrics.synced.fetch_min(last.map_or(0, |last| last.index), Ordering::AcqRel);
             }
         }
         if lowered { self.mark.write(&*self.disk, &self.mark_path) } else { Ok(()) }
@@ -186,6 +187,7 @@ impl Writer {
                 MarkUpdate::Voted(vote) => self.mark.vote = Some(vote),
             }
         }
+        self.metrics.synced.store(self.mark.last.map_or(0, |last| last.index), Ordering::Release);
         if self.mark != before {
             self.mark.note(&*self.disk, &self.mark_path)?;
             world::failpoint!("store.mark.after", Err);

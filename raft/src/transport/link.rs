@@ -18,6 +18,7 @@ use crate::{
     interface::{options::Timing, status::Quorum},
     transport::{
         Client,
+        connect::DialFailure,
         meter::{ByteCounts, Meter},
     },
 };
@@ -65,6 +66,29 @@ pub struct ProbeResponse {
     pub quorum: Option<Quorum>,
     /// It is sending a large entry or a snapshot, and that makes progress.
     pub transferring: bool,
+    /// None from 0.2.0 and older.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<MemberFacts>,
+}
+
+/// What a member says of itself in each answer to a probe, because others must act on it sooner than on a health report.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberFacts {
+    /// See [`Greeter::process`](super::hello::Greeter::process).
+    #[serde(rename = "p")]
+    pub process: u64,
+    /// Its host's clock, in milliseconds since 1970.
+    #[serde(rename = "t")]
+    pub clock_ms: u64,
+    #[serde(rename = "a")]
+    pub applied: u64,
+    /// It is current, and its disk works and has space.
+    #[serde(rename = "w")]
+    pub can_write: bool,
+    /// Members with which it has connections in both directions.
+    #[serde(rename = "c")]
+    pub connected: Vec<u64>,
 }
 
 /// The way from one member to another.
@@ -147,6 +171,8 @@ impl Links {
 pub struct Link {
     /// Of the lanes that are always open.
     pub clients: BTreeMap<Lane, Client>,
+    /// Of the last dial, unless the member has answered since.
+    pub failure: Option<DialFailure>,
     connections: Vec<Connection>,
     created_at: Instant,
     answered_at: Option<Instant>,
@@ -202,6 +228,7 @@ impl Link {
     fn new() -> Link {
         Link {
             clients: BTreeMap::new(),
+            failure: None,
             connections: Vec::new(),
             created_at: Instant::now(),
             answered_at: None,
@@ -215,19 +242,33 @@ impl Link {
         }
     }
 
-    /// `handshake`: the time of TCP's and TLS's handshakes, a round trip each.
-    pub fn connected(&mut self, lane: Lane, id: u64, meter: Arc<Meter>, handshake: Duration) {
+    /// `round_trip`: as measured by the handshake.
+    pub fn connected(&mut self, lane: Lane, id: u64, meter: Arc<Meter>, round_trip: Duration) {
         let (arrived, progress_at) = ((0, 0), Instant::now());
         let connection =
             Connection { id, lane, meter, written_before_probe: None, arrived, progress_at, transfer: None };
         self.connections.push(connection);
         if lane == Lane::Control {
-            self.sample(handshake / 2);
+            self.sample(round_trip);
         }
     }
 
     pub fn is_connected(&self, lane: Lane) -> bool {
         self.connections.iter().any(|connection| connection.lane == lane && !connection.meter.is_closed())
+    }
+
+    /// The process that last answered on the connection that is still open.
+    pub fn connected_process(&self) -> Option<u64> {
+        let was_answered = |one: &Connection| one.lane == Lane::Control && !one.meter.is_closed() && one.arrived.0 > 0;
+        let process = self.response.as_ref()?.member.as_ref()?.process;
+        self.connections.iter().any(was_answered).then_some(process)
+    }
+
+    /// Whether each member's probes reach the other. d730167 and older send none.
+    pub fn works_both_ways(&self, timing: Timing) -> bool {
+        let within = self.timeout(timing);
+        self.answered_within(within)
+            && (self.response.is_none() || self.probed_at.is_some_and(|at| at.elapsed() < within))
     }
 
     fn sample(&mut self, round_trip: Duration) {
@@ -273,7 +314,7 @@ impl Link {
         if response.as_ref().is_some_and(|response| response.transferring) {
             self.peer_sent_at = Some(now);
         }
-        (self.answered_at, self.response) = (Some(now), response);
+        (self.answered_at, self.response, self.failure) = (Some(now), response, None);
     }
 
     /// Closes the connections that have stopped making progress; returns their lanes.

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     io,
     net::SocketAddr,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::Ordering},
     time::Duration,
 };
 
@@ -19,11 +19,12 @@ use tower::Service as _;
 use world::{BoxStream, Listener};
 
 use crate::{
-    pki,
+    pki::{self, HELLO_PROTOCOL},
     transport::{
         Caller, EXPORTER_LABEL, MESSAGE_BYTES_MAX,
         dial::Dialer,
         fault_stream::{StreamPeer, stallable},
+        hello,
         link::connection_id,
         meter::metered,
         proto::peers_server::PeersServer,
@@ -132,7 +133,7 @@ impl Drop for UnauthenticatedSlot {
 async fn handshake(stream: BoxStream, from: SocketAddr, dialer: &Dialer) -> io::Result<(TlsStream<BoxStream>, Caller)> {
     let peer = StreamPeer::default();
     let (stream, meter) = metered(stallable(stream, &dialer.drills, peer.clone()));
-    let stream = TlsAcceptor::from(dialer.tls.server()).accept(stream).await?;
+    let mut stream = TlsAcceptor::from(dialer.tls.server()).accept(stream).await?;
     let session = stream.get_ref().1;
     let member = match session.peer_certificates() {
         None | Some([]) => None,
@@ -144,6 +145,10 @@ async fn handshake(stream: BoxStream, from: SocketAddr, dialer: &Dialer) -> io::
     let exporter = session.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(io::Error::other)?;
     if let Some(member) = member {
         peer.is(member);
+        if session.alpn_protocol() == Some(HELLO_PROTOCOL) {
+            hello::answer(dialer, &mut stream, member, from).await?;
+        }
+        dialer.greeter.has_connected.store(true, Ordering::SeqCst);
         dialer.links.accepted(member, connection_id(&exporter), meter);
     }
     Ok((stream, Caller { member, exporter, from, leaving: CancellationToken::new() }))

@@ -42,7 +42,7 @@ pub async fn probe_members(core: Arc<MemberCore>) {
             }
             running.entry(to).or_insert_with(|| {
                 let stop = CancellationToken::new();
-                loops.push(stop.clone().run_until_cancelled_owned(probe(&core.dialer, to)));
+                loops.push(stop.clone().run_until_cancelled_owned(probe(&core, to)));
                 stop.drop_guard()
             });
         }
@@ -61,8 +61,8 @@ fn has_left(core: &MemberCore, member: MemberId) -> bool {
     }
 }
 
-async fn probe(dialer: &Dialer, to: MemberId) {
-    let links = &dialer.links;
+async fn probe(core: &MemberCore, to: MemberId) {
+    let (dialer, links) = (&core.dialer, &core.dialer.links);
     loop {
         let (begun, within) = (Instant::now(), dialer.timeout(to));
         links.with(to, Link::begin_probe);
@@ -72,6 +72,10 @@ async fn probe(dialer: &Dialer, to: MemberId) {
                 Err(status) => matches!(status.code(), Code::Unimplemented | Code::PermissionDenied).then_some(None),
             };
         if let Some(response) = answer {
+            if let Some(facts) = response.as_ref().and_then(|response| response.member.as_ref()) {
+                core.clock.record(to, facts.clock_ms, begun.elapsed());
+                core.health.inner().staleness.note_applied_elsewhere(facts.applied);
+            }
             links.with(to, |link| link.answered(begun.elapsed(), response));
             open_log_lane(dialer, to, within);
         }

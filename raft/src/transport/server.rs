@@ -147,7 +147,7 @@ impl Peers for PeerService {
                 encode(&self.0.hand_over_here(to.map(MemberId)).await)
             }
             PeerMethod::ReadIndex => encode(&self.0.read_index_here().await),
-            PeerMethod::Report => encode(&self.0.hear(from, decode(&data).map_err(malformed)?)),
+            PeerMethod::Report => encode(&self.0.answer_report(from, decode(&data).map_err(malformed)?)),
             PeerMethod::Remember => encode(&self.0.remember(from)),
             PeerMethod::Probe => encode(&self.0.answer_probe(from)),
             PeerMethod::Discard => encode(&()),

@@ -203,18 +203,21 @@ async fn joiner_with_clock_skew_is_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leader_with_clock_skew_transfers_leadership() {
+async fn leader_with_a_wrong_clock_stamps_the_time_of_the_majority() {
     let mut places = places();
     let (world, screw) = off_by(0);
     places[0].world = world;
     let [one, two, three] = three(&places).await;
     led_by(&one, &one).await;
-    screw.0.store(3_000, Ordering::Relaxed);
-    let begun = Instant::now();
-    status_where(&two, "another leader", |status| status.leader.is_some_and(|leader| leader != one.me())).await;
-    println!("a leader three seconds ahead handed over after {:?}", begun.elapsed());
-    assert!(one.clock_behind_ms().is_some_and(|behind| behind < -2_000));
-    write(&one, "still-a-member").await;
+    for (step_ms, name) in [(365 * 86_400_000, "ahead"), (-8 * 3_600_000, "behind")] {
+        screw.0.store(step_ms, Ordering::Relaxed);
+        let before = places[1].world.clock.now_ms();
+        write(&one, name).await;
+        let around = before - raft::CLOCK_SKEW_LIMIT_MS..places[1].world.clock.now_ms() + raft::CLOCK_SKEW_LIMIT_MS;
+        assert!(around.contains(&one.latest().now().0) && around.contains(&one.now_ms()), "{name}");
+        let is_noticed = |behind: i64| behind.abs_diff(-step_ms) < raft::CLOCK_SKEW_LIMIT_MS;
+        status_where(&one, "the step is noticed", |_| one.clock_behind_ms().is_some_and(is_noticed)).await;
+    }
     for member in [one, two, three] {
         member.shutdown().await;
     }

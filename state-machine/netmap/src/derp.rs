@@ -37,12 +37,14 @@ pub(crate) fn uses_backups(node: &Node) -> bool {
 
 /// The DERP map. A member's own region and relay name take precedence over external ones.
 ///
-/// A silent member is taken out of its region: a client may notice a dead relay only when it receives a map. The region
+/// A member that is silent, or whose relay is down, is taken out of its region:
+/// a client may notice a dead relay only when it receives a map. The region
 /// stays while its backup serves, because Go's netcheck keeps a home that it heard from within 8 seconds, even one that
 /// is not in the map. The last region of the cluster always stays. An external region that is down is left out, unless
 /// no region would remain.
 pub(crate) fn map(topology: &Topology, with_backups: bool) -> tailcfg::DerpMap {
-    let mut own: BTreeMap<u32, tailcfg::DerpRegion> = regions_of(topology, with_backups, |member| !member.silent);
+    let mut own: BTreeMap<u32, tailcfg::DerpRegion> =
+        regions_of(topology, with_backups, |member| !member.silent && !member.relay_down);
     if own.is_empty() {
         own = regions_of(topology, with_backups, |_| true);
     }

@@ -34,6 +34,7 @@ impl State {
                 | Command::Presence { .. }
                 | Command::RouterHealth { .. }
                 | Command::RegionHealth { .. }
+                | Command::RelayHealth { .. }
                 | Command::ForgetSessions { .. }
                 | Command::MemberSilence { .. }
                 | Command::BeginLogin { .. }
@@ -128,6 +129,10 @@ fn actor(by: &str) -> (&str, &str) {
 
 fn changes(before: &Tables, after: &Tables, learns_routes: &dyn Fn(&Node) -> bool) -> Vec<Json> {
     let mut changes = Vec::new();
+    if after.clock.now < before.clock.now {
+        let [old, new] = [before, after].map(|tables| vec![("time", Json::Text(tables.clock.now.to_string()))]);
+        push(&mut changes, "cluster", String::new(), Some(&old), Some(&new));
+    }
     compare(&mut changes, "user", &before.users, &after.users);
     compare_nodes(&mut changes, before, after, learns_routes);
     compare(&mut changes, "service", &before.services, &after.services);

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 7;
+pub const FEATURE_LEVEL: u32 = 8;
 
 /// The lowest level: no released program has founded a cluster below it.
 pub const BASE_LEVEL: u32 = 5;
@@ -111,6 +111,10 @@ pub enum Feature {
     AppConnectors,
     /// An OAuth client can accept OIDC tokens instead of a secret.
     FederatedIdentities,
+    /// The time can be set back.
+    ClockReset,
+    /// A member's relay that fails its probes loses its place in the map.
+    MemberRelayProbes,
 }
 
 impl Feature {
@@ -158,6 +162,7 @@ impl Feature {
             | Feature::AppConnectors
             | Feature::FederatedIdentities
             | Feature::WithdrawnRoutes => 7,
+            Feature::ClockReset | Feature::MemberRelayProbes => 8,
         }
     }
 }
@@ -178,6 +183,8 @@ impl Command {
             | Command::RefreshUser { .. }
             | Command::DenyUser { .. } => Feature::UserRoles.level(),
             Command::RouterHealth { .. } | Command::RegionHealth { .. } => Feature::HealthProbes.level(),
+            Command::ResetClock => Feature::ClockReset.level(),
+            Command::RelayHealth { .. } => Feature::MemberRelayProbes.level(),
             Command::RecordFileSettings { .. } => Feature::FileSettings.level(),
             Command::PutService { .. }
             | Command::DeleteService { .. }

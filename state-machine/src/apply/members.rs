@@ -194,6 +194,15 @@ impl State {
         changed(forgotten + u64::from(news))
     }
 
+    pub(super) fn set_relay_health(&mut self, id: MemberId, responds: bool) -> CommandResult {
+        let known = self.active_member(id)?.clone();
+        if known.relay_down != responds {
+            return Ok(Outcome::Unchanged);
+        }
+        self.put_member(Member { relay_down: !responds, ..known });
+        changed(1)
+    }
+
     /// The member, if it is not removed.
     pub(super) fn active_member(&self, id: MemberId) -> Result<&Member, Refusal> {
         let member = self.member(id).ok_or_else(|| not_found(ObjectKind::Member, id))?;
@@ -232,7 +241,13 @@ impl State {
             region_id += 1;
         }
         self.cluster_mut().last_region = region_id;
-        self.put_member(Member { region_id, joined_at: self.now(), state: MemberState::Active, ..member });
+        self.put_member(Member {
+            region_id,
+            joined_at: self.now(),
+            state: MemberState::Active,
+            relay_down: false,
+            ..member
+        });
     }
 }
 

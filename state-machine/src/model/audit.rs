@@ -16,6 +16,11 @@ pub struct AuditRow {
 }
 
 impl AuditRow {
+    /// When it was written. Only numbers precede that field.
+    pub(crate) fn at(&self) -> Option<super::Timestamp> {
+        super::Timestamp::parse(self.text.split_once("\"at\":\"")?.1.split_once('"')?.0)
+    }
+
     /// The hash of a row with this text that follows a row with that hash.
     pub fn chain(before: &[u8; 32], text: &str) -> [u8; 32] {
         let mut digits = [0u8; 64];

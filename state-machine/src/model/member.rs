@@ -28,6 +28,9 @@ pub struct Member {
     pub state: MemberState,
     /// The leader has not heard from it for too long: its relay is left out of the DERP map until it is back.
     pub silent: bool,
+    /// No other member reaches its relay any more, so that is left out of the DERP map.
+    #[serde(skip_serializing_if = "is_false")]
+    pub relay_down: bool,
     /// How often it was started; zero before its first start. Never falls.
     pub incarnation: u64,
     /// The intended role. Raft's membership follows it.

@@ -15,6 +15,9 @@ pub struct Timestamp(pub u64);
 const TIMESTAMP_MAX: u64 = 253_402_207_200_000;
 
 impl Timestamp {
+    /// A stored time that is further ahead of the clocks was written by a wrong one.
+    pub const FUTURE_LIMIT: Duration = Duration::from_secs(60);
+
     /// The time after a duration; at most the year 9999.
     pub fn after(self, span: Duration) -> Timestamp {
         Timestamp(self.0.saturating_add(u64::try_from(span.as_millis()).unwrap_or(u64::MAX)).min(TIMESTAMP_MAX))

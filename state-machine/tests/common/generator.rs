@@ -76,7 +76,14 @@ impl Generator {
             let index = recent + self.rng.below((self.asked.len() - recent) as u64) as usize;
             self.asked[index].clone()
         } else {
-            let command = self.command(state);
+            let command = match self.rng.below(200) {
+                0 => {
+                    self.now = self.now.saturating_sub(self.rng.pick(&[30_000, 600_000, 7_200_000]));
+                    Command::ResetClock
+                }
+                1 => Command::RelayHealth { member: self.member(state), responds: self.rng.often(40) },
+                _ => self.command(state),
+            };
             let request = self.rng.often(60).then(|| RequestId(u128::from(self.revision) << 64 | 7));
             LogEntry { request, at: Timestamp(self.now), by: "law".into(), command }
         };

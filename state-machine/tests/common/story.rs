@@ -38,6 +38,10 @@ impl Story {
                 self.now = Timestamp(self.now.0 - duration(words.first()?)?.as_millis() as u64);
                 String::new()
             }
+            "valid-after-reset" => {
+                let rows = self.state.with_clock_reset(self.now).1;
+                rows.iter().map(|row| format!("{} {} until {}\n", row.kind, row.name, row.expiry)).collect()
+            }
             "show" => self.show(words.first()?)?,
             _ => {
                 let command = self.command(&words)?;
@@ -101,6 +105,7 @@ impl Story {
                     ..JoinToken::default()
                 },
             },
+            "reset-clock" => Command::ResetClock,
             "revoke-token" => Command::RevokeJoinToken { id: words.first()?.into() },
             "admit" => Command::AdmitMember {
                 token: words.text("token"),

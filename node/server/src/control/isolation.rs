@@ -1,4 +1,4 @@
-//! A member without a quorum lets its clients look for a better one.
+//! A member that has no quorum, or is stale, lets its clients look for a better one.
 //!
 //! It cannot tell whether it is cut off or the whole cluster has lost its quorum, but its clients can find out. In a
 //! *round* it closes its client port for a moment and ends some map streams. Those clients dial the other members; if
@@ -122,9 +122,9 @@ pub async fn run(control: Arc<Control>) {
     let mut had_quorum_at = Instant::now();
     loop {
         sleep(CHECK_EVERY).await;
-        if !lacks_quorum(cluster) {
+        if !is_cut_off(cluster) {
             had_quorum_at = Instant::now();
-        } else if had_quorum_at.elapsed() >= PATIENCE.max(cluster.timing().election_max() * 3) {
+        } else if is_stale(cluster) || had_quorum_at.elapsed() >= PATIENCE.max(cluster.timing().election_max() * 3) {
             control.isolation.is_isolated.send_replace(true);
             run_rounds(&control).await;
             control.isolation.is_isolated.send_replace(false);
@@ -133,9 +133,14 @@ pub async fn run(control: Arc<Control>) {
     }
 }
 
+fn is_stale(cluster: &Cluster) -> bool {
+    cluster.behind_for() >= raft::STALE_AFTER
+}
+
 /// A stalled cluster is stalled at every member, and a cluster of one has no other.
-fn lacks_quorum(cluster: &Cluster) -> bool {
-    matches!(cluster.quorum(), Quorum::NoLeader | Quorum::LeaderAlone | Quorum::LeaderUnreachable)
+fn is_cut_off(cluster: &Cluster) -> bool {
+    (is_stale(cluster)
+        || matches!(cluster.quorum(), Quorum::NoLeader | Quorum::LeaderAlone | Quorum::LeaderUnreachable))
         && cluster.latest().members().values().filter(|member| member.state == MemberState::Active).count() > 1
         && !mutants::is_active("isolated-keeps-clients")
 }
@@ -144,7 +149,7 @@ async fn run_rounds(control: &Control) {
     let Control { cluster, isolation, streams, .. } = control;
     let mut schedule = Schedule::new(cluster.latest().nodes().len(), Instant::now());
     let mut last_round: Option<Instant> = None;
-    while lacks_quorum(cluster) {
+    while is_cut_off(cluster) {
         let movable = streams.movable();
         let connected: BTreeSet<NodeId> = movable.iter().map(|(node, _)| *node).collect();
         let in_company = has_company(cluster);
@@ -169,7 +174,8 @@ async fn run_rounds(control: &Control) {
 /// Whether this member reaches another, which has no quorum either and may have clients to send away.
 fn has_company(cluster: &Cluster) -> bool {
     let state = cluster.latest();
-    state.online().next().is_some()
+    !is_stale(cluster)
+        && state.online().next().is_some()
         && redial::url_allows_redial(&state.settings().server_url)
         && cluster.links().values().any(|link| link.round_trip_us.is_some() && link.silent_ms < REACHED_WITHIN_MS)
 }
@@ -178,7 +184,8 @@ async fn run_round(control: &Control, streams: Vec<tokio_util::sync::Cancellatio
     if !streams.is_empty() {
         tracing::warn!(
             clients = streams.len(),
-            "no quorum; sending clients to the other members, and serving those that return"
+            "{}; sending clients to the other members, and serving those that return",
+            if is_stale(&control.cluster) { "this member is stale" } else { "no quorum" }
         );
     }
     control.metrics.clients_sent_away.inc();
@@ -188,13 +195,13 @@ async fn run_round(control: &Control, streams: Vec<tokio_util::sync::Cancellatio
     let (start, spread) = (Instant::now(), control.spread_of(streams.len() as u64));
     for (nth, stream) in streams.iter().enumerate() {
         sleep_until(start + spread.mul_f64(nth as f64 / streams.len() as f64)).await;
-        if !lacks_quorum(&control.cluster) {
+        if !is_cut_off(&control.cluster) {
             break;
         }
         stream.cancel();
     }
     let until = Instant::now() + CLOSED_FOR;
-    while Instant::now() < until && lacks_quorum(&control.cluster) {
+    while Instant::now() < until && is_cut_off(&control.cluster) {
         if Instant::now() + REDIAL_WITHIN < until {
             control.isolation.rounds.send_replace(());
         }

@@ -64,7 +64,7 @@ pub async fn run(control: Arc<Control>) {
 }
 
 fn loads(state: &State) -> Loads {
-    let serving = state.active_members().filter(|member| !member.silent && !member.draining);
+    let serving = state.active_members().filter(|member| !member.silent && !member.draining && !member.relay_down);
     let mut loads: Loads = serving.map(|member| (member.id, 0)).collect();
     for session in state.presences().values().filter_map(|presence| presence.session) {
         loads.entry(session.member).and_modify(|load| *load += 1);

@@ -62,6 +62,8 @@ enum SessionEnd {
     Stopped,
     /// A frame could not be made.
     Broken,
+    /// Cluster time was set back, so the client needs a whole map.
+    ClockReset,
 }
 
 impl SessionEnd {
@@ -74,6 +76,7 @@ impl SessionEnd {
             SessionEnd::Stalled => "stalled",
             SessionEnd::Stopped => "stopped",
             SessionEnd::Broken => "broken",
+            SessionEnd::ClockReset => "clock_reset",
         }
     }
 }
@@ -258,6 +261,11 @@ impl Session {
                 true
             }
         };
+        // Go may check the peers of a frame against the time of the frame before (`ipnlocal/expiry.go`). Peers that are
+        // valid again then stay expired until its next map.
+        if latest.state().now() < known.state().now() {
+            return Err(SessionEnd::ClockReset);
+        }
         Ok(sent)
     }
 

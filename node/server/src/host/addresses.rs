@@ -24,9 +24,14 @@ pub async fn run(cluster: Cluster, options: Options, world: World) {
     let mut states = cluster.watch();
     let mut due = Instant::now();
     let mut known: Option<Vec<IpAddr>> = None;
+    let mut peer_addresses = Vec::new();
     loop {
         let state = states.borrow_and_update().clone();
         let on = state.settings().dial_plan;
+        let current = || state.active_members().map(|member| &member.peer_address);
+        if !current().eq(&peer_addresses) {
+            (peer_addresses, due) = (current().cloned().collect(), Instant::now());
+        }
         if on && Instant::now() >= due {
             let found = addresses(&state, cluster.me(), &options, &world).await;
             due = Instant::now() + if found.is_some() { LOOK_EVERY } else { AGAIN };

@@ -88,7 +88,9 @@ pub(crate) async fn for_clients(
     state: &State,
     world: &World,
 ) -> Vec<IpAddr> {
-    let advertised = match options.peer_advertise.rsplit_once(':') {
+    // The address may have changed since the start.
+    let own = state.member(me).map_or(&options.peer_advertise, |member| &member.peer_address);
+    let advertised = match own.rsplit_once(':') {
         Some((host, _)) => resolve(host, world).await.unwrap_or_default(),
         None => Vec::new(),
     };

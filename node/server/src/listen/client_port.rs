@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use raft::{Cluster, ClusterHealth, Role};
+use raft::{Cluster, ClusterHealth, PublicPort, Role};
 use state_machine::{MemberId, MemberState, State};
 use tokio::sync::watch;
 
@@ -20,9 +20,8 @@ use crate::{
 
 /// How often it is looked at, beside every change of the members or of the secrets.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Entries behind the leader at which maps are too old to hand out, and at which they are good again.
-const LAG_MAX: u64 = 10_000;
-const LAG_FINE: u64 = 1_000;
+/// A member that was stale serves again once it is no further behind.
+const CAUGHT_UP: Duration = Duration::from_secs(2);
 /// A view of the leader older than this says nothing about now.
 const FRESH: Duration = Duration::from_secs(3);
 /// A member that the leader has not heard from for so long does not serve.
@@ -61,8 +60,8 @@ struct PortConditions {
     key_differs: bool,
     vanished: bool,
     draining: bool,
-    /// Entries this member is behind what the leader last said it has; none: nobody said so lately.
-    lag: Option<u64>,
+    /// For how long this member has lacked entries that another has applied.
+    behind_for: Duration,
     /// Another member takes clients.
     others_serve: bool,
 }
@@ -83,8 +82,8 @@ fn decide(was: ClosedReason, look: PortConditions) -> ClosedReason {
     if look.draining {
         return Some("drained");
     }
-    let limit = if was.is_some() { LAG_FINE } else { LAG_MAX };
-    look.lag.filter(|lag| *lag > limit).map(|_| "far behind the leader")
+    let limit = if was.is_some() { CAUGHT_UP } else { raft::STALE_AFTER };
+    (look.behind_for >= limit).then_some("far behind the leader")
 }
 
 /// Keeps `closed_reason` up to date, as long as the member runs.
@@ -121,18 +120,9 @@ fn look(cluster: &Cluster, control: &Control, state: &State) -> PortConditions {
         key_differs: !cluster.secret(keys::NOISE).is_some_and(|key| control.is_private_key(&key)),
         vanished: cluster.drills().has_vanished(),
         draining: state.member(me).is_some_and(|member| member.draining),
-        lag: lag(&cluster_health, me, status.applied),
+        behind_for: cluster.behind_for(),
         others_serve: others_serve(state, &cluster_health, me),
     }
-}
-
-/// Entries between what the leader has and what this member has applied. Not the leader's own count: a new leader knows
-/// nothing of a member until it has answered, and takes it for empty; its clients would be sent away after every election.
-fn lag(cluster_health: &ClusterHealth, me: MemberId, applied: Option<u64>) -> Option<u64> {
-    let leader = cluster_health.by.filter(|leader| *leader != me && cluster_health.age <= FRESH)?;
-    let next = |index: Option<u64>| index.map_or(0, |index| index + 1);
-    let last = cluster_health.members.get(&leader)?.matched?;
-    Some(next(Some(last)).saturating_sub(next(applied)))
 }
 
 fn others_serve(state: &State, cluster_health: &ClusterHealth, me: MemberId) -> bool {
@@ -144,7 +134,12 @@ fn others_serve(state: &State, cluster_health: &ClusterHealth, me: MemberId) -> 
                 .and_then(|seen| seen.last_contact)
                 .is_some_and(|silence| silence <= SILENT)
     };
-    let mut others = state.members().values().filter(|member| member.id != me);
+    let is_usable = |id: MemberId| {
+        let report = cluster_health.members.get(&id).and_then(|seen| seen.report.as_ref());
+        report.is_none_or(|report| report.stale_ms.is_none())
+            && cluster_health.public_port(id, PublicPort::Client).is_none_or(|result| result.is_ok())
+    };
+    let mut others = state.members().values().filter(|member| member.id != me && is_usable(member.id));
     others.any(|member| member.state == MemberState::Active && !member.draining && !member.silent && heard(&member.id))
 }
 
@@ -216,29 +211,12 @@ async fn run_listener(
 
 #[cfg(test)]
 mod tests {
-    use raft::MemberHealth;
 
     use super::*;
 
     #[test]
-    fn a_new_leader_that_knows_nothing_of_a_member_sends_nobody_away() {
-        let seen = |matched, lag| MemberHealth { matched, lag, ..MemberHealth::default() };
-        let (me, leader) = (MemberId(2), MemberId(1));
-        // It was elected a moment ago: the others have answered nothing yet and count as empty.
-        let members = [(leader, seen(Some(50_000), 0)), (me, seen(None, 50_001))].into_iter().collect();
-        let cluster_health = ClusterHealth { by: Some(leader), members, ..ClusterHealth::default() };
-        assert_eq!(lag(&cluster_health, me, Some(49_990)), Some(10));
-        assert_eq!(lag(&cluster_health, me, Some(50_020)), Some(0), "the view is a second old");
-        assert_eq!(lag(&cluster_health, me, None), Some(50_001), "it has just joined, and has nothing");
-        assert_eq!(lag(&cluster_health, me, Some(100)), Some(49_900), "it slept for an hour");
-        assert_eq!(lag(&cluster_health, leader, Some(50_000)), None, "who leads is not behind");
-        assert_eq!(lag(&ClusterHealth { age: FRESH * 2, ..cluster_health }, me, Some(100)), None, "that was long ago");
-        assert_eq!(lag(&ClusterHealth::default(), me, Some(100)), None);
-    }
-
-    #[test]
     fn the_door_is_closed_only_where_others_serve() {
-        let well = PortConditions { others_serve: true, lag: Some(3), ..PortConditions::default() };
+        let well = PortConditions { others_serve: true, ..PortConditions::default() };
         assert_eq!(decide(None, well), None);
         assert_eq!(decide(None, PortConditions { draining: true, ..well }), Some("drained"));
         assert_eq!(
@@ -246,14 +224,23 @@ mod tests {
             None,
             "nobody else is there"
         );
-        assert_eq!(decide(None, PortConditions { lag: Some(10_001), ..well }), Some("far behind the leader"));
-        assert_eq!(decide(None, PortConditions { lag: Some(10_000), ..well }), None);
-        assert!(decide(Some("far behind the leader"), PortConditions { lag: Some(1_001), ..well }).is_some());
-        assert_eq!(decide(Some("far behind the leader"), PortConditions { lag: Some(1_000), ..well }), None);
         assert_eq!(
-            decide(None, PortConditions { lag: None, others_serve: false, ..well }),
+            decide(None, PortConditions { behind_for: Duration::from_millis(5000), ..well }),
+            Some("far behind the leader")
+        );
+        assert_eq!(decide(None, PortConditions { behind_for: Duration::from_millis(4999), ..well }), None);
+        assert!(
+            decide(Some("far behind the leader"), PortConditions { behind_for: Duration::from_millis(2000), ..well })
+                .is_some()
+        );
+        assert_eq!(
+            decide(Some("far behind the leader"), PortConditions { behind_for: Duration::from_millis(1999), ..well }),
+            None
+        );
+        assert_eq!(
+            decide(None, PortConditions { behind_for: Duration::MAX, others_serve: false, ..well }),
             None,
-            "no leader is no reason"
+            "old maps are better than none"
         );
         assert!(decide(None, PortConditions { engine_stopped: true, ..PortConditions::default() }).is_some());
         assert!(decide(None, PortConditions { key_differs: true, ..PortConditions::default() }).is_some());

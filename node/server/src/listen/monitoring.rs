@@ -23,10 +23,7 @@ use crate::{
 
 /// Linearizable reads that take longer count as failed.
 const READ_INDEX_MAX: Duration = Duration::from_millis(500);
-/// Committed entries this member may still have before it. At ten thousand a second that is half a second.
-const APPLY_LAG_MAX: u64 = 5_000;
-/// What is written to see whether the disk takes anything.
-const PROBE: &str = "ready.probe";
+
 /// Prometheus' text format.
 pub(crate) const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 
@@ -235,9 +232,9 @@ impl MonitoringService {
     fn apply_lag(&self) -> Result<String, String> {
         let status = self.cluster.status();
         let lag = status.committed.unwrap_or(0).saturating_sub(status.applied.unwrap_or(0));
-        match lag {
-            0..=APPLY_LAG_MAX => Ok(format!("{lag} committed entries to apply")),
-            _ => Err(format!("{lag} committed entries are not applied yet; the limit is {APPLY_LAG_MAX}")),
+        match self.cluster.behind_for() {
+            span if span < raft::STALE_AFTER => Ok(format!("{lag} committed entries to apply")),
+            span => Err(format!("entries that were committed {} s ago are not applied yet", span.as_secs())),
         }
     }
 
@@ -250,9 +247,9 @@ impl MonitoringService {
     }
 
     fn storage_writable(&self) -> Result<String, String> {
-        match self.world.disk.note(&self.data_dir.join(PROBE), b"probe\n") {
-            Ok(()) => Ok("accepts writes".to_owned()),
-            Err(error) => Err(format!("{} refuses writes: {error}", self.data_dir.display())),
+        match self.cluster.disk_failure() {
+            None => Ok("accepts writes".to_owned()),
+            Some(failure) => Err(format!("{} {failure}", self.data_dir.display())),
         }
     }
 
@@ -298,7 +295,7 @@ impl MonitoringService {
 
     fn clock(&self) -> Result<String, String> {
         match self.cluster.clock_behind_ms() {
-            None => Ok("fewer than two other members report their clock".to_owned()),
+            None => Ok("not compared: no majority of the voters responds".to_owned()),
             Some(behind) if behind.unsigned_abs() <= raft::CLOCK_SKEW_LIMIT_MS => {
                 Ok(format!("{behind} ms behind the majority"))
             }

@@ -1,5 +1,5 @@
-//! Reports to the service manager (sd_notify(3)): ready, reloading, stopping, a status line, and requests for more
-//! time.
+//! Reports to the service manager (sd_notify(3)): ready, reloading, stopping, a status line, the watchdog, and
+//! requests for more time.
 //!
 //! Does nothing when `NOTIFY_SOCKET` is not set.
 
@@ -7,7 +7,10 @@ use std::{ffi::OsString, fmt, path::PathBuf, sync::Arc, time::Duration};
 
 use raft::{Cluster, RaftStatus, Role};
 use state_machine::{State, counted};
-use tokio::time::{sleep, timeout};
+use tokio::{
+    runtime::Handle,
+    time::{Instant, sleep, timeout},
+};
 use world::{Disk, Net};
 
 /// So much more time is asked for, and so often, while a start is working.
@@ -15,6 +18,10 @@ const START_EXTENSION: Duration = Duration::from_secs(60);
 const ASK_EVERY: Duration = Duration::from_secs(5);
 /// Whoever asks right after the start shall hear of a leader. Where there is none, the member serves all the same.
 const LEADER_WITHIN: Duration = Duration::from_secs(3);
+const WATCHDOG_EVERY: Duration = Duration::from_secs(1);
+/// A fifth of a processor in that time. An idle member uses far less.
+const BUSY_TICKS: u64 = 20;
+const BUSY_MAX: Duration = Duration::from_secs(120);
 /// How much processor time this process has used stands here.
 const PROC_STAT: &str = "/proc/self/stat";
 
@@ -78,6 +85,28 @@ impl ServiceManager {
             }
             if statuses.changed().await.is_err() {
                 return;
+            }
+        }
+    }
+
+    /// Keeps the watchdog from ending this process while two runtimes make progress: the one that runs this, and `other`.
+    ///
+    /// A runtime that only computes is not restarted so soon: all members get the same work, and would stop together.
+    pub async fn feed_watchdog(self, other: Handle, disk: Arc<dyn Disk>) {
+        let used =
+            || disk.read(PROC_STAT.as_ref()).ok().flatten().and_then(|stat| processor_time(&stat)).unwrap_or_default();
+        while self.0.is_some() {
+            let (turn, asked_at) = (other.spawn(async {}), Instant::now());
+            loop {
+                let before = used();
+                sleep(WATCHDOG_EVERY).await;
+                let has_run = turn.is_finished();
+                if has_run || (used() >= before + BUSY_TICKS && asked_at.elapsed() < BUSY_MAX) {
+                    self.notify("WATCHDOG=1");
+                }
+                if has_run {
+                    break;
+                }
             }
         }
     }

@@ -16,7 +16,7 @@ use futures::future::{join_all, select_ok};
 use raft::Cluster;
 use state_machine::{Command, DerpNode, DerpRegion, Feature, State};
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     time::{Instant, sleep, sleep_until, timeout},
 };
 use world::World;
@@ -27,7 +27,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 const RESTORE_EVERY: Duration = Duration::from_secs(5);
 /// Probes in a row that take a region out, or put it back. With the default interval that is longer than the 8 seconds
 /// for which Go's netcheck keeps a home that is not in the map.
-const IN_A_ROW: u32 = 3;
+pub(super) const IN_A_ROW: u32 = 3;
 
 pub async fn run(cluster: Cluster, interval: Duration, world: World, metrics: Metrics, by: String) {
     if interval.is_zero() {
@@ -107,24 +107,58 @@ fn probed(region: &DerpRegion) -> impl Iterator<Item = &DerpNode> {
 
 /// Whether any relay of the region answers at any of its addresses.
 async fn answers(region: &DerpRegion, world: &World) -> bool {
-    let targets = probed(region).flat_map(|node| addresses(node).into_iter().map(move |address| (node, address)));
-    let probes: Vec<_> = targets.map(|(node, address)| Box::pin(probe(node, address, world))).collect();
-    !probes.is_empty() && matches!(timeout(ANSWER_WITHIN, select_ok(probes)).await, Ok(Ok(_)))
+    let targets: Vec<_> = probed(region)
+        .map(|node| Target::of_relay(&node.host_name, [&node.ipv4, &node.ipv6], node.derp_port))
+        .collect();
+    let probes: Vec<_> = targets.iter().map(|target| Box::pin(target.probe(world))).collect();
+    !probes.is_empty() && select_ok(probes).await.is_ok()
 }
 
-/// As clients choose them: a family without an address is looked up in DNS.
-fn addresses(node: &DerpNode) -> Vec<String> {
-    let port = if node.derp_port == 0 { 443 } else { node.derp_port };
-    let literal = |text: &String| text.parse::<IpAddr>().ok().map(|ip| SocketAddr::new(ip, port).to_string());
-    let named = (node.ipv4.is_empty() || node.ipv6.is_empty())
-        .then(|| literal(&node.host_name).unwrap_or_else(|| format!("{}:{port}", node.host_name)));
-    [literal(&node.ipv4), literal(&node.ipv6), named].into_iter().flatten().collect()
+/// A port that speaks HTTP.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Target {
+    pub name: String,
+    pub addresses: Vec<String>,
+    pub uses_tls: bool,
 }
 
-async fn probe(node: &DerpNode, address: String, world: &World) -> io::Result<()> {
-    // Nothing secret is sent, and this machine need not trust the CA that clients trust.
-    let mut stream = api::client::unverified_tls(&node.host_name, world.net.connect(&address).await?).await?;
-    let request = format!("HEAD /derp/probe HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", node.host_name);
+impl Target {
+    /// With the addresses that clients choose: a family without one is looked up in DNS.
+    pub fn of_relay(name: &str, [ipv4, ipv6]: [&str; 2], port: u16) -> Target {
+        let port = if port == 0 { 443 } else { port };
+        let literal = |text: &str| text.parse::<IpAddr>().ok().map(|ip| SocketAddr::new(ip, port).to_string());
+        let named =
+            (ipv4.is_empty() || ipv6.is_empty()).then(|| literal(name).unwrap_or_else(|| format!("{name}:{port}")));
+        let addresses = [literal(ipv4), literal(ipv6), named].into_iter().flatten().collect();
+        Target { name: name.to_owned(), addresses, uses_tls: true }
+    }
+
+    /// Whether it answers at any address.
+    pub async fn probe(&self, world: &World) -> Result<(), String> {
+        let probes: Vec<_> = self.addresses.iter().map(|address| Box::pin(self.probe_at(address, world))).collect();
+        if probes.is_empty() {
+            return Err("it has no address".into());
+        }
+        let error = match timeout(ANSWER_WITHIN, select_ok(probes)).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "no response".to_owned(),
+        };
+        Err(format!("{}: {error}", self.addresses.join(", ")))
+    }
+
+    async fn probe_at(&self, address: &str, world: &World) -> io::Result<()> {
+        let stream = world.net.connect(address).await?;
+        match self.uses_tls {
+            // Nothing secret is sent, and this machine need not trust the CA that clients trust.
+            true => request(api::client::unverified_tls(&self.name, stream).await?, &self.name).await,
+            false => request(stream, &self.name).await,
+        }
+    }
+}
+
+async fn request(mut stream: impl AsyncRead + AsyncWrite + Unpin, name: &str) -> io::Result<()> {
+    let request = format!("HEAD /derp/probe HTTP/1.1\r\nHost: {name}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
     stream.flush().await?;
     let mut start = [0; 10];

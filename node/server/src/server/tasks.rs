@@ -19,7 +19,7 @@ use crate::{
     observe::{Metrics, activity_log},
     options::{MemberStart, Options, authorities},
     process::task::restart_on_panic,
-    relay::{address, derp_map, probes},
+    relay::{address, derp_map, member_probes, probes},
     server::restart,
     settings::policy_drift,
     webhooks::{self, sender},
@@ -58,7 +58,7 @@ pub fn start(
     };
     let (has_policy, has_urls) = (options.policy.is_some(), !options.derp.urls.is_empty());
     // The names are labels of hsraft_task_panics_total.
-    let all: [(&'static str, bool, StartTask); 12] = [
+    let all: [(&'static str, bool, StartTask); 14] = [
         ("elapse", true, |it| elapse::run(it.cluster, it.world.clock, it.name).boxed()),
         ("member loss", true, |it| member_loss::run(it.cluster, it.name).boxed()),
         ("news", true, |it| activity_log::run(it.cluster).boxed()),
@@ -86,6 +86,8 @@ pub fn start(
         ("relay probes", true, |it| {
             probes::run(it.cluster, it.options.derp.probe_interval, it.world, it.metrics, it.name).boxed()
         }),
+        ("member probes", true, |it| member_probes::probe(it.cluster, it.world).boxed()),
+        ("relay withdrawal", true, |it| member_probes::withdraw_relays(it.cluster, it.name).boxed()),
         ("derp map", has_urls, |it| derp_map::run(it.cluster, it.options.derp.clone(), it.world, it.name).boxed()),
     ];
     for (what, _, run) in all.into_iter().filter(|(_, is_wanted, _)| *is_wanted) {

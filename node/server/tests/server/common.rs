@@ -33,8 +33,11 @@ impl Member {
     }
 
     pub async fn start_with(change: impl FnOnce(&mut Options)) -> Member {
+        Member::start_in(world::real::world(), change).await
+    }
+
+    pub async fn start_in(world: World, change: impl FnOnce(&mut Options)) -> Member {
         let folder = tempfile::tempdir().unwrap();
-        let world = world::real::world();
         let mut options = Options::new("hs1", folder.path());
         options.timing = raft::Timing::cautious();
         // Nobody is spared by a slow goodbye here.

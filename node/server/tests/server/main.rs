@@ -6,6 +6,7 @@ mod common;
 
 mod asked_to_log_in;
 mod behind_proxy;
+mod clock_reset;
 mod config_verdict;
 mod consoles;
 mod derp_map;

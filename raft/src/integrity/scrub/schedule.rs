@@ -14,6 +14,7 @@ use crate::{
         scrub::{ScrubReport, ScrubStatus, scrub_folder},
     },
     member::core::MemberCore,
+    runtime::cluster_clock::age_ms,
     storage::database::OpenError,
 };
 
@@ -103,7 +104,7 @@ pub async fn scrub_weekly(core: Arc<MemberCore>) {
     loop {
         sleep(LOOK_EVERY).await;
         let now = core.world.clock.now_ms();
-        if now.saturating_sub(since) >= WEEK_MS && core.scrub().await.is_ok() {
+        if age_ms(since, now).is_none_or(|age| age >= WEEK_MS) && core.scrub().await.is_ok() {
             since = now;
         }
     }

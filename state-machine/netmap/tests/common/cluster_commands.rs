@@ -25,7 +25,12 @@ impl Tailnet {
                 let _ = self.apply(Command::ApplySettings { settings });
                 self.apply(Command::SetMemberAddresses { id, addresses: vec![[192, 0, 2, fresh as u8].into()] })
             }
+            6 if fresh % 2 == 0 => self.apply(Command::RelayHealth { member: id, responds: is_on }),
             6 => self.apply(Command::RegionHealth { region: 910, responds: is_on }),
+            7 if is_on && self.state.has(Feature::ClockReset) => {
+                self.now = Timestamp(self.now.0 - 600_000);
+                self.apply(Command::ResetClock)
+            }
             7 => self.apply(Command::ForgetSessions { member: id }),
             _ if self.state.nodes().len() > 12 => {
                 let feature_level = FEATURE_LEVEL.min(self.state.feature_level() + 1);

@@ -29,8 +29,9 @@ pub fn derp_regions(state: &State) -> Map<String, Value> {
         }
         regions
     };
-    let mut regions =
-        Some(own(&|member| !member.silent)).filter(|regions| !regions.is_empty()).unwrap_or_else(|| own(&|_| true));
+    let mut regions = Some(own(&|member| !member.silent && !member.relay_down))
+        .filter(|regions| !regions.is_empty())
+        .unwrap_or_else(|| own(&|_| true));
     // There is at most one.
     for (id, region) in state.derp_regions().iter().filter(|(_, region)| !region.down || relays.is_empty()) {
         let nodes: Vec<Value> = region
