@@ -61,6 +61,7 @@ class Network:
         self._router = "hsraft-" + self.prefix.replace(".", "-")
         self._hosts: list[Host] = []
         self._behind_nat: list[Host] = []
+        self._spare_addresses = itertools.cycle([f"{self.prefix}.{number}" for number in range(201, 250)])
         self._links = Links()
         self._records = folder / "records"
         self._add_router(cleanup)
@@ -87,19 +88,7 @@ class Network:
         )
         _connect(host.namespace, f"{host.private_address}/24", inner_gateway)
         _enable_forwarding(host.nat_namespace)
-        _nft(
-            host.nat_namespace,
-            f"""table ip nat {{
-                chain inbound {{
-                    type nat hook prerouting priority dstnat
-                    ip daddr {host.address} dnat to {host.private_address}
-                }}
-                chain outbound {{
-                    type nat hook postrouting priority srcnat
-                    ip saddr {host.private_address} snat to {host.address}
-                }}
-            }}""",
-        )
+        _translate(host)
         self._behind_nat.append(host)
         self.shape(self._links)
         return host
@@ -145,6 +134,26 @@ class Network:
             yield
         finally:
             _nft(host.nat_namespace, "delete table ip hairpin")
+
+    @contextmanager
+    def inbound_closed(self, host: Host, port: int) -> Iterator[None]:
+        """Meanwhile packets to that TCP port are dropped, as by a security group."""
+        chain = f"chain forward {{ type filter hook forward priority filter; oifname inner tcp dport {port} drop; }}"
+        _nft(host.nat_namespace, f"table ip firewall {{\n{chain}\n}}")
+        try:
+            yield
+        finally:
+            _nft(host.nat_namespace, "delete table ip firewall")
+
+    def change_address(self, host: Host) -> None:
+        """Gives a host behind NAT another public address. The old one swallows packets."""
+        taken = {known.address for known in self._hosts}
+        old, host.address = host.address, next(address for address in self._spare_addresses if address not in taken)
+        _ip(self._router, f"route delete {old}", f"route add {host.address} dev port{host.number}")
+        _ip(host.nat_namespace, f"address add {host.address}/32 dev eth0", f"address delete {old}/32 dev eth0")
+        _nft(host.nat_namespace, "flush table ip nat")
+        _translate(host)
+        self.shape(self._links)
 
     def publish(self, hosts: Iterable[Host]) -> None:
         """Replaces the A records of the server's name."""
@@ -236,6 +245,22 @@ class Network:
         _connect(namespace, f"{host.address}/32", self.gateway)
         self._hosts.append(host)
         cleanup.callback(self._hosts.remove, host)
+
+
+def _translate(host: Host) -> None:
+    _nft(
+        host.nat_namespace,
+        f"""table ip nat {{
+            chain inbound {{
+                type nat hook prerouting priority dstnat
+                ip daddr {host.address} dnat to {host.private_address}
+            }}
+            chain outbound {{
+                type nat hook postrouting priority srcnat
+                ip saddr {host.private_address} snat to {host.address}
+            }}
+        }}""",
+    )
 
 
 def _ip(namespace: str, *commands: str) -> None:

@@ -36,9 +36,11 @@ from scenarios import (
     round_trip,
     routers,
     services,
+    shared_failures,
     slow_links,
     smoke,
     upgrade,
+    wrong_member,
 )
 from scenarios.context import Context
 from scenarios.tailnet import VARIANTS, in_all_variants
@@ -46,6 +48,8 @@ from system import ScenarioError
 
 # The longest come first, so that parallel jobs end at about the same time.
 SCENARIOS: dict[str, Callable[[Context], None]] = {
+    **wrong_member.SCENARIOS,
+    **shared_failures.SCENARIOS,
     **in_all_variants("vanished-host", lost_member.vanish),
     **in_all_variants("subnet-router", routers.lose_primary),
     **in_all_variants("service-failover", services.lose_host),
@@ -116,15 +120,16 @@ def main() -> int:
 
 def is_chosen(name: str, wanted: list[str]) -> bool:
     """A scenario's name stands for all its variants, but `all` takes only the first."""
-    scenario, _, variant = name.partition(":")
-    return name in wanted or scenario in wanted or ("all" in wanted and variant in ("", next(iter(VARIANTS))))
+    scenario = name.partition(":")[0]
+    first = next(known for known in SCENARIOS if known.partition(":")[0] == scenario)
+    return name in wanted or scenario in wanted or ("all" in wanted and name == first)
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     plain = [*dict.fromkeys(name.partition(":")[0] for name in SCENARIOS), "all"]
-    summary = f"{', '.join(plain)}; one variant is NAME:{'|'.join(VARIANTS)}"
+    summary = f"{', '.join(plain)}; one variant is NAME:{'|'.join(VARIANTS)}, or as in disk-full:5-leader"
     add("scenarios", nargs="+", choices=sorted({*plain, *SCENARIOS}), metavar="SCENARIO", help=summary)
     add("--deb", type=existing_path, required=True, metavar="FILE", help="the package to test")
     add("--old-deb", type=existing_path, metavar="FILE", help="the package that `upgrade` and `join-older` start from")

@@ -38,10 +38,12 @@ def run(context: Context) -> None:
         recover()
         began = time.monotonic()
         network.cut(leader.host, [third.host])
+        # Ten seconds later, the member that reaches both takes over.
         expect(
             "follower cut from the leader", leader, f"{third.name} is running but cut off from the leader", (1, 0, 0)
         )
         expect("the same, at that follower", third, "no quorum", (0, 0, -1))
+        expect("the same, after the handover", third, f"{leader.name} cannot reach {third.name}", (1, 0, 0))
 
         recover()
         began = time.monotonic()
@@ -71,6 +73,10 @@ def _misdirect_relay(members: list[Machine]) -> None:
     third.configure("  server", f"    ipv4: {second.host.address}\n")
     third.run("hsraft restart")
     cluster.wait_until_healthy(members)
+    # A member that was cut off gets its region back after 30 s.
+    wait_until(
+        "all relays are in the map", lambda: None if third.name in str(first.get("/cluster/relays")) else "no", 60
+    )
     result = first.attempt("hsraft check")
     require(result.stdout, "FAIL", f"({third.name}): {second.host.address}:443 is {second.name}")
     if result.returncode == 0:

@@ -50,13 +50,13 @@ def isolate(tailnet: Tailnet) -> None:
             tailnet.confirm(revocation.destinations)
             began = time.monotonic()
             tailnet.network.cut(tailnet.victim.host, [member.host for member in tailnet.others])
-            early_login = background.submit(_time_login, tailnet, early)
+            early_login = background.submit(time_login, tailnet, early)
             (enforced,) = revocation.revoke(ISOLATED_SECS + OVERTIME_SECS)
             results.seconds("until its client enforces a revocation", enforced - began, ISOLATED_SECS)
             results.seconds("a login that begins there with the cut", early_login.result(), ISOLATED_SECS)
             # By then the member serves clients again, between two rounds of sending them away.
             time.sleep(max(0, began + random.uniform(20, 50) - time.monotonic()))
-            results.seconds("a login that begins there 20 to 50 s later", _time_login(tailnet, late), ISOLATED_SECS)
+            results.seconds("a login that begins there 20 to 50 s later", time_login(tailnet, late), ISOLATED_SECS)
 
 
 class Revocation:
@@ -104,7 +104,7 @@ def _send_update_to_victim(tailnet: Tailnet, client: Client) -> None:
     tailnet.network.heal()
 
 
-def _time_login(tailnet: Tailnet, client: Client) -> float:
+def time_login(tailnet: Tailnet, client: Client) -> float:
     began = time.monotonic()
     succeeded = tailnet.attempt_login(client, ISOLATED_SECS + OVERTIME_SECS)
     return time.monotonic() - began if succeeded else math.inf

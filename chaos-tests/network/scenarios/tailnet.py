@@ -1,4 +1,4 @@
-"""Three members, one of them the victim, and real clients whose map streams are at chosen members."""
+"""Some members, one of them the victim, and real clients whose map streams are at chosen members."""
 
 import json
 import random
@@ -37,10 +37,10 @@ VARIANTS = {
 
 
 class Tailnet:
-    def __init__(self, context: Context, variant: Variant) -> None:
+    def __init__(self, context: Context, variant: Variant, size: int = 3) -> None:
         self.context = context
         self.network = context.lab.network
-        self.members = cluster.form(context.lab, 3)
+        self.members = cluster.form(context.lab, size)
         cluster.settle(context.lab, self.members, variant.links)
         self.victim, *self.others = self.members
         self._variant = variant

@@ -29,17 +29,18 @@ def run(context: Context) -> None:
 
 
 def join_older_cluster(context: Context) -> None:
-    """An older member cannot dial the new machine back."""
+    """A member older than 0.2.0 cannot dial the new machine back."""
     members = cluster.form(context.lab, 3, context.lab.options.old_package)
     first, *_, last = members
     last.run("hsraft leave --force")
     last.wipe()
     last.install(context.lab.options.package)
     output = last.run(f"{cluster.new_join_line(first)} --advertise {last.host.address}")
-    require(output, "cannot check this host's address")
+    if "hsraft 0.1." in first.run("hsraft --version"):
+        require(output, "cannot check this host's address")
     cluster.wait_for_voters(members, 3)
     cluster.wait_until_healthy(members)
-    context.results.say("the join warns and succeeds")
+    context.results.say("the join succeeds")
 
 
 def _replace_program(members: Sequence[Machine], member: Machine, package: Path, writer: Writer) -> int:
