@@ -123,7 +123,20 @@ impl ProcessCluster {
         for member in 1..self.plan.members {
             self.admit(member, "voter").await?;
         }
+        self.wait_for_voters().await?;
         self.whole().await
+    }
+
+    /// A cluster is healthy while its newest member is still a learner, but does not yet survive the loss of its leader.
+    async fn wait_for_voters(&self) -> Result<()> {
+        let (deadline, tolerated) = (Instant::now() + TIMEOUT, (self.plan.members as u64 - 1) / 2);
+        for member in 0..self.plan.members {
+            while self.status(member).await.and_then(|status| status["summary"]["canLose"].as_u64()) < Some(tolerated) {
+                ensure!(Instant::now() < deadline, "the members do not all vote\n{}", self.logs());
+                sleep(LOOK_EVERY).await;
+            }
+        }
+        Ok(())
     }
 
     /// Folders and configurations; nothing runs yet.
