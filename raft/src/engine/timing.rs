@@ -22,6 +22,8 @@ const COUNTS_FOR: Duration = Duration::from_secs(10);
 const HOLD: Duration = Duration::from_secs(5);
 /// A need that ends sooner is not held: a few lost probes in a row must not slow down a failover seconds later.
 const LASTING: Duration = Duration::from_secs(1);
+/// On a link that loses packets the timing changes every few seconds.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The timing that is needed now, or the slowest that was needed for [`LASTING`] within [`HOLD`].
 #[derive(Default)]
@@ -51,6 +53,7 @@ fn round_trip_of(link: &Link, transfer_runs: bool) -> Option<Duration> {
 /// `fastest`: the configured timing.
 pub async fn follow_network(core: Arc<MemberCore>, fastest: Timing) {
     let (mut recent, mut logged) = (SlowestRecent::default(), fastest);
+    let mut log_from = Instant::now();
     loop {
         let voters = core.status().voters;
         let transfer_runs = core.dialer.links.transferred_at().is_some_and(|at| at.elapsed() < PROBE_EVERY * 4);
@@ -69,8 +72,9 @@ pub async fn follow_network(core: Arc<MemberCore>, fastest: Timing) {
         if !mutants::is_active("fixed-timing") {
             core.dialer.clock.set_timing(timing);
         }
-        if timing.max(logged).election_min_ms >= timing.min(logged).election_min_ms * 3 / 2 {
-            logged = timing;
+        let has_changed = timing.max(logged).election_min_ms >= timing.min(logged).election_min_ms * 3 / 2;
+        if has_changed && Instant::now() >= log_from {
+            (logged, log_from) = (timing, Instant::now() + LOG_INTERVAL);
             let (round_trip_ms, sync_ms) = (round_trip.as_millis() as u64, sync.as_millis() as u64);
             let election_timeout_ms = timing.election_min_ms;
             tracing::info!(
