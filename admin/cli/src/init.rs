@@ -6,6 +6,7 @@ use clap::Args;
 
 /// `init`.
 #[derive(Args, Clone, Debug, Default)]
+#[allow(rustdoc::bare_urls, reason = "the comments are the help text")]
 pub struct InitArgs {
     /// URL that clients connect to, such as https://hs.example.com [default: server_url of the configuration file]
     #[arg(value_name = "URL")]
