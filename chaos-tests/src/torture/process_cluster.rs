@@ -3,6 +3,8 @@
 //! `hsraft lab` starts its members through a command; to cut a member's power, arm a failpoint in it or read its exit
 //! code, a test needs the process itself. The processes end with the cluster.
 
+mod calls;
+
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -23,17 +25,12 @@ use super::{
     cluster_network::{ClusterNetwork, MemberAddress},
     impaired_relay::Relays,
 };
-use crate::{
-    lab_cluster::{self, api::ApiClient},
-    programs,
-};
+use crate::{lab_cluster, programs};
 
 /// How long anything may take that is not itself measured.
 pub const TIMEOUT: Duration = Duration::from_secs(90);
 /// Between two checks whether something has happened.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// A member that accepts no connection for so long is skipped.
-const DIAL: Duration = Duration::from_secs(2);
 
 /// Options of a cluster.
 #[derive(Clone, Debug)]
@@ -281,6 +278,9 @@ impl ProcessCluster {
                 Ok(printed) => break lab_cluster::parse_api_key(&printed)?,
                 Err(error) => ensure!(Instant::now() < deadline, "no answer: {error:#}\n{}", self.logs()),
             }
+            if let Ok(Some(status)) = self.ended(0) {
+                bail!("the first member ended with {status}\n{}", self.log_end(0));
+            }
             sleep(LOOK_EVERY * 5).await;
         };
         Ok(())
@@ -428,79 +428,6 @@ impl ProcessCluster {
             ensure!(Instant::now() < deadline, "no leader\n{}", self.logs());
             sleep(LOOK_EVERY).await;
         }
-    }
-
-    /// A client for one member's API.
-    pub fn api(&self, member: usize) -> ApiClient {
-        ApiClient::new(&self.world, &self.members[member].address(), &self.api_key)
-    }
-
-    /// One call of a client that knows all addresses of the name: members that accept no connection (down, or closed to
-    /// clients because they lag) are skipped, from `first` on, until one accepts. Its answer counts, whatever it is: an
-    /// accepted call is not repeated. An error when no member accepts it in time.
-    pub async fn ask(&self, first: usize, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            let mut turned_away = Vec::new();
-            for turn in 0..self.plan.members {
-                let member = (first + turn) % self.plan.members;
-                match self.connect_to(member).await {
-                    Ok(mut api) => return api.call(method, path, body, TIMEOUT).await,
-                    Err(error) => turned_away.push(format!("{}: {error:#}", self.members[member].name)),
-                }
-            }
-            ensure!(Instant::now() < deadline, "{path}: no member accepts the call for {TIMEOUT:?}: {turned_away:?}");
-            sleep(LOOK_EVERY * 5).await;
-        }
-    }
-
-    /// The same with this member only.
-    pub async fn ask_only(&self, member: usize, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            match self.connect_to(member).await {
-                Ok(mut api) => return api.call(method, path, body, TIMEOUT).await,
-                Err(error) if Instant::now() >= deadline => {
-                    return Err(error.context(format!("{path}: {} accepts no call", self.members[member].name)));
-                }
-                Err(_) => sleep(LOOK_EVERY * 5).await,
-            }
-        }
-    }
-
-    async fn connect_to(&self, member: usize) -> Result<ApiClient> {
-        let mut api = self.api(member);
-        api.dial(DIAL).await?;
-        Ok(api)
-    }
-
-    /// Runs a command in a member's network; returns its output.
-    pub async fn word(&self, member: usize, words: &[&str]) -> Result<String> {
-        let (status, printed, complaint) = self.run_command_with(member, words, &[]).await?;
-        ensure!(status.success(), "hsraft {} ended with {status}: {complaint}", words.join(" "));
-        Ok(printed)
-    }
-
-    /// Runs a command that asks this member through its socket.
-    pub async fn ask_by_command(&self, member: usize, words: &[&str]) -> Result<String> {
-        let socket = self.members[member].socket().display().to_string();
-        self.word(member, &[words, &["--socket", &socket]].concat()).await
-    }
-
-    /// Runs a command with variables, however it ends: exit status, stdout, stderr.
-    pub async fn run_command_with(
-        &self,
-        member: usize,
-        words: &[&str],
-        variables: &[(&str, &str)],
-    ) -> Result<(ExitStatus, String, String)> {
-        let mut command = self.ground.command(&self.members[member].place, &self.program);
-        command.args(words).env_remove("HSRAFT_BIN").envs(variables.iter().copied());
-        command.stdin(Stdio::null()).kill_on_drop(true);
-        let output = timeout(TIMEOUT, command.output()).await;
-        let output = output.with_context(|| format!("hsraft {} takes too long", words.join(" ")))??;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Ok((output.status, text(&output.stdout), text(&output.stderr)))
     }
 
     /// The arguments that make what is left in the folder of a stopped member a cluster of one.

@@ -1,0 +1,88 @@
+//! What a run has exercised, and whether that is enough to count as a pass.
+
+use std::time::Duration;
+
+use super::{HEARD_AFTER_WATCHDOG, Simulation};
+use crate::sim::plan::{SeedClass, SimulationPlan, SimulationReport};
+
+impl Simulation<'_> {
+    pub(super) fn verdict(&self) -> SimulationReport {
+        let mut coverage = self.coverage.clone();
+        coverage.extend(self.shared.upkeep.borrow().iter().map(|(what, count)| (format!("upkeep / {what}"), *count)));
+        coverage.extend(self.shared.features.borrow().iter().map(|(what, count)| (format!("upkeep / {what}"), *count)));
+        if self.rolling.restarted > 0 {
+            coverage.insert("upkeep / restarted as planned".into(), self.rolling.restarted);
+        }
+        if !self.restored.is_empty() {
+            coverage.insert("upkeep / backup restored on trial".into(), self.restored.len() as u64);
+        }
+        let history = self.shared.history.borrow();
+        let counts = history.counts;
+        SimulationReport {
+            seed: self.plan.seed,
+            class: self.plan.class.name().into(),
+            acknowledged: counts.acknowledged,
+            refused: counts.refused,
+            unanswered: counts.unanswered,
+            reads: counts.reads,
+            operations: history.operations.iter().filter(|operation| operation.end.is_some()).count() as u64,
+            registrations: counts.registrations,
+            logins: counts.logins,
+            policies: counts.policies,
+            frames: counts.frames,
+            streams: self.shared.devices.borrow().values().map(|device| device.streams).sum(),
+            crashes: self.crashes,
+            partitions: self.partitions,
+            snapshots_installed: self.snapshots_installed,
+            leaders: self.leaders.len() as u64,
+            strikes: self.struck.clone(),
+            coverage,
+            recoveries_ms: history.recoveries.iter().map(|recovery| recovery.as_millis() as u64).collect(),
+            pauses_ms: history.pauses.iter().map(|pause| pause.as_millis() as u64).collect(),
+            simulated_secs: self.net.elapsed().as_secs_f64(),
+            ..SimulationReport::default()
+        }
+    }
+
+    /// What a run of this class must have exercised. A shortened schedule needs no faults.
+    pub(super) fn void(&self, verdict: &SimulationReport) -> Vec<String> {
+        let storm = self.plan.only.is_none() && self.plan.storm >= Duration::from_secs(15);
+        let mut owed = vec![
+            ("acknowledged writes", verdict.acknowledged, 150),
+            ("answered operations on registers", verdict.operations, 60),
+            ("certain reads", verdict.reads, 20),
+            ("registrations", verdict.registrations, self.plan.devices + 5),
+            ("map frames", verdict.frames, 20),
+            ("changes of services and attributes", self.shared.features.borrow().values().sum(), 10),
+        ];
+        if self.plan.script.is_some() {
+            // Scripts are shorter, and stop the workload for much of their time.
+            owed.iter_mut().for_each(|(_, _, least)| *least /= 2);
+        }
+        if self.plan.class == SeedClass::Patient {
+            owed.push(("map frames after the watchdog", self.frames_after_watchdog(), HEARD_AFTER_WATCHDOG));
+        }
+        if self.plan.restarts() {
+            owed.push(("planned restarts", self.rolling.restarted, SimulationPlan::FOUNDERS));
+        }
+        if self.plan.script.is_some() {
+            // One that finds its member down is left out.
+            owed.push(("faults", verdict.strikes.len() as u64, self.plan.faults().len().div_ceil(2) as u64));
+        } else if storm && self.plan.class == SeedClass::Wide {
+            owed.push(("faults", verdict.strikes.len() as u64, 1));
+        } else if storm {
+            owed.extend([
+                ("faults", verdict.strikes.len() as u64, 5),
+                ("crashes or partitions", verdict.crashes + verdict.partitions, 2),
+                ("leaders", verdict.leaders, 2),
+            ]);
+            match self.plan.class {
+                SeedClass::Churn => owed.push(("members that came and went", self.membership.changes, 4)),
+                SeedClass::Rough => owed.push(("members that were replaced", self.membership.changes, 1)),
+                SeedClass::Trio | SeedClass::Patient | SeedClass::Wide => {}
+            }
+        }
+        let missed = owed.into_iter().filter(|(_, had, owed)| had < owed);
+        missed.map(|(what, had, owed)| format!("{had} {what} instead of at least {owed}")).collect()
+    }
+}
