@@ -5,7 +5,9 @@ use std::{
     time::Duration,
 };
 
-use api::cluster::{BACKUP_OLD, BackupStatus, ClusterStatus, ClusterSummary, ClusterVerdict, MemberInfo, MemberList};
+use api::cluster::{
+    BACKUP_OLD, BackupStatus, Cause, ClusterStatus, ClusterSummary, ClusterVerdict, Finding, MemberInfo, MemberList,
+};
 use raft::{HealthReport, LinkHealth, PublicPort, Quorum};
 use state_machine::{MemberId, MemberRole, MemberState, State, Timestamp, codes, mutants};
 
@@ -80,6 +82,24 @@ impl RaftView {
     fn is_heard(&self, id: MemberId) -> bool {
         let silence = self.contacts.get(&id).and_then(|contact| contact.silent_for);
         id == self.me || self.leader == Some(id) || silence.is_some_and(|silence| silence <= SILENT)
+    }
+
+    pub(super) fn knows_term(&self, id: MemberId) -> bool {
+        self.report_of(id).is_some_and(|report| report.term >= self.term)
+    }
+
+    /// Whether a member that was running a moment ago has not had time to answer a new leader.
+    pub(super) fn awaits_first_answer(&self, id: MemberId) -> bool {
+        let has_answered = self.contacts.get(&id).is_some_and(|contact| contact.silent_for.is_some());
+        let was_running = || self.knows_term(id) || self.followers_that_reach(id).next().is_some();
+        !has_answered && self.leading_for <= SILENT && was_running()
+    }
+
+    fn followers_that_reach(&self, id: MemberId) -> impl Iterator<Item = MemberId> {
+        let answers =
+            |link: &LinkHealth| link.round_trip_us.is_some() && Duration::from_millis(link.silent_ms) <= REACHED;
+        let followers = self.contacts.iter().filter(|(other, _)| self.leader != Some(**other));
+        followers.filter(move |(_, contact)| contact.links.get(&id).is_some_and(answers)).map(|(other, _)| *other)
     }
 
     /// How long `to` has not answered `from`, by the report of `from`.
@@ -167,7 +187,7 @@ pub(super) const REACHED: Duration = Duration::from_millis(1500);
 /// Members in the order they came, without the removed ones unless `removed_too`.
 pub fn members(state: &State, raft_view: &RaftView, removed_too: bool) -> MemberList {
     let members = member_infos(state, raft_view, removed_too);
-    let summary = summary(state, raft_view, judge(state, raft_view, &members));
+    let summary = summary(state, raft_view, &judge(state, raft_view, &members));
     MemberList { members, summary }
 }
 
@@ -228,10 +248,7 @@ fn reached_by(state: &State, raft_view: &RaftView, id: MemberId) -> Vec<String> 
     if raft_view.is_heard(id) || !raft_view.is_fresh() {
         return Vec::new();
     }
-    let answers = |link: &LinkHealth| link.round_trip_us.is_some() && Duration::from_millis(link.silent_ms) <= REACHED;
-    let others = raft_view.contacts.iter().filter(|(other, _)| raft_view.leader != Some(**other));
-    let reaching = others.filter(|(_, contact)| contact.links.get(&id).is_some_and(answers));
-    reaching.map(|(other, _)| name_of(state, *other)).collect()
+    raft_view.followers_that_reach(id).map(|other| name_of(state, other)).collect()
 }
 
 fn eta_secs(contact: &MemberContact) -> Option<u64> {
@@ -276,7 +293,7 @@ fn member_state(raft_view: &RaftView, member: &state_machine::Member) -> &'stati
         _ if member.state == MemberState::Removed => "removed",
         _ if raft_view.working_leader() == Some(member.id) => "leader",
         _ if raft_view.me == member.id => "follower",
-        _ if !raft_view.is_fresh() => "unknown",
+        _ if !raft_view.is_fresh() || raft_view.awaits_first_answer(member.id) => "unknown",
         Some(silence) if silence <= SILENT => "follower",
         // Silent, or the leader had no contact with it yet.
         _ if contact.is_some() => "unreachable",
@@ -387,7 +404,7 @@ pub struct Verdict {
     /// How many more voters can fail; none without a quorum, or without a current view.
     pub can_lose: Option<u64>,
     /// Why it is not healthy, and what to do.
-    pub reasons: Vec<String>,
+    pub findings: Vec<Finding>,
 }
 
 impl Verdict {
@@ -409,30 +426,32 @@ pub fn verdict(cluster: &raft::Cluster) -> Verdict {
 /// Whether nothing is known to be wrong, but some reports have not arrived.
 pub(super) fn lacks_only_reports(state: &State, raft_view: &RaftView) -> bool {
     diagnosis::missing_evidence(state, raft_view)
-        .is_some_and(|missing| judge(state, raft_view, &member_infos(state, raft_view, false)).reasons == [missing])
+        .is_some_and(|missing| judge(state, raft_view, &member_infos(state, raft_view, false)).findings == [missing])
 }
 
 fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict {
     if !raft_view.quorum.can_commit() {
+        let no_quorum = diagnosis::of_cluster(Cause::NoQuorum, no_quorum(state, raft_view));
         return Verdict {
             verdict: ClusterVerdict::NoQuorum,
             can_lose: None,
-            reasons: [vec![no_quorum(state, raft_view)], diagnosis::own_findings(state, raft_view)].concat(),
+            findings: [vec![no_quorum], diagnosis::own_findings(state, raft_view)].concat(),
         };
     }
     let halted = raft_view.halted.as_ref().map(|why| {
-        format!(
+        let text = format!(
             "no writes are accepted: {why}; compare the members' states with hsraft verify --cluster [{}]",
             codes::STATES_DIFFER
-        )
+        );
+        diagnosis::of_cluster(Cause::Halted, text)
     });
     let slow = (raft_view.quorum == Quorum::Slow).then(|| {
-        "writes are delayed while a large entry or a snapshot is sent over a slow link; the transfer is making \
-         progress"
-            .to_owned()
+        let text = "writes are delayed while a large entry or a snapshot is sent over a slow link; the transfer is \
+                    making progress";
+        diagnosis::of_cluster(Cause::SlowTransfer, text.to_owned())
     });
-    let reasons: Vec<String> =
-        halted.into_iter().chain(slow).chain(diagnosis::reasons(state, raft_view, members)).collect();
+    let findings: Vec<Finding> =
+        halted.into_iter().chain(slow).chain(diagnosis::findings(state, raft_view, members)).collect();
     let takes_entries = |id: &MemberId| {
         let is_stuck =
             |contact: &MemberContact| contact.stalled || contact.disk_space.is_some_and(|disk| disk.exhausted);
@@ -443,13 +462,13 @@ fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict
     let usable: Vec<MemberId> = raft_view.voters.iter().copied().filter(takes_entries).collect();
     let reach = |one: &MemberId, other: &MemberId| !raft_view.are_cut_off(*one, *other);
     Verdict {
-        verdict: if reasons.is_empty() { ClusterVerdict::Healthy } else { ClusterVerdict::Degraded },
+        verdict: if findings.is_empty() { ClusterVerdict::Healthy } else { ClusterVerdict::Degraded },
         can_lose: raft_view.is_fresh().then(|| failures_tolerated(&usable, raft_view.voters.len() / 2 + 1, reach)),
-        reasons,
+        findings,
     }
 }
 
-fn summary(state: &State, raft_view: &RaftView, verdict: Verdict) -> ClusterSummary {
+fn summary(state: &State, raft_view: &RaftView, verdict: &Verdict) -> ClusterSummary {
     let (voters, is_fresh) = (raft_view.voters.len() as u64, raft_view.is_fresh());
     ClusterSummary {
         verdict: Some(verdict.verdict),
@@ -465,16 +484,19 @@ fn summary(state: &State, raft_view: &RaftView, verdict: Verdict) -> ClusterSumm
         is_fresh,
         backup_at: raft_view.contacts.values().filter_map(|contact| Some(contact.backup.as_ref()?.archived_at)).max(),
         warnings: warnings(state, raft_view),
-        advice: verdict.reasons,
+        advice: verdict.findings.iter().map(|finding| finding.text.clone()).collect(),
     }
 }
 
 /// One screen about the cluster.
 pub fn status(state: &State, raft_view: &RaftView) -> ClusterStatus {
-    let MemberList { members, summary } = members(state, raft_view, false);
+    let members = member_infos(state, raft_view, false);
+    let verdict = judge(state, raft_view, &members);
+    let summary = summary(state, raft_view, &verdict);
     ClusterStatus {
-        verdict: summary.verdict.unwrap_or_default(),
+        verdict: verdict.verdict,
         reasons: summary.advice.clone(),
+        findings: verdict.findings,
         cluster_id: state.cluster_id().to_owned(),
         server_url: state.settings().server_url.clone(),
         me: name_of(state, raft_view.me),

@@ -265,7 +265,8 @@ impl Simulation<'_> {
     /// Every other member gives this as its only reason, within [`NAMED_WITHIN`] of the failure.
     fn expect_cause(&mut self, victim: u64, cause: &str) -> Result<(), String> {
         let within = (self.undisturbed_from + NAMED_WITHIN).saturating_sub(self.net.elapsed());
-        let is_named = |verdict: &node::Verdict| matches!(&verdict.reasons[..], [reason] if reason.contains(cause));
+        let is_named =
+            |verdict: &node::Verdict| matches!(&verdict.findings[..], [finding] if finding.text.contains(cause));
         self.while_writes_go_on(victim, within, "the cause is named", |this| {
             this.verdicts().iter().all(|(member, verdict)| *member == victim || is_named(verdict))
         })

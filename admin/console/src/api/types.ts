@@ -364,6 +364,37 @@ export interface CaStatus {
 }
 
 /**
+ * The part that has failed. Later versions may add values.
+ */
+export type Cause =
+  | 'no_quorum'
+  | 'halted'
+  | 'slow_transfer'
+  | 'cluster_time_ahead'
+  | 'missing_report'
+  | 'old_copy'
+  | 'disk'
+  | 'disk_full'
+  | 'clock'
+  | 'dns'
+  | 'tls'
+  | 'peer_port_inbound'
+  | 'peer_port_outbound'
+  | 'public_port_blocked'
+  | 'client_port_closed'
+  | 'process_hangs'
+  | 'unreachable'
+  | 'cut_off_from_leader'
+  | 'broken_link'
+  | 'different_state'
+  | 'stalled'
+  | 'stale'
+  | 'lagging'
+  | 'drained'
+  | 'not_connected'
+  | 'other';
+
+/**
  * The status of all certificates in the cluster.
  */
 export interface CertificateStatus {
@@ -604,6 +635,21 @@ export interface FailedPosture {
    */
   message: string | null;
   posture: string;
+}
+
+/**
+ * One reason why the cluster is not healthy.
+ */
+export interface Finding {
+  cause: Cause;
+  /**
+   * The name of the member that has failed. Absent if the finding is about the whole cluster.
+   */
+  member: string | null;
+  /**
+   * The description, with the last error and the recommended action.
+   */
+  text: string;
 }
 
 /**
@@ -1797,6 +1843,10 @@ export interface StatusEvent {
   clusterId: string;
   committed: number;
   featureLevel: number;
+  /**
+   * The same reasons, each with its cause and member.
+   */
+  findings: Finding[];
   lastLog: number;
   leader: string | null;
   /**
@@ -1951,6 +2001,10 @@ export interface TimedStatus {
   clusterId: string;
   committed: number;
   featureLevel: number;
+  /**
+   * The same reasons, each with its cause and member.
+   */
+  findings: Finding[];
   lastLog: number;
   leader: string | null;
   /**

@@ -123,7 +123,22 @@ export const en = {
     notYet: (name: string) => `${name} was admitted but has not joined yet: check its log`,
     catchingUp: (name: string, entries: number) =>
       `${name} is catching up, ${entries.toLocaleString('en')} entries remaining`,
-    other: 'The cluster reports a problem',
+    causes: {
+      halted: () => "The members' data differs, so no changes are accepted",
+      slow_transfer: () => 'A large transfer is delaying changes',
+      cluster_time_ahead: () => 'Cluster time is ahead of the clocks',
+      missing_report: () => 'Some members have not reported their health',
+      old_copy: (name: string) => `${name} was started from an old copy and must be replaced`,
+      disk: (name: string) => `The disk of ${name} is not working`,
+      clock: (name: string) => `The clock of ${name} is wrong`,
+      dns: (name: string) => `Name resolution fails between ${name} and the other members`,
+      tls: (name: string) => `TLS fails between ${name} and the other members`,
+      peer_port_inbound: (name: string) => `The peer port of ${name} is blocked inbound`,
+      peer_port_outbound: (name: string) => `The peer port of ${name} is blocked outbound`,
+      public_port_blocked: (name: string) => `The client port or relay port of ${name} is blocked`,
+      process_hangs: (name: string) => `The process of ${name} is not responding`,
+      stale: (name: string) => `${name} is too far behind to serve clients`,
+    },
   },
 
   machines: {

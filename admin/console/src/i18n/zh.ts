@@ -150,7 +150,22 @@ export const zh: Messages = {
     portClosed: (name, why) => `${name} 已停止接受客户端连接：${why}`,
     notYet: (name) => `${name} 已获准加入但尚未连接，请查看其日志`,
     catchingUp: (name, entries) => `${name} 正在同步，剩余 ${n(entries)} 条`,
-    other: '集群报告了一个问题',
+    causes: {
+      halted: () => '各成员的数据不一致，已停止接受更改',
+      slow_transfer: () => '正在传输大量数据，更改会有延迟',
+      cluster_time_ahead: () => '集群时间超前于各成员的时钟',
+      missing_report: () => '部分成员尚未报告健康状况',
+      old_copy: (name) => `${name} 从旧的数据副本启动，需要替换该成员`,
+      disk: (name) => `${name} 的磁盘无法正常工作，请检查数据目录所在的卷`,
+      clock: (name) => `${name} 的时钟有误，请检查时间同步（NTP）`,
+      dns: (name) => `${name} 与其他成员之间的域名解析失败，请检查 DNS`,
+      tls: (name) => `${name} 与其他成员之间的 TLS 握手失败，请检查其时钟和地址`,
+      peer_port_inbound: (name) => `${name} 的成员通信端口入方向不通，请检查防火墙或安全组`,
+      peer_port_outbound: (name) => `${name} 的成员通信端口出方向不通，请检查防火墙或安全组`,
+      public_port_blocked: (name) => `${name} 的客户端端口或中继端口不通，请检查防火墙或安全组`,
+      process_hangs: (name) => `${name} 的进程无响应，请重启该成员`,
+      stale: (name) => `${name} 落后于其他成员，已暂停服务客户端`,
+    },
   },
 
   machines: {

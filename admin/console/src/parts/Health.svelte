@@ -22,9 +22,11 @@
     {#if found.length > 0}
       <h2>{t.verdict.reasons}</h2>
       <ul>
-        {#each found as { text, command, hint } (text)}
+        {#each found as { text, detail, command, hint } (text)}
           <li>
-            {text}{#if command}<Command text={command} title={hint ?? ''} />{/if}
+            {text}
+            {#if detail}<p class="soft" lang="en">{detail}</p>{/if}
+            {#if command}<Command text={command} title={hint ?? ''} />{/if}
           </li>
         {/each}
       </ul>

@@ -138,6 +138,7 @@
         <div class="inner">
           <h2 class={status.verdict === 'no_quorum' ? 'bad' : 'warn'}>{t.verdict.reasons}</h2>
           {#each found as reason (reason.text)}<p>{reason.text}</p>
+            {#if reason.detail}<p class="soft" lang="en">{reason.detail}</p>{/if}
             {#if reason.command}<Command text={reason.command} title={reason.hint ?? ''} />{/if}{/each}
         </div>
       </section>

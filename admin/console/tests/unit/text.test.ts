@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { MemberInfo, TimedStatus } from '../../src/api/types';
+import type { Cause, MemberInfo, TimedStatus } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
 import { command, commands, quote } from '../../src/text/commands';
 import { toCsv } from '../../src/text/csv';
@@ -130,6 +130,10 @@ describe('the verdict', () => {
       summary: { voters: members.length, canLose },
       members,
     }) as unknown as TimedStatus;
+  const degraded = (members: MemberInfo[], ...causes: [string, string][]): TimedStatus => ({
+    ...status('degraded', 0, members),
+    findings: causes.map(([member, cause]) => ({ member, cause: cause as Cause, text: 'from the server' })),
+  });
   const three = [member('hs1', { state: 'leader', me: true }), member('hs2'), member('hs3')];
 
   test('is one sentence', () => {
@@ -147,7 +151,9 @@ describe('the verdict', () => {
       member('hs3', { stalled: true }),
       member('hs4', { cutOffFrom: ['hs3'] }),
     ];
-    expect(reasons(en, status('degraded', 0, cut))).toEqual([
+    expect(
+      reasons(en, degraded(cut, ['hs2', 'cut_off_from_leader'], ['hs3', 'stalled'], ['hs4', 'broken_link'])),
+    ).toEqual([
       {
         text: 'hs2 is running but cut off from the leader (it is reachable from hs3): check the network between it and the leader',
       },
@@ -158,7 +164,16 @@ describe('the verdict', () => {
 
   test('takes the status of an older member, which lacks newer fields', () => {
     const { reachedBy, stalled, ...older } = member('hs2', { state: 'unreachable', lastContactMs: 9_400 });
-    expect(reasons(en, status('degraded', 0, [older as MemberInfo]))[0]!.text).toBe('hs2 has not responded for 9 s');
+    expect(reasons(en, status('degraded', 0, [older as MemberInfo]))).toEqual([{ text: 'from the server' }]);
+  });
+
+  test('shows the causes that the server names, and not their symptoms', () => {
+    const members = [member('hs2', { state: 'unreachable' }), member('hs3', { cutOffFrom: ['hs2'] })];
+    expect(reasons(en, degraded(members, ['hs2', 'peer_port_inbound'], ['hs3', 'clock'], ['hs3', 'newer']))).toEqual([
+      { text: 'The peer port of hs2 is blocked inbound', detail: 'from the server' },
+      { text: 'The clock of hs3 is wrong', detail: 'from the server' },
+      { text: 'from the server' },
+    ]);
   });
 
   test('says what is wrong with whom', () => {
@@ -167,7 +182,7 @@ describe('the verdict', () => {
       member('hs2', { state: 'unreachable', lastContactMs: 9_400 }),
       member('hs3', { draining: true }),
     ];
-    expect(reasons(en, status('degraded', 0, bad)).map(({ text }) => text)).toEqual([
+    expect(reasons(en, degraded(bad, ['hs2', 'unreachable'], ['hs3', 'drained'])).map(({ text }) => text)).toEqual([
       'hs2 has not responded for 9 s',
       'hs3 is drained',
     ]);
