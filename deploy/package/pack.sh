@@ -55,6 +55,9 @@ done
 "$here/manual.sh" "$tree/usr/share/doc/hsraft"
 chmod -R u=rwX,go=rX "$tree"
 
+# The three are compressed at the same time.
+packers=()
+
 # The archive: for machines without a package manager, and for looking.
 if [[ $kinds = *" tar "* ]]; then
     mkdir "$work/$name"
@@ -66,7 +69,8 @@ if [[ $kinds = *" tar "* ]]; then
     } | sed '1i #!/bin/sh\n# Installs this archive, as root. Run again with a newer one to upgrade.\nset -e\n' >"$work/$name/install.sh"
     chmod 0755 "$work/$name/install.sh"
     tar -C "$work" --owner=0 --group=0 --numeric-owner -czf "$dist/$name.tar.gz" "$name"
-fi
+fi &
+packers+=($!)
 
 about="Control server for Tailscale clients that does not go down: three or five members replicate the tailnet by Raft."
 
@@ -106,8 +110,8 @@ esac
 STEPS
     # Debian 11's dpkg does not read zstd, which Ubuntu's would choose.
     dpkg-deb --root-owner-group -Zxz --build "$tree" "$dist/hsraft_${release}_$debian.deb" >/dev/null
-    rm -r "$tree/DEBIAN"
-fi
+fi &
+packers+=($!)
 
 if [[ $kinds = *" rpm "* ]]; then
     requires=$("$here/needs.sh" rpm "$program")
@@ -148,5 +152,10 @@ SPEC
         --define '_rpmformat 4' --define '_binary_payload w6.xzdio' --define '_binary_filedigest_algorithm 8' \
         --define '__os_install_post %{nil}' --define 'debug_package %{nil}' "$work/hsraft.spec"
     cp "$work"/rpm/RPMS/*/*.rpm "$dist/"
-fi
+fi &
+packers+=($!)
+
+failed=0
+for packer in "${packers[@]}"; do wait "$packer" || failed=1; done
+[ "$failed" = 0 ] || exit 1
 (cd "$dist" && ls -l | awk 'NR > 1 { printf "%4d MB  %s\n", $5 / 1000000, $9 }')
