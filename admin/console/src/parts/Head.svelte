@@ -181,6 +181,11 @@
       border-top: 1px solid var(--line);
       background: var(--raised);
     }
+
+    /* The button is at the left edge now. */
+    .status :global(.health > .sheet) {
+      inset-inline: 0 auto;
+    }
   }
 
   @media (max-width: 700px) {

@@ -81,10 +81,4 @@
     white-space: normal;
     text-align: start;
   }
-
-  @media (max-width: 1180px) {
-    :global(.health > .sheet) {
-      inset-inline: 0 auto;
-    }
-  }
 </style>

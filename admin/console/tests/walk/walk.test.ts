@@ -367,6 +367,14 @@ describe('failures', () => {
     const leader = await lab.heal();
     lab.signal(leader, 'SIGKILL');
     await see(page, '.health', 'cannot tolerate another failure');
+    const size = page.viewportSize()!;
+    await page.locator('.health > button').click();
+    for (const width of [375, 1200, size.width]) {
+      await page.setViewportSize({ ...size, width });
+      const box = (await page.locator('.health > .sheet').boundingBox())!;
+      expect(box.x >= 0 && box.x + box.width <= width, `the reasons fit into ${width} pixels`).toBe(true);
+    }
+    await page.keyboard.press('Escape');
     await lab.heal();
     await see(page, '.health', 'Healthy, can tolerate 1 member failure');
     await press(page, 'Apply…');
