@@ -146,7 +146,7 @@ class Network:
             _nft(host.nat_namespace, "delete table ip firewall")
 
     def change_address(self, host: Host) -> None:
-        """Gives a host behind NAT another public address. The old one swallows packets."""
+        """Gives a host behind NAT another public address. Connections at the old one go silent."""
         taken = {known.address for known in self._hosts}
         old, host.address = host.address, next(address for address in self._spare_addresses if address not in taken)
         _ip(self._router, f"route delete {old}", f"route add {host.address} dev port{host.number}")
@@ -258,6 +258,11 @@ def _translate(host: Host) -> None:
             chain outbound {{
                 type nat hook postrouting priority srcnat
                 ip saddr {host.private_address} snat to {host.address}
+            }}
+            # Connection tracking would go on sending from an address that the host no longer has.
+            chain egress {{
+                type filter hook postrouting priority srcnat + 1
+                oifname eth0 ct status snat,dnat ip saddr != {host.address} drop
             }}
         }}""",
     )

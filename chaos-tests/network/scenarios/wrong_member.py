@@ -2,6 +2,7 @@
 
 import math
 import os
+import re
 import signal
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -30,7 +31,7 @@ BACKUPS = "/backup"
 class Failure:
     lasting: Callable[[Tailnet], AbstractContextManager[None]]
     cause: str
-    """What every other member must say; the victim is hs1."""
+    """What every other member must say, as a regular expression; the victim is hs1, now at `{address}`."""
     revocation_secs: int = ISOLATED_SECS
     prepare: Callable[[Tailnet], None] = lambda _: None
 
@@ -121,7 +122,7 @@ FAILURES = {
     "peer-port": Failure(partial(_port_closed, 7443), "hs1 is running, but no member can connect to it"),
     "client-port": Failure(partial(_port_closed, 443), "its relay was removed from the DERP map", VANISHED_SECS),
     "old-copy": Failure(_old_copy, "hs1 was started from an old copy", prepare=_take_snapshot),
-    "new-address": Failure(_new_address, "the address of hs1 has changed", VANISHED_SECS),
+    "new-address": Failure(_new_address, r"the address of hs1 has changed from \S+ to {address}:", VANISHED_SECS),
     "process-hangs": Failure(_process_hangs, "its process may hang"),
 }
 
@@ -139,7 +140,8 @@ def run(failure: Failure, size: int, victim_leads: bool, context: Context) -> No
             processes = [member.member_process_id() for member in tailnet.others]
             began = time.monotonic()
             with writer.steadily(tailnet.others), failure.lasting(tailnet):
-                named = background.submit(_first_named, tailnet.others, failure.cause)
+                cause = failure.cause.format(address=tailnet.victim.host.address)
+                named = background.submit(_first_named, tailnet.others, cause)
                 login = background.submit(time_login, tailnet, newcomer)
                 (enforced,) = revocation.revoke(failure.revocation_secs + OVERTIME_SECS)
                 results.seconds("until its client enforces a revocation", enforced - began, failure.revocation_secs)
@@ -159,7 +161,7 @@ def _first_named(members: Sequence[Machine], cause: str) -> float:
     def watch(member: Machine) -> float:
         until = time.monotonic() + NAMED_SECS + OVERTIME_SECS
         while time.monotonic() < until:
-            if cause in " ".join(member.attempt("hsraft status").stdout.split()):
+            if re.search(cause, " ".join(member.attempt("hsraft status").stdout.split())):
                 return time.monotonic()
             time.sleep(1)
         return math.inf
