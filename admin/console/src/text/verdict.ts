@@ -42,20 +42,22 @@ function reason(t: Messages, { cause, member: name, text }: Finding, status: Tim
   if (cause in t.verdict.causes)
     return { text: t.verdict.causes[cause as keyof typeof t.verdict.causes](name ?? ''), detail: text };
   const member = status.members.find((one) => one.name === name);
-  return (member && fromFigures(t, cause, member)) ?? { text };
+  return (member && fromFigures(t, cause, member, text)) ?? { text };
 }
 
-function fromFigures(t: Messages, cause: Cause, member: MemberInfo): Reason | null {
+/** Only the server's `detail` has the last error of a connection. */
+function fromFigures(t: Messages, cause: Cause, member: MemberInfo, detail: string): Reason | null {
   const { name, lastContactMs: silence } = member;
   switch (cause) {
     case 'unreachable':
       return {
         text: silence === null ? t.verdict.neverHeard(name) : t.verdict.silent(name, span(t, silence)),
+        detail,
         hint: t.verdict.replace,
         command: command('token', 'create', '--name', name),
       };
     case 'cut_off_from_leader':
-      return { text: t.verdict.cutOffFromLeader(name, member.reachedBy.join(', ')) };
+      return { text: t.verdict.cutOffFromLeader(name, member.reachedBy.join(', ')), detail };
     case 'disk_full':
       return { text: t.verdict.diskFull(name, bytes(member.diskFreeBytes ?? 0)) };
     case 'different_state':

@@ -156,6 +156,7 @@ describe('the verdict', () => {
     ).toEqual([
       {
         text: 'hs2 is running but cut off from the leader (it is reachable from hs3): check the network between it and the leader',
+        detail: 'from the server',
       },
       { text: 'hs3 responds but is not storing changes: check its disk and network' },
       { text: 'hs4 cannot reach hs3, so the cluster may lose its quorum if the leader fails' },
@@ -186,6 +187,7 @@ describe('the verdict', () => {
       'hs2 has not responded for 9 s',
       'hs3 is drained',
     ]);
+    expect(reasons(en, degraded(bad, ['hs2', 'unreachable']))[0]!.detail).toBe('from the server');
     expect(reasons(en, status('degraded', 0, three))).toEqual([{ text: 'from the server' }]);
     const alone = [three[0]!, member('hs2', { state: 'unknown' }), member('hs3', { state: 'unknown' })];
     expect(reasons(en, status('no_quorum', null, alone))[0]!.text).toContain('hs2, hs3');
