@@ -136,9 +136,12 @@ class Network:
             _nft(host.nat_namespace, "delete table ip hairpin")
 
     @contextmanager
-    def inbound_closed(self, host: Host, port: int) -> Iterator[None]:
-        """Meanwhile packets to that TCP port are dropped, as by a security group."""
-        chain = f"chain forward {{ type filter hook forward priority filter; oifname inner tcp dport {port} drop; }}"
+    def inbound_closed(self, host: Host, port: int, drops_replies: bool) -> Iterator[None]:
+        """Meanwhile packets to that TCP port are dropped. A security group still passes those that come from it."""
+        rules = f"oifname inner tcp dport {port} drop;"
+        if drops_replies:
+            rules += f" iifname inner tcp sport {port} drop;"
+        chain = f"chain forward {{ type filter hook forward priority filter; {rules} }}"
         _nft(host.nat_namespace, f"table ip firewall {{\n{chain}\n}}")
         try:
             yield

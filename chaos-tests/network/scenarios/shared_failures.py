@@ -89,9 +89,9 @@ def _restore(member: Machine) -> str:
     return output
 
 
-def fill_all_disks(context: Context) -> None:
+def fill_all_disks(size: int, context: Context) -> None:
     """Nothing can be written, but a client that restarts still gets its map."""
-    members = Tailnet(context, Variant(ACROSS_CLOUDS, True)).members
+    members = Tailnet(context, Variant(ACROSS_CLOUDS, True), size).members
     for member in members:
         faults.move_to_small_volume(member, context.cleanup)
         cluster.wait_until_healthy(members)
@@ -142,8 +142,8 @@ def lose_packets(size: int, context: Context) -> None:
 
 SCENARIOS: dict[str, Callable[[Context], None]] = {
     **{f"all-addresses:{size}": partial(change_all_addresses, size) for size in (3, 5)},
-    **{f"all-clocks:{size}": partial(correct_all_clocks, size, False) for size in (1, 3)},
+    **{f"all-clocks:{size}": partial(correct_all_clocks, size, False) for size in (3, 5, 1)},
     "all-clocks:restore": partial(correct_all_clocks, 1, True),
-    "all-disks": fill_all_disks,
+    **{f"all-disks:{size}": partial(fill_all_disks, size) for size in (3, 5)},
     **{f"packet-loss:{size}": partial(lose_packets, size) for size in (3, 5)},
 }

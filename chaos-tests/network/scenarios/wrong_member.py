@@ -25,6 +25,7 @@ PAUSE_SECS = 5
 NAMED_SECS = 30
 YEAR_SECS = 365 * 86_400
 BACKUPS = "/backup"
+RELAY_REMOVED = "its relay was removed from the DERP map"
 
 
 @dataclass(frozen=True)
@@ -71,8 +72,8 @@ def _disk_full(tailnet: Tailnet) -> Iterator[None]:
     faults.free_volume(tailnet.victim)
 
 
-def _port_closed(port: int, tailnet: Tailnet) -> AbstractContextManager[None]:
-    return tailnet.network.inbound_closed(tailnet.victim.host, port)
+def _port_closed(port: int, tailnet: Tailnet, drops_replies: bool = False) -> AbstractContextManager[None]:
+    return tailnet.network.inbound_closed(tailnet.victim.host, port, drops_replies)
 
 
 @contextmanager
@@ -120,7 +121,8 @@ FAILURES = {
         prepare=lambda tailnet: faults.move_to_small_volume(tailnet.victim, tailnet.context.cleanup),
     ),
     "peer-port": Failure(partial(_port_closed, 7443), "hs1 is running, but no member can connect to it"),
-    "client-port": Failure(partial(_port_closed, 443), "its relay was removed from the DERP map", VANISHED_SECS),
+    "client-port": Failure(partial(_port_closed, 443), RELAY_REMOVED, VANISHED_SECS),
+    "silent-client-port": Failure(partial(_port_closed, 443, drops_replies=True), RELAY_REMOVED, VANISHED_SECS),
     "old-copy": Failure(_old_copy, "hs1 was started from an old copy", prepare=_take_snapshot),
     "new-address": Failure(_new_address, r"the address of hs1 has changed from \S+ to {address}:", VANISHED_SECS),
     "process-hangs": Failure(_process_hangs, "its process may hang"),
