@@ -173,6 +173,9 @@ async fn restart_replace_recover_and_restore(user: u32) {
     };
     let (two, ()) = tokio::time::timeout(TIMEOUT, async { tokio::join!(service, restarted) }).await.unwrap();
 
+    // hs3 stores the new address of hs2 in its identity file. Frozen, it keeps its lock but changes nothing itself.
+    let pid = three.child.id().unwrap();
+    hs3.shell(&format!("kill -STOP {pid}; while grep -q '^State:.[RSD]' /proc/{pid}/task/*/status; do :; done")).await;
     hs3.refuses("data set-aside --force", 16, "stop it first").await;
     kill(three).await;
     hs3.refuses("data set-aside", 2, "--force").await;
