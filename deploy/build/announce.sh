@@ -14,11 +14,11 @@ run)
     remains="three members on this machine, until you run: make stop"
     ;;
 check)
-    time="30 minutes the first time, then 3"
+    time="20 minutes the first time, then 3"
     packages+=", Python" cached+=", cargo-nextest"
     ;;
 test)
-    time="65 minutes the first time, then 35"
+    time="65 minutes the first time, then 30"
     packages+=", Python, pip, Go, iproute2, procps, ssh, openssl"
     cached+=", cargo-nextest, tailscaled, helm, schemathesis, kubernetes-validate"
     ;;
