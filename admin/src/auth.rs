@@ -16,7 +16,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
-use state_machine::{ApiKey, ApiKeyId, Command, Creator, Role, State, Timestamp, UserId, codes};
+use state_machine::{
+    ApiKey, Command, Role, State, Timestamp,
+    access::{Credential, Denial},
+    codes,
+};
 use subtle::ConstantTimeEq;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
@@ -26,7 +30,8 @@ use tokio::{
 
 use crate::{
     Api, CATCH_UP,
-    access::{ChangeRates, Rights},
+    access::{ANY_KEY, ChangeRates, Permission, Rights},
+    consistency::RequestProgress,
     console::session,
     idempotency::IdempotencyKey,
     refused_keys::{KeyFault, KeyKind, RefusedKeyLog},
@@ -42,43 +47,47 @@ pub struct Caller {
     /// When the request began.
     pub rights: Arc<Rights>,
     /// None on the unix socket.
-    pub key: Option<ApiKeyId>,
-    /// The person behind the key: its user, or its creator.
-    pub person: Option<UserId>,
+    pub credential: Option<Credential>,
+    /// What the route of the request needs.
+    pub need: Permission,
     /// Of a request that may come twice.
     pub request: Option<IdempotencyKey>,
+    pub progress: Arc<RequestProgress>,
 }
 
 impl Caller {
     /// Anyone with access to the unix socket.
     pub fn local() -> Caller {
-        Caller { by: "cli".into(), rights: Rights::of_role(Role::Owner).into(), key: None, person: None, request: None }
+        Caller::new("cli".into(), None, Rights::of_role(Role::Owner))
     }
 
-    pub fn with_key(by: String, key: &ApiKey, rights: Rights) -> Caller {
-        let person = key.user.or(key.creator.as_ref().and_then(|creator| creator.user));
-        Caller { by, rights: rights.into(), key: Some(key.id), person, request: None }
+    pub fn new(by: String, credential: Option<Credential>, rights: Rights) -> Caller {
+        Caller { by, rights: rights.into(), credential, need: ANY_KEY, request: None, progress: Arc::default() }
     }
 
-    /// What its key may do in a later state; none if the key is not valid there.
-    pub fn rights_in(&self, state: &State, now: Timestamp) -> Option<Rights> {
-        match self.key {
-            Some(key) => Rights::of_valid_key(state, state.api_keys().get(&key)?, now),
-            None => Some((*self.rights).clone()),
-        }
+    /// Its rights in a later state, if it may still use the route there.
+    pub fn rights_in(&self, state: &State, now: Timestamp) -> Result<Rights, ApiError> {
+        let Some(credential) = &self.credential else { return Ok((*self.rights).clone()) };
+        let rights = credential.rights_in(state, now).ok_or(Denial::InvalidCredential)?;
+        self.need.admit(&rights).map(|()| rights)
     }
 
-    /// For the keys that it creates.
-    pub fn as_creator(&self) -> Creator {
-        Creator { name: self.name().to_owned(), user: self.person }
+    /// Whether a write that would change nothing can be answered without an entry in the log. A request that may be
+    /// repeated needs one: otherwise its repetition could undo a later change.
+    pub fn may_skip_log(&self) -> bool {
+        self.request.is_none()
     }
 
     /// Who it is, wherever it calls from.
     pub fn name(&self) -> &str {
-        match self.by.rsplit_once(" from ") {
-            Some((name, from)) if from.parse::<IpAddr>().is_ok() => name,
-            _ => &self.by,
-        }
+        without_address(&self.by)
+    }
+}
+
+pub fn without_address(by: &str) -> &str {
+    match by.rsplit_once(" from ") {
+        Some((name, from)) if from.parse::<IpAddr>().is_ok() => name,
+        _ => by,
     }
 }
 
@@ -150,7 +159,7 @@ pub async fn authenticate(
         return Err(AuthError::InvalidKey);
     };
     touch(api, &key);
-    let caller = Caller::with_key(session::caller_name(&key, from), &key, rights);
+    let caller = Caller::new(session::caller_name(&key, from), Some(Credential::of_key(&key)), rights);
     Ok((key, caller))
 }
 

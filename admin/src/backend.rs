@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use api::key_format::NewKey;
 use futures::future::BoxFuture;
 use raft::{DrillController, DrillError, Fault};
-use state_machine::{Command, CommandResult, MemberId, Refusal, RequestId, SealedSecret, State, Timestamp};
+use state_machine::{Command, CommandResult, MemberId, Proposer, Refusal, RequestId, SealedSecret, State, Timestamp};
 
 use crate::{Random, cluster::view::RaftView};
 
@@ -42,12 +42,18 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns once this member has applied it.
     fn propose<'a>(&'a self, by: &'a str, command: Command) -> BoxFuture<'a, Result<CommandResult, BackendError>>;
     /// The same under an id: a request that comes twice, at any member, is applied once.
-    fn propose_as<'a>(
-        &'a self,
+    fn propose_as(
+        &self,
         id: RequestId,
-        by: &'a str,
+        by: Proposer,
         command: Command,
-    ) -> BoxFuture<'a, Result<CommandResult, BackendError>>;
+    ) -> BoxFuture<'_, Result<CommandResult, BackendError>>;
+
+    /// Changes with the sealing key.
+    fn token_key(&self) -> [u8; 32];
+
+    /// An id that no other request has.
+    fn new_request(&self) -> RequestId;
     /// How long [`Backend::confirm`] may take on the cluster's network.
     fn confirm_time(&self) -> Duration {
         Duration::ZERO
@@ -61,7 +67,7 @@ pub trait Backend: Send + Sync + 'static {
     /// The latest state as a backup file, and what to call it.
     fn full_backup(&self) -> Result<(String, Vec<u8>), BackendError>;
     /// Makes the key that opens backups; shown once.
-    fn create_recovery_key<'a>(&'a self, by: &'a str) -> BoxFuture<'a, Result<String, BackendError>>;
+    fn create_recovery_key(&self, by: Proposer) -> BoxFuture<'_, Result<String, BackendError>>;
     /// Finds out which other member is at this address, and uses it from now on.
     fn connect_to<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, Result<MemberId, BackendError>> {
         Box::pin(async { Err(BackendError::InvalidRequest("there is no other member".into())) })
@@ -87,17 +93,17 @@ pub trait Backend: Send + Sync + 'static {
     /// A secret of the current state, decrypted.
     fn secret(&self, name: &str) -> Option<Vec<u8>>;
     /// Records that the recovery key was written down; false if the text is not the current key.
-    fn confirm_recovery_key<'a>(&'a self, text: &'a str, by: &'a str) -> BoxFuture<'a, RefusableResult<bool>>;
+    fn confirm_recovery_key<'a>(&'a self, text: &'a str, by: Proposer) -> BoxFuture<'a, RefusableResult<bool>>;
     /// The certificate authorities that members trust.
     fn authorities(&self) -> Vec<raft::CaInfo>;
     /// A new certificate for a member: serial and end.
     fn renew_certificate(&self, member: MemberId) -> BoxFuture<'_, Result<(String, Timestamp), BackendError>>;
     /// Replaces the certificate authority; returns the new generation.
-    fn rotate_authority<'a>(&'a self, by: &'a str) -> BoxFuture<'a, RefusableResult<u64>>;
+    fn rotate_authority(&self, by: Proposer) -> BoxFuture<'_, RefusableResult<u64>>;
     /// All secrets under a new data key; its id, and how many.
-    fn rotate_data_key<'a>(&'a self, by: &'a str) -> BoxFuture<'a, RefusableResult<(u32, usize)>>;
+    fn rotate_data_key(&self, by: Proposer) -> BoxFuture<'_, RefusableResult<(u32, usize)>>;
     /// The same with another sealing key at every member, and another recovery key.
-    fn rotate_sealing_key<'a>(&'a self, by: &'a str) -> BoxFuture<'a, RefusableResult<raft::SealingKeyRotation>>;
+    fn rotate_sealing_key(&self, by: Proposer) -> BoxFuture<'_, RefusableResult<raft::SealingKeyRotation>>;
     /// Takes a member out of the cluster, for ever. Refused when the rest could not go on, unless `force`.
-    fn remove_member<'a>(&'a self, id: MemberId, force: bool, by: &'a str) -> BoxFuture<'a, Result<(), BackendError>>;
+    fn remove_member(&self, id: MemberId, force: bool, by: Proposer) -> BoxFuture<'_, Result<(), BackendError>>;
 }

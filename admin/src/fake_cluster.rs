@@ -17,7 +17,7 @@ use futures::future::BoxFuture;
 use raft::{DrillController, DrillError, Fault};
 use state_machine::{
     Command, CommandResult, Hostinfo, LogEntry, Member, MemberId, NodeId, NodeReport, OfferedService, OfferedServices,
-    RequestId, Revision, Settings, State, Timestamp,
+    Proposer, RequestId, Revision, Settings, State, Timestamp,
 };
 
 use crate::{
@@ -34,11 +34,18 @@ pub struct FakeCluster {
     rng: Mutex<u64>,
     /// Whether writes and current reads work.
     pub quorum: AtomicBool,
+    /// What this member had applied when it was cut off.
+    stale: Mutex<Option<Arc<State>>>,
+    /// How often a quorum was asked.
+    pub round_trips: AtomicU64,
     /// Members other than the first, as the leader hears of them.
     pub contacts: Mutex<Vec<(MemberId, MemberContact)>>,
     /// Of the socket for [`FakeCluster::client`].
     folder: OnceLock<tempfile::TempDir>,
 }
+
+/// Shared, because a fork continues with the answers of its original.
+static REQUESTS: AtomicU64 = AtomicU64::new(1);
 
 /// 2026-01-01T00:00:00Z.
 const START: u64 = 1_767_225_600_000;
@@ -57,6 +64,8 @@ impl FakeCluster {
             rng: Mutex::new(1),
             quorum: AtomicBool::new(true),
             contacts: Mutex::default(),
+            stale: Mutex::default(),
+            round_trips: AtomicU64::new(0),
             folder: OnceLock::new(),
         };
         let member = Member {
@@ -90,11 +99,12 @@ impl FakeCluster {
         self.apply_by(None, "test", command)
     }
 
-    fn apply_by(&self, request: Option<RequestId>, by: &str, command: Command) -> CommandResult {
+    fn apply_by(&self, request: Option<RequestId>, by: impl Into<Proposer>, command: Command) -> CommandResult {
+        let Proposer { by, api } = by.into();
         let mut state = (**self.state.borrow()).clone();
         let revision = Revision(state.revision().0 + 1);
         let at = Timestamp(self.now.load(Ordering::Relaxed));
-        let answer = state.apply_entry(revision, &LogEntry { request, at, by: by.into(), command });
+        let answer = state.apply_entry(revision, &LogEntry { request, at, by, command, api });
         state.check();
         self.state.send_replace(Arc::new(state));
         answer
@@ -123,6 +133,21 @@ impl FakeCluster {
             ..NodeReport::default()
         };
         self.apply(Command::Report { reports: vec![report] })
+    }
+
+    /// This member has only an earlier state, until the partition heals while a request is waiting for a quorum.
+    pub fn cut_off_at(&self, state: Arc<State>) {
+        *self.stale.lock().unwrap() = Some(state);
+    }
+
+    /// The state of the other members.
+    pub fn committed(&self) -> Arc<State> {
+        self.state.borrow().clone()
+    }
+
+    /// Keeps only what is stored.
+    pub fn restart(&self) {
+        self.state.send_replace(Arc::new(State::from_snapshot(&self.committed().to_snapshot()).unwrap()));
     }
 
     /// Lets time pass.
@@ -183,6 +208,8 @@ impl FakeCluster {
     }
 
     fn alive(&self) -> Result<(), BackendError> {
+        self.round_trips.fetch_add(1, Ordering::Relaxed);
+        self.stale.lock().unwrap().take_if(|_| self.quorum.load(Ordering::Relaxed));
         match self.quorum.load(Ordering::Relaxed) {
             true => Ok(()),
             false => Err(BackendError::NoQuorum("no leader".into())),
@@ -192,7 +219,7 @@ impl FakeCluster {
 
 impl Backend for FakeCluster {
     fn latest(&self) -> Arc<State> {
-        self.state.borrow().clone()
+        self.stale.lock().unwrap().clone().unwrap_or_else(|| self.committed())
     }
 
     fn watch(&self) -> tokio::sync::watch::Receiver<Arc<State>> {
@@ -204,16 +231,24 @@ impl Backend for FakeCluster {
     }
 
     fn propose<'a>(&'a self, by: &'a str, command: Command) -> BoxFuture<'a, Result<CommandResult, BackendError>> {
-        Box::pin(async { self.alive().map(|()| self.apply_by(None, by, command)) })
+        Box::pin(async move { self.alive().map(|()| self.apply_by(None, by, command)) })
     }
 
-    fn propose_as<'a>(
-        &'a self,
+    fn propose_as(
+        &self,
         id: RequestId,
-        by: &'a str,
+        by: Proposer,
         command: Command,
-    ) -> BoxFuture<'a, Result<CommandResult, BackendError>> {
+    ) -> BoxFuture<'_, Result<CommandResult, BackendError>> {
         Box::pin(async move { self.alive().map(|()| self.apply_by(Some(id), by, command)) })
+    }
+
+    fn token_key(&self) -> [u8; 32] {
+        self.latest().recovery_fingerprint().unwrap_or([8; 32])
+    }
+
+    fn new_request(&self) -> RequestId {
+        RequestId(REQUESTS.fetch_add(1, Ordering::Relaxed).into())
     }
 
     fn raft_view(&self) -> RaftView {
@@ -270,11 +305,11 @@ impl Backend for FakeCluster {
         Err(BackendError::InvalidRequest("a plain State has no backup".into()))
     }
 
-    fn create_recovery_key<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<String, BackendError>> {
+    fn create_recovery_key(&self, _: Proposer) -> BoxFuture<'_, Result<String, BackendError>> {
         Box::pin(async { Err(BackendError::InvalidRequest("a plain State has no sealing key".into())) })
     }
 
-    fn confirm_recovery_key<'a>(&'a self, _: &'a str, _: &'a str) -> BoxFuture<'a, RefusableResult<bool>> {
+    fn confirm_recovery_key<'a>(&'a self, _: &'a str, _: Proposer) -> BoxFuture<'a, RefusableResult<bool>> {
         Box::pin(async { Ok(Ok(false)) })
     }
 
@@ -292,15 +327,15 @@ impl Backend for FakeCluster {
         Box::pin(async { Err(BackendError::InvalidRequest("a plain State has no certificate".into())) })
     }
 
-    fn rotate_authority<'a>(&'a self, _: &'a str) -> BoxFuture<'a, RefusableResult<u64>> {
+    fn rotate_authority(&self, _: Proposer) -> BoxFuture<'_, RefusableResult<u64>> {
         Box::pin(async { Err(BackendError::InvalidRequest("a plain State has no authority".into())) })
     }
 
-    fn rotate_sealing_key<'a>(&'a self, _: &'a str) -> BoxFuture<'a, RefusableResult<raft::SealingKeyRotation>> {
+    fn rotate_sealing_key(&self, _: Proposer) -> BoxFuture<'_, RefusableResult<raft::SealingKeyRotation>> {
         Box::pin(async { Err(BackendError::InvalidRequest("a plain State has no sealing key".into())) })
     }
 
-    fn rotate_data_key<'a>(&'a self, _: &'a str) -> BoxFuture<'a, RefusableResult<(u32, usize)>> {
+    fn rotate_data_key(&self, _: Proposer) -> BoxFuture<'_, RefusableResult<(u32, usize)>> {
         Box::pin(async { Err(BackendError::InvalidRequest("a plain State has no sealing key".into())) })
     }
 
@@ -312,10 +347,10 @@ impl Backend for FakeCluster {
         self.drills().begin(drill, "", Duration::ZERO)
     }
 
-    fn remove_member<'a>(&'a self, id: MemberId, _: bool, _: &'a str) -> BoxFuture<'a, Result<(), BackendError>> {
+    fn remove_member(&self, id: MemberId, _: bool, by: Proposer) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async move {
             self.alive()?;
-            self.apply(Command::RemoveMember { id }).map_err(BackendError::Refused)?;
+            self.apply_by(None, by, Command::RemoveMember { id }).map_err(BackendError::Refused)?;
             self.contacts.lock().unwrap().retain(|(known, _)| *known != id);
             Ok(())
         })

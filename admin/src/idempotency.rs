@@ -18,7 +18,7 @@ use axum::{
 use ring::hmac;
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use state_machine::{RequestId, State, codes};
+use state_machine::{RequestId, State};
 
 use crate::{
     Api, Random,
@@ -29,9 +29,6 @@ use crate::{
 
 const HEADER: &str = "idempotency-key";
 const LENGTH_MAX: usize = 64;
-/// The 128 bits of an id: 56 of the key, 32 of the body, 40 of the command.
-const BODY_SHIFT: u32 = 40;
-const KEY_SHIFT: u32 = 72;
 
 /// The key of one request.
 #[derive(Clone, Debug)]
@@ -74,22 +71,14 @@ impl IdempotencyKey {
         }
         let inner = Inner { hash: hash.finalize().into(), body_hash, commands: AtomicU64::new(0) };
         let key = IdempotencyKey(Arc::new(inner));
-        let state = api.confirm_soon().await.unwrap_or_else(|| api.backend.latest());
-        if key.had_another_body(&state) {
-            let why = "this Idempotency-Key was already used with a different request body, so nothing was changed";
-            return Err(ApiError::unprocessable(&codes::REQUEST_KEY_REUSED, why));
-        }
+        let state = api.seen_by(caller).confirm_soon().await.unwrap_or_else(|| api.backend.latest());
+        state.check_idempotency_key(key.first(), api.now())?;
         Ok(Some(key))
     }
 
-    /// The lowest id of this key.
-    fn first_id(&self) -> u128 {
-        u128::from_be_bytes(*self.0.hash.first_chunk().expect("32 bytes have a first 16")) >> KEY_SHIFT << KEY_SHIFT
-    }
-
-    fn had_another_body(&self, state: &State) -> bool {
-        let ids = RequestId(self.first_id())..=RequestId(self.first_id() | ((1 << KEY_SHIFT) - 1));
-        state.answered_requests(ids).any(|id| (id.0 >> BODY_SHIFT) as u32 != self.0.body_hash)
+    /// The id of the first command.
+    pub fn first(&self) -> RequestId {
+        self.nth(0)
     }
 
     /// The id of the next command that the request proposes.
@@ -104,13 +93,13 @@ impl IdempotencyKey {
     /// The id of a command that does not depend on the order of commands.
     pub fn named(&self, name: &str) -> RequestId {
         let hash = Sha256::new().chain_update(self.0.hash).chain_update(name).finalize();
-        let command = u128::from_be_bytes(hash[..16].try_into().expect("32 bytes")) >> (128 - BODY_SHIFT);
-        RequestId(self.first_id() | u128::from(self.0.body_hash) << BODY_SHIFT | command)
+        let head = |hash: &[u8]| u128::from_be_bytes(*hash.first_chunk().expect("32 bytes have a first 16"));
+        RequestId::of_key(head(&self.0.hash), self.0.body_hash, head(&hash))
     }
 
     /// Whether the first command of this request was applied already.
     pub fn was_applied(&self, state: &State) -> bool {
-        state.answer_to(self.nth(0)).is_some_and(Result::is_ok)
+        state.answer_to(self.first()).is_some_and(Result::is_ok)
     }
 
     /// Randomness that is the same when the request is repeated, so that both answers show the same new secret. Only

@@ -5,6 +5,7 @@ pub(crate) mod appended_attributes;
 mod new_keys;
 pub(crate) mod oauth;
 pub(crate) mod pre_auth_keys;
+pub(crate) mod remaining;
 mod v2;
 
 use crate::{
@@ -19,6 +20,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/api/v1/preauthkey" => pre_auth_keys::list_rest, read(AuthKeys).own(), "ListPreAuthKeys", "List pre-auth keys, with their secrets masked";
     POST "/api/v1/preauthkey" => pre_auth_keys::create_rest, write(AuthKeys).own(), "CreatePreAuthKey", "Create a pre-auth key; it is shown only once";
     POST "/api/v1/preauthkey/expire" => pre_auth_keys::expire, write(AuthKeys).own(), "ExpirePreAuthKey", "Expire a pre-auth key now";
+    POST "/api/v1/preauthkey/prune" => pre_auth_keys::prune, write(AuthKeys), "PrunePreAuthKeys", "Delete the one-use pre-auth keys that are used or expired and have no node";
     DELETE "/api/v1/preauthkey" => pre_auth_keys::delete, write(AuthKeys).own(), "DeletePreAuthKey", "Delete a pre-auth key";
     GET "/api/v1/apikey" => api_keys::list, read(ApiKeys), "ListApiKeys", "List API keys, without their secrets";
     POST "/api/v1/apikey" => api_keys::create, write(ApiKeys), "CreateApiKey", "Create an API key; it is shown only once";

@@ -19,6 +19,9 @@
 //! | `federation` | access tokens for workloads that present an OIDC token |
 //! | `openapi` | OpenAPI, Swagger and a page, derived from the routes and the types of their handlers |
 //! | `request`, [`idempotency`] | reading requests; one that is sent twice changes once |
+//! | [`consistency`], [`etag`] | which state a handler reads, and how its commands enter the log; conditional writes |
+//! | [`token_keys`] | what signs sessions and access tokens |
+//! | [`paging`] | pages of long lists |
 //! | [`prefixes`] | prefixes with host bits |
 //! | [`status`] | refusal → HTTP status, one table |
 //! | [`stale`], [`polled`] | replies that may be old; long replies that are cached |
@@ -26,11 +29,15 @@
 //! | [`backend`] | what handlers ask of the cluster |
 
 mod access;
+#[cfg(test)]
+mod ageing_tests;
 mod auth;
 mod backend;
 mod cluster;
+mod consistency;
 mod console;
 mod cors;
+mod etag;
 #[cfg(test)]
 mod fake_cluster;
 mod federation;
@@ -41,6 +48,7 @@ mod keys;
 mod logins;
 pub mod nodes;
 mod openapi;
+mod paging;
 mod policies;
 mod polled;
 mod prefixes;
@@ -54,6 +62,7 @@ mod settings;
 pub mod stale;
 mod status;
 pub mod throttle;
+mod token_keys;
 mod transfer;
 mod users;
 mod v2;
@@ -62,6 +71,7 @@ pub use auth::verify_bcrypt;
 pub use cluster::view::{Verdict, verdict};
 pub use console::{files::ConsoleFiles, session};
 pub use federation::IssuerClient;
+pub use token_keys::TokenKeys;
 
 use std::{sync::Arc, time::Duration};
 
@@ -73,15 +83,10 @@ use axum::{
     routing::get,
 };
 use futures::future::BoxFuture;
-use state_machine::{Command, CommandResult, RequestId, State, Timestamp, Webhook};
+use state_machine::{Timestamp, Webhook};
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    auth::AuthState,
-    backend::Backend,
-    request::{Consistency, Query},
-    status::ApiError,
-};
+use crate::{auth::AuthState, backend::Backend, status::ApiError};
 
 /// Fills bytes with randomness.
 pub type Random = Arc<dyn Fn(&mut [u8]) + Send + Sync>;
@@ -103,7 +108,7 @@ pub struct RouterOptions {
     pub now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
     /// `mkey:…`: the key clients know the cluster by.
     pub noise_key: String,
-    /// What access tokens are signed with; the same at all members, and secret.
+    /// [`TokenKeys::fixed`].
     pub token_key: [u8; 32],
     /// Cancelled when the member stops: event streams end, so that clients continue at another member.
     pub leaving: CancellationToken,
@@ -176,8 +181,8 @@ struct Api {
     options: Arc<RouterOptions>,
     guard: Arc<AuthState>,
     federation: Arc<federation::FederationState>,
-    /// Limits the states that handlers read.
-    reader: Option<Arc<access::Rights>>,
+    /// Decides which states the handlers read.
+    reader: Option<Arc<auth::Caller>>,
 }
 
 impl Api {
@@ -186,84 +191,13 @@ impl Api {
     }
 
     fn seen_by(&self, caller: &auth::Caller) -> Api {
-        Api { reader: Some(caller.rights.clone()), ..self.clone() }
-    }
-
-    fn visible(&self, state: Arc<State>) -> Arc<State> {
-        match &self.reader {
-            Some(rights) => rights.view(state),
-            None => state,
-        }
-    }
-
-    /// What this member has applied; may lag.
-    fn latest(&self) -> Arc<State> {
-        self.visible(self.backend.latest())
-    }
-
-    /// What is certainly current, if that can be had soon.
-    async fn confirm_soon(&self) -> Option<Arc<State>> {
-        tokio::time::timeout(CATCH_UP.max(self.backend.confirm_time()), self.backend.confirm()).await.ok()?.ok()
-    }
-
-    /// The state to answer from: what is certainly current, because consoles change at one member and look at another.
-    /// Without a majority that cannot be had; then what this member has is better than nothing.
-    /// `?consistency=local` does not ask around, `?consistency=linearizable` wants certainty or an error.
-    async fn read<T>(&self, query: &Query<T>) -> Result<Arc<State>, ApiError> {
-        match query.consistency {
-            None => Ok(self.visible(self.confirm_soon().await.unwrap_or_else(|| {
-                stale::mark();
-                self.backend.latest()
-            }))),
-            Some(Consistency::Local) => Ok(self.latest()),
-            Some(Consistency::Linearizable) => self.current().await,
-        }
-    }
-
-    /// The state to look things up in before changing them: what another member answered a moment ago is in it.
-    async fn current(&self) -> Result<Arc<State>, ApiError> {
-        Ok(self.visible(self.backend.confirm().await?))
-    }
-
-    /// Has a command done; afterwards [`Backend::latest`] shows it.
-    async fn propose(&self, caller: &auth::Caller, command: Command) -> Result<state_machine::Outcome, ApiError> {
-        Ok(self.ask(caller, command).await??)
-    }
-
-    /// [`Api::propose`] for callers who want to know a refusal from a failure.
-    async fn ask(&self, caller: &auth::Caller, command: Command) -> Result<CommandResult, ApiError> {
-        self.ask_as(caller, caller.request.as_ref().map(|request| request.next()), command).await
-    }
-
-    /// Checks a handler's command and proposes it. What [`Backend`] does by itself, such as removing a member, has
-    /// only the permission of its route.
-    async fn ask_as(
-        &self,
-        caller: &auth::Caller,
-        id: Option<RequestId>,
-        command: Command,
-    ) -> Result<CommandResult, ApiError> {
-        let (state, now) = (self.backend.latest(), self.now());
-        if let Some(answer) = id.and_then(|id| state.answer_to(id)) {
-            return Ok(answer.clone());
-        }
-        // A caller can keep a request open until it has lost its rights.
-        let still = caller.rights_in(&state, now);
-        let still = still.ok_or_else(|| ApiError::unauthorized("the API key is no longer valid"))?;
-        let first = access::authorize(&state, &caller.rights, now, &command)?;
-        let ground = first.max(access::authorize(&state, &still, now, &command)?);
-        self.guard.change_rates.count(ground, caller.rights.own, now)?;
-        let command = access::prepare(&state, caller.as_creator(), ground, now, command);
-        Ok(match id {
-            Some(id) => self.backend.propose_as(id, &caller.by, command).await?,
-            None => self.backend.propose(&caller.by, command).await?,
-        })
+        Api { reader: Some(Arc::new(caller.clone())), ..self.clone() }
     }
 
     /// Randomness for a secret that is shown once. A repeated request gets the same for the same `name`.
     fn random(&self, caller: &auth::Caller, name: &str) -> Random {
         match &caller.request {
-            Some(request) => request.random(&self.options.token_key, name),
+            Some(request) => request.random(&self.signing_key(), name),
             None => self.options.random.clone(),
         }
     }

@@ -7,7 +7,7 @@ use axum::{
 };
 use schemars::JsonSchema;
 use serde::Serialize;
-use state_machine::{Outcome, Refusal, codes};
+use state_machine::{Outcome, Refusal, access::Denial, codes};
 
 use crate::backend::BackendError;
 
@@ -31,7 +31,16 @@ pub fn of_refusal(refusal: &Refusal) -> (StatusCode, GrpcCode) {
     match refusal {
         Refusal::NotFound { .. } => (StatusCode::NOT_FOUND, GrpcCode::NotFound),
         Refusal::Taken { .. } | Refusal::NameInUse { .. } => (StatusCode::CONFLICT, GrpcCode::AlreadyExists),
-        Refusal::Invalid { .. } => (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument),
+        Refusal::Denied(Denial::InvalidCredential) => (StatusCode::UNAUTHORIZED, GrpcCode::Unauthenticated),
+        Refusal::Denied(Denial::TooManyKeys { .. }) | Refusal::TooManyIdempotencyKeys => {
+            (StatusCode::TOO_MANY_REQUESTS, GrpcCode::ResourceExhausted)
+        }
+        Refusal::Rejected { .. }
+        | Refusal::Invalid { .. }
+        | Refusal::NameIsAlias { .. }
+        | Refusal::Denied(Denial::KeyTags { .. }) => (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument),
+        Refusal::Denied(_) => (StatusCode::FORBIDDEN, GrpcCode::PermissionDenied),
+        Refusal::IdempotencyKeyReused => (StatusCode::UNPROCESSABLE_ENTITY, GrpcCode::FailedPrecondition),
         Refusal::UserHasNodes { .. } => (StatusCode::BAD_REQUEST, GrpcCode::FailedPrecondition),
         Refusal::UserSuspended { .. } => (StatusCode::CONFLICT, GrpcCode::FailedPrecondition),
         Refusal::KeyUnknown => (StatusCode::NOT_FOUND, GrpcCode::NotFound),
@@ -43,7 +52,9 @@ pub fn of_refusal(refusal: &Refusal) -> (StatusCode, GrpcCode) {
         Refusal::AddressTaken { .. } | Refusal::AddressOfService { .. } => {
             (StatusCode::CONFLICT, GrpcCode::AlreadyExists)
         }
-        Refusal::AddressUnfit { .. } => (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument),
+        Refusal::AddressRejected { .. } | Refusal::AddressUnfit { .. } => {
+            (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument)
+        }
         Refusal::NameNotOwn { .. } => (StatusCode::FORBIDDEN, GrpcCode::PermissionDenied),
         Refusal::TooManyRecords { .. } => (StatusCode::TOO_MANY_REQUESTS, GrpcCode::ResourceExhausted),
         Refusal::TokenUnknown => (StatusCode::NOT_FOUND, GrpcCode::NotFound),
@@ -168,11 +179,6 @@ impl ApiError {
         ApiError { status, code, hsr: &codes::QUOTA, message: message.into() }
     }
 
-    /// The request is well-formed, but contradicts an earlier one.
-    pub fn unprocessable(hsr: &'static codes::ErrorCode, message: impl Into<String>) -> ApiError {
-        ApiError { status: StatusCode::UNPROCESSABLE_ENTITY, ..ApiError::unfit(hsr, message) }
-    }
-
     /// The body is longer than anybody needs.
     pub fn too_large(message: impl Into<String>) -> ApiError {
         ApiError {
@@ -233,6 +239,12 @@ impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> ApiError {
         let (status, code) = of_refusal(&refusal);
         ApiError { status, code, hsr: refusal.code(), message: refusal.to_string() }
+    }
+}
+
+impl From<Denial> for ApiError {
+    fn from(denial: Denial) -> ApiError {
+        Refusal::from(denial).into()
     }
 }
 

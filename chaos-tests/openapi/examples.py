@@ -145,6 +145,7 @@ def keys(api: Client) -> None:
         key = api.call("CreatePreAuthKey", body={"user": "ann", "expiration": FUTURE})["preAuthKey"]
         api.call(operation, id=key["id"])
     api.call("ListPreAuthKeys")
+    api.call("PrunePreAuthKeys")
     key = api.call("CreateApiKey", body={"role": "personal", "user": "bob"})["apiKey"]
     client = api.call("V2CreateKey", "-", body={"keyType": "client", "scopes": ["auth_keys"], "tags": ["tag:web"]})
     api.call("CreateAccessToken", body={"client_secret": client["key"]})

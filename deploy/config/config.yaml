@@ -206,8 +206,11 @@ cluster:
   # drills: true
   # Periods during which drills are not allowed, each written as START/END.
   # drills_freeze: ["2026-12-20T00:00:00Z/2027-01-04T00:00:00Z"]
-  # Number of entries that the audit log keeps, from 100 to 1000000. (shared)
+  # Number of entries by nodes and jobs that the audit log keeps, and the least number of others, from 100 to
+  # 1000000. (shared)
   # audit_rows: 10000
+  # How long the audit log keeps the changes that people make, and the backup location keeps its copy. (shared)
+  # audit_retention: 366d
   # Serve the certificate that the cluster stores for this name. Upload it with hsraft cert set --cert FILE --key
   # FILE.
   # certificate_name: hs.example.com

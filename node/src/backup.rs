@@ -4,6 +4,7 @@ mod location;
 mod plan;
 mod recover;
 mod restore;
+mod revocations;
 
 use std::path::Path;
 
@@ -95,10 +96,10 @@ pub async fn snapshot(
             }
             output.done(&format!("{} removed", counted(gone, "file")))?;
         }
-        SnapshotCommand::Restore { target, at, data_dir, name, reset_clock, key } => {
+        SnapshotCommand::Restore { target, at, data_dir, name, reset_clock, keep_revocations, key } => {
             restore::restore(
                 &location(target)?,
-                restore::RestoreTime { at, reset_clock },
+                restore::RestoreTime { at, reset_clock, keep_revocations },
                 &data_dir,
                 &name,
                 &key,

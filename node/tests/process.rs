@@ -13,6 +13,10 @@ mod logs;
 mod members;
 #[path = "process/restart.rs"]
 mod restart;
+#[path = "process/restore.rs"]
+mod restore;
+#[path = "process/secrets.rs"]
+mod secrets;
 #[path = "process/setup.rs"]
 mod setup;
 #[path = "../../chaos-tests/src/skip.rs"]

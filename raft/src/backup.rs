@@ -6,6 +6,7 @@
 //! | [`repository`] | the backups of a cluster: list, read, write and verify, prune |
 //! | [`mod@folder`] | a folder as object storage; buckets are in the crate `bucket` |
 //! | [`agent`] | the task that makes backups: which member, and what is due |
+//! | [`audit_copy`] | the copy of the audit log |
 //! | [`probe`] | whether the storage can be used, and what is missing |
 //! | [`mod@replay`] | from a repository to the State at a point in time |
 //! | [`recovery_key`] | the key that opens the secrets in it |
@@ -17,6 +18,7 @@
 //! the recovery key, which no member stores.
 
 mod agent;
+mod audit_copy;
 mod folder;
 pub mod format;
 mod probe;
@@ -42,7 +44,7 @@ pub use recover::{SurvivingMember, inspect_folder, recover, sealing_key_of};
 pub use recovery_key::RecoveryKey;
 pub use replay::{ReplayResult, ReplayStart, contiguous_end, replay};
 pub use repository::{BackupObject, BackupRepository, RetentionPolicy, find_repositories};
-pub use restore::{RestoredMember, restore_folder};
+pub use restore::{RestoredMember, RestoredState, restore_folder};
 pub use world::ObjectStorage;
 
 /// A backup could not be made, read or used.

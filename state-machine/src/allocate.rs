@@ -9,7 +9,7 @@
 
 use std::{
     collections::BTreeSet,
-    net::{Ipv4Addr, Ipv6Addr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
 };
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -103,7 +103,7 @@ pub(crate) struct ChosenAddresses {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AddressPools {
     /// Tried in order; empty: the whole prefix.
-    own: Vec<IpNet>,
+    pub own: Vec<IpNet>,
     /// Ranges of others, used last.
     kept: Vec<IpNet>,
 }
@@ -226,7 +226,12 @@ impl State {
         if own.is_empty() {
             let outside = |nets: &[IpNet]| {
                 let leave_out = AddressPools::spans(&disjoint(&[nets, &via].concat()), ipv4);
-                first_free_address(free, start, &leave_out, |address| fits(address) && is_allowed(address))
+                let usable = |address| fits(address) && is_allowed(address);
+                let is_outside = |address| !leave_out.iter().any(|(low, high)| (*low..=*high).contains(&address));
+                first_free_address(free, start, &leave_out, |address| {
+                    usable(address) && !self.was_freed(address_of(address, ipv4))
+                })
+                .or_else(|| self.longest_free(free, ipv4, |address| usable(address) && is_outside(address)))
             };
             let avoids_cloud = ipv4 && self.has(crate::Feature::CloudServiceAddresses);
             let with_cloud = avoids_cloud.then(|| disjoint(&[&reach.kept[..], &[CLOUD_SERVICE_RANGE.into()]].concat()));
@@ -235,19 +240,63 @@ impl State {
                 .or_else(|| outside(&reach.kept))
                 .or_else(|| outside(&[]));
         }
-        own.into_iter().find_map(|(low, high)| {
+        // A range of a single address is used as it is, also when it ends in .0. The first address of an IPv6 network
+        // belongs to its routers (RFC 4291, 2.6.1).
+        let usable = |(low, high): AddressRange, address| {
+            (low..=high).contains(&address)
+                && is_allowed(address)
+                && (low == high || (fits(address) && (ipv4 || address != low)))
+        };
+        let unused = own.iter().find_map(|&(low, high)| {
             let start = match self.settings().allocation {
-                AddressAllocation::Sequential => low,
+                // Continues through a pool that has more addresses than are remembered.
+                AddressAllocation::Sequential => {
+                    self.highest_freed(address_of(low, ipv4), address_of(high, ipv4)).map_or(low, bits_of)
+                }
                 AddressAllocation::Random => low + mix_seed(seed) % (high - low).saturating_add(1),
             };
             let mut rest = vec![(0, low.saturating_sub(1)), (high.saturating_add(1), u128::MAX)];
             let within = AddressPools::spans(&via, ipv4).into_iter().map(|via| (via.0.max(low), via.1.min(high)));
             rest.splice(1..1, within.filter(|(first, last)| first <= last));
-            // A range of a single address is used as it is, also when it ends in .0. The first address of an IPv6
-            // network belongs to its routers (RFC 4291, 2.6.1).
-            let usable = |address| is_allowed(address) && (low == high || (fits(address) && (ipv4 || address != low)));
-            first_free_address(free, start, &rest, |address| (low..=high).contains(&address) && usable(address))
+            first_free_address(free, start, &rest, |address| {
+                usable((low, high), address) && !self.was_freed(address_of(address, ipv4))
+            })
+        });
+        let is_via = |address| via.iter().any(|range| range.contains(&address_of(address, ipv4)));
+        unused.or_else(|| {
+            self.longest_free(free, ipv4, |address| own.iter().any(|range| usable(*range, address)) && !is_via(address))
         })
+    }
+
+    fn longest_free(&self, free: &FreeRanges, ipv4: bool, fits: impl Fn(u128) -> bool) -> Option<u128> {
+        self.first_freed(|address| address.is_ipv4() == ipv4 && free.has(bits_of(address)) && fits(bits_of(address)))
+            .map(bits_of)
+    }
+
+    /// The prefixes, pools and ranges of users that have at most a tenth of their addresses left, with that number.
+    pub fn nearly_full_pools(&self) -> Vec<(String, u128)> {
+        let prefixes = [self.settings().prefix_v4.map(IpNet::from), self.settings().prefix_v6.map(IpNet::from)];
+        let of_users = self.indexes.users_with_ranges.keys().filter_map(|id| self.user(*id));
+        let mut pools = BTreeSet::from([Vec::from_iter(prefixes.into_iter().flatten())]);
+        pools.extend(of_users.map(|user| Vec::from_iter(user.ranges.iter().copied())));
+        pools.extend(self.policy_in_force().into_iter().flat_map(|policy| policy.pools()).map(|pool| vec![pool]));
+        let usage = |own: &[IpNet], ipv4| {
+            let (spans, free) = (
+                AddressPools::spans(&disjoint(own), ipv4),
+                if ipv4 { &self.indexes.free_ipv4 } else { &self.indexes.free_ipv6 },
+            );
+            let size: u128 = spans.iter().map(|(low, high)| high - low).sum();
+            let left: u128 = spans
+                .iter()
+                .map(|(low, high)| {
+                    free.count(*low, *high) - u128::from(low < high && free.has(*low) && low & 0xff == 0)
+                })
+                .sum();
+            // Single addresses are meant to be taken.
+            (size > 0 && left <= size / 10)
+                .then(|| (AddressPools { own: own.to_vec(), kept: Vec::new() }.own_text(ipv4), left))
+        };
+        pools.iter().flat_map(|own| [usage(own, true), usage(own, false)]).flatten().collect()
     }
 
     fn start_of_search(&self, free: &FreeRanges, last: Option<u128>, seed: u64) -> u128 {
@@ -256,6 +305,17 @@ impl State {
             AddressAllocation::Sequential => last.map_or(low, |last| last.saturating_add(1)),
             AddressAllocation::Random => low + mix_seed(seed) % (high - low + 1),
         }
+    }
+}
+
+fn address_of(bits: u128, ipv4: bool) -> IpAddr {
+    if ipv4 { Ipv4Addr::from_bits(bits as u32).into() } else { Ipv6Addr::from_bits(bits).into() }
+}
+
+fn bits_of(address: IpAddr) -> u128 {
+    match address {
+        IpAddr::V4(address) => address.to_bits().into(),
+        IpAddr::V6(address) => address.to_bits(),
     }
 }
 

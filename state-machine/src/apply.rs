@@ -6,14 +6,18 @@ mod addresses;
 mod api_keys;
 pub(crate) mod attributes;
 mod audit;
+mod callers;
 mod certificates;
 mod cluster;
+mod edits;
 mod elapse;
 mod feature_levels;
 mod import;
+mod learned_routes;
 mod login;
 mod members;
 mod nodes;
+mod origins;
 mod people;
 mod policy;
 mod pre_auth_keys;
@@ -38,9 +42,11 @@ pub use feature_levels::{BASE_LEVEL, FEATURE_LEVEL, Feature};
 pub use reset_clock::ValidAgain;
 
 use crate::{
+    Reason,
     command::{Command, LogEntry},
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
 
@@ -59,13 +65,24 @@ impl State {
             self.advance(revision);
             return answer;
         }
-        let before = self.before_audited(&entry.command);
-        let answer = self.apply(ApplyContext { at: entry.at, revision }, entry.command.clone());
-        if let (Some(before), Ok(_)) = (before, &answer) {
-            self.audit(&before, entry);
+        // Such a refusal is not stored: its id is one of the key's.
+        if let Some(id) = entry.request.filter(|_| entry.api.as_ref().is_some_and(|request| request.idempotent))
+            && let Err(refusal) = self.check_idempotency_key(id, self.now().max(entry.at))
+        {
+            self.advance(revision);
+            return Err(refusal);
+        }
+        let before = self.is_audited(&entry.command).then(|| self.clone());
+        let stamp = ApplyContext { at: entry.at, revision };
+        let answer = match &entry.api {
+            Some(request) => self.apply_for_caller(stamp, entry, request),
+            None => self.apply(stamp, entry.command.clone()),
+        };
+        if let (Some(before), Ok(_)) = (&before, &answer) {
+            self.audit(&before.tables, entry);
         }
         if let Some(id) = entry.request {
-            self.remember(id, &answer);
+            self.remember(id, entry, &answer, before.as_ref());
         }
         answer
     }
@@ -83,6 +100,17 @@ impl State {
             return Err(Refusal::NotFounded);
         }
         self.admits(&command)?;
+        let before = self.may_learn_routes().then(|| self.clone());
+        let outcome = self
+            .execute(stamp, command)
+            .map_err(|refusal| if self.has(Feature::ReasonCodes) { refusal } else { refusal.as_released() })?;
+        if let Some(before) = before {
+            self.review_learned_routes(&before);
+        }
+        Ok(outcome)
+    }
+
+    fn execute(&mut self, stamp: ApplyContext, command: Command) -> CommandResult {
         match command {
             Command::Found { cluster_id, member, settings, secrets } => {
                 self.found(cluster_id, member, settings, secrets)
@@ -131,6 +159,7 @@ impl State {
             Command::CreatePreAuthKey { key } => self.create_pre_auth_key(key),
             Command::ExpirePreAuthKey { id } => self.expire_pre_auth_key(id),
             Command::DeletePreAuthKey { id } => self.delete_pre_auth_key(id),
+            Command::PruneSpentKeys => self.prune_spent_keys(),
             Command::CreateApiKey { key } => self.create_api_key(key),
             Command::UpdateApiKey { prefix, role, scopes, tags, description, federation } => {
                 self.update_api_key(&prefix, |key| ApiKey {
@@ -172,7 +201,11 @@ impl State {
             Command::SetNodeExpiry { node, expiry } => self.set_node_expiry(node, expiry),
             Command::DeleteNode { node } => self.delete_node(node),
             Command::SetNodeTags { node, tags } => self.set_node_tags(node, tags),
-            Command::ApproveRoutes { node, routes } => self.approve_routes(node, routes),
+            Command::ApproveRoutes { node, routes } => self.approve_routes(node, &routes, &routes),
+            Command::EditNodeTags { node, add, remove } => {
+                self.set_node_tags(node, self.edited_tags(node, &add, &remove))
+            }
+            Command::EditRoutes { node, approve, withdraw } => self.edit_routes(node, approve, withdraw),
             Command::MoveNode { node, user } => self.move_node(node, user),
             Command::SetNodeAddresses { node, ipv4, ipv6 } => self.set_node_addresses(node, ipv4, ipv6),
             Command::SetNodeApproval { node, approved } => self.set_node_approval(node, approved),
@@ -189,6 +222,8 @@ impl State {
             Command::SetPolicy { text, author } => self.set_policy(text, author),
             Command::ReplacePolicy { over, text, author } => self.replace_policy(over, text, author),
             Command::ReplaceSettings { seen, settings } => self.replace_settings(&seen, *settings),
+            Command::RollBackPolicy { to, over, author } => self.roll_back_policy(to, over, author),
+            Command::EditDnsRecords { add, remove } => self.apply_settings(self.edited_records(add, &remove)?),
 
             Command::CreateWebhook { webhook, secret } => self.create_webhook(webhook, secret),
             Command::DeleteWebhook { id } => self.delete_webhook(&id),
@@ -225,8 +260,8 @@ fn not_found(what: ObjectKind, name: impl ToString) -> Refusal {
     Refusal::NotFound { what, name: name.to_string() }
 }
 
-fn invalid(what: ObjectKind, why: impl Into<String>) -> Refusal {
-    Refusal::Invalid { what, why: why.into() }
+fn invalid(what: ObjectKind, why: Reason) -> Refusal {
+    Refusal::Rejected { what, reason: why }
 }
 
 /// How much changed, or `Unchanged`.
@@ -237,10 +272,10 @@ fn changed(count: u64) -> CommandResult {
 /// Text from users and providers: limited in length, without control characters.
 fn check_text(what: ObjectKind, field: &str, text: &str, bytes_max: usize) -> Result<(), Refusal> {
     if text.len() > bytes_max {
-        return Err(invalid(what, format!("the {field} has {} bytes, at most {bytes_max} are allowed", text.len())));
+        return Err(invalid(what, reason::text_too_long(field, text.len(), bytes_max)));
     }
     if text.chars().any(char::is_control) {
-        return Err(invalid(what, format!("the {field} contains control characters")));
+        return Err(invalid(what, reason::control_characters(field)));
     }
     Ok(())
 }

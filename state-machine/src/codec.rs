@@ -102,6 +102,7 @@ mod tests {
 
     fn entry() -> LogEntry {
         LogEntry {
+            api: None,
             request: Some(RequestId(u128::MAX - 7)),
             at: Timestamp(1_700_000_000_000),
             by: "cli".into(),

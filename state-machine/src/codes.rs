@@ -104,12 +104,14 @@ table! {
     STATES_DIFFER 2021, "the members' states differ", "faulty memory, a faulty disk or a bug changed a member's state, and no majority of voters agrees, so the faulty member is unknown", "compare the states: hsraft verify --cluster; start the missing voters, or stop the member with a history of faults; see docs/incidents/troubleshooting.md#state-hashes-differ";
     AUDIT_BROKEN 2022, "the audit log is inconsistent", "someone with write access to the disks or the exported file changed, deleted or inserted an entry", "compare the log with the last hash that you stored elsewhere, check who had access, and keep the exported file";
     SEALING_KEY_HELD_UP 2023, "the sealing key cannot be rotated now", "an active member cannot store the new key, or there is no recovery key, which is needed to decrypt earlier backups", "fix the problem in the message, then try again: hsraft key rotate --sealing-key";
+    AUDIT_GAP 2025, "the export of the audit log is not continuous", "the cluster has discarded entries since the last export, or was restored to an earlier time", "the entries that exist were exported; take missing ones from the audit directory of the backup location, and export more often";
     CERTIFICATE_UNWANTED 2024, "no member uses a certificate stored in the cluster", "the members are configured to use certificate files or ACME", "replace tls_cert_path and tls_key_path with cluster.certificate_name in the configuration, and restart the members";
     FORBIDDEN 2101, "permission denied", "the API key's role does not allow the operation", "use a key with a role that allows it: hsraft apikeys create";
     UNAUTHORIZED 2102, "the API key was not accepted", "the key is mistyped, has expired, or was deleted", "create a new key on a member: hsraft apikeys create";
     TOO_OFTEN 2105, "too many failed attempts from one address", "failed attempts are rate-limited to prevent guessing of keys", "wait for the time given in the response";
     QUOTA 2120, "the user has reached a limit", "users without an administrator role can create only a limited number of pre-auth keys and changes", "expire keys that you do not need, wait a minute, or ask an administrator";
     REQUEST_KEY_REUSED 2121, "the Idempotency-Key was used for another request", "a key identifies one request with one body; nothing was changed", "send the request with a new Idempotency-Key";
+    TOO_MANY_REQUEST_KEYS 2122, "too many changes have an Idempotency-Key", "the cluster remembers such a change for ten minutes, and at most 200,000 of them; nothing was changed", "wait a minute and send the request again";
     TOO_LARGE 2103, "the request is too large", "the request exceeds the size limit", "split it into smaller requests";
     INTERNAL 2104, "internal error", "the cause is a bug or damaged data", "report the error with the last lines of the member's log";
 
@@ -238,7 +240,10 @@ impl Refusal {
         match self {
             Refusal::NotFound { .. } => &NOT_FOUND,
             Refusal::Taken { .. } | Refusal::NameInUse { .. } => &TAKEN,
-            Refusal::Invalid { .. } => &INVALID,
+            Refusal::Rejected { .. } | Refusal::Invalid { .. } | Refusal::NameIsAlias { .. } => &INVALID,
+            Refusal::Denied(denial) => denial.code(),
+            Refusal::IdempotencyKeyReused => &REQUEST_KEY_REUSED,
+            Refusal::TooManyIdempotencyKeys => &TOO_MANY_REQUEST_KEYS,
             Refusal::UserHasNodes { .. } => &USER_HAS_NODES,
             Refusal::UserSuspended { .. } => &USER_SUSPENDED,
             Refusal::KeyUnknown => &KEY_UNKNOWN,
@@ -248,7 +253,7 @@ impl Refusal {
             Refusal::TagsNotPermitted { .. } => &TAGS_NOT_PERMITTED,
             Refusal::AddressesExhausted { .. } => &ADDRESSES_EXHAUSTED,
             Refusal::AddressTaken { .. } | Refusal::AddressOfService { .. } => &ADDRESS_TAKEN,
-            Refusal::AddressUnfit { .. } => &ADDRESS_UNFIT,
+            Refusal::AddressRejected { .. } | Refusal::AddressUnfit { .. } => &ADDRESS_UNFIT,
             Refusal::NameNotOwn { .. } => &NAME_NOT_OWN,
             Refusal::TooManyRecords { .. } => &TOO_MANY_RECORDS,
             Refusal::TokenUnknown => &TOKEN_UNKNOWN,

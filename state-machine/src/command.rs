@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tailcfg::{DiscoKey, MachineKey, NlKey, NodeKey};
 
-use crate::model::*;
+use crate::{Version, access::Credential, model::*};
 
 /// An entry of the log: who asked for what, and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +27,38 @@ pub struct LogEntry {
     #[serde(default)]
     pub by: String,
     pub command: Command,
+    /// Present for a change through the API, with [`Feature::CallersInLog`](crate::Feature::CallersInLog).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api: Option<Box<ApiRequest>>,
+}
+
+/// The conditions under which a change through the API is applied.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ApiRequest {
+    /// Absent on a member's Unix socket, which has the rights of an owner.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credential: Option<Credential>,
+    /// The id of the entry follows from an `Idempotency-Key`; see [`RequestId::of_key`].
+    #[serde(skip_serializing_if = "is_false")]
+    pub idempotent: bool,
+    /// The version of the service or OAuth client from which the command was computed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub based_on: Option<Version>,
+}
+
+/// Who proposes a command: [`LogEntry::by`] and [`LogEntry::api`].
+#[derive(Clone, Debug)]
+pub struct Proposer {
+    pub by: String,
+    pub api: Option<Box<ApiRequest>>,
+}
+
+/// A member or a node, by its name.
+impl<T: AsRef<str> + ?Sized> From<&T> for Proposer {
+    fn from(by: &T) -> Proposer {
+        Proposer { by: by.as_ref().to_owned(), api: None }
+    }
 }
 
 /// A change of the state.
@@ -222,6 +254,8 @@ pub enum Command {
     DeletePreAuthKey {
         id: PreAuthKeyId,
     },
+    /// Deletes the one-use keys that are used or expired and have no node.
+    PruneSpentKeys,
     /// `key.id` and `created_at` are decided by apply.
     CreateApiKey {
         key: ApiKey,
@@ -346,6 +380,20 @@ pub enum Command {
         node: NodeId,
         routes: BTreeSet<IpNet>,
     },
+    /// Removes some tags and then adds some; the others stay.
+    EditNodeTags {
+        node: NodeId,
+        add: BTreeSet<String>,
+        remove: BTreeSet<String>,
+    },
+    /// The same for approved routes.
+    EditRoutes {
+        node: NodeId,
+        /// `None`: all that the node advertises.
+        approve: Option<BTreeSet<IpNet>>,
+        /// `None`: all.
+        withdraw: Option<BTreeSet<IpNet>>,
+    },
     MoveNode {
         node: NodeId,
         user: UserId,
@@ -418,6 +466,18 @@ pub enum Command {
     ReplaceSettings {
         seen: Box<Settings>,
         settings: Box<Settings>,
+    },
+    /// Sets an earlier version of the policy again, and withdraws the routes that only later versions have approved.
+    RollBackPolicy {
+        to: u64,
+        /// The version that must still be the current one.
+        over: Option<u64>,
+        author: String,
+    },
+    /// Removes some extra DNS records and then adds some; the others stay.
+    EditDnsRecords {
+        add: Vec<DnsRecord>,
+        remove: Vec<DnsRecord>,
     },
 
     // whoever outside is told

@@ -15,6 +15,9 @@ use crate::{
 /// How long a used or expired join token stays visible.
 const JOIN_TOKEN_RETENTION: Duration = Duration::from_secs(24 * 3600);
 
+/// How long the key of a finished job stays visible.
+const SPENT_KEY_RETENTION: Duration = Duration::from_secs(3600);
+
 /// An event that `Elapse` executes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ScheduledEvent {
@@ -26,6 +29,7 @@ pub(crate) enum ScheduledEvent {
     SignIn(String),
     TextRecord(String),
     Attributes(NodeId),
+    SpentKey(PreAuthKeyId),
 }
 
 impl ScheduledEvent {
@@ -39,6 +43,7 @@ impl ScheduledEvent {
             ScheduledEvent::SignIn(_) => "a sign-in expires",
             ScheduledEvent::TextRecord(_) => "a TXT record is removed",
             ScheduledEvent::Attributes(_) => "a posture attribute expires",
+            ScheduledEvent::SpentKey(_) => "a spent pre-auth key is removed",
         }
     }
 }
@@ -76,6 +81,12 @@ fn ephemeral_idle(node: &Node, presence: Option<&Presence>, settings: &Settings)
 pub(crate) fn attribute_deadline(node: &Node) -> Option<(Timestamp, ScheduledEvent)> {
     let first = node.attributes.values().filter_map(|attribute| attribute.expiry).min()?;
     Some((first, ScheduledEvent::Attributes(node.id)))
+}
+
+/// A job that failed early has left its key unused.
+pub(crate) fn spent_key_deadline(key: &PreAuthKey) -> Option<(Timestamp, ScheduledEvent)> {
+    let since = key.spent_at.or(key.expiration.filter(|_| key.ephemeral && !key.used)).filter(|_| key.removable)?;
+    Some((since.after(SPENT_KEY_RETENTION), ScheduledEvent::SpentKey(key.id)))
 }
 
 pub(crate) fn join_token_deadline(token: &JoinToken) -> (Timestamp, ScheduledEvent) {

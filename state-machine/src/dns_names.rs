@@ -64,6 +64,15 @@ pub(crate) fn configured_labels(settings: &Settings) -> impl Iterator<Item = Str
     names.map(move |name| zone.short(name)).filter(|name| !name.contains('.'))
 }
 
+/// The labels that a node cannot choose for itself. The target of an alias is left to tagged nodes, because a server that
+/// is deployed again must get its name back.
+pub(crate) fn reserved_labels(settings: &Settings, is_tagged: bool) -> BTreeSet<String> {
+    let zone = Zone(normalize(&settings.base_domain));
+    let targets = settings.dns_aliases.values().filter(|_| !is_tagged);
+    let others = targets.chain(settings.split_dns.keys().filter(|domain| domain.contains('.')));
+    configured_labels(settings).chain(others.map(|name| zone.short(name))).collect()
+}
+
 /// How many aliases may lead to each other.
 const CHAIN_MAX: usize = 8;
 
@@ -90,7 +99,7 @@ impl Zone {
 }
 
 /// Clients compare names exactly, with queries in lower case.
-fn normalize(name: &str) -> String {
+pub(crate) fn normalize(name: &str) -> String {
     name.trim_matches('.').to_ascii_lowercase()
 }
 

@@ -48,6 +48,12 @@ impl FreeRanges {
         self.ranges.get_next(&from).map(|(&first, _)| first)
     }
 
+    /// How many addresses from `low` to `high` are free.
+    pub fn count(&self, low: u128, high: u128) -> u128 {
+        let from = self.containing(low).map_or(low, |(first, _)| first);
+        self.ranges.range(from..=high).map(|(first, last)| high.min(*last) - low.max(*first) + 1).sum()
+    }
+
     /// The lowest free address.
     pub fn lowest(&self) -> Option<u128> {
         self.ranges.get_min().map(|&(first, _)| first)

@@ -50,7 +50,14 @@ pub(crate) struct Indexes {
     /// Waiting logins.
     pub logins_by_keys: OrdMap<(MachineKey, NodeKey), LoginId>,
     pub logins_by_age: OrdMap<(Timestamp, LoginId), ()>,
+    /// Without the pinned ones.
     pub requests_by_revision: OrdMap<Revision, RequestId>,
+    pub pinned_requests: OrdMap<Revision, RequestId>,
+    pub lasting_audit: AuditIndex,
+    pub routine_audit: AuditIndex,
+    /// The second has those of ephemeral nodes.
+    pub freed_by_age: [imbl::OrdSet<(Revision, IpNet)>; 2],
+    pub spent_keys: OrdMap<(Timestamp, PreAuthKeyId), ()>,
     pub ssh_checks_by_pair: OrdMap<(NodeId, NodeId, String), ()>,
     /// By the keys of their rows.
     pub text_records_by_node: OrdMap<(NodeId, String), ()>,
@@ -109,6 +116,10 @@ impl Indexes {
         }
         for record in tables.text_records.values() {
             indexes.text_record(None, Some(record));
+        }
+        tables.audit.values().for_each(|row| indexes.audit_of(row).add(row));
+        for (address, freed) in &tables.freed_addresses {
+            indexes.freed_by_age[usize::from(freed.ephemeral)].insert((freed.at, *address));
         }
         indexes.policy = CurrentPolicy::read(tables);
         for token in tables.join_tokens.values() {
@@ -266,6 +277,10 @@ impl Indexes {
         replace(&mut self.pre_auth_keys_by_prefix, old.map(prefix), new.map(prefix));
         let user = |key: &PreAuthKey| key.user.map(|user| ((user, key.id), ()));
         replace(&mut self.pre_auth_keys_by_user, old.and_then(user), new.and_then(user));
+        let spent = |key: &PreAuthKey| key.spent_at.filter(|_| key.removable).map(|at| ((at, key.id), ()));
+        replace(&mut self.spent_keys, old.and_then(spent), new.and_then(spent));
+        let due = |key: &PreAuthKey| deadlines::spent_key_deadline(key).map(|due| (due, ()));
+        replace(&mut self.deadlines, old.and_then(due), new.and_then(due));
     }
 
     pub fn api_key(&mut self, old: Option<&ApiKey>, new: Option<&ApiKey>) {
@@ -313,12 +328,36 @@ impl Indexes {
         replace(&mut self.deadlines, old.map(due), new.map(due));
     }
 
+    pub fn audit_of(&mut self, row: &AuditRow) -> &mut AuditIndex {
+        if row.routine { &mut self.routine_audit } else { &mut self.lasting_audit }
+    }
+
     pub fn request(&mut self, id: RequestId, remembered: &StoredAnswer) {
-        self.requests_by_revision.insert(remembered.revision, id);
+        let index = if remembered.is_pinned() { &mut self.pinned_requests } else { &mut self.requests_by_revision };
+        index.insert(remembered.revision, id);
     }
 }
 
-type AddressPair = (Option<Ipv4Addr>, Option<Ipv6Addr>);
+/// The audit entries of one kind, and their size.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct AuditIndex {
+    pub numbers: imbl::OrdSet<u64>,
+    pub bytes: u64,
+}
+
+impl AuditIndex {
+    pub fn add(&mut self, row: &AuditRow) {
+        self.numbers.insert(row.number);
+        self.bytes += row.text.len() as u64;
+    }
+
+    pub fn remove(&mut self, row: &AuditRow) {
+        self.numbers.remove(&row.number);
+        self.bytes -= row.text.len() as u64;
+    }
+}
+
+pub(crate) type AddressPair = (Option<Ipv4Addr>, Option<Ipv6Addr>);
 
 /// The parsed current policy. Equal if the texts are equal.
 #[derive(Clone, Debug, Default)]

@@ -120,6 +120,10 @@ fn check_node(tables: &Tables, id: NodeId, node: &Node) {
         "node {id} has both exit routes or none"
     );
     assert!(node.attributes.len() <= ATTRIBUTES_MAX, "the attributes of node {id} are bounded");
+    assert!(
+        node.auto_approved.keys().all(|route| node.approved_routes.contains(route)),
+        "only an approved route has an origin"
+    );
     let routes = node.approved_routes.iter();
     routes.for_each(|route| assert_eq!(*route, route.trunc(), "node {id}: approved routes are masked"));
 }
@@ -254,23 +258,31 @@ fn check_text_records(tables: &Tables) {
     assert!(live.values().all(|count| *count <= 8), "TXT records of a node are bounded");
 }
 
-/// No gaps, and each row contains the hash of the one before it.
+/// Each row contains the hash of the one before it.
 fn check_audit(tables: &Tables) {
-    assert!(tables.audit.len() as u64 <= tables.settings.audit_rows.max(1), "the audit log is bounded");
+    let keeps_by_age = tables.cluster.feature_level >= crate::Feature::LastingAudit.level();
+    assert!(
+        tables.audit.values().filter(|row| row.routine || !keeps_by_age).count() as u64
+            <= tables.settings.audit_rows.max(1),
+        "the audit log is bounded"
+    );
     let mut before: Option<&AuditRow> = None;
     for (number, row) in &tables.audit {
         assert_eq!(*number, row.number, "an audit row stands under its number");
         assert!(!row.text.contains('\n'), "audit row {number} is one line");
-        if let Some(before) = before {
-            assert_eq!(row.number, before.number + 1, "no audit row is missing");
-            assert_eq!(row.hash, AuditRow::chain(&before.hash, &row.text), "audit row {number} follows from the last");
+        assert!(keeps_by_age || before.is_none_or(|before| row.number == before.number + 1), "no audit row is missing");
+        if let Some(before) = row.previous.or(before.map(|before| before.hash)) {
+            assert_eq!(row.hash, AuditRow::chain(&before, &row.text), "audit row {number} follows from the last");
         }
         before = Some(row);
     }
 }
 
 fn check_requests(tables: &Tables) {
-    assert!(tables.requests.len() <= 16_384, "remembered requests are bounded");
+    assert!(
+        tables.requests.values().filter(|stored| !stored.is_pinned()).count() <= 16_384,
+        "remembered requests are bounded"
+    );
     let mut revisions = BTreeSet::new();
     for remembered in tables.requests.values() {
         assert!(remembered.revision <= tables.clock.revision, "a remembered request was applied");

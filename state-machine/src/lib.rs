@@ -11,18 +11,22 @@
 //! | [`state`] | the tables, and functions to read them; cloning is cheap |
 //! | [`tables`], [`indexes`] | the only code that changes a row, and the indexes |
 //! | [`apply`] | the commands, one file per group |
+//! | [`access`], [`version`] | whether a caller may make a change, and whether its object is still as the caller read it |
+//! | [`replies`] | the object of a change as that change found it and left it |
 //! | [`allocate`], [`free_ranges`], [`names`], [`primaries`] | deterministic choices |
 //! | [`hosts`], [`service_ports`], [`placement`] | which nodes may serve a service, and which one each viewer uses |
 //! | [`policy_input`] | the tailnet in the types of the policy compiler |
 //! | [`subset`] | a part of a state, for callers with limited rights |
 //! | [`upgrade_losses`] | who loses access at the next feature level |
+//! | [`revocations`] | who would regain access by a restore |
 //! | [`deadlines`] | what happens without a request, and when |
 //! | [`rows`], [`snapshot`], [`codec`] | storage formats, with versions |
 //! | [`dns_names`] | what extra records and aliases mean |
 //! | [`text`] | counts in messages |
-//! | [`wording`] | how the texts that `apply` stores are shown |
+//! | [`reason`], [`wording`] | why a value is invalid; how the texts that earlier feature levels store are shown |
 //! | [`invariants`] | what must be true after every command |
 
+pub mod access;
 mod allocate;
 mod apply;
 pub mod codec;
@@ -32,6 +36,7 @@ mod command_names;
 mod deadlines;
 mod dns_names;
 mod free_ranges;
+mod freed_addresses;
 mod hosts;
 mod indexes;
 mod invariants;
@@ -41,6 +46,9 @@ pub mod outcome;
 mod placement;
 pub mod policy_input;
 mod primaries;
+mod reason;
+mod replies;
+mod revocations;
 mod rows;
 mod service_ports;
 mod snapshot;
@@ -49,17 +57,23 @@ mod subset;
 mod tables;
 mod text;
 mod upgrade_losses;
+mod version;
 pub mod wording;
 
 pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature, ValidAgain, policy_edition_at};
 pub use codec::DecodeError;
-pub use command::{ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange};
+pub use command::{
+    ApiRequest, ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange, Proposer,
+};
 pub use dns_names::DnsNames;
 pub use model::*;
 pub use mutants;
 pub use outcome::{CommandResult, ObjectKind, Outcome, Refusal};
 pub use policy::{AttributeValue, PostureAttributes};
+pub use reason::Reason;
+pub use revocations::Revocation;
 pub use service_ports::ports_include;
 pub use state::State;
-pub use text::counted;
+pub use text::{counted, shell_word};
 pub use upgrade_losses::UpgradeLoss;
+pub use version::Version;

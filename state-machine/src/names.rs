@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tailcfg::TAGS_MAX;
 
-use crate::{apply::Feature, model::*, state::State};
+use crate::{Reason, apply::Feature, model::*, reason, state::State};
 
 /// RFC 1035, 2.3.4.
 pub(crate) const LABEL_BYTES_MAX: usize = 63;
@@ -89,21 +89,21 @@ impl State {
     }
 
     /// A free name from the host name, or from the device's model if that is a placeholder.
-    pub(crate) fn name_for_new_node(&self, hostname: &str, hostinfo: &Hostinfo) -> String {
+    pub(crate) fn name_for_new_node(&self, hostname: &str, hostinfo: &Hostinfo, is_tagged: bool) -> String {
         let label = self.label_of(hostname);
         let model = self.is_placeholder(&label).then(|| sanitize(&tailcfg::device_model(&hostinfo.raw)));
-        self.unique_name(&model.filter(|model| !model.is_empty()).unwrap_or(label), None)
+        self.unique_name(&model.filter(|model| !model.is_empty()).unwrap_or(label), None, is_tagged)
     }
 
     /// Checks all tags, and their number.
-    pub(crate) fn check_tags(&self, tags: &BTreeSet<String>) -> Result<(), String> {
+    pub(crate) fn check_tags(&self, tags: &BTreeSet<String>) -> Result<(), Reason> {
         if tags.len() > TAGS_MAX {
-            return Err(format!("{} tags are more than the {TAGS_MAX} allowed", tags.len()));
+            return Err(reason::too_many_tags(tags.len(), TAGS_MAX));
         }
         // Headscale's text for a missing prefix is kept.
         let is_current = |tag: &str| self.has(Feature::HeadscaleTags) && tag.starts_with("tag:");
         tags.iter().try_for_each(|tag| match is_current(tag) {
-            true => policy::check_tag(tag).map_err(|why| format!("{tag:?}: {why}")),
+            true => policy::check_tag(tag).map_err(|why| reason::tag_syntax(tag, why)),
             false => check_tag_below_level_7(tag),
         })
     }
@@ -112,9 +112,15 @@ impl State {
     ///
     /// Small numbers are tried in order. A thousand containers with the same name must not cost a thousand look-ups for
     /// the next one, so the search then doubles its steps, and narrows down to a free number after a used one.
-    pub(crate) fn unique_name(&self, label: &str, node: Option<NodeId>) -> String {
+    pub(crate) fn unique_name(&self, label: &str, node: Option<NodeId>, is_tagged: bool) -> String {
+        let reserved = match self.has(Feature::ReservedNames) {
+            true => crate::dns_names::reserved_labels(self.settings(), is_tagged),
+            false => Default::default(),
+        };
         let free = |name: &str| {
-            self.node_by_name(name).is_none_or(|other| Some(other.id) == node) && self.service_by_label(name).is_none()
+            self.node_by_name(name).is_none_or(|other| Some(other.id) == node)
+                && self.service_by_label(name).is_none()
+                && !reserved.contains(name)
         };
         if free(label) && !self.is_placeholder(label) {
             return label.to_owned();
@@ -142,61 +148,60 @@ fn numbered(label: &str, number: u64) -> String {
 }
 
 /// A name for a node or a member that was entered by a user.
-pub(crate) fn check_label(name: &str) -> Result<(), String> {
+pub(crate) fn check_label(name: &str) -> Result<(), Reason> {
     if name.is_empty() || name.len() > LABEL_BYTES_MAX {
-        return Err(format!("{name:?} must have 1 to {LABEL_BYTES_MAX} characters"));
+        return Err(reason::label_length(name, LABEL_BYTES_MAX));
     }
     if !name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-') {
-        return Err(format!("{name:?} may hold only a-z, 0-9 and dashes"));
+        return Err(reason::label_characters(name));
     }
     if name.starts_with('-') || name.ends_with('-') {
-        return Err(format!("{name:?} must neither start nor end with a dash"));
+        return Err(reason::label_dash(name));
     }
     Ok(())
 }
 
 /// Labels joined by dots, without a dot at either end.
-pub(crate) fn check_domain(domain: &str) -> Result<(), String> {
-    domain.split('.').try_for_each(|part| check_label(part).map_err(|why| format!("in {domain:?}: {why}")))
+pub(crate) fn check_domain(domain: &str) -> Result<(), Reason> {
+    domain.split('.').try_for_each(|part| check_label(part).map_err(|why| reason::in_domain(domain).because(why)))
 }
 
 /// User names: a letter first, at most one `@`.
-pub(crate) fn check_user_name(name: &str) -> Result<(), String> {
+pub(crate) fn check_user_name(name: &str) -> Result<(), Reason> {
     if name.is_empty() || name.len() > 63 {
-        return Err(format!("the name {name:?} must have 1 to 63 characters"));
+        return Err(reason::user_name_length(name));
     }
     if !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
-        return Err(format!("the name {name:?} must start with a letter"));
+        return Err(reason::user_name_start(name));
     }
     if !name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._@".contains(&b)) {
-        return Err(format!("the name {name:?} may hold only letters, digits and - . _ @"));
+        return Err(reason::user_name_characters(name));
     }
     if name.bytes().filter(|b| *b == b'@').count() > 1 {
-        return Err(format!("the name {name:?} has more than one @"));
+        return Err(reason::user_name_at_signs(name));
     }
     Ok(())
 }
 
 /// `tag:` and a letter, then letters, digits and dashes.
-fn check_tag_below_level_7(tag: &str) -> Result<(), String> {
+fn check_tag_below_level_7(tag: &str) -> Result<(), Reason> {
     let Some(name) = tag.strip_prefix("tag:") else {
-        return Err(format!("tag {tag:?} must start with 'tag:'"));
+        return Err(reason::tag_prefix(tag));
     };
     if !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
-        return Err(format!("{tag:?}: tag names must start with a letter, after 'tag:'"));
+        return Err(reason::tag_start(tag));
     }
     if name.len() > 50 || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-') {
-        return Err(format!("{tag:?}: tag names have at most 50 letters, digits and dashes"));
+        return Err(reason::tag_characters(tag));
     }
     Ok(())
 }
 
 /// The public part of a key. Imported keys have other lengths.
-pub(crate) fn check_key_prefix(prefix: &str) -> Result<(), String> {
+pub(crate) fn check_key_prefix(prefix: &str) -> Result<(), Reason> {
     let fits =
         (4..=64).contains(&prefix.len()) && prefix.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b));
-    fits.then_some(())
-        .ok_or_else(|| "the public part must have 4 to 64 letters, digits, dashes and underscores".to_owned())
+    fits.then_some(()).ok_or_else(reason::key_prefix_syntax)
 }
 
 #[cfg(test)]

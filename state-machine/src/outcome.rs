@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{model::*, wording};
+use crate::{Reason, access::Denial, model::*, wording};
 
 /// The result of a command. Stored with the request id, so that a retry gets the same.
 pub type CommandResult = Result<Outcome, Refusal>;
@@ -52,7 +52,12 @@ pub enum Refusal {
         what: ObjectKind,
         name: String,
     },
-    /// A value is invalid; the text says why, and what is valid.
+    /// A value is invalid.
+    Rejected {
+        what: ObjectKind,
+        reason: Reason,
+    },
+    /// The same below feature level 8.
     Invalid {
         what: ObjectKind,
         why: String,
@@ -92,7 +97,12 @@ pub enum Refusal {
         name: String,
         by: String,
     },
-    /// The address or range cannot be used; the text says why.
+    /// The address or range cannot be used.
+    AddressRejected {
+        address: String,
+        reason: Reason,
+    },
+    /// The same below feature level 8.
     AddressUnfit {
         address: String,
         why: String,
@@ -141,6 +151,33 @@ pub enum Refusal {
         has: u32,
         needs: u32,
     },
+    /// The caller may not make this change.
+    Denied(Denial),
+    IdempotencyKeyReused,
+    TooManyIdempotencyKeys,
+    /// An extra DNS record cannot have the name of an alias.
+    NameIsAlias {
+        name: String,
+    },
+}
+
+impl Refusal {
+    /// In the form that feature levels below 8 store.
+    pub(crate) fn as_released(&self) -> Refusal {
+        match self.clone() {
+            Refusal::Rejected { what, reason } => Refusal::Invalid { what, why: reason.released_text() },
+            Refusal::AddressRejected { address, reason } => {
+                Refusal::AddressUnfit { address, why: reason.released_text() }
+            }
+            other => other,
+        }
+    }
+}
+
+impl From<Denial> for Refusal {
+    fn from(denial: Denial) -> Refusal {
+        Refusal::Denied(denial)
+    }
 }
 
 /// The kind of object that a refusal is about.
@@ -208,7 +245,8 @@ impl fmt::Display for Refusal {
             Refusal::UserSuspended { name } => {
                 write!(
                     f,
-                    "user {name} is suspended; an administrator can restore the user with: hsraft users restore {name}"
+                    "user {name} is suspended; an administrator can restore the user with: hsraft users restore {}",
+                    crate::shell_word(name)
                 )
             }
             Refusal::KeyUnknown => f.write_str("invalid pre auth key"),
@@ -255,6 +293,18 @@ impl fmt::Display for Refusal {
             }
             Refusal::Changed { what } => {
                 write!(f, "the {what} changed since you read it, invalid old hash; read it again and retry")
+            }
+            Refusal::Denied(denial) => denial.fmt(f),
+            Refusal::Rejected { what, reason } => write!(f, "invalid {what}: {reason}"),
+            Refusal::AddressRejected { address, reason } => write!(f, "{address} cannot be used: {reason}"),
+            Refusal::IdempotencyKeyReused => f.write_str(
+                "this Idempotency-Key was already used with a different request body, so nothing was changed",
+            ),
+            Refusal::TooManyIdempotencyKeys => {
+                f.write_str("too many changes with an Idempotency-Key in the last ten minutes; try again later")
+            }
+            Refusal::NameIsAlias { name } => {
+                write!(f, "{name} is an alias; remove its CNAME entry from the configuration first")
             }
             Refusal::AlreadyFounded => f.write_str("the cluster already exists"),
             Refusal::NotFounded => f.write_str("the cluster has not been created yet"),

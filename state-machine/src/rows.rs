@@ -45,6 +45,7 @@ macro_rules! every_table {
             26 "node_events" node_events;
             27 "services" services;
             28 "placements" placements;
+            29 "freed_addresses" freed_addresses;
         }
     };
 }
@@ -326,5 +327,6 @@ rows_without_ids! {
     Arc<ServicePlacement>: String;
     Arc<ManagedCertificate>: String;
     NodeId: IpNet;
+    crate::freed_addresses::FreedAddress: IpNet;
     Arc<crate::state::StoredAnswer>: RequestId;
 }

@@ -1,6 +1,6 @@
 //! The ports of services, in the syntax of `tailcfg.ProtoPortRange`: `tcp:443`, `udp:5000-5010`, `53`, `*`.
 
-use crate::model::Service;
+use crate::{Reason, model::Service, reason};
 
 /// The names that clients accept, with IANA's protocol numbers (`types/ipproto`).
 const PROTOCOLS: [(&str, u8); 17] = [
@@ -48,16 +48,13 @@ fn parse(text: &str) -> Option<PortRange> {
 }
 
 /// Checks the ports of a definition.
-pub(crate) fn check(ports: &[String]) -> Result<(), String> {
+pub(crate) fn check(ports: &[String]) -> Result<(), Reason> {
     if ports == [Service::ANY_HOST] {
         return Ok(());
     }
     match ports.iter().find(|port| parse(port).is_none()) {
-        Some(port) if port == Service::ANY_HOST => Err(format!("{port} cannot be combined with other ports")),
-        Some(port) => Err(format!(
-            "{:?} is not a port; write tcp:443, udp:53, tcp:8000-8100 or *",
-            &port[..port.floor_char_boundary(32)]
-        )),
+        Some(port) if port == Service::ANY_HOST => Err(reason::port_not_alone(port)),
+        Some(port) => Err(reason::port_syntax(&port[..port.floor_char_boundary(32)])),
         None => Ok(()),
     }
 }
@@ -104,7 +101,7 @@ mod tests {
         {
             assert!(check(&list(bad)).is_err(), "{bad}");
         }
-        assert!(check(&list("tcp:80 do-not-validate")).unwrap_err().contains("cannot be combined"));
+        assert!(check(&list("tcp:80 do-not-validate")).unwrap_err().to_string().contains("cannot be combined"));
     }
 
     #[test]

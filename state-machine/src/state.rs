@@ -13,7 +13,13 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use tailcfg::{MachineKey, NodeKey};
 
-use crate::{indexes::Indexes, model::*, outcome::CommandResult};
+use crate::{
+    freed_addresses::FreedAddress,
+    indexes::Indexes,
+    model::*,
+    outcome::CommandResult,
+    replies::{Image, SettingsUndo},
+};
 
 /// The tables and their indexes. The default is the state before the first command.
 #[derive(Clone)]
@@ -58,6 +64,7 @@ pub(crate) struct Tables {
     pub text_records: OrdMap<String, Arc<TextRecord>>,
     pub services: OrdMap<String, Arc<Service>>,
     pub placements: OrdMap<String, Arc<ServicePlacement>>,
+    pub freed_addresses: OrdMap<IpNet, FreedAddress>,
 }
 
 /// The position in the log, and the time.
@@ -92,6 +99,12 @@ pub(crate) struct ClusterRow {
     pub last_ipv6: Option<Ipv6Addr>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery_confirmed: Option<RecoveryKeyConfirmation>,
+    /// Until then, tokens from before [`Feature::RotatingTokenKey`](crate::Feature::RotatingTokenKey) are accepted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_tokens_until: Option<Timestamp>,
+    /// When the cluster was restored or recovered, unless its sealing key was rotated since.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored_at: Option<Timestamp>,
 }
 
 /// Region ids up to this one are for external relays.
@@ -113,6 +126,8 @@ impl Default for ClusterRow {
             last_ipv4: None,
             last_ipv6: None,
             recovery_confirmed: None,
+            old_tokens_until: None,
+            restored_at: None,
         }
     }
 }
@@ -123,6 +138,22 @@ pub(crate) struct StoredAnswer {
     pub revision: Revision,
     pub at: Timestamp,
     pub answer: CommandResult,
+    /// The request has an `Idempotency-Key`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub idempotent: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<Image>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<Image>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings_undo: Option<Box<SettingsUndo>>,
+}
+
+impl StoredAnswer {
+    /// Whether it is kept for its whole time, however many answers follow.
+    pub fn is_pinned(&self) -> bool {
+        self.idempotent || self.settings_undo.is_some()
+    }
 }
 
 impl State {
@@ -348,7 +379,7 @@ impl State {
         self.tables.sign_ins.get(id)
     }
 
-    /// The latest entries of the audit log, by number; limited by the settings.
+    /// The retained entries of the audit log, by number.
     pub fn audit_log(&self) -> &OrdMap<u64, Arc<AuditRow>> {
         &self.tables.audit
     }

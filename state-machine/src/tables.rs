@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    deadlines,
+    Feature, deadlines,
     indexes::{CurrentPolicy, Indexes},
     model::*,
     primaries,
@@ -93,9 +93,8 @@ impl State {
         if !node.offered.is_empty() && node.hostinfo.services_hash().is_empty() {
             node.offered = OfferedServices::default();
         }
-        if self.node(id).is_some_and(|old| node.has_other_owner_than(old)) {
-            node.attributes.clear();
-            self.withdraw_host_approvals(id);
+        if let Some(old) = self.node(id).filter(|old| (old.user, &old.tags) != (node.user, &node.tags)).cloned() {
+            node = self.end_approvals(&old, node);
         }
         let due = deadlines::node_deadline(&self.tables, id);
         let node = Arc::new(node);
@@ -105,6 +104,25 @@ impl State {
             self.record_expiry_change(&old, &node);
         }
         self.indexes.node_deadlines(due, deadlines::node_deadline(&self.tables, id));
+    }
+
+    /// What was granted to a machine in one owner's hands does not pass to the next. A node that only loses a tag loses
+    /// what the policy approved because of that tag.
+    fn end_approvals(&mut self, old: &Node, mut node: Node) -> Node {
+        let has_other_owner = node.has_other_owner_than(old);
+        if has_other_owner {
+            node.attributes.clear();
+            self.withdraw_host_approvals(node.id);
+        }
+        if !self.has(Feature::ApprovalOrigins) {
+            return node;
+        }
+        let ended = match has_other_owner {
+            true => node.approved_routes.clone(),
+            false => &self.routes_without_rule(&node) - &self.routes_without_rule(old),
+        };
+        node.withdraw_routes(&ended);
+        self.with_approvals(node)
     }
 
     /// Deletes the node and all rows that belong only to it.
@@ -127,6 +145,12 @@ impl State {
     fn reindex_node(&mut self, id: NodeId, old: Option<&Node>, new: Option<&Node>) {
         let was_expired = self.is_expired(id);
         self.indexes.node(old, new, self.tables.clock.now);
+        let addresses = |node: Option<&Node>| node.map_or((None, None), |node| (node.ipv4, node.ipv6));
+        self.record_freed(addresses(old), addresses(new), old.is_some_and(|old| old.ephemeral));
+        let left = old.filter(|old| old.ephemeral && old.pre_auth_key != new.and_then(|new| new.pre_auth_key));
+        if let Some(key) = left.and_then(|old| self.pre_auth_key(old.pre_auth_key?)).filter(|key| key.removable) {
+            self.put_pre_auth_key(PreAuthKey { spent_at: Some(self.now()), ..PreAuthKey::clone(key) });
+        }
         let before = old.map(primaries::subnet_routes).unwrap_or_default();
         let after = new.map(primaries::subnet_routes).unwrap_or_default();
         if was_expired != self.is_expired(id) || before != after {
@@ -155,6 +179,11 @@ impl State {
         let service = Arc::new(service);
         let old = self.tables.services.insert(service.name.clone(), service.clone());
         self.indexes.service(old.as_deref(), Some(&service));
+        self.record_freed(
+            old.as_ref().map_or((None, None), |old| (old.ipv4, old.ipv6)),
+            (service.ipv4, service.ipv6),
+            false,
+        );
         let nodes: Vec<NodeId> = match old.filter(|old| old.ports == service.ports && old.tags == service.tags) {
             Some(old) => old.approved_hosts.symmetric_difference(&service.approved_hosts).copied().collect(),
             None => self.offering(&service.name).collect(),
@@ -165,6 +194,7 @@ impl State {
     pub(crate) fn drop_service(&mut self, name: &str) {
         if let Some(old) = self.tables.services.remove(name) {
             self.indexes.service(Some(&old), None);
+            self.record_freed((old.ipv4, old.ipv6), (None, None), false);
             self.review_hosts(self.offering(name).map(|node| (name.to_owned(), node)).collect::<Vec<_>>());
         }
     }
@@ -337,6 +367,7 @@ impl State {
 
     pub(crate) fn drop_request(&mut self, revision: Revision, id: RequestId) {
         self.indexes.requests_by_revision.remove(&revision);
+        self.indexes.pinned_requests.remove(&revision);
         self.tables.requests.remove(&id);
     }
 }

@@ -1,6 +1,6 @@
 //! English for messages.
 
-use std::fmt::Display;
+use std::{borrow::Cow, fmt::Display};
 
 /// A count with its noun, which is given in the singular: "1 user", "2 log entries", "0 more failures".
 pub fn counted(count: impl Display, noun: &str) -> String {
@@ -13,9 +13,21 @@ pub fn counted(count: impl Display, noun: &str) -> String {
     }
 }
 
+/// A name in a command that operators are advised to run. Imported users can have any name.
+pub fn shell_word(name: &str) -> Cow<'_, str> {
+    let is_typable = !name.starts_with('-') && !name.contains(char::is_control);
+    shlex::try_quote(name).ok().filter(|_| is_typable).unwrap_or("NAME".into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_is_one_argument() {
+        let names = ["ann@example.com", "a;id", "$(id)", "--force", "a\nid"];
+        assert_eq!(names.map(shell_word), ["ann@example.com", "'a;id'", "'$(id)'", "NAME", "NAME"]);
+    }
 
     #[test]
     fn only_one_is_singular() {

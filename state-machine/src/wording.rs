@@ -1,8 +1,4 @@
-//! How texts that `apply` stores are shown.
-//!
-//! The reason of a refusal and of a rejected login is part of the state, and members of different versions must store
-//! the same bytes. So these texts never change in `apply/`; a phrase that is hard to read gets a line here instead.
-//! The policy crate has the same table for its errors.
+//! How the texts are shown that `apply` stores below feature level 8. Later levels store a [`Reason`](crate::Reason).
 
 /// A stored phrase, and what is shown for it.
 const PHRASES: &[(&str, &str)] = &[
@@ -57,7 +53,7 @@ const PHRASES: &[(&str, &str)] = &[
 
 /// A stored reason as it is shown to people.
 pub fn shown(stored: &str) -> String {
-    PHRASES.iter().fold(stored.to_owned(), |text, (stored, shown)| text.replace(stored, shown))
+    policy::wording::reworded(stored, PHRASES)
 }
 
 #[cfg(test)]

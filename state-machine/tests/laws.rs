@@ -192,7 +192,7 @@ fn members_agree_whatever_the_words_of_a_refusal() {
         let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: level, ..Member::default() };
         let found = Command::Found { cluster_id: "c".into(), member, settings: Settings::default(), secrets: vec![] };
         let refused = Command::DeleteUser { user: UserId(7) };
-        let entry = |request, command| LogEntry { request, at: Timestamp(5), by: "law".into(), command };
+        let entry = |request, command| LogEntry { request, at: Timestamp(5), by: "law".into(), command, api: None };
         state.apply_entry(Revision(1), &entry(None, found)).unwrap();
         let mut other = state.clone();
         state.apply_entry(Revision(2), &entry(Some(RequestId(1)), refused.clone())).unwrap_err();
@@ -264,4 +264,50 @@ fn many_nodes_of_one_name_find_numbers() {
     let names: std::collections::BTreeSet<_> = state.nodes().values().map(|node| node.given_name.clone()).collect();
     assert_eq!(names.len(), 300);
     assert!(names.contains("job") && names.contains("job-1") && names.contains("job-16"));
+}
+
+#[test]
+fn the_oldest_pending_login_makes_room_for_a_new_one() {
+    let (mut state, revision) = generator::large(0);
+    let id = |number: u64| LoginId(format!("login{number}"));
+    for number in 1..=4_097u64 {
+        let key = std::array::from_fn(|at| number.to_be_bytes()[at % 8]);
+        let (machine_key, node_key) = (tailcfg::MachineKey(key), tailcfg::NodeKey(key));
+        let client = ClientRegistration { machine_key, node_key, ..ClientRegistration::default() };
+        let context = ApplyContext { at: Timestamp(state.now().0 + 1), revision: Revision(revision + number) };
+        state.apply(context, Command::BeginLogin { client, id: id(number) }).unwrap();
+    }
+    assert_eq!([1, 2, 4_097].map(|number| state.login(&id(number)).is_some()), [false, true, true]);
+}
+
+#[test]
+fn a_burst_of_jobs_leaves_few_keys_and_takes_no_freed_address() {
+    let mut state = State::default();
+    let apply = |state: &mut State, command| {
+        let context = ApplyContext { at: Timestamp(1_767_225_600_000), revision: Revision(state.revision().0 + 1) };
+        state.apply(context, command).unwrap()
+    };
+    let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: FEATURE_LEVEL, ..Member::default() };
+    apply(
+        &mut state,
+        Command::Found { cluster_id: "c".into(), member, settings: Settings::default(), secrets: vec![] },
+    );
+    let text = r#"{"tagOwners": {"tag:ci": [], "tag:db": []}, "nodeAttrs": [
+        {"target": ["tag:ci"], "ipPool": ["100.70.0.0/16"]}, {"target": ["tag:db"], "ipPool": ["100.71.0.0/24"]}]}"#;
+    apply(&mut state, Command::SetPolicy { text: text.into(), author: String::new() });
+    let mut addresses = BTreeSet::new();
+    for number in 0..=5_000 {
+        let (prefix, ephemeral) = (format!("key{number}"), number % 5_000 != 0);
+        let tags = [if ephemeral { "tag:ci" } else { "tag:db" }.into()].into();
+        let key = PreAuthKey { prefix: prefix.clone(), ephemeral, tags, ..PreAuthKey::default() };
+        apply(&mut state, Command::CreatePreAuthKey { key });
+        let (machine_key, node_key) = (tailcfg::MachineKey([1; 32]), tailcfg::NodeKey([1; 32]));
+        let client = ClientRegistration { machine_key, node_key, ..ClientRegistration::default() };
+        apply(&mut state, Command::RegisterWithKey { client, prefix, secret_sha256: [0; 32] });
+        let node = NodeId(number + 1);
+        assert!(addresses.insert(state.nodes()[&node].ipv4), "node {node}");
+        apply(&mut state, Command::DeleteNode { node });
+    }
+    assert_eq!(state.pre_auth_keys().len(), 4_096 + 2);
+    state.check();
 }

@@ -10,7 +10,12 @@ use std::{
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::{Method, Request, StatusCode, body::Incoming, header};
+use hyper::{
+    Method, Request, StatusCode,
+    body::Incoming,
+    header,
+    http::{HeaderName, HeaderValue, response::Parts},
+};
 use hyper_util::rt::TokioIo;
 use permission::{self, Access};
 use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
@@ -59,12 +64,14 @@ pub struct Client {
     target: Target,
     timeout: Duration,
     allows_for_size: bool,
+    /// `If-Match` or `If-None-Match`.
+    condition: Option<(HeaderName, HeaderValue)>,
 }
 
 impl Client {
     /// A client that gives up after `timeout` per call.
     pub fn new(target: Target, timeout: Duration) -> Client {
-        Client { target, timeout, allows_for_size: false }
+        Client { target, timeout, allows_for_size: false, condition: None }
     }
 
     /// The same, but it waits longer for a large request, which the members may pass on over slow links.
@@ -92,24 +99,59 @@ impl Client {
         self.call(Method::DELETE, path, None).await
     }
 
+    /// `PUT` of an object that must not exist yet.
+    pub async fn put_new<T: DeserializeOwned>(&self, path: &str, body: impl Serialize) -> Result<T, Problem> {
+        let condition = Some((header::IF_NONE_MATCH, HeaderValue::from_static("*")));
+        Client { condition, ..self.clone() }.put(path, body).await
+    }
+
+    /// Reads an object and replaces it with an edited one; starts again if somebody else changed it in between.
+    pub async fn update<T: DeserializeOwned, B: Serialize>(
+        &self,
+        path: &str,
+        edit: impl Fn(T) -> Result<B, Problem>,
+    ) -> Result<T, Problem> {
+        const ATTEMPTS: usize = 32;
+        let mut attempt = 1;
+        loop {
+            let (known, etag) =
+                self.call_with_etag(Method::GET, &format!("{path}?consistency=linearizable"), None).await?;
+            let client = Client { condition: etag.map(|etag| (header::IF_MATCH, etag)), ..self.clone() };
+            match client.put(path, edit(known)?).await {
+                Err(problem) if problem.code().number == codes::CHANGED.number && attempt < ATTEMPTS => attempt += 1,
+                result => return result,
+            }
+        }
+    }
+
     async fn call<T: DeserializeOwned>(&self, method: Method, path: &str, body: Option<Value>) -> Result<T, Problem> {
+        Ok(self.call_with_etag(method, path, body).await?.0)
+    }
+
+    async fn call_with_etag<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<(T, Option<HeaderValue>), Problem> {
         // Five copies at 1 Mbit/s.
         const BYTES_PER_SECOND: usize = 25_000;
         let size = body.as_ref().filter(|_| self.allows_for_size).map_or(0, |body| body.to_string().len());
         let timeout = self.timeout + Duration::from_secs((size / BYTES_PER_SECOND) as u64);
         let exchange = self.exchange(method, path, body);
-        let (status, bytes) = tokio::time::timeout(timeout, exchange).await.map_err(|_| {
-            Problem::of(
-                &codes::CALL_TIMEOUT,
-                format!(
-                    "{} did not respond within {} s; check its log, or increase --timeout",
-                    self.place(),
-                    timeout.as_secs()
-                ),
-            )
-        })??;
+        let (Parts { status, mut headers, .. }, bytes) =
+            tokio::time::timeout(timeout, exchange).await.map_err(|_| {
+                Problem::of(
+                    &codes::CALL_TIMEOUT,
+                    format!(
+                        "{} did not respond within {} s; check its log, or increase --timeout",
+                        self.place(),
+                        timeout.as_secs()
+                    ),
+                )
+            })??;
         if status.is_success() {
-            return serde_json::from_slice(&bytes).map_err(|error| {
+            return serde_json::from_slice(&bytes).map(|reply| (reply, headers.remove(header::ETAG))).map_err(|error| {
                 Problem::of(
                     &codes::ANSWER_UNREADABLE,
                     format!(
@@ -129,7 +171,7 @@ impl Client {
         method: Method,
         path: &'a str,
         body: Option<Value>,
-    ) -> BoxFuture<'a, Result<(StatusCode, Bytes), Problem>> {
+    ) -> BoxFuture<'a, Result<(Parts, Bytes), Problem>> {
         Box::pin(self.connect_and_send(method, path, body))
     }
 
@@ -138,8 +180,11 @@ impl Client {
         method: Method,
         path: &str,
         body: Option<Value>,
-    ) -> Result<(StatusCode, Bytes), Problem> {
+    ) -> Result<(Parts, Bytes), Problem> {
         let mut request = Request::builder().method(method).header(header::ACCEPT, "application/json");
+        if let Some((name, value)) = &self.condition {
+            request = request.header(name, value);
+        }
         let (host, prefix) = match &self.target {
             Target::Remote(remote) => {
                 request = request.header(header::AUTHORIZATION, format!("Bearer {}", remote.api_key));
@@ -168,11 +213,7 @@ impl Client {
         }
     }
 
-    async fn remotely(
-        &self,
-        remote: &RemoteMember,
-        request: Request<Full<Bytes>>,
-    ) -> Result<(StatusCode, Bytes), Problem> {
+    async fn remotely(&self, remote: &RemoteMember, request: Request<Full<Bytes>>) -> Result<(Parts, Bytes), Problem> {
         let host = remote.url.host_str().unwrap_or_default();
         let port = remote.url.port_or_known_default().unwrap_or(443);
         let stream = tokio::net::TcpStream::connect((host.trim_matches(['[', ']']), port)).await;
@@ -206,7 +247,7 @@ impl Client {
         &self,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         request: Request<Full<Bytes>>,
-    ) -> Result<(StatusCode, Bytes), Problem> {
+    ) -> Result<(Parts, Bytes), Problem> {
         let broken = |error: &dyn std::fmt::Display| {
             Problem::of(
                 &codes::CALL_UNREACHABLE,
@@ -217,10 +258,10 @@ impl Client {
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| broken(&error))?;
         let exchange = async {
             let response = sender.send_request(request).await.map_err(|error| broken(&error))?;
-            let status = response.status();
-            let body = Limited::<Incoming>::new(response.into_body(), REPLY_BYTES_MAX);
+            let (head, body) = response.into_parts();
+            let body = Limited::<Incoming>::new(body, REPLY_BYTES_MAX);
             let bytes = body.collect().await.map_err(|error| broken(&error))?.to_bytes();
-            Ok((status, bytes))
+            Ok((head, bytes))
         };
         // The connection has to be driven beside the exchange and is dropped with it.
         let driver = async {

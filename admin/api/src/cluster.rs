@@ -322,6 +322,15 @@ pub struct AuditRecord {
     /// The number of further changes that are not listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_out: Option<u64>,
+    /// Whether a node or a job caused the change. Such entries are discarded first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub routine: bool,
+    /// The hash of the last entry before this one that is not routine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follows: Option<String>,
+    /// For a restore, the number of the last entry in the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_after: Option<u64>,
 }
 
 /// The changed fields of one object.
@@ -334,6 +343,9 @@ pub struct AuditChange {
     pub before: Option<BTreeMap<String, Value>>,
     /// The new values. Null for a deleted object.
     pub after: Option<BTreeMap<String, Value>>,
+    /// The long lists of which `before` has only the removed elements, and `after` only the added ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partial: Vec<String>,
 }
 
 impl AuditEntry {

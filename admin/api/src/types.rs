@@ -226,18 +226,12 @@ macro_rules! envelope {
 envelope! {
     /// A response with one user.
     OneUser { user: User }
-    /// A list of users.
-    Users { users: Vec<User> }
     /// A response with one node.
     OneNode { node: Node }
     /// A response with one pre-auth key.
     OnePreAuthKey { pre_auth_key: PreAuthKey }
-    /// A list of pre-auth keys.
-    PreAuthKeys { pre_auth_keys: Vec<PreAuthKey> }
     /// A new API key, including its secret.
     OneApiKey { api_key: String }
-    /// A list of API keys.
-    ApiKeys { api_keys: Vec<ApiKey> }
     /// The changes that a backfill made, one line for each.
     Changes { changes: Vec<String> }
     /// Whether the member can read current state, in Headscale's format.
@@ -255,6 +249,42 @@ pub struct WithWarnings<T> {
     /// Warnings about the change. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+/// A list of users.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Users {
+    pub users: Vec<User>,
+    /// Not in Headscale: the value to pass as `after` for the next page, if there is one.
+    #[serde(with = "OptionalId", skip_serializing_if = "Option::is_none")]
+    pub next: Option<u64>,
+}
+
+/// A list of pre-auth keys.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PreAuthKeys {
+    pub pre_auth_keys: Vec<PreAuthKey>,
+    /// Not in Headscale: the value to pass as `after` for the next page, if there is one.
+    #[serde(with = "OptionalId", skip_serializing_if = "Option::is_none")]
+    pub next: Option<u64>,
+}
+
+/// A list of API keys.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ApiKeys {
+    pub api_keys: Vec<ApiKey>,
+    /// Not in Headscale: the value to pass as `after` for the next page, if there is one.
+    #[serde(with = "OptionalId", skip_serializing_if = "Option::is_none")]
+    pub next: Option<u64>,
+}
+
+/// Not in Headscale: the result of deleting spent pre-auth keys.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct PrunedKeys {
+    pub deleted: u64,
 }
 
 /// Not in Headscale: a suspended user, and the access that the suspension does not revoke.

@@ -1,5 +1,7 @@
 //! `audit`: reads the audit log (who changed what, when and from where) and verifies its hash chain.
 
+mod chain;
+
 use std::{
     path::{Path, PathBuf},
     time::Duration,
@@ -7,7 +9,7 @@ use std::{
 
 use api::{
     client::escape,
-    cluster::{AuditEntry, AuditPage, CHAIN_START},
+    cluster::{AuditEntry, AuditPage},
     files,
     problem::Problem,
 };
@@ -15,6 +17,7 @@ use clap::Subcommand;
 use serde_json::Value;
 use state_machine::codes;
 
+use self::chain::HashChainVerifier;
 use super::{Output, context::CommandContext, table::Table};
 
 /// Between two looks of `tail --follow`.
@@ -59,17 +62,7 @@ pub enum AuditCommand {
 pub async fn run(word: AuditCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
         AuditCommand::Tail { lines, by, object, follow } => tail(ctx, lines, by, object, follow).await,
-        AuditCommand::Export { after } => {
-            let mut after = after;
-            loop {
-                let reply = page(ctx, after).await?;
-                let Some(last) = reply.rows.last() else { return Ok(()) };
-                after = number(last);
-                for line in &reply.rows {
-                    ctx.output.write_exact(&(text(line)? + "\n"))?;
-                }
-            }
-        }
+        AuditCommand::Export { after } => export(ctx, after).await,
         AuditCommand::Verify { file: Some(file) } => verify_file(&file, &ctx.output),
         AuditCommand::Verify { file: None } => {
             let (mut chain, mut after) = (HashChainVerifier::default(), 0);
@@ -96,54 +89,36 @@ pub fn verify_file(file: &Path, output: &Output) -> Result<(), Problem> {
             .map_err(|error| cannot(format!("line {} is not an entry of the audit log: {error}", nth + 1)))?;
         chain.add(&line)?;
     }
-    chain.print(output)
+    chain.print(output)?;
+    chain.require_continuity()
 }
 
-/// Rows that were looked at so far.
-#[derive(Default)]
-struct HashChainVerifier {
-    first: u64,
-    last: u64,
-    hash: String,
-}
-
-impl HashChainVerifier {
-    fn add(&mut self, line: &AuditEntry) -> Result<(), Problem> {
-        let number = number(line);
-        let broken = |why: &str| {
-            Problem::of(
-                &codes::AUDIT_BROKEN,
-                format!("entry {number} of the audit log {why}: the log has been modified"),
-            )
-        };
-        if self.last == 0 {
-            self.first = number;
-            if number == 1 && line.before != CHAIN_START {
-                return Err(broken("is the first entry but refers to an earlier one"));
-            }
-        } else {
-            if number != self.last + 1 {
-                return Err(broken(&format!("follows entry {}; the entries between them are missing", self.last)));
-            }
-            if line.before != self.hash {
-                return Err(broken("does not match the hash of the entry before it"));
-            }
+/// Prints all that exists, so that the next export continues behind a gap, and then reports the gap.
+async fn export(ctx: &CommandContext, after: u64) -> Result<(), Problem> {
+    let (mut position, mut breaks) = (after, Vec::new());
+    loop {
+        let reply = page(ctx, position).await?;
+        if reply.rows.is_empty() {
+            let unknown = format!(
+                "the cluster has no entry {position}, its last one is {}; it may have been restored",
+                reply.last
+            );
+            breaks.extend((reply.last < position).then_some(unknown));
+            break;
         }
-        // The entry before the oldest one may be deleted; then the next entry confirms its hash.
-        if !line.before.is_empty() && !line.holds() {
-            return Err(broken("does not match its own hash"));
+        for line in &reply.rows {
+            breaks.extend(chain::break_before(position, &record(line)));
+            position = number(line);
+            ctx.output.write_exact(&(text(line)? + "\n"))?;
         }
-        (self.last, self.hash) = (number, line.hash.clone());
-        Ok(())
     }
-
-    fn print(&self, output: &Output) -> Result<(), Problem> {
-        let facts = serde_json::json!({ "first": self.first, "last": self.last, "head": self.hash });
-        output.show_native(&facts, || match self.last {
-            0 => "the audit log is empty\n".to_owned(),
-            last => format!("entries {} to {last} are intact; the last hash is {}\n", self.first, self.hash),
-        })
+    match chain::summary(&breaks) {
+        // A first export asks for whatever the cluster has.
+        Some(gaps) if after == 0 => ctx.output.notice(&gaps),
+        Some(gaps) => return Err(Problem::of(&codes::AUDIT_GAP, gaps)),
+        None => {}
     }
+    Ok(())
 }
 
 async fn tail(
@@ -235,7 +210,11 @@ fn change(change: &Value) -> String {
     match (change["before"].as_object(), change["after"].as_object()) {
         (Some(before), Some(after)) => {
             let fields = after.iter().map(|(name, new)| {
-                format!("{name} {}→{}", plain(before.get(name).unwrap_or(&Value::Null)), plain(new))
+                let (old, new) = (plain(before.get(name).unwrap_or(&Value::Null)), plain(new));
+                match change["partial"].as_array().is_some_and(|partial| partial.iter().any(|field| field == name)) {
+                    true => format!("{name} -[{old}] +[{new}]"),
+                    false => format!("{name} {old}→{new}"),
+                }
             });
             format!("{object} {}", fields.collect::<Vec<_>>().join(", "))
         }

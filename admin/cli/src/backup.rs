@@ -84,12 +84,28 @@ pub enum SnapshotCommand {
         /// If the backup's time is ahead of this host's clock, set it back, and list what becomes valid again
         #[arg(long)]
         reset_clock: bool,
+        /// Repeat the revocations made after --at: all, none, or a list of api-keys, pre-auth-keys, users, nodes and webhooks
+        /// [default: ask on a terminal, otherwise none]
+        #[arg(long, value_name = "KINDS", value_delimiter = ',', requires = "at", hide_possible_values = true)]
+        keep_revocations: Vec<RevocationKind>,
         #[command(flatten)]
         key: KeyArgs,
     },
     /// Inspect automatic backups
     #[command(subcommand)]
     Agent(BackupAgentCommand),
+}
+
+/// A value of `--keep-revocations`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum RevocationKind {
+    All,
+    None,
+    ApiKeys,
+    PreAuthKeys,
+    Users,
+    Nodes,
+    Webhooks,
 }
 
 /// Subcommands of the backup agent.

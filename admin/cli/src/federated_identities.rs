@@ -57,7 +57,7 @@ pub enum FederatedIdentityCommand {
     },
 }
 
-#[derive(Debug, Default, PartialEq, Args)]
+#[derive(Clone, Debug, Default, PartialEq, Args)]
 pub struct IdentityOptions {
     /// Issuer of the tokens, exactly as in their iss claim
     #[arg(long, value_name = "URL")]
@@ -122,7 +122,8 @@ const KEY_TYPE: &str = "federated";
 pub async fn run(word: FederatedIdentityCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
         FederatedIdentityCommand::Create(options) => {
-            let made: Identity = ctx.client.post(PATH, request(options, Identity::default())?).await?;
+            let jwks = options.jwks.as_deref().map(read_keys).transpose()?;
+            let made: Identity = ctx.client.post(PATH, request(options, jwks, Identity::default())?).await?;
             ctx.output.show_native(&made, || format!("client id: {}\naudience: {}\n", made.id, made.audience))
         }
         FederatedIdentityCommand::List => {
@@ -137,14 +138,19 @@ pub async fn run(word: FederatedIdentityCommand, ctx: &CommandContext) -> Result
                     "nothing to change; see: hsraft federated-identities update --help",
                 ));
             }
-            let (path, mut known) = find(ctx, &id).await?;
-            if no_claims {
-                known.custom_claim_rules.clear();
-            }
-            if no_jwks {
-                known.jwks.clear();
-            }
-            let changed: Identity = ctx.client.put(&path, request(options, known)?).await?;
+            let (path, _) = find(ctx, &id).await?;
+            // Standard input can be read only once.
+            let jwks = options.jwks.as_deref().map(read_keys).transpose()?;
+            let edit = |mut known: Identity| {
+                if no_claims {
+                    known.custom_claim_rules.clear();
+                }
+                if no_jwks {
+                    known.jwks.clear();
+                }
+                request(options.clone(), jwks.clone(), known)
+            };
+            let changed = ctx.client.update(&path, edit).await?;
             ctx.output.show_native(&changed, || "Federated identity updated\n".to_owned())
         }
         FederatedIdentityCommand::Delete { id } => {
@@ -169,7 +175,7 @@ async fn find(ctx: &CommandContext, id: &str) -> Result<(String, Identity), Prob
 }
 
 /// The body that replaces `known` with the options applied.
-fn request(options: IdentityOptions, known: Identity) -> Result<Value, Problem> {
+fn request(options: IdentityOptions, jwks: Option<String>, known: Identity) -> Result<Value, Problem> {
     let or_known = |given: Vec<String>, known| if given.is_empty() { known } else { given };
     let mut claims = BTreeMap::new();
     for (name, pattern) in options.claims {
@@ -186,7 +192,7 @@ fn request(options: IdentityOptions, known: Identity) -> Result<Value, Problem> 
         "subject": options.subject.unwrap_or(known.subject),
         "audience": options.audience.unwrap_or(known.audience),
         "customClaimRules": if claims.is_empty() { known.custom_claim_rules } else { claims },
-        "jwks": options.jwks.as_deref().map(read_keys).transpose()?.unwrap_or(known.jwks),
+        "jwks": jwks.unwrap_or(known.jwks),
         "scopes": or_known(options.scopes, known.scopes),
         "tags": or_known(options.tags, known.tags),
         "description": options.description.unwrap_or(known.description),

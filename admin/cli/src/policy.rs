@@ -203,10 +203,8 @@ async fn carry_out(word: PolicyCommand, ctx: &CommandContext) -> Result<(), Prob
         PolicyCommand::Set { file, bypass } => {
             bypass.refuse()?;
             let text = read(&file)?;
-            let checked: PolicyCheckReply =
-                ctx.client.post("/api/v1/cluster/policy/check", json!({ "policy": text })).await?;
-            ctx.client.put::<PolicyText>("/api/v1/policy", json!({ "policy": text })).await?;
-            ctx.output.warn(&checked.warnings);
+            let reply: WithWarnings<PolicyText> = ctx.client.put("/api/v1/policy", json!({ "policy": text })).await?;
+            ctx.output.warn(&reply.warnings);
             ctx.output.done("Policy updated.")
         }
         PolicyCommand::Check(args) => {

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use api::{
+    Empty,
     client::escape,
     cluster::ClusterStatus,
     problem::Problem,
-    types::{OnePreAuthKey, PreAuthKey, PreAuthKeys as KeyList},
+    types::{OnePreAuthKey, PreAuthKey, PreAuthKeys as KeyList, WithWarnings},
 };
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-
 use state_machine::codes;
 
 use super::{
@@ -61,6 +61,9 @@ pub enum PreAuthKeyCommand {
     /// Delete a pre-auth key
     #[command(aliases = ["del", "rm", "d"], after_help = "Example:\n  hsraft preauthkeys delete --id 3")]
     Delete(PreAuthKeySelector),
+    /// Delete the one-use keys that are used or expired and have no node
+    #[command(after_help = "Example:\n  hsraft preauthkeys prune")]
+    Prune,
 }
 
 /// Which key.
@@ -114,8 +117,13 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
             ctx.output.show(&reply.pre_auth_keys, || table(&reply.pre_auth_keys).render())
         }
         PreAuthKeyCommand::Expire(which) => {
-            ctx.client.post::<Value>("/api/v1/preauthkey/expire", which.body()?).await?;
+            let reply: WithWarnings<Empty> = ctx.client.post("/api/v1/preauthkey/expire", which.body()?).await?;
+            ctx.output.warn(&reply.warnings);
             ctx.output.done("Key expired")
+        }
+        PreAuthKeyCommand::Prune => {
+            let reply: api::types::PrunedKeys = ctx.client.post("/api/v1/preauthkey/prune", Empty {}).await?;
+            ctx.output.show_native(&reply, || format!("{} deleted\n", state_machine::counted(reply.deleted, "key")))
         }
         PreAuthKeyCommand::Delete(which) => {
             let query = match which.body()? {
@@ -126,7 +134,9 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
                 .iter()
                 .map(|(name, value)| format!("{name}={}", escape(value.as_str().unwrap_or_default())))
                 .collect();
-            ctx.client.delete::<Value>(&format!("/api/v1/preauthkey?{}", query.join("&"))).await?;
+            let reply: WithWarnings<Empty> =
+                ctx.client.delete(&format!("/api/v1/preauthkey?{}", query.join("&"))).await?;
+            ctx.output.warn(&reply.warnings);
             ctx.output.done("Key deleted")
         }
     }

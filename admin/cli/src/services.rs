@@ -83,7 +83,7 @@ pub struct HostArgs {
 }
 
 /// The fields of a definition.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub struct ServiceFields {
     /// Port that every host must serve, such as tcp:443; a number means TCP; can be repeated
     #[arg(long = "port", alias = "ports", value_name = "PORT", value_delimiter = ',')]
@@ -122,8 +122,7 @@ pub async fn run(command: ServiceCommand, ctx: &CommandContext) -> Result<(), Pr
         ServiceCommand::Show(service) => report(ctx, &service.details(ctx).await?, page),
         ServiceCommand::Create { service, fields } => create(ctx, &service, fields).await,
         ServiceCommand::Update { service, fields } => {
-            let current = ctx.client.get(&service.definition_path()).await?;
-            ctx.client.put::<Empty>(&service.definition_path(), fields.applied_to(current)).await?;
+            ctx.client.update(&service.definition_path(), |current| Ok(fields.clone().applied_to(current))).await?;
             report(ctx, &service.details(ctx).await?, |_| "Service updated\n".into())
         }
         ServiceCommand::Delete(service) => {
@@ -168,7 +167,7 @@ async fn create(ctx: &CommandContext, service: &ServiceName, fields: ServiceFiel
             return Err(Problem::of(&codes::TAKEN, why));
         }
     }
-    ctx.client.put::<Empty>(&service.definition_path(), fields.applied_to(ServiceDefinition::default())).await?;
+    ctx.client.put_new::<Empty>(&service.definition_path(), fields.applied_to(ServiceDefinition::default())).await?;
     report(ctx, &service.details(ctx).await?, |service| {
         let places: Vec<&str> = [&service.dns_name].into_iter().chain(&service.addresses).map(String::as_str).collect();
         format!("Service {} created: {}\n", service.name, places.join(", ").trim_start_matches(", "))

@@ -250,7 +250,7 @@ async fn one(ctx: &CommandContext, which: UserSelector, positional: Option<Strin
 }
 
 fn suspension(reply: &SuspendedUser) -> String {
-    let name = &reply.user.name;
+    let name = state_machine::shell_word(&reply.user.name);
     let mut text =
         format!("User suspended; {} lost access. To undo: hsraft users restore {name}\n", counted(reply.nodes, "node"));
     if !reply.program_keys.is_empty() {

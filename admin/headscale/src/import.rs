@@ -11,7 +11,7 @@ use api::{
 };
 use serde::Serialize;
 use serde_json::{Value, json};
-use state_machine::{FEATURE_LEVEL, Feature, ImportedRows as Rows, codes, counted};
+use state_machine::{Feature, ImportedRows as Rows, codes, counted};
 
 use crate::{merge, plan, repair::ConvertedDatabase};
 
@@ -75,7 +75,9 @@ pub async fn import_rows(
         }
     }
     send(client, target, rows, repaired.policy.as_ref(), &mut outcome).await.map_err(|problem| {
-        if target.feature_level >= FEATURE_LEVEL || !problem.to_string().contains("tag") {
+        if target.feature_level >= state_machine::Feature::HeadscaleTags.level()
+            || problem.code().number != state_machine::codes::INVALID.number
+        {
             return problem;
         }
         let hint = "at its current feature level, the cluster accepts fewer tag names than Headscale; run hsraft \

@@ -9,21 +9,21 @@ use std::{
 use axum::{
     body::Body,
     extract::{ConnectInfo, MatchedPath, Request},
-    http::{StatusCode, header},
+    http::{Method, StatusCode, header},
     middleware::Next,
     response::{IntoResponse, Response},
 };
 use futures::StreamExt;
 use state_machine::codes;
 
-use super::{ANY_KEY, Permission};
+use super::{ANY_KEY, Permission, permission::Confirmation};
 use crate::{
     Api,
     auth::{self, AuthError, Caller},
     idempotency,
     keys::oauth,
     refused_keys::KeyKind,
-    request::Shared,
+    request::{BODY_BYTES_MAX, Shared, read},
     route,
     status::ApiError,
 };
@@ -71,8 +71,8 @@ pub async fn admit(
         }
         _ => None,
     };
-    closed.map_or_else(|| rights.admit(need), |why| Err(ApiError::forbidden(why))).map_err(AuthError::Forbidden)?;
-    Ok(caller)
+    closed.map_or_else(|| need.admit(rights), |why| Err(ApiError::forbidden(why))).map_err(AuthError::Forbidden)?;
+    Ok(Caller { need, ..caller })
 }
 
 /// The middleware of `/api/v1`.
@@ -88,7 +88,7 @@ pub async fn check_v2(Shared(api): Shared<Api>, request: Request, next: Next) ->
     run(api, Interface::RestV2, credential, request, next).await
 }
 
-async fn run(api: Api, interface: Interface, credential: String, request: Request, next: Next) -> Response {
+async fn run(api: Api, interface: Interface, credential: String, mut request: Request, next: Next) -> Response {
     if api.options.trusted {
         return idempotency::run(&api, Caller::local(), request, next).await;
     }
@@ -106,18 +106,43 @@ async fn run(api: Api, interface: Interface, credential: String, request: Reques
         Err(AuthError::RateLimited(wait)) => return auth::too_many(wait),
         Err(AuthError::Forbidden(error)) => return error.into_response(),
     };
+    if must_confirm_first(&api, &caller, request.method())
+        && let Err(error) = confirm(&api, &caller, &mut request).await
+    {
+        return error.into_response();
+    }
     let answer = idempotency::run(&api, caller.clone(), request, next).await;
     match answer.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind == "text/event-stream") {
-        true => answer.map(|events| while_permitted(api, caller, need, events)),
+        true => answer.map(|events| while_permitted(api, caller, events)),
         false => answer,
     }
 }
 
+fn must_confirm_first(api: &Api, caller: &Caller, method: &Method) -> bool {
+    match caller.need.confirmation {
+        Confirmation::InHandler => false,
+        Confirmation::First => true,
+        // Any administrator may end the faults; only the caller who began the drill may continue it.
+        Confirmation::FirstOutsideDrills => {
+            let session = api.backend.drills().look().session;
+            session.is_none_or(|(_, by, _)| method != Method::DELETE && auth::without_address(&by) != caller.name())
+        }
+    }
+}
+
+/// Reads the body first, because a caller can keep a request open until it has lost its rights.
+async fn confirm(api: &Api, caller: &Caller, request: &mut Request) -> Result<(), ApiError> {
+    *request.body_mut() = read(std::mem::take(request.body_mut()), BODY_BYTES_MAX).await?.into();
+    api.confirm_for(caller).await.map(drop)
+}
+
 /// An event stream has no end of its own, and must tell nothing more once its caller has lost the permission.
-fn while_permitted(api: Api, caller: Caller, need: Permission, events: Body) -> Body {
-    Body::from_stream(events.into_data_stream().take_while(move |_| {
-        ready(caller.rights_in(&api.backend.latest(), api.now()).is_some_and(|rights| rights.admit(need).is_ok()))
-    }))
+fn while_permitted(api: Api, caller: Caller, events: Body) -> Body {
+    Body::from_stream(
+        events
+            .into_data_stream()
+            .take_while(move |_| ready(caller.rights_in(&api.backend.latest(), api.now()).is_ok())),
+    )
 }
 
 /// The permission of a route of REST. `path` is its whole template.

@@ -1,94 +1,17 @@
-//! Scopes, and the permission that a route needs.
+//! The permission that a route needs.
+
+use state_machine::access::{Rights, Scope, Scopes, require};
 
 use crate::status::ApiError;
 
-/// A group of operations, by Tailscale's names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    ApiKeys,
-    AuthKeys,
-    Devices,
-    DeviceAttributes,
-    Routes,
-    Dns,
-    Settings,
-    OauthClients,
-    Policy,
-    Services,
-    Users,
-    /// Members, join tokens, backups, webhooks, drills and the audit log. An OAuth client cannot ask for it.
-    Cluster,
-}
-
-/// Each scope with its name and an older one.
-const NAMES: [(Scope, &str, Option<&str>); 12] = [
-    (Scope::ApiKeys, "api_access_tokens", None),
-    (Scope::AuthKeys, "auth_keys", None),
-    (Scope::Devices, "devices:core", Some("devices")),
-    (Scope::DeviceAttributes, "devices:posture_attributes", None),
-    (Scope::Routes, "devices:routes", Some("routes")),
-    (Scope::Dns, "dns", None),
-    (Scope::Settings, "feature_settings", None),
-    (Scope::OauthClients, "oauth_keys", None),
-    (Scope::Policy, "policy_file", Some("acl")),
-    (Scope::Services, "services", None),
-    (Scope::Users, "users", None),
-    (Scope::Cluster, "cluster", None),
-];
-
-/// A set of scopes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Scopes(u16);
-
-impl Scopes {
-    pub const NONE: Scopes = Scopes(0);
-    pub const ALL: Scopes = Scopes((1 << NAMES.len()) - 1);
-
-    pub const fn with(self, scope: Scope) -> Scopes {
-        Scopes(self.0 | 1 << scope as u16)
-    }
-
-    pub fn of(scopes: &[Scope]) -> Scopes {
-        scopes.iter().fold(Scopes::NONE, |set, scope| set.with(*scope))
-    }
-
-    pub fn has(self, scope: Scope) -> bool {
-        self.with(scope) == self
-    }
-
-    pub fn union(self, other: Scopes) -> Scopes {
-        Scopes(self.0 | other.0)
-    }
-
-    pub fn intersection(self, other: Scopes) -> Scopes {
-        Scopes(self.0 & other.0)
-    }
-
-    pub fn covers(self, other: Scopes) -> bool {
-        self.union(other) == self
-    }
-
-    pub fn names(self) -> Vec<&'static str> {
-        NAMES.iter().filter(|(scope, ..)| self.has(*scope)).map(|(_, name, _)| *name).collect()
-    }
-
-    /// The scope of an OAuth client by its current or older name: its current name, what it reaches, and whether it
-    /// may write.
-    pub fn parse(text: &str) -> Result<(String, Scopes, bool), ApiError> {
-        let (base, suffix) = text.strip_suffix(":read").map_or((text, ""), |base| (base, ":read"));
-        let known = NAMES.iter().filter(|(scope, ..)| *scope != Scope::Cluster);
-        let known = known.map(|(scope, name, older)| (Scopes::NONE.with(*scope), *name, *older));
-        let known = [(Scopes::ALL, "all", None)].into_iter().chain(known);
-        match known.clone().find(|(_, name, older)| *name == base || *older == Some(base)) {
-            Some((scopes, name, _)) => Ok((format!("{name}{suffix}"), scopes, suffix.is_empty())),
-            None => {
-                let names = known.map(|(_, name, _)| name).collect::<Vec<_>>().join(", ");
-                Err(ApiError::invalid(format!(
-                    "no such scope: {text:?}; the valid scopes are {names}, each with an optional :read suffix"
-                )))
-            }
-        }
-    }
+/// The current name of a scope that an OAuth client asks for.
+pub fn scope_name(text: &str) -> Result<String, ApiError> {
+    Scopes::parse(text).map(|(name, ..)| name).ok_or_else(|| {
+        let names = Scopes::for_clients().map(|(_, name, _)| name).collect::<Vec<_>>().join(", ");
+        ApiError::invalid(format!(
+            "no such scope: {text:?}; the valid scopes are {names}, each with an optional :read suffix"
+        ))
+    })
 }
 
 /// What a route needs: any one of its scopes.
@@ -101,21 +24,40 @@ pub struct Permission {
     pub delegated: bool,
     /// Also open to users, for their own objects.
     pub own: bool,
+    pub confirmation: Confirmation,
 }
 
-pub const ANY_KEY: Permission = Permission { scopes: Scopes::NONE, writes: false, delegated: false, own: false };
+/// When the member makes sure that a credential was not revoked while it was cut off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Confirmation {
+    /// When the handler reads the current state or proposes a command.
+    InHandler,
+    /// Before the handler runs, because it may act on the member itself or return a secret.
+    First,
+    /// The same, except while a drill is running, whose faults may be the reason why there is no quorum.
+    FirstOutsideDrills,
+}
+
+pub const ANY_KEY: Permission = Permission {
+    scopes: Scopes::NONE,
+    writes: false,
+    delegated: false,
+    own: false,
+    confirmation: Confirmation::InHandler,
+};
 
 pub const fn read(scope: Scope) -> Permission {
     ANY_KEY.or(scope)
 }
 
 pub const fn write(scope: Scope) -> Permission {
-    Permission { writes: true, ..read(scope) }
+    let confirmation = if matches!(scope, Scope::Cluster) { Confirmation::First } else { Confirmation::InHandler };
+    Permission { writes: true, confirmation, ..read(scope) }
 }
 
 impl Permission {
     /// For a request that has no row in a table of routes.
-    pub const UNKNOWN: Permission = Permission { scopes: Scopes::NONE.with(Scope::Cluster), writes: true, ..ANY_KEY };
+    pub const UNKNOWN: Permission = write(Scope::Cluster);
 
     pub const fn or(self, scope: Scope) -> Permission {
         Permission { scopes: self.scopes.with(scope), ..self }
@@ -127,5 +69,24 @@ impl Permission {
 
     pub const fn own(self) -> Permission {
         Permission { own: true, ..self.delegated() }
+    }
+
+    /// The handler does nothing but propose a command, so a confirmation would be one more round trip.
+    pub const fn only_proposes(self) -> Permission {
+        Permission { confirmation: Confirmation::InHandler, ..self }
+    }
+
+    pub const fn during_drills(self) -> Permission {
+        Permission { confirmation: Confirmation::FirstOutsideDrills, ..self }
+    }
+
+    /// Whether a caller may use the route at all.
+    pub fn admit(self, rights: &Rights) -> Result<(), ApiError> {
+        let has = if self.writes { rights.write } else { rights.read };
+        let holds = self.scopes == Scopes::NONE
+            || has.intersection(self.scopes) != Scopes::NONE
+            || (self.delegated && rights.delegation.is_some())
+            || (self.own && rights.own.is_some());
+        Ok(require("route", holds, || rights.lacks(self.scopes))?)
     }
 }

@@ -3,23 +3,23 @@
 //! A caller sends shuffled requests, with its own key or any that it has obtained, and uses every pre-auth key that it
 //! gets. After each step the changed rows are compared with limits that are written here, apart from `rights.rs`.
 
-use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use imbl::{OrdMap, ordmap::DiffItem};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use state_machine::{ApiKey, ApiKeyRole, Node, PreAuthKey, Role, Role::*, Service, Settings, State, User, UserId};
+use state_machine::{
+    ApiKey, ApiKeyRole, Node, PreAuthKey,
+    Role::{self, *},
+    Service, Settings, State, User, UserId,
+    mutants::{self, is_removed},
+};
 
-use super::sample::{NOTE, Sample, USERS, credential};
+use super::{
+    network_properties,
+    sample::{NOTE, Sample, USERS, credential},
+};
 use crate::backend::Backend;
-
-thread_local! {
-    static REMOVED: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
-}
-
-pub(super) fn is_removed(check: &str) -> bool {
-    REMOVED.with_borrow(|removed| removed.iter().any(|name| name == check))
-}
 
 /// What a caller may bring about.
 #[derive(Clone, Copy, Default)]
@@ -374,7 +374,7 @@ impl Limits {
 
 /// Runs every step for every caller, in sequences that each begin with the same tailnet.
 async fn search(base: &Sample, seed: u8, removed: &[&str]) -> Result<usize, String> {
-    REMOVED.set(removed.iter().map(|name| (*name).to_owned()).collect());
+    mutants::remove_checks(removed);
     let mut steps = steps(base);
     steps.sort_by_cached_key(|step| Sha256::digest(format!("{seed} {step:?}")));
     let mut changes = 0;
@@ -434,14 +434,22 @@ async fn no_sequence_of_requests_exceeds_the_role() {
 
 #[tokio::test]
 async fn each_removed_check_is_found() {
-    let source = [include_str!("changes.rs"), include_str!("rights.rs"), include_str!("self_service.rs")].concat();
+    let source = [
+        include_str!("permission.rs"),
+        include_str!("../../../state-machine/src/access/changes.rs"),
+        include_str!("../../../state-machine/src/access/addresses.rs"),
+        include_str!("../../../state-machine/src/access/self_service.rs"),
+    ]
+    .concat();
     let checks: BTreeSet<&str> = source.split("require(").skip(1).map(|rest| rest.split('"').nth(1).unwrap()).collect();
     assert!(checks.len() > 15, "{checks:?}");
-    let (base, mut missed) = (base().await, Vec::new());
+    let (base, network, mut missed) = (base().await, network_properties::base().await, Vec::new());
     'checks: for check in checks {
         let removed = if check == "route" { vec![check] } else { vec![check, "route", "reads"] };
         for seed in 1..4 {
-            if search(&base, seed, &removed).await.is_err() {
+            if network_properties::search(&network, seed, &removed).await.is_err()
+                || search(&base, seed, &removed).await.is_err()
+            {
                 continue 'checks;
             }
         }

@@ -37,7 +37,11 @@ pub struct Sample {
 impl Sample {
     /// Nodes 10, 11 and 12 have `tag:stage`, `tag:prod`, and `tag:stage` with adam as their user.
     pub async fn new() -> Sample {
-        let mut sample = Sample::of(FakeCluster::new(), BTreeMap::new());
+        Sample::at_level(state_machine::FEATURE_LEVEL).await
+    }
+
+    pub async fn at_level(level: u32) -> Sample {
+        let mut sample = Sample::of(FakeCluster::at_level(level), BTreeMap::new());
         sample.done("PUT", "/api/v1/policy", json!({ "policy": POLICY })).await;
         for (name, _) in USERS {
             sample.done("POST", "/api/v1/user", json!({ "name": name })).await;

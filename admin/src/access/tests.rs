@@ -293,6 +293,9 @@ async fn request_that_is_held_open_does_not_outlast_a_suspension() {
 #[tokio::test]
 async fn client_uses_the_tags_that_its_tags_own() {
     let sample = Sample::new().await;
+    let own = json!({ "tags": ["tag:operator"] });
+    assert_eq!(sample.ask("operator", "POST", "/api/v2/device/11/tags", own.clone()).await.0, 403, "it has tag:prod");
+    sample.done("POST", "/api/v1/node/11/tags", own).await;
     for (tag, of_key, of_device) in [("tag:proxy", 200, 200), ("tag:operator", 200, 200), ("tag:stage", 400, 403)] {
         let key = json!({ "capabilities": { "devices": { "create": { "tags": [tag] } } } });
         assert_eq!(sample.ask("operator", "POST", KEYS, key).await.0, of_key, "{tag}");

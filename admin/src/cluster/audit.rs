@@ -2,7 +2,7 @@
 
 mod names;
 
-use api::cluster::{AuditEntry, AuditPage, AuditRecord, CHAIN_START};
+use api::cluster::{AuditEntry, AuditPage, AuditRecord};
 use axum::Json as Reply;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -87,10 +87,9 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<AuditQuery>) -> 
         }
     };
     let line = |row: &state_machine::AuditRow| {
-        let before = log.get(&(row.number - 1)).map(|before| hex::encode(before.hash));
-        let before = before.or_else(|| (row.number == 1).then(|| CHAIN_START.to_owned()));
+        let before = state.audit_hash_before(row).map(hex::encode);
         let record = RawValue::from_string(row.text.to_string()).ok()?;
-        // The entry before the oldest one is deleted; only an earlier export contains its hash.
+
         Some(AuditEntry { before: before.unwrap_or_default(), hash: hex::encode(row.hash), record })
     };
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);

@@ -38,7 +38,7 @@ pub(crate) async fn create_key(
     Json(_): Json<Empty>,
 ) -> Result<Reply<RecoveryKeyBody>, ApiError> {
     tracing::info!(by = caller.by, "creating a new recovery key");
-    let key = api.backend.create_recovery_key(&caller.by).await?;
+    let key = api.backend.create_recovery_key(api.proposer(&caller)).await?;
     Ok(Reply(RecoveryKeyBody { key }))
 }
 
@@ -48,7 +48,7 @@ pub(crate) async fn confirm_key(
     Extension(caller): Extension<Caller>,
     Json(message): Json<RecoveryKeyBody>,
 ) -> Result<Reply<Empty>, ApiError> {
-    match api.backend.confirm_recovery_key(&message.key, &caller.by).await?? {
+    match api.backend.confirm_recovery_key(&message.key, api.proposer(&caller)).await?? {
         true => Ok(Reply(Empty {})),
         false => Err(ApiError::invalid(
             "this is not the current recovery key: check it for typos, or create a new one with: hsraft recovery-key \

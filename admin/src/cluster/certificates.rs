@@ -257,7 +257,7 @@ pub(crate) async fn rotate(
     Json(_): Json<Empty>,
 ) -> Result<Reply<CertificateStatus>, ApiError> {
     tracing::info!(by = caller.by, "rotating the CA");
-    api.backend.rotate_authority(&caller.by).await??;
+    api.backend.rotate_authority(api.proposer(&caller)).await??;
     Ok(Reply(view(&api, &api.backend.latest())))
 }
 
@@ -268,7 +268,7 @@ pub(crate) async fn reseal(
     Json(_): Json<Empty>,
 ) -> Result<Reply<DataKeyRotationReply>, ApiError> {
     tracing::info!(by = caller.by, "secrets encrypted with a new data key");
-    let (data_key, secrets) = api.backend.rotate_data_key(&caller.by).await??;
+    let (data_key, secrets) = api.backend.rotate_data_key(api.proposer(&caller)).await??;
     Ok(Reply(DataKeyRotationReply { data_key, secrets: secrets as u64 }))
 }
 
@@ -279,7 +279,7 @@ pub(crate) async fn rotate_sealing_key(
     Json(_): Json<Empty>,
 ) -> Result<Reply<SealingKeyRotationReply>, ApiError> {
     tracing::info!(by = caller.by, "rotating the sealing key");
-    let done = api.backend.rotate_sealing_key(&caller.by).await??;
+    let done = api.backend.rotate_sealing_key(api.proposer(&caller)).await??;
     Ok(Reply(SealingKeyRotationReply {
         data_key: done.data_key,
         secrets: done.secrets as u64,

@@ -160,9 +160,9 @@ impl EventStream {
         if let Some(after) = after {
             let later: Vec<&AuditRow> =
                 log.iter().rev().map(|(_, row)| &**row).take_while(|row| index(row) > after).collect();
-            // All that is kept is later: what was before it may be, too. And an id from the future is another cluster's.
-            let oldest = later.len() == log.len() && later.last().is_some_and(|row| row.number > 1);
-            match oldest || after > id {
+            // Discarded entries may be later, too. And an id from the future is another cluster's.
+            let has_gap = later.iter().any(|row| state.follows_discarded_entries(row));
+            match has_gap || after > id {
                 true => waiting.push_back(event("reset", id, &ResetEvent { after })),
                 false => waiting.extend(later.into_iter().rev().map(change)),
             }
@@ -351,6 +351,7 @@ mod tests {
         let settings = state_machine::Settings { audit_rows: 3, ..(**cluster.latest().settings()).clone() };
         cluster.apply(Command::ApplySettings { settings }).unwrap();
         for number in 0..9 {
+            cluster.advance(std::time::Duration::from_secs(400 * 86_400));
             cluster.apply(user(&format!("user{number}"))).unwrap();
         }
         let now = cluster.latest().revision().0;

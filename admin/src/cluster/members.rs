@@ -175,7 +175,7 @@ pub(crate) async fn remove(
     if raft_view.voters.len() == 1 && raft_view.voters.contains(&id) {
         return Err(ApiError::invalid("the last voter cannot be removed; a cluster needs at least one voter"));
     }
-    api.backend.remove_member(id, query.risk_quorum, &caller.by).await?;
+    api.backend.remove_member(id, query.risk_quorum, api.proposer(&caller)).await?;
     Ok(Reply(Empty {}))
 }
 

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use api::key_format::NewKey;
 use futures::future::BoxFuture;
 use raft::{Cluster, DrillController, DrillError, Fault, ProposeError, PublicPort, ReadError};
-use state_machine::{Command, CommandResult, MemberId, RequestId, SealedSecret, State, Timestamp};
+use state_machine::{Command, CommandResult, MemberId, Proposer, RequestId, SealedSecret, State, Timestamp};
 
 use super::view::{MemberContact, RaftView, backup_status};
 use crate::backend::{Backend, BackendError, RefusableResult};
@@ -52,13 +52,21 @@ impl Backend for Cluster {
         Box::pin(async move { Ok(Cluster::propose(self, by, command).await?.answer) })
     }
 
-    fn propose_as<'a>(
-        &'a self,
+    fn propose_as(
+        &self,
         id: RequestId,
-        by: &'a str,
+        by: Proposer,
         command: Command,
-    ) -> BoxFuture<'a, Result<CommandResult, BackendError>> {
+    ) -> BoxFuture<'_, Result<CommandResult, BackendError>> {
         Box::pin(async move { Ok(Cluster::propose_as(self, id, by, command).await?.answer) })
+    }
+
+    fn token_key(&self) -> [u8; 32] {
+        Cluster::token_key(self)
+    }
+
+    fn new_request(&self) -> RequestId {
+        Cluster::new_request(self)
     }
 
     fn seal(&self, name: &str, secret: &[u8]) -> Result<SealedSecret, BackendError> {
@@ -153,11 +161,11 @@ impl Backend for Cluster {
         Ok(Cluster::full_backup(self))
     }
 
-    fn create_recovery_key<'a>(&'a self, by: &'a str) -> BoxFuture<'a, Result<String, BackendError>> {
+    fn create_recovery_key(&self, by: Proposer) -> BoxFuture<'_, Result<String, BackendError>> {
         Box::pin(async move { Ok(Cluster::create_recovery_key(self, by).await?.to_string()) })
     }
 
-    fn confirm_recovery_key<'a>(&'a self, text: &'a str, by: &'a str) -> BoxFuture<'a, RefusableResult<bool>> {
+    fn confirm_recovery_key<'a>(&'a self, text: &'a str, by: Proposer) -> BoxFuture<'a, RefusableResult<bool>> {
         Box::pin(async move { Ok(Cluster::confirm_recovery_key(self, text, by).await?) })
     }
 
@@ -172,15 +180,15 @@ impl Backend for Cluster {
         })
     }
 
-    fn rotate_authority<'a>(&'a self, by: &'a str) -> BoxFuture<'a, RefusableResult<u64>> {
+    fn rotate_authority(&self, by: Proposer) -> BoxFuture<'_, RefusableResult<u64>> {
         Box::pin(async move { Ok(Cluster::rotate_authority(self, by).await?) })
     }
 
-    fn rotate_sealing_key<'a>(&'a self, by: &'a str) -> BoxFuture<'a, RefusableResult<raft::SealingKeyRotation>> {
+    fn rotate_sealing_key(&self, by: Proposer) -> BoxFuture<'_, RefusableResult<raft::SealingKeyRotation>> {
         Box::pin(async move { Ok(Cluster::rotate_sealing_key(self, by).await?) })
     }
 
-    fn rotate_data_key<'a>(&'a self, by: &'a str) -> BoxFuture<'a, RefusableResult<(u32, usize)>> {
+    fn rotate_data_key(&self, by: Proposer) -> BoxFuture<'_, RefusableResult<(u32, usize)>> {
         Box::pin(async move { Ok(Cluster::rotate_data_key(self, by).await?) })
     }
 
@@ -208,7 +216,7 @@ impl Backend for Cluster {
         Cluster::inject(self, drill, fault, within)
     }
 
-    fn remove_member<'a>(&'a self, id: MemberId, force: bool, by: &'a str) -> BoxFuture<'a, Result<(), BackendError>> {
+    fn remove_member(&self, id: MemberId, force: bool, by: Proposer) -> BoxFuture<'_, Result<(), BackendError>> {
         Box::pin(async move { Ok(Cluster::remove_member(self, id, force, by).await?) })
     }
 }

@@ -22,7 +22,31 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
             api::terminal::clean_line(&region.code)
         )
     });
-    duplicated.chain(regions).chain(no_relay(state)).chain(unserved_services(state)).chain(apps(state)).collect()
+    duplicated
+        .chain(regions)
+        .chain(no_relay(state))
+        .chain(unserved_services(state))
+        .chain(apps(state))
+        .chain(upkeep(state))
+        .collect()
+}
+
+fn upkeep(state: &State) -> impl Iterator<Item = String> {
+    let pools = state.nearly_full_pools().into_iter().map(|(pool, left)| {
+        format!("the address pool {pool} is nearly full ({left} free); widen it, or delete unused nodes")
+    });
+    let audit = state.is_audit_log_nearly_full().then(|| {
+        "the audit log is nearly full, and will then discard changes before cluster.audit_retention has passed; export \
+         it, and shorten the retention or raise cluster.audit_rows"
+            .to_owned()
+    });
+    let restore = state.restored_at().map(|at| {
+        format!(
+            "the cluster was restored at {at} with its earlier sealing, recovery and token keys, which former members \
+             have too; repeat any revocations that the restore undid, then run: hsraft key rotate --sealing-key"
+        )
+    });
+    first_few(pools).into_iter().chain(audit).chain(restore)
 }
 
 pub(crate) fn unserved_services(state: &State) -> Vec<String> {

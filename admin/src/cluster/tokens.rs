@@ -98,7 +98,7 @@ pub(crate) async fn create(
     let (name, uses) = (request.name, request.uses);
     let token = JoinToken { id, secret_sha256, name, role, expires_at, uses, from, ..JoinToken::default() };
     api.propose(&caller, Command::CreateJoinToken { token }).await?;
-    let state = api.latest();
+    let state = api.written();
     let earlier = state.join_tokens().values().filter_map(|token| credential(token.expires_at).ok());
     let stored = [fresh].into_iter().chain(earlier).find(|token| state.join_token(&token.prefix).is_some());
     let token = stored.ok_or_else(|| ApiError::not_found("the join token was revoked in the meantime"))?.text;

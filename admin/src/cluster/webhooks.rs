@@ -41,16 +41,15 @@ pub(crate) struct CreateWebhookRequest {
 
 /// `GET /cluster/webhooks`. URLs may be secrets of their receivers, so this is for administrators.
 pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<WebhookList>, ApiError> {
-    // A member without a quorum may have missed that the caller's key was deleted.
-    let state = if api.options.trusted { api.read(&query).await? } else { api.current().await? };
-    let newest = state.audit_log().get_max().map_or(0, |(number, _)| *number);
+    let state = api.read(&query).await?;
+
     let view = |row: &Webhook| WebhookInfo {
         id: row.id.clone(),
         url: without_credentials(&row.url),
         events: row.events.iter().cloned().collect(),
         format: row.format,
         created_at: Some(row.created_at),
-        behind: newest.saturating_sub(row.delivered)
+        behind: state.audit_log().range(row.delivered + 1..).count() as u64
             + state.node_events().values().filter(|event| row.awaits(event)).count() as u64,
     };
     Ok(Reply(WebhookList { webhooks: state.webhooks().values().map(|row| view(row)).collect() }))

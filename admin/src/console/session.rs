@@ -108,8 +108,8 @@ pub fn caller_name(key: &ApiKey, from: Option<IpAddr>) -> String {
 }
 
 /// The value of `Set-Cookie` that signs a browser in with this key.
-pub fn cookie_for(token_key: &[u8; 32], state: &State, key: &ApiKey, now: Timestamp) -> String {
-    cookie_line(state, &token(token_key, key, now.after(LIFE)))
+pub fn cookie_for(keys: &crate::TokenKeys, state: &State, key: &ApiKey, now: Timestamp) -> String {
+    cookie_line(state, &token(&keys.signing(state), key, now.after(LIFE)))
 }
 
 /// These check the credential themselves.
@@ -226,7 +226,7 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> SessionReply {
     };
     let end = now.after(LIFE);
     let end = key.expiration.map_or(end, |expiration| expiration.min(end));
-    let token = token(&api.options.token_key, &key, end);
+    let token = token(&api.signing_key(), &key, end);
     let active = state.members().values().filter(|member| member.state == MemberState::Active);
     let session = Session {
         expires_at: end,
@@ -311,7 +311,7 @@ pub(crate) async fn key_of(api: &Api, text: &str, from: Option<IpAddr>) -> Optio
     let claims: Claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()?;
     let key = auth::key_by_prefix(api, &claims.k, from).await?;
     let mac = URL_SAFE_NO_PAD.decode(mac).ok()?;
-    hmac::verify(&hmac_key(&api.options.token_key), &signed(encoded, &key), &mac).ok()?;
+    api.accepted_keys().find(|token_key| hmac::verify(&hmac_key(token_key), &signed(encoded, &key), &mac).is_ok())?;
     let now = api.now();
     let is_over = Timestamp(claims.e) <= now || key.expiration.is_some_and(|expiration| expiration <= now);
     (!is_over).then_some(key)

@@ -15,7 +15,7 @@ const OPEN_ISSUERS: [(&str, &str); 2] =
 pub(crate) fn checked(federation: Federation) -> Result<Federation, ApiError> {
     let keys = federation.keys.as_deref().map(public_keys::checked_for_storage).transpose();
     let federation = Federation { keys: keys.map_err(|why| ApiError::invalid(format!("jwks: {why}")))?, ..federation };
-    federation.check().map_err(ApiError::invalid)?;
+    federation.check().map_err(|why| ApiError::invalid(why.to_string()))?;
     check_subject(&federation).map_err(|why| ApiError::invalid(format!("subject: {why}")))?;
     let exact = [("issuer", &federation.issuer), ("audience", &federation.audience)];
     if let Some((field, _)) = exact.iter().find(|(_, text)| text.contains('*')) {
@@ -28,14 +28,32 @@ fn check_subject(Federation { issuer, subject, claims, .. }: &Federation) -> Res
     let open = OPEN_ISSUERS.iter().find(|(open, _)| open == issuer);
     if let (Some((_, start)), Some((fixed, _))) = (open, subject.split_once('*'))
         && (start.starts_with(fixed) || (fixed.starts_with(start) && !fixed.contains('/')))
-        && claims.is_empty()
+        && !claims.iter().any(|(name, pattern)| selects_one_owner(name, pattern))
     {
         return Err(format!(
             "the pattern also matches the projects of other owners; start it with {start}OWNER/, or add a claim rule \
-             for the owner"
+             for the owner, such as repository_owner_id or namespace_id"
         ));
     }
     Ok(())
+}
+
+/// Every project can meet a rule for its branch or environment, and can call the reusable workflow of another.
+fn selects_one_owner(claim: &str, pattern: &str) -> bool {
+    let fixed = pattern.split('*').next().unwrap_or_default();
+    match claim {
+        "repository_owner"
+        | "repository_owner_id"
+        | "repository_id"
+        | "enterprise"
+        | "enterprise_id"
+        | "namespace_id"
+        | "project_id" => fixed == pattern,
+        "repository" | "workflow_ref" | "namespace_path" | "project_path" | "sub" => {
+            fixed == pattern || fixed.contains('/')
+        }
+        _ => false,
+    }
 }
 
 /// Whether a pattern matches the whole text. `*` stands for any number of any characters.
@@ -127,6 +145,10 @@ mod tests {
         for subject in ["repo:*", "repo:acme*", "repo:*/app:*", "*:ref:refs/heads/main"] {
             assert!(check(subject, &[]).unwrap_err().contains("other owners"), "{subject}");
             assert_eq!(check(subject, &[("repository_owner_id", "42")]), Ok(()));
+            assert_eq!(check(subject, &[("repository", "acme/*")]), Ok(()));
+            for claim in [("ref", "refs/heads/main"), ("repository_owner", "acme*"), ("repository", "*/app")] {
+                assert!(check(subject, &[claim]).is_err(), "{claim:?}");
+            }
         }
         for subject in ["repo:acme/*", "repo:acme/app:pull_request", "repository_owner_id:42:*"] {
             assert_eq!(check(subject, &[]), Ok(()));

@@ -90,7 +90,12 @@ impl HeadscaleService for Service {
 
     async fn list_users(&self, request: Request<proto::ListUsersRequest>) -> Answer<proto::ListUsersResponse> {
         let (api, _, call) = self.open(request)?;
-        let query = Query::of(users::UserFilter { name: given(&call.name), email: given(&call.email), id: call.id });
+        let query = Query::of(users::UserFilter {
+            name: given(&call.name),
+            email: given(&call.email),
+            id: call.id,
+            ..Default::default()
+        });
         let Reply(reply) = users::list(api, query).await?;
         Ok(Response::new(proto::ListUsersResponse { users: reply.users.into_iter().map(Into::into).collect() }))
     }
@@ -118,7 +123,7 @@ impl HeadscaleService for Service {
     ) -> Answer<proto::ExpirePreAuthKeyResponse> {
         let (api, caller, call) = self.open(request)?;
         let which = pre_auth_keys::SelectPreAuthKeyRequest { id: call.id.to_string(), key: String::new() };
-        let Reply(Empty {}) = pre_auth_keys::expire(api, caller, Query::default(), Json(which)).await?;
+        let Reply(_) = pre_auth_keys::expire(api, caller, Query::default(), Json(which)).await?;
         Ok(Response::new(proto::ExpirePreAuthKeyResponse {}))
     }
 
@@ -128,7 +133,7 @@ impl HeadscaleService for Service {
     ) -> Answer<proto::DeletePreAuthKeyResponse> {
         let (api, caller, call) = self.open(request)?;
         let which = pre_auth_keys::SelectPreAuthKeyRequest { id: call.id.to_string(), key: String::new() };
-        let Reply(Empty {}) = pre_auth_keys::delete(api, caller, Query::default(), Json(which)).await?;
+        let Reply(_) = pre_auth_keys::delete(api, caller, Query::default(), Json(which)).await?;
         Ok(Response::new(proto::DeletePreAuthKeyResponse {}))
     }
 

@@ -1,6 +1,6 @@
 //! `/api/v1/apikey`: keys for programs.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use api::{
     Empty,
@@ -10,16 +10,15 @@ use api::{
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{ApiKeyId, ApiKeyRole, Command, Creator, State, Timestamp};
+use state_machine::{ApiKeyId, ApiKeyRole, Command, Feature, State, Timestamp};
 
-use super::new_keys;
+use super::{new_keys, remaining};
 use crate::{
     Api,
     auth::Caller,
     request::{Json, Path, Query, Shared, StrictJson, number},
     status::ApiError,
     users,
-    users::roles::{program_keys, still_valid},
 };
 
 /// Default lifetime of a key: 90 days, as in Headscale's command line.
@@ -43,10 +42,23 @@ fn view(state: &State, key: &state_machine::ApiKey) -> ApiKey {
     }
 }
 
+/// Paging options for listing API keys.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct ApiKeyListQuery {
+    /// Not in Headscale: the page size.
+    #[schemars(range(min = 1))]
+    pub limit: Option<u64>,
+    /// Not in Headscale: the `next` value of the previous page.
+    pub after: u64,
+}
+
 /// `GET /apikey`.
-pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<ApiKeys>, ApiError> {
+pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<ApiKeyListQuery>) -> Result<Reply<ApiKeys>, ApiError> {
     let state = api.read(&query).await?;
-    Ok(Reply(ApiKeys { api_keys: state.api_keys().values().map(|key| view(&state, key)).collect() }))
+    let (keys, next) =
+        crate::paging::page(state.api_keys().values().map(|key| (key.id.0, key)), query.after, query.limit)?;
+    Ok(Reply(ApiKeys { api_keys: keys.into_iter().map(|key| view(&state, key)).collect(), next }))
 }
 
 /// The permissions and lifetime of a new API key.
@@ -111,8 +123,7 @@ pub(crate) async fn expire(
     Json(which): Json<SelectApiKeyRequest>,
 ) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let prefix = find(&*api.current().await?, &which.prefix, &which.id)?;
-    api.propose(&caller, Command::ExpireApiKey { prefix: prefix.clone() }).await?;
-    Ok(Reply(with_descendants(&api.latest(), &prefix)))
+    end(&api, &caller, &prefix, Command::ExpireApiKey { prefix: prefix.clone() }).await
 }
 
 /// Selects an API key by id instead of by prefix.
@@ -141,22 +152,23 @@ pub(crate) async fn remove(
     which: &SelectApiKeyRequest,
 ) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let prefix = find(&*api.current().await?, &which.prefix, &which.id)?;
-    api.propose(caller, Command::DeleteApiKey { prefix: prefix.clone() }).await?;
-    Ok(Reply(with_descendants(&api.latest(), &prefix)))
+    end(api, caller, &prefix, Command::DeleteApiKey { prefix: prefix.clone() }).await
 }
 
-/// Names the keys that were created with one that has ended, also through other keys.
-pub(super) fn with_descendants(state: &State, prefix: &str) -> WithWarnings<Empty> {
-    let parent = |creator: &Creator| Creator::key_prefix(&creator.name).unwrap_or_default().to_owned();
-    let mut ancestors = BTreeSet::from([prefix.to_owned()]);
-    // In the order of their ids, so parents come first.
-    for key in state.api_keys().values() {
-        if key.creator.as_ref().is_some_and(|creator| ancestors.contains(&parent(creator))) {
-            ancestors.insert(key.prefix.clone());
-        }
-    }
-    let keys = program_keys(state, |creator, _| ancestors.contains(&parent(creator)));
-    WithWarnings { reply: Empty {}, warnings: still_valid(&keys, "this key") }
+/// Expires or deletes a key, and names the keys and nodes that were created with it, also through other keys.
+pub(super) async fn end(
+    api: &Api,
+    caller: &Caller,
+    prefix: &str,
+    command: Command,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
+    let before = api.current().await?;
+    let id = before.api_key_by_prefix(prefix).map(|key| key.id);
+    api.propose(caller, command).await?;
+    // Where origins are derived, that needs the key itself.
+    let state = if before.has(Feature::Origins) { api.written() } else { before }.with_origins();
+    let warnings = remaining::all_from(&state, "this key", |origin| id.is_some_and(|id| origin.api_keys.contains(&id)));
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings }))
 }
 
 fn find(state: &State, prefix: &str, id: &str) -> Result<String, ApiError> {

@@ -40,14 +40,21 @@ async fn create(
     let with_prefix = |prefix: &str| key_format::with_prefix(kind, prefix.to_owned(), &*api.random(caller, prefix));
     let fresh = with_prefix(&key_format::letters(PREFIX_LEN, &*api.options.random));
     let outcome = api.propose(caller, command(fresh.prefix.clone(), fresh.secret_sha256)).await?;
-    let state = api.backend.latest();
+    let state = api.written();
     let stored = match outcome {
-        Outcome::ApiKey(id) => state.api_keys().get(&id).map(|key| &key.prefix),
-        Outcome::PreAuthKey(id) => state.pre_auth_key(id).map(|key| &key.prefix),
+        Outcome::ApiKey(id) => state.api_keys().get(&id).map(|key| (&key.prefix, key.secret_sha256)),
+        Outcome::PreAuthKey(id) => state.pre_auth_key(id).map(|key| (&key.prefix, key.secret_sha256)),
         other => return Err(ApiError::unexpected(other)),
     };
-    let stored = stored.ok_or_else(deleted)?;
-    Ok(if *stored == fresh.prefix { fresh } else { with_prefix(stored) })
+    let (prefix, hash) = stored.ok_or_else(deleted)?;
+    let key = if *prefix == fresh.prefix { fresh } else { with_prefix(prefix) };
+    if key.secret_sha256 != hash {
+        let why = format!(
+            "the key {prefix} was created, but its secret cannot be shown again after a key rotation; delete it"
+        );
+        return Err(ApiError::unfit(&state_machine::codes::SECRETS_CHANGED, why));
+    }
+    Ok(key)
 }
 
 pub(crate) fn deleted() -> ApiError {

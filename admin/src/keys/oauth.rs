@@ -22,11 +22,11 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::hmac;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
-use state_machine::{ApiKey, Timestamp};
+use state_machine::{ApiKey, Timestamp, access::Credential};
 
 use crate::{
     Api,
-    access::{Rights, Scopes},
+    access::{Rights, scope_name},
     auth::{self, AuthError, Caller},
     federation::{self, Workload},
     openapi::{Input, Output, Signature},
@@ -248,7 +248,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 
 fn granted_scopes(wanted: &str, key: &ApiKey, rights: &Rights) -> Result<BTreeSet<String>, TokenError> {
     let invalid = |why: &str| TokenError::bad_request("invalid_scope", why);
-    let wanted: Result<BTreeSet<String>, ApiError> = words(wanted).map(|name| Ok(Scopes::parse(name)?.0)).collect();
+    let wanted: Result<BTreeSet<String>, ApiError> = words(wanted).map(scope_name).collect();
     let wanted = wanted.map_err(|error| invalid(error.message()))?;
     if let Some(beyond) = wanted.iter().find(|scope| !rights.covers(&Rights::of_scopes([*scope]))) {
         return Err(invalid(&format!("this client does not have the scope {beyond}")));
@@ -267,16 +267,10 @@ fn granted_tags(
     if !wanted.is_empty() && scopes.contains("all") {
         return invalid("tags: a token with the scope all may use every tag; request fewer scopes".into());
     }
-    match wanted.iter().find(|tag| !may_use_tag(api, key, tag)) {
+    match wanted.iter().find(|tag| !api.backend.latest().tags_include_or_own(&key.tags, tag)) {
         Some(beyond) => invalid(format!("tags: this client does not have {beyond:?}")),
         None => Ok(wanted),
     }
-}
-
-/// Whether the client has the tag, or one that owns it.
-fn may_use_tag(api: &Api, key: &ApiKey, tag: &String) -> bool {
-    let owners: Vec<String> = key.tags.iter().cloned().collect();
-    key.tags.contains(tag) || api.backend.latest().policy_in_force().is_some_and(|it| it.tags_may_own_tag(&owners, tag))
 }
 
 /// All that a key may do, as scopes.
@@ -298,7 +292,7 @@ fn as_key(secret: &str) -> String {
 
 fn made(api: &Api, key: &ApiKey, claims: &Claims) -> String {
     let claims = URL_SAFE_NO_PAD.encode(serde_json::to_vec(claims).expect("texts and a number"));
-    let mac = hmac::sign(&hmac_key(api), &signed(&claims, key));
+    let mac = hmac::sign(&hmac_key(&api.signing_key()), &signed(&claims, key));
     format!("{TOKEN}{claims}.{}", URL_SAFE_NO_PAD.encode(mac))
 }
 
@@ -308,14 +302,14 @@ fn signed(claims: &str, key: &ApiKey) -> Vec<u8> {
     [claims.as_bytes(), b".", &key.secret_sha256, &rules].concat()
 }
 
-fn hmac_key(api: &Api) -> hmac::Key {
-    hmac::Key::new(hmac::HMAC_SHA256, &api.options.token_key)
+fn hmac_key(token_key: &[u8; 32]) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, token_key)
 }
 
 /// Who calls with a token, and what they may.
 pub(crate) async fn prove(api: &Api, text: &str, from: Option<IpAddr>) -> Result<Caller, AuthError> {
     let Some((key, claims)) = read(api, text, from).await else { return Err(auth::record_failure(api, from)) };
-    let rights = Rights::of_valid_key(&api.backend.latest(), &key, api.now()).ok_or(AuthError::InvalidKey)?;
+
     let name = match (&key.federation, &claims.w) {
         (None, None) => format!("oauth client {}", key.prefix),
         (Some(federation), Some(workload)) if workload.is_accepted_by(federation) => workload.caller_name(&key.prefix),
@@ -325,15 +319,9 @@ pub(crate) async fn prove(api: &Api, text: &str, from: Option<IpAddr>) -> Result
         Some(from) => format!("{name} from {}", from.to_canonical()),
         None => name,
     };
-    // A client never has more than its key, whatever the token says.
-    let mut rights = rights.limited_to(&Rights::of_scopes(&claims.s));
-    if !claims.t.is_empty() {
-        if !claims.t.iter().all(|tag| may_use_tag(api, &key, tag)) {
-            return Err(AuthError::InvalidKey);
-        }
-        rights.client_tags = Some(claims.t);
-    }
-    Ok(Caller::with_key(by, &key, rights))
+    let credential = Credential { scopes: Some(claims.s), tags: claims.t, ..Credential::of_key(&key) };
+    let rights = credential.rights_in(&api.backend.latest(), api.now()).ok_or(AuthError::InvalidKey)?;
+    Ok(Caller::new(by, Some(credential), rights))
 }
 
 async fn read(api: &Api, text: &str, from: Option<IpAddr>) -> Option<(ApiKey, Claims)> {
@@ -341,7 +329,7 @@ async fn read(api: &Api, text: &str, from: Option<IpAddr>) -> Option<(ApiKey, Cl
     let claims: Claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()?;
     let key = auth::key_by_prefix(api, &claims.k, from).await?;
     let mac = URL_SAFE_NO_PAD.decode(mac).ok()?;
-    hmac::verify(&hmac_key(api), &signed(encoded, &key), &mac).ok()?;
+    api.accepted_keys().find(|token_key| hmac::verify(&hmac_key(token_key), &signed(encoded, &key), &mac).is_ok())?;
     let now = api.now();
     let over = Timestamp(claims.e) <= now || key.expiration.is_some_and(|expiration| expiration <= now);
     (!over).then_some((key, claims))

@@ -3,7 +3,7 @@
 use api::{
     Empty,
     key_format::{self, AUTH},
-    types::{self, OnePreAuthKey, PreAuthKey, PreAuthKeys},
+    types::{self, OnePreAuthKey, PreAuthKey, PreAuthKeys, WithWarnings},
 };
 use axum::{
     Extension, Json as Reply,
@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use state_machine::{Command, Feature, ObjectKind, PreAuthKeyId, Refusal, State, Timestamp};
 
-use super::new_keys;
+use super::{new_keys, remaining};
 use crate::{
     Api,
     access::Scope,
@@ -49,6 +49,11 @@ pub(crate) fn view(state: &State, key: &state_machine::PreAuthKey) -> PreAuthKey
 pub(crate) struct PreAuthKeyFilter {
     /// List only the keys of this user (name or id).
     user: Option<String>,
+    /// Not in Headscale: the page size.
+    #[schemars(range(min = 1))]
+    pub limit: Option<u64>,
+    /// Not in Headscale: the `next` value of the previous page.
+    pub after: u64,
 }
 
 /// `GET /preauthkey`.
@@ -59,7 +64,21 @@ pub(crate) async fn list(
     let state = api.read(&query).await?;
     let owner = query.user.as_ref().map(|text| users::find(&state, text)).transpose()?.map(|user| user.id);
     let keys = state.pre_auth_keys().values().filter(|key| owner.is_none() || key.user == owner);
-    Ok(Reply(PreAuthKeys { pre_auth_keys: keys.map(|key| view(&state, key)).collect() }))
+    let (keys, next) = crate::paging::page(keys.map(|key| (key.id.0, key)), query.after, query.limit)?;
+    Ok(Reply(PreAuthKeys { pre_auth_keys: keys.into_iter().map(|key| view(&state, key)).collect(), next }))
+}
+
+/// `POST /preauthkey/prune`.
+pub(crate) async fn prune(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    _: StrictJson<Empty>,
+) -> Result<Reply<types::PrunedKeys>, ApiError> {
+    let deleted = match api.propose(&caller, Command::PruneSpentKeys).await? {
+        state_machine::Outcome::Changed(count) => count,
+        _ => 0,
+    };
+    Ok(Reply(types::PrunedKeys { deleted }))
 }
 
 /// The options of a new pre-auth key.
@@ -117,7 +136,7 @@ pub(crate) async fn create(
         ..state_machine::PreAuthKey::default()
     };
     let fresh = new_keys::create_pre_auth_key(&api, &caller, key).await?;
-    let state = api.latest();
+    let state = api.written();
     let key = state.pre_auth_key_by_prefix(&fresh.prefix).ok_or_else(new_keys::deleted)?;
     Ok(Reply(OnePreAuthKey { pre_auth_key: PreAuthKey { key: fresh.text, ..view(&state, key) } }))
 }
@@ -140,7 +159,7 @@ pub(crate) async fn list_rest(
 ) -> Result<Written<Reply<PreAuthKeys>>, ApiError> {
     let is_old = is_old_console(&headers, query.user.as_deref().unwrap_or_default());
     let reply = list(api, query).await?;
-    if !is_old {
+    if !is_old || reply.next.is_some() {
         return Ok(Written::by(reply));
     }
     let keys: Vec<Value> = reply.pre_auth_keys.iter().map(with_user_name).collect();
@@ -190,10 +209,9 @@ pub(crate) async fn expire(
     Extension(caller): Extension<Caller>,
     query: Query<SelectPreAuthKeyRequest>,
     Json(which): Json<SelectPreAuthKeyRequest>,
-) -> Result<Reply<Empty>, ApiError> {
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let id = find(&*api.current().await?, &which, &query)?;
-    api.propose(&caller, Command::ExpirePreAuthKey { id }).await?;
-    Ok(Reply(Empty {}))
+    end(&api, &caller, id, Command::ExpirePreAuthKey { id }).await
 }
 
 /// `DELETE /preauthkey?id=`.
@@ -202,10 +220,23 @@ pub(crate) async fn delete(
     Extension(caller): Extension<Caller>,
     query: Query<SelectPreAuthKeyRequest>,
     Json(which): Json<SelectPreAuthKeyRequest>,
-) -> Result<Reply<Empty>, ApiError> {
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let id = find(&*api.current().await?, &which, &query)?;
-    api.propose(&caller, Command::DeletePreAuthKey { id }).await?;
-    Ok(Reply(Empty {}))
+    end(&api, &caller, id, Command::DeletePreAuthKey { id }).await
+}
+
+/// Expires or deletes a key, and names the nodes that have registered with it.
+pub(super) async fn end(
+    api: &Api,
+    caller: &Caller,
+    id: PreAuthKeyId,
+    command: Command,
+) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
+    let before = api.current().await?;
+    api.propose(caller, command).await?;
+    let shown = caller.rights.is_limited() || caller.rights.read.has(Scope::Devices);
+    let nodes = remaining::nodes_with_access(&before, "this key", |node| shown && node.pre_auth_key == Some(id));
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings: nodes.into_iter().collect() }))
 }
 
 /// To a caller with limited rights, keys of others do not exist.

@@ -10,21 +10,23 @@ use api::{
     key_format::API,
     types::{KeyCreator, Time, WithWarnings},
 };
-use axum::{Extension, Json as Reply};
+use axum::{Extension, Json as Reply, http::HeaderMap};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{ApiKey, ApiKeyRole, Command, Creator, Feature, Federation, PreAuthKey, State, Timestamp};
+use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Federation, PreAuthKey, State, Timestamp};
 
 use super::{
-    api_keys::with_descendants,
+    api_keys,
     appended_attributes::AppendedAttributes,
     new_keys,
     oauth::{CLIENT, CLIENTS_OWN},
+    pre_auth_keys,
 };
 use crate::{
     Api,
-    access::{Scope, Scopes, write},
+    access::{Scope, scope_name, write},
     auth::Caller,
+    etag::{self, Etag},
     federation::{rules, spent_keys},
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
@@ -32,6 +34,9 @@ use crate::{
 
 /// Default lifetime of an auth key: 90 days, as Tailscale's.
 const LIFE_SECS: u64 = 90 * 24 * 3600;
+
+/// As long as an access token.
+const WORKLOAD_LIFE_SECS: u64 = 3600;
 
 /// How much of an unknown id an error shows: no kind of key has its secret that early.
 const SHOWN_CHARS: usize = API.len() + api::key_format::PREFIX_LEN;
@@ -235,9 +240,10 @@ pub async fn one(
     Extension(caller): Extension<Caller>,
     Path((_, id)): Path<(String, String)>,
     query: Query,
-) -> Result<Reply<Key>, ApiError> {
-    let key = find(&*api.read(&query).await?, &id, api.now());
-    key.filter(|key| may_see(&caller, key)).map(Reply).ok_or_else(|| missing(&id))
+) -> Result<(Option<Etag>, Reply<Key>), ApiError> {
+    let state = api.read(&query).await?;
+    let key = find(&state, &id, api.now()).filter(|key| may_see(&caller, key)).ok_or_else(|| missing(&id))?;
+    Ok(((!key.scopes.is_empty()).then(|| etag::of(state.api_key_version(&id))), Reply(key)))
 }
 
 /// `DELETE keys/{id}`.
@@ -249,12 +255,10 @@ pub async fn delete(
     let state = api.current().await?;
     let key = find(&state, &id, api.now()).filter(|key| may_see(&caller, key));
     key.ok_or_else(|| missing(&id))?;
-    let command = match state.pre_auth_key_by_prefix(&id) {
-        Some(key) => Command::DeletePreAuthKey { id: key.id },
-        None => Command::DeleteApiKey { prefix: id.clone() },
+    let Some(key) = state.pre_auth_key_by_prefix(&id) else {
+        return api_keys::end(&api, &caller, &id, Command::DeleteApiKey { prefix: id.clone() }).await;
     };
-    api.propose(&caller, command).await?;
-    Ok(Reply(with_descendants(&api.latest(), &id)))
+    pre_auth_keys::end(&api, &caller, key.id, Command::DeletePreAuthKey { id: key.id }).await
 }
 
 /// `PUT keys/{id}`: replaces the options of an OAuth client or federated identity. Its tokens lose at once what it loses.
@@ -262,16 +266,28 @@ pub async fn change(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path((_, id)): Path<(String, String)>,
+    headers: HeaderMap,
     Json(request): StrictJson<CreateKeyRequest>,
 ) -> Result<Reply<Key>, ApiError> {
-    let state = api.current().await?;
-    let known = find(&state, &id, api.now()).filter(|key| may_see(&caller, key)).ok_or_else(|| missing(&id))?;
+    let required = etag::required(&headers)?;
+    // The command contains the stored fields that the request omits.
+    let compute =
+        |state: &State| Ok((update(&api, &caller, state, &id, request.clone())?, Some(state.api_key_version(&id))));
+    match required {
+        Some(_) => api.ask(&caller, compute(&*api.current().await?)?.0, required).await??,
+        None => api.propose_computed(&caller, compute).await?,
+    };
+    shown(&api, &id, String::new())
+}
+
+fn update(api: &Api, caller: &Caller, state: &State, id: &str, request: CreateKeyRequest) -> Result<Command, ApiError> {
+    let known = find(state, id, api.now()).filter(|key| may_see(caller, key)).ok_or_else(|| missing(id))?;
     if !["client", "federated"].contains(&known.key_type) {
         return Err(ApiError::invalid(format!(
             "only OAuth clients and federated identities can be changed: create another key, then delete {id}"
         )));
     }
-    let stored = state.api_key_by_prefix(&id).and_then(|key| key.federation.as_ref());
+    let stored = state.api_key_by_prefix(id).and_then(|key| key.federation.as_ref());
     let is_other_type = !request.key_type.is_empty() && (request.key_type == "federated") != stored.is_some();
     refuse_if(is_other_type, "keyType", "the type of a key cannot be changed; create another key")?;
     let federation = match stored {
@@ -279,14 +295,12 @@ pub async fn change(
         None => request.refuse_federation().map(|()| None)?,
     };
     refuse_if(request.expiry_seconds != 0, "expirySeconds", "the expiry of a client cannot be changed")?;
-    let ApiKey { role, scopes, tags, description, .. } = requested_client(&caller, request)?;
-    api.propose(&caller, Command::UpdateApiKey { prefix: id.clone(), role, scopes, tags, description, federation })
-        .await?;
-    shown(&api, &id, String::new())
+    let ApiKey { role, scopes, tags, description, .. } = requested_client(caller, request)?;
+    Ok(Command::UpdateApiKey { prefix: id.to_owned(), role, scopes, tags, description, federation })
 }
 
 /// The options of a new key.
-#[derive(Default, Deserialize, JsonSchema)]
+#[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CreateKeyRequest {
     /// `auth` (the default), `client` or `federated`.
@@ -385,7 +399,7 @@ async fn create_auth(
     request: CreateKeyRequest,
     attributes: AppendedAttributes,
 ) -> Result<Reply<Key>, ApiError> {
-    caller.rights.admit(write(Scope::AuthKeys).delegated())?;
+    write(Scope::AuthKeys).delegated().admit(&caller.rights)?;
     let create = request.capabilities.devices.create;
     refuse_if(
         !request.scopes.is_empty(),
@@ -401,18 +415,27 @@ async fn create_auth(
              user, run: hsraft preauthkeys create --user NAME",
         ));
     }
+    // A workload must not turn its short-lived token into a lasting secret, unless it may create OAuth clients anyway.
+    let is_workload = caller.credential.as_ref().is_some_and(|credential| credential.federation.is_some());
+    let limit = (is_workload && !caller.rights.write.has(Scope::OauthClients)).then_some(WORKLOAD_LIFE_SECS);
+    refuse_if(
+        limit.is_some_and(|limit| request.expiry_seconds > limit.cast_signed()),
+        "expirySeconds",
+        "the auth key of a federated identity can be valid for an hour at most, unless it has the scope oauth_keys",
+    )?;
     let preauthorized = attributes.preauthorized.unwrap_or(create.preauthorized);
     let key = PreAuthKey {
         reusable: create.reusable,
         ephemeral: attributes.ephemeral.unwrap_or(create.ephemeral),
         not_preauthorized: !preauthorized && api.backend.latest().has(Feature::KeysWithoutPreauthorization),
         tags,
-        expiration: expiration(api, request.expiry_seconds)?.or(Some(api.now().after(Duration::from_secs(LIFE_SECS)))),
+        expiration: expiration(api, request.expiry_seconds)?
+            .or(Some(api.now().after(Duration::from_secs(limit.unwrap_or(LIFE_SECS))))),
         description: request.description,
         ..PreAuthKey::default()
     };
     let fresh = new_keys::create_pre_auth_key(api, caller, key).await?;
-    if caller.name().starts_with(Creator::FEDERATED) {
+    if is_workload {
         spent_keys::sweep(api);
     }
     shown(api, &fresh.prefix, fresh.text)
@@ -420,13 +443,13 @@ async fn create_auth(
 
 /// A client without its secret.
 fn requested_client(caller: &Caller, request: CreateKeyRequest) -> Result<ApiKey, ApiError> {
-    caller.rights.admit(write(Scope::OauthClients))?;
+    write(Scope::OauthClients).admit(&caller.rights)?;
     refuse_if(
         request.capabilities != Capabilities::default(),
         "capabilities",
         "an OAuth client has scopes and tags instead",
     )?;
-    let scopes = request.scopes.iter().map(|name| Ok(Scopes::parse(name)?.0));
+    let scopes = request.scopes.iter().map(|name| scope_name(name));
     let scopes = scopes.collect::<Result<BTreeSet<String>, ApiError>>()?;
     if scopes.is_empty() {
         return Err(ApiError::invalid("scopes is empty; a client without scopes has no access"));
@@ -471,7 +494,7 @@ fn unique_audience(api: &Api) -> String {
 }
 
 fn shown(api: &Api, id: &str, text: String) -> Result<Reply<Key>, ApiError> {
-    let key = find(&api.latest(), id, api.now()).ok_or_else(|| missing(id))?;
+    let key = find(&api.written(), id, api.now()).ok_or_else(|| missing(id))?;
     Ok(Reply(Key { key: text, ..key }))
 }
 

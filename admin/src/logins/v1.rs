@@ -158,7 +158,7 @@ async fn finish(api: &Api, caller: &Caller, key: &str, user: &str) -> Result<Rep
         Outcome::Registered(node) | Outcome::Node(node) => node,
         other => return Err(ApiError::unexpected(other)),
     };
-    nodes::reply(&api.latest(), node)
+    nodes::reply(&api.written(), node)
 }
 
 /// Finds a pending login by its id with or without `hskey-authreq-`, the whole URL, or the machine's or node's key as

@@ -33,7 +33,7 @@ pub(crate) async fn set_addresses(
     let (ipv4, ipv6) = parse_addresses("node", &request.addresses)?;
     let node = nodes::find(&*api.current().await?, &id)?.id;
     api.propose(&caller, Command::SetNodeAddresses { node, ipv4, ipv6 }).await?;
-    nodes::reply(&api.latest(), node)
+    nodes::reply(&api.written(), node)
 }
 
 /// The addresses that a node or a service shall get: at most one of each family, in any order.
@@ -74,7 +74,7 @@ pub(crate) async fn approve(
         request.approved.ok_or_else(|| ApiError::invalid("approved is missing; it must be true or false"))?;
     let node = nodes::find(&*api.current().await?, &id)?.id;
     api.propose(&caller, Command::SetNodeApproval { node, approved }).await?;
-    nodes::reply(&api.latest(), node)
+    nodes::reply(&api.written(), node)
 }
 
 /// `GET /cluster/nodes/waiting`: those that wait for an approval.

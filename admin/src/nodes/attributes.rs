@@ -109,7 +109,7 @@ pub(super) async fn set(
     let state = api.current().await?;
     let node = nodes::find(&state, &id)?;
     // An inventory job sends every attribute of every node in each run.
-    if node.attributes.get(&name) != Some(&attribute) {
+    if node.attributes.get(&name) != Some(&attribute) || !caller.may_skip_log() {
         api.propose(&caller, Command::SetNodeAttribute { node: node.id, name, attribute }).await?;
     }
     Ok(Reply(Empty {}))

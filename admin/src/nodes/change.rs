@@ -1,12 +1,9 @@
 //! `/api/v1/cluster/nodes/change`: one change of many nodes, and the way back.
 //!
-//! Each node is a command of its own, so that one which is refused keeps no other from changing. What tags and routes
-//! will be is computed here from what they are, so that two people who add something both have theirs.
+//! Each node is a command of its own, so that one which is refused keeps no other from changing. It says what to add
+//! and to remove, so that concurrent changes of one node all hold.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::types::{Moment, parse_moment};
 use axum::{Extension, Json as Reply};
@@ -15,10 +12,13 @@ use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
-use state_machine::{Command, Node, NodeId, ObjectKind, Outcome, Refusal, State, Timestamp, UserId};
+use state_machine::{
+    Command, CommandResult, Node, NodeId, ObjectKind, Outcome, Refusal, RequestId, State, Timestamp, UserId, access,
+};
 
+use super::warnings::ended_approvals;
 use crate::{
-    Api, access,
+    Api,
     auth::Caller,
     nodes::{self, parse_routes},
     policies::warnings::new_policy_warnings,
@@ -195,20 +195,22 @@ impl PlannedChange {
         let (id, before) = (node.id, NodeBefore { id: node.id.to_string(), ..NodeBefore::default() });
         match self {
             PlannedChange::Tags(TagsChange { set, add, remove }) => {
-                let kept = set.as_ref().unwrap_or(&node.tags).difference(remove);
-                let tags = kept.chain(add).cloned().collect();
-                (Command::SetNodeTags { node: id, tags }, NodeBefore { tags: Some(node.tags.clone()), ..before })
+                let command = match set {
+                    Some(set) => {
+                        Command::SetNodeTags { node: id, tags: set.difference(remove).chain(add).cloned().collect() }
+                    }
+                    None => Command::EditNodeTags { node: id, add: add.clone(), remove: remove.clone() },
+                };
+                (command, NodeBefore { tags: Some(node.tags.clone()), ..before })
             }
             PlannedChange::User(user) => {
                 let was = node.user.map(|user| user.to_string());
                 (Command::MoveNode { node: id, user: *user }, NodeBefore { user: was, ..before })
             }
             PlannedChange::Routes { approve, withdraw } => {
-                let withdrawn = withdraw.as_ref().unwrap_or(&node.approved_routes);
-                let approve = approve.as_ref().unwrap_or(&node.hostinfo.routable_ips);
-                let routes = node.approved_routes.difference(withdrawn).chain(approve).copied().collect();
+                let command = Command::EditRoutes { node: id, approve: approve.clone(), withdraw: withdraw.clone() };
                 let was = Some(node.approved_routes.clone());
-                (Command::ApproveRoutes { node: id, routes }, NodeBefore { approved_routes: was, ..before })
+                (command, NodeBefore { approved_routes: was, ..before })
             }
             PlannedChange::Expiry(expiry) => {
                 let was = Some(Expiry(node.expiry));
@@ -281,11 +283,11 @@ pub(crate) async fn change(
             stream::iter(changes).buffered(AT_ONCE).collect().await
         }
         None if !request.restore.is_empty() && request.nodes.is_empty() => {
-            for wanted in &request.restore {
-                if let Ok(node) = nodes::find(&before, &wanted.id) {
-                    authorize_all(&api, &caller, wanted.commands(node.id)?)?;
-                }
-            }
+            let known = request
+                .restore
+                .iter()
+                .filter_map(|wanted| Some(wanted.commands(nodes::find(&before, &wanted.id).ok()?.id)));
+            authorize_all(&api, &caller, known.collect::<Result<Vec<_>, _>>()?.into_iter().flatten())?;
             let changes: Vec<BoxFuture<'_, _>> =
                 request.restore.iter().map(|node| restore_one(&api, &caller, &before, node).boxed()).collect();
             stream::iter(changes).buffered(AT_ONCE).collect().await
@@ -303,27 +305,31 @@ pub(crate) async fn change(
             NodeResult::Refused(node) => reply.refused.push(node),
         }
     }
-    reply.warnings = new_policy_warnings(&before, &api.latest());
+    let after = api.written();
+    reply.warnings = new_policy_warnings(&before, &after);
+    let changed = reply.before.iter().filter_map(|was| was.id.parse().ok());
+    reply.warnings.extend(changed.filter_map(|id| ended_approvals(&before, &after, NodeId(id))));
     Ok(Reply(reply))
 }
 
 /// A request that the caller may make only in part changes nothing.
 fn authorize_all(api: &Api, caller: &Caller, commands: impl IntoIterator<Item = Command>) -> Result<(), ApiError> {
     let (state, now) = (api.backend.latest(), api.now());
-    commands.into_iter().try_for_each(|command| access::authorize(&state, &caller.rights, now, &command).map(drop))
+    let rights = caller.rights_in(&state, now)?;
+    let state =
+        caller.request.as_ref().map_or_else(|| State::clone(&state), |request| state.before_request(request.first()));
+    Ok(commands.into_iter().try_for_each(|command| access::authorize(&state, &rights, now, &command).map(drop))?)
 }
 
 async fn change_one(
     api: &Api,
     caller: &Caller,
-    seen: &Arc<State>,
+    seen: &State,
     id: &str,
     change: &PlannedChange,
     earlier: Option<&Value>,
 ) -> Result<NodeResult, ApiError> {
-    // A limited view is not built again for each node.
-    let state = if caller.rights.is_limited() { seen.clone() } else { api.latest() };
-    let node = match nodes::find(&state, id) {
+    let node = match nodes::find(seen, id) {
         Ok(node) => node,
         Err(_) if earlier.is_some() => return Ok(NodeResult::Changed(None)),
         // Somebody else was faster.
@@ -332,11 +338,13 @@ async fn change_one(
         }
         Err(error) => return Ok(NodeResult::Refused(RefusedNode::new(id, "", &error))),
     };
-    let (command, mut was) = change.command(node);
+    let command_id = api.command_id(caller, id);
+    let answer = propose(api, caller, command_id, change.command(node).0).await?;
+    let (_, mut was) = change.command(api.backend.latest().node_before(command_id).unwrap_or(node));
     if let Some(fields) = earlier {
         was.take_from(fields);
     }
-    match propose(api, caller, id, command).await? {
+    match answer {
         Ok(Outcome::Unchanged) => Ok(NodeResult::Unchanged),
         Ok(_) => Ok(NodeResult::Changed((!matches!(change, PlannedChange::Delete)).then_some(was))),
         Err(Refusal::NotFound { what: ObjectKind::Node, .. }) if matches!(change, PlannedChange::Delete) => {
@@ -353,7 +361,7 @@ async fn restore_one(api: &Api, caller: &Caller, state: &State, wanted: &NodeBef
     };
     let mut result = NodeResult::Unchanged;
     for (number, command) in wanted.commands(node.id)?.into_iter().enumerate() {
-        match propose(api, caller, &format!("{} {number}", wanted.id), command).await? {
+        match propose(api, caller, api.command_id(caller, &format!("{} {number}", wanted.id)), command).await? {
             Ok(Outcome::Unchanged) => {}
             Ok(_) => result = NodeResult::Changed(None),
             Err(refusal) => {
@@ -364,21 +372,23 @@ async fn restore_one(api: &Api, caller: &Caller, state: &State, wanted: &NodeBef
     Ok(result)
 }
 
-/// Commands of one request run side by side, so the node names their ids, not their order.
-async fn propose(
-    api: &Api,
-    caller: &Caller,
-    name: &str,
-    command: Command,
-) -> Result<Result<Outcome, Refusal>, ApiError> {
-    api.ask_as(caller, caller.request.as_ref().map(|request| request.named(name)), command).await
+/// A refusal that concerns the whole request is an error; any other concerns one node.
+async fn propose(api: &Api, caller: &Caller, id: RequestId, command: Command) -> Result<CommandResult, ApiError> {
+    match api.ask_as(caller, id, command, None).await? {
+        Err(refusal @ (Refusal::Denied(_) | Refusal::IdempotencyKeyReused | Refusal::TooManyIdempotencyKeys)) => {
+            Err(refusal.into())
+        }
+        answer => Ok(answer),
+    }
 }
 
-/// When a request comes again, what its first try has changed, by node: the audit log has the fields as they were, and
-/// without them there would be no way back.
+/// When a request comes again, what its first try has changed, by node. Below feature level 8 only the audit log has the
+/// fields as they were.
 fn earlier_tries(caller: &Caller, state: &State, nodes: &[String], field: &str) -> BTreeMap<String, Value> {
     let Some(request) = &caller.request else { return BTreeMap::new() };
-    let was_applied = |id: &&String| state.answer_to(request.named(id)).is_some_and(Result::is_ok);
+    let was_applied = |id: &&String| {
+        state.answer_to(request.named(id)).is_some_and(Result::is_ok) && state.node_before(request.named(id)).is_none()
+    };
     let mut wanted: BTreeSet<&str> = nodes.iter().filter(was_applied).map(String::as_str).collect();
     let mut found = BTreeMap::new();
     for row in state.audit_log().values().rev() {

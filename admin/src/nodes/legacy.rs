@@ -38,6 +38,8 @@ use crate::{
     status::ApiError,
 };
 
+type Prefixes = BTreeSet<IpNet>;
+
 /// Paths that Headscale has removed.
 pub(crate) const ROUTES: &[Route] = routes! {
     GET "/api/v1/machine" => machines, read(Devices).delegated();
@@ -145,7 +147,7 @@ async fn give(
     query: Query<nodes::MoveNodeRequest>,
     request: Json<nodes::MoveNodeRequest>,
 ) -> OneMachine {
-    nodes::move_to_user(shared, caller, id, query, request).await.map(renamed)
+    nodes::move_to_user(shared, caller, id, query, request).await.map(|Reply(output)| renamed(Reply(output.reply)))
 }
 
 /// One prefix at one node, as a row of its own.
@@ -220,11 +222,11 @@ async fn routes_of(
 }
 
 async fn enable(shared: Shared<Api>, caller: Extension<Caller>, id: Path<String>) -> Result<Reply<Empty>, ApiError> {
-    change(shared, caller, id, |approved, prefix| approved.insert(prefix)).await
+    change(shared, caller, id, |routes| (routes, BTreeSet::new())).await
 }
 
 async fn disable(shared: Shared<Api>, caller: Extension<Caller>, id: Path<String>) -> Result<Reply<Empty>, ApiError> {
-    change(shared, caller, id, |approved, prefix| approved.remove(&prefix)).await
+    change(shared, caller, id, |routes| (BTreeSet::new(), routes)).await
 }
 
 /// A route its node still offers comes back by itself; what can be taken away is the approval.
@@ -236,7 +238,7 @@ async fn change(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    verb: impl Fn(&mut BTreeSet<IpNet>, IpNet) -> bool,
+    to_approve_and_withdraw: fn(Prefixes) -> (Prefixes, Prefixes),
 ) -> Result<Reply<Empty>, ApiError> {
     let id = number("route", &id)?;
     let state = api.current().await?;
@@ -246,14 +248,9 @@ async fn change(
     });
     let (node, prefix) =
         found.ok_or_else(|| ApiError::not_found(format!("route {id} not found; see: hsraft nodes list-routes")))?;
-    let mut routes = node.approved_routes.clone();
-    // Both halves of an exit node, or none.
-    let pair = ["0.0.0.0/0", "::/0"].map(|text| text.parse::<IpNet>().expect("a prefix"));
-    let both = if prefix.prefix_len() == 0 { pair.to_vec() } else { vec![prefix] };
-    for prefix in both {
-        verb(&mut routes, prefix);
-    }
-    api.propose(&caller, Command::ApproveRoutes { node: node.id, routes }).await?;
+    let (approve, withdraw) = to_approve_and_withdraw(nodes::parse_routes(&[prefix.to_string()])?);
+    api.propose(&caller, Command::EditRoutes { node: node.id, approve: Some(approve), withdraw: Some(withdraw) })
+        .await?;
     Ok(Reply(Empty {}))
 }
 

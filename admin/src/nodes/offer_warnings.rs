@@ -8,8 +8,8 @@ use crate::services::advice;
 
 /// A sentence each. They follow from services and the policy, so a caller who sees neither gets none.
 pub(super) fn of(state: &State, node: &Node) -> Vec<String> {
-    let omitted = (node.offered.omitted > 0).then(|| {
-        let omitted = node.offered.omitted;
+    let omitted = node.offered.omitted as usize + node.offered.services.len() - node.offered.valid().count();
+    let omitted = (omitted > 0).then(|| {
         format!("the server ignores {omitted} of the services and ports that it offers, which are too many or invalid")
     });
     match state.is_subset() {
@@ -20,7 +20,7 @@ pub(super) fn of(state: &State, node: &Node) -> Vec<String> {
 
 fn services<'a>(state: &'a State, node: &'a Node) -> impl Iterator<Item = String> + 'a {
     // A service that is drained, or was never advertised, is meant to get no traffic.
-    node.offered.services.iter().filter(|(_, offer)| offer.active).filter_map(|(name, _)| {
+    node.offered.valid().filter(|(_, offer)| offer.active).filter_map(|(name, _)| {
         let Some(service) = state.service(name) else {
             return Some(format!("it offers {name}, which is not defined; run: hsraft services create {name}"));
         };
@@ -43,6 +43,14 @@ fn connector(state: &State, node: &Node) -> Option<String> {
     }
     let routes = node.hostinfo.routable_ips.iter().filter(|route| !is_exit_route(route));
     let mut waiting = routes.filter(|it| !node.approved_routes.contains(it) && !node.withdrawn_routes.contains(it));
+    let contested = state.contested_routes(node);
+    if let Some(first) = waiting.clone().find(|route| contested.contains(route)) {
+        return Some(format!(
+            "the app connector has learned {} that a subnet router, DNS or the cluster already uses, such as {first}, and does \
+             not serve that; if it should, add the address to the routes of its app",
+            state_machine::counted(waiting.filter(|route| contested.contains(route)).count(), "route")
+        ));
+    }
     let first = waiting.next()?;
     Some(format!(
         "the app connector has {} without approval, such as {first}, so that traffic bypasses it; add its tag to \

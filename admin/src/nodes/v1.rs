@@ -140,7 +140,7 @@ pub(crate) async fn delete(
     let before = api.current().await?;
     let node = find(&before, &id)?.id;
     api.propose(&caller, Command::DeleteNode { node }).await?;
-    Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.latest()) }))
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.written()) }))
 }
 
 /// The complete list of tags for the node.
@@ -169,9 +169,21 @@ pub(crate) async fn set_tags(
              to a user",
         ));
     }
-    let (before, api) = (shared.current().await?, shared.0.clone());
-    let Reply(reply) = change(shared, caller, &id, |node| Command::SetNodeTags { node, tags: request.tags }).await?;
-    Ok(Reply(WithWarnings { reply, warnings: new_policy_warnings(&before, &api.latest()) }))
+    change_owner(shared, caller, &id, |node| Command::SetNodeTags { node, tags: request.tags }).await
+}
+
+async fn change_owner(
+    shared: Shared<Api>,
+    caller: Extension<Caller>,
+    id: &str,
+    command: impl FnOnce(NodeId) -> Command,
+) -> Result<Reply<WithWarnings<OneNode>>, ApiError> {
+    let before = shared.current().await?;
+    let Reply(reply) = change(shared.clone(), caller, id, command).await?;
+    let after = shared.written();
+    let mut warnings = new_policy_warnings(&before, &after);
+    warnings.extend(warnings::ended_approvals(&before, &after, NodeId(reply.node.id)));
+    Ok(Reply(WithWarnings { reply, warnings }))
 }
 
 /// The complete list of approved routes for the node.
@@ -277,9 +289,9 @@ pub(crate) async fn move_to_user(
     Path(id): Path<String>,
     query: Query<MoveNodeRequest>,
     Json(request): Json<MoveNodeRequest>,
-) -> Result<Reply<OneNode>, ApiError> {
+) -> Result<Reply<WithWarnings<OneNode>>, ApiError> {
     let user = users::find(&*shared.current().await?, either(&query.user, &request.user))?.id;
-    change(shared, caller, &id, |node| Command::MoveNode { node, user }).await
+    change_owner(shared, caller, &id, |node| Command::MoveNode { node, user }).await
 }
 
 /// The confirmation that the request requires.
@@ -300,7 +312,7 @@ pub(crate) async fn backfill(
     }
     let before = api.current().await?;
     api.propose(&caller, Command::BackfillAddresses { seed: api.seed() }).await?;
-    Ok(Reply(Changes { changes: address_changes(&before, &api.latest()) }))
+    Ok(Reply(Changes { changes: address_changes(&before, &api.written()) }))
 }
 
 fn address_changes(before: &State, after: &State) -> Vec<String> {
@@ -331,7 +343,7 @@ async fn change(
 ) -> Result<Reply<OneNode>, ApiError> {
     let node = find(&*api.current().await?, id)?.id;
     api.propose(&caller, command(node)).await?;
-    reply(&api.latest(), node)
+    reply(&api.written(), node)
 }
 
 #[cfg(test)]

@@ -247,7 +247,7 @@ pub async fn authorize(
 ) -> Result<Reply<Empty>, ApiError> {
     let approved = request.authorized;
     // A provider says at every apply what is so already.
-    if nodes::find(&*api.current().await?, &id)?.unapproved != approved {
+    if nodes::find(&*api.current().await?, &id)?.unapproved != approved && caller.may_skip_log() {
         return Ok(Reply(Empty {}));
     }
     change(&api, &caller, &id, |node| Command::SetNodeApproval { node, approved }).await
@@ -290,7 +290,7 @@ pub async fn rename(
     let wished = request.name.trim().trim_end_matches('.');
     let name = wished.strip_suffix(&format!(".{}", state.settings().base_domain)).unwrap_or(wished).to_owned();
     // Saying the name it has again is no change; a provider does so at every apply.
-    if nodes::find(&state, &id)?.given_name == name {
+    if nodes::find(&state, &id)?.given_name == name && caller.may_skip_log() {
         return Ok(Reply(Empty {}));
     }
     change(&api, &caller, &id, |node| Command::RenameNode { node, name }).await
@@ -313,7 +313,7 @@ pub async fn set_tags(
     let tags = request.tags.unwrap_or_default();
     let state = api.current().await?;
     let node = nodes::find(&state, &id)?;
-    if tags == node.tags {
+    if tags == node.tags && caller.may_skip_log() {
         return Ok(Reply(Empty {}));
     }
     if tags.is_empty() {
@@ -339,14 +339,16 @@ pub async fn set_key(
     Json(request): StrictJson<SetDeviceKeyRequest>,
 ) -> Result<Reply<Empty>, ApiError> {
     let state = api.current().await?;
-    if nodes::find(&state, &id)?.expiry.is_none() == request.key_expiry_disabled {
+    let current = nodes::find(&state, &id)?.expiry;
+    if current.is_none() == request.key_expiry_disabled && caller.may_skip_log() {
         return Ok(Reply(Empty {}));
     }
     let life = match state.settings().node_expiry_secs {
         0 => KEY_LIFE_SECS,
         secs => secs,
     };
-    let expiry = (!request.key_expiry_disabled).then(|| api.now().after(std::time::Duration::from_secs(life)));
+    let expiry = (!request.key_expiry_disabled)
+        .then(|| current.unwrap_or(api.now().after(std::time::Duration::from_secs(life))));
     change(&api, &caller, &id, |node| Command::SetNodeExpiry { node, expiry }).await
 }
 
@@ -399,6 +401,6 @@ pub async fn set_routes(
 ) -> Result<Reply<DeviceRoutes>, ApiError> {
     let routes = nodes::parse_routes(&request.routes.unwrap_or_default())?;
     let Reply(Empty {}) = change(&api, &caller, &id, |node| Command::ApproveRoutes { node, routes }).await?;
-    let state = api.latest();
+    let state = api.written();
     Ok(Reply(reported(nodes::find(&state, &id)?)))
 }

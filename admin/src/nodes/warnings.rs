@@ -1,8 +1,12 @@
 //! Problems of nodes, as sentences: those that clients report about their machines, and those that the server finds.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
-use state_machine::{DnsNames, Node, State};
+use ipnet::IpNet;
+use state_machine::{DnsNames, Node, NodeId, State};
 use tailcfg::Omission;
 
 use super::offer_warnings;
@@ -52,7 +56,46 @@ fn found_by_server(state: &State, node: &Node) -> Vec<String> {
         )
     });
     let omissions = Omission::all_in(&node.hostinfo.raw).into_iter().map(|it| offer_warnings::omission(node, &it));
-    omissions.chain(conflict).chain(offer_warnings::of(state, node)).collect()
+    omissions.chain(conflict).chain(routes_without_rule(state, node)).chain(offer_warnings::of(state, node)).collect()
+}
+
+/// Automatic approvals outlive their rule, as in Headscale.
+fn routes_without_rule(state: &State, node: &Node) -> Option<String> {
+    let routes = Some(state.routes_without_rule(node)).filter(|routes| !routes.is_empty() && !state.is_subset())?;
+    Some(format!(
+        "an earlier policy approved {}, which the current one does not; to keep or withdraw that, run: hsraft nodes \
+         approve-routes --identifier {} --routes ROUTES",
+        route_list(&routes),
+        node.id
+    ))
+}
+
+/// The same for all nodes, after a change of the policy.
+pub(crate) fn outlived_approvals(state: &State) -> impl Iterator<Item = String> {
+    state.nodes().values().filter_map(|node| {
+        Some(format!("node {} ({}): {}", node.id, node.given_name, routes_without_rule(state, node)?))
+    })
+}
+
+/// The routes that a node has lost with its user or tags.
+pub(crate) fn ended_approvals(before: &State, after: &State, id: NodeId) -> Option<String> {
+    let (old, new) = before.node(id).zip(after.node(id))?;
+    withdrawn_routes(old, new).filter(|_| (old.user, &old.tags) != (new.user, &new.tags))
+}
+
+pub(crate) fn withdrawn_routes(old: &Node, new: &Node) -> Option<String> {
+    let routes = Some(&old.approved_routes - &new.approved_routes).filter(|routes| !routes.is_empty())?;
+    Some(format!("node {} ({}) is no longer approved for {}", new.id, new.given_name, route_list(&routes)))
+}
+
+/// An app connector has thousands.
+fn route_list(routes: &BTreeSet<IpNet>) -> String {
+    const SHOWN_MAX: usize = 20;
+    let shown = Vec::from_iter(routes.iter().take(SHOWN_MAX).map(ToString::to_string)).join(", ");
+    match routes.len().saturating_sub(SHOWN_MAX) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
 }
 
 /// `hsraft status` shows no more warnings of one kind.

@@ -158,8 +158,13 @@ pub(crate) async fn rollback(
         .get(&number)
         .ok_or_else(|| ApiError::not_found(format!("policy {number} not found; see: hsraft policy history")))?;
     v1::refuse_in_file_mode(&api)?;
-    let warnings = policy_warnings(&v1::judge(&version.text, &state)?, &state);
+    let mut warnings = policy_warnings(&v1::judge(&version.text, &state)?, &state);
     let author = format!("{} (back to {number})", caller.by);
-    api.propose(&caller, Command::SetPolicy { text: version.text.clone(), author }).await?;
-    v1::in_force(&api, warnings)
+    // "The one before" is another version once somebody else has set a policy.
+    let over = state.policy().map(|current| current.number).filter(|_| request.number.is_none());
+    api.propose(&caller, Command::RollBackPolicy { to: number, over, author }).await?;
+    let after = api.written();
+    warnings
+        .extend(state.nodes().values().filter_map(|old| nodes::warnings::withdrawn_routes(old, after.node(old.id)?)));
+    v1::in_force(&api, version.text.to_string(), warnings)
 }

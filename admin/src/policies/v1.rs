@@ -13,6 +13,7 @@ use state_machine::{Command, State};
 use crate::{
     Api,
     auth::Caller,
+    nodes::warnings::outlived_approvals,
     policies::warnings::policy_warnings,
     request::{Json, PolicyJson, Query, Shared, StrictPolicyJson},
     status::ApiError,
@@ -80,8 +81,9 @@ pub(crate) async fn set(
     refuse_in_file_mode(&api)?;
     let state = api.current().await?;
     let warnings = policy_warnings(&judge(&request.policy, &state)?, &state);
-    api.propose(&caller, Command::SetPolicy { text: request.policy.into(), author: caller.by.clone() }).await?;
-    in_force(&api, warnings)
+    api.propose(&caller, Command::SetPolicy { text: request.policy.as_str().into(), author: caller.by.clone() })
+        .await?;
+    in_force(&api, request.policy, warnings)
 }
 
 /// `POST /policy/check`: whether [`set`] would take it.
@@ -131,9 +133,14 @@ pub(crate) fn refuse_in_file_mode(api: &Api) -> Result<(), ApiError> {
 }
 
 /// What [`set`] shows.
-pub(crate) fn in_force(api: &Api, warnings: Vec<String>) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
-    let state = api.latest();
+pub(crate) fn in_force(
+    api: &Api,
+    policy: String,
+    mut warnings: Vec<String>,
+) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
+    let state = api.written();
     let version = state.policy().ok_or_else(ApiError::no_policy)?;
-    let reply = Policy { policy: version.text.to_string(), updated_at: Some(version.set_at) };
+    warnings.extend(outlived_approvals(&state));
+    let reply = Policy { policy, updated_at: Some(version.set_at) };
     Ok(Reply(WithWarnings { reply, warnings }))
 }

@@ -82,13 +82,7 @@ fn etag_of_bytes(text: &str) -> String {
     hex::encode(Sha256::digest(text))
 }
 
-/// A proxy that compresses a reply marks its ETag as weak.
-fn bare_etag(header: &str) -> &str {
-    header.trim_start_matches("W/").trim_matches('"')
-}
-
-fn written(state: &State, as_hujson: bool) -> Result<PolicyReply, ApiError> {
-    let text = text(state);
+fn written(text: &str, as_hujson: bool) -> Result<PolicyReply, ApiError> {
     let tag = HeaderValue::from_str(&format!("\"{}\"", etag(text))).expect("digits in quotes");
     let (kind, body) = match as_hujson {
         true => (HUJSON, text.to_owned()),
@@ -107,7 +101,7 @@ fn says(headers: &HeaderMap, name: header::HeaderName) -> bool {
 
 /// `GET acl`: JSON, or the original text for `application/hujson`.
 pub async fn show(Shared(api): Shared<Api>, headers: HeaderMap, query: Query) -> Result<PolicyReply, ApiError> {
-    written(&*api.read(&query).await?, says(&headers, header::ACCEPT))
+    written(text(&*api.read(&query).await?), says(&headers, header::ACCEPT))
 }
 
 /// `POST acl`; with `If-Match` only over what the caller has seen.
@@ -124,20 +118,22 @@ pub async fn set(
     refuse_in_file_mode(&api)?;
     let state = api.current().await?;
     let over = state.policy().map_or(0, |version| version.number);
-    let seen = headers.get(header::IF_MATCH).and_then(|value| value.to_str().ok()).map(bare_etag);
+    let seen = headers.get(header::IF_MATCH).and_then(|value| value.to_str().ok()).map(crate::etag::bare);
     let fits = match seen {
         None | Some("") => true,
         // Also after a reset, so that what was destroyed can be created again.
         Some(DEFAULT_ETAG) => text(&state) == DEFAULT_POLICY,
         Some(tag) => tag == etag(text(&state)) || tag == etag_of_bytes(text(&state)),
     };
-    // The first try of a repeated request has changed it.
-    if !fits && !caller.request.as_ref().is_some_and(|request| request.was_applied(&state)) {
+    if fits {
+        judge(&requested, &state)?;
+    } else if caller.may_skip_log() {
         return Err(Refusal::Changed { what: ObjectKind::Policy }.into());
     }
-    judge(&requested, &state)?;
-    let (text, author) = (requested.into(), caller.by.clone());
+    let (text, author) = (requested.as_str().into(), caller.by.clone());
     let command = match seen {
+        // Apply refuses this and remembers it, so that a delayed copy of the request cannot succeed later.
+        _ if !fits => Command::ReplacePolicy { over: u64::MAX, text: "".into(), author },
         // The policy may change before the command is applied; apply checks the ETag again.
         Some(_) => Command::ReplacePolicy { over, text, author },
         None => Command::SetPolicy { text, author },
@@ -145,7 +141,7 @@ pub async fn set(
     api.propose(&caller, command).await?;
     let as_hujson = says(&headers, header::ACCEPT)
         || (!headers.contains_key(header::ACCEPT) && says(&headers, header::CONTENT_TYPE));
-    written(&api.latest(), as_hujson)
+    written(&requested, as_hujson)
 }
 
 /// The result of a validation. Empty if the policy is valid.

@@ -23,6 +23,7 @@ pub(crate) fn policy_warnings(parsed: &ParsedPolicy, state: &State) -> Vec<Strin
         .map(ToString::to_string)
         .chain(shown(&absent))
         .chain(inactive_connectors(&parsed.policy, state))
+        .chain(apps_over_split_dns(&parsed.policy, state))
         .chain(loss_warning(state, &parsed.policy))
         .collect()
 }
@@ -31,6 +32,17 @@ pub(crate) fn policy_warnings(parsed: &ParsedPolicy, state: &State) -> Vec<Strin
 pub(crate) fn inactive_connectors(policy: &Policy, state: &State) -> Option<String> {
     (!policy.connector_apps().is_empty() && !state.has(Feature::AppConnectors))
         .then(|| "the policy's app connectors have no effect until you run hsraft upgrade finalize".to_owned())
+}
+
+/// The clients of an app ask its connectors instead of the name servers that are configured for the same domain.
+fn apps_over_split_dns(policy: &Policy, state: &State) -> Vec<String> {
+    let domains =
+        policy.connector_apps().iter().flat_map(|app| &app.domains).map(|domain| domain.trim_start_matches("*."));
+    let shared = BTreeSet::from_iter(domains.filter(|domain| state.settings().split_dns.contains_key(*domain)));
+    shared
+        .into_iter()
+        .map(|domain| format!("{domain} has split DNS servers, but the clients of an app ask its connectors instead"))
+        .collect()
 }
 
 /// Only in a tailnet that has an exit node.

@@ -215,3 +215,17 @@ async fn before_the_upgrade_is_finalized_every_route_says_so() {
     }
     assert!(messages.iter().all(|message| message.contains("hsraft upgrade finalize")), "{messages:#?}");
 }
+
+#[tokio::test]
+async fn an_invalid_offer_gets_into_no_advice() {
+    let sample = crate::access::sample::Sample::new().await;
+    sample
+        .cluster
+        .offer(state_machine::NodeId(7), &["svc:web;id=tcp:80", "svc:db=tcp:80;id", "svc:fine=tcp:80"])
+        .unwrap();
+    for path in ["service", "node", "cluster/status", "cluster/nodes/7"] {
+        let reply = sample.done("GET", &format!("/api/v1/{path}"), json!({})).await.to_string();
+        assert!(reply.contains("svc:fine") && !reply.contains(";id"), "{path}: {reply}");
+        assert_eq!(reply.contains("the server ignores 2 of"), path != "service", "{path}: {reply}");
+    }
+}

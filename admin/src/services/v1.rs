@@ -50,7 +50,7 @@ pub(super) async fn rebalance(
     Path(name): Path<String>,
 ) -> Result<Reply<OneService>, ApiError> {
     api.propose(&caller, Command::RebalanceService { name: name.clone() }).await?;
-    reply(&api.latest(), &name).await
+    reply(&api.written(), &name).await
 }
 
 async fn reply(state: &State, name: &str) -> Result<Reply<OneService>, ApiError> {
@@ -78,7 +78,7 @@ fn view(state: &State, service: &Service, viewers: &ViewerCounts) -> ServiceDeta
 fn undefined_offers(state: &State) -> Vec<ServiceOffer> {
     let mut offers = BTreeMap::<&str, ServiceOffer>::new();
     for node in state.nodes().values() {
-        for (name, offered) in node.offered.services.iter().filter(|(name, _)| state.service(name).is_none()) {
+        for (name, offered) in node.offered.valid().filter(|(name, _)| state.service(name).is_none()) {
             let first = || ServiceOffer { name: name.clone(), nodes: Vec::new(), ports: offered.ports.clone() };
             let offer = offers.entry(name).or_insert_with(first);
             offer.nodes.push(node.given_name.clone());

@@ -5,7 +5,7 @@ use api::{
     services::{ServiceApproval, ServiceDefinition},
     types::WithWarnings,
 };
-use axum::{Extension, Json as Reply};
+use axum::{Extension, Json as Reply, http::HeaderMap};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use state_machine::{Command, HostApproval, Node, Service, ServiceSpec, State};
@@ -14,6 +14,7 @@ use super::{addresses, find};
 use crate::{
     Api,
     auth::Caller,
+    etag::{self, Etag},
     nodes,
     policies::warnings::new_policy_warnings,
     request::{Path, Query, RequiredJson, Shared},
@@ -50,8 +51,12 @@ pub(super) async fn one(
     Shared(api): Shared<Api>,
     Path((_, name)): Path<(String, String)>,
     query: Query,
-) -> Result<Reply<ServiceDefinition>, ApiError> {
-    Ok(Reply(view(find(&*api.read(&query).await?, &name)?)))
+) -> Result<(Etag, Reply<ServiceDefinition>), ApiError> {
+    reply(&*api.read(&query).await?, &name)
+}
+
+fn reply(state: &State, name: &str) -> Result<(Etag, Reply<ServiceDefinition>), ApiError> {
+    Ok((etag::of(state.service_version(name)), Reply(view(find(state, name)?))))
 }
 
 /// `PUT services/{name}`.
@@ -59,8 +64,9 @@ pub(super) async fn put(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path((_, name)): Path<(String, String)>,
+    headers: HeaderMap,
     RequiredJson(request): RequiredJson<ServiceDefinition>,
-) -> Result<Reply<ServiceDefinition>, ApiError> {
+) -> Result<(Etag, Reply<ServiceDefinition>), ApiError> {
     if !request.name.is_empty() && request.name != name {
         return Err(ApiError::invalid(format!(
             "the name in the body is not {name:?}, and a service cannot be renamed; create a service with the new \
@@ -70,12 +76,16 @@ pub(super) async fn put(
     let ServiceDefinition { name: _, display_name, addrs, comment, annotations, ports, tags } = request;
     let (ipv4, ipv6) = nodes::parse_addresses("service", &addrs)?;
     let service = ServiceSpec { name: name.clone(), display_name, ipv4, ipv6, ports, tags, comment, annotations };
+    let (required, state) = (etag::required(&headers)?, api.current().await?);
     // Tools that reconcile send the same definition again and again, and each proposal is an entry of the log.
-    if let Some(current) = api.current().await?.service(&name).filter(|current| is_unchanged(current, &service)) {
-        return Ok(Reply(view(current)));
+    if required.is_none()
+        && caller.may_skip_log()
+        && state.service(&name).is_some_and(|current| is_unchanged(current, &service))
+    {
+        return reply(&state, &name);
     }
-    api.propose(&caller, Command::PutService { service, seed: api.seed() }).await?;
-    Ok(Reply(view(find(&api.latest(), &name)?)))
+    api.ask(&caller, Command::PutService { service, seed: api.seed() }, required).await??;
+    reply(&api.written(), &name)
 }
 
 fn is_unchanged(current: &Service, wanted: &ServiceSpec) -> bool {
@@ -91,7 +101,7 @@ pub(super) async fn delete(
 ) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let before = api.current().await?;
     api.propose(&caller, Command::DeleteService { name }).await?;
-    Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.latest()) }))
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.written()) }))
 }
 
 /// The devices that offer a service or are approved for it.
@@ -160,9 +170,9 @@ pub(super) async fn approve(
 ) -> Result<Reply<ServiceApproval>, ApiError> {
     let mut state = api.current().await?;
     let node = nodes::find(&state, &device)?.id;
-    if find(&state, &name)?.approved_hosts.contains(&node) != approved {
+    if find(&state, &name)?.approved_hosts.contains(&node) != approved || !caller.may_skip_log() {
         api.propose(&caller, Command::SetServiceApproval { name: name.clone(), node, approved }).await?;
-        state = api.latest();
+        state = api.written();
     }
     Ok(Reply(approval_of(&state, find(&state, &name)?, nodes::find(&state, &node.to_string())?)))
 }

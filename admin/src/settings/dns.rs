@@ -13,7 +13,7 @@ use axum::{
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{Command, Refusal, Settings};
+use state_machine::{Command, Settings, State};
 
 use crate::{
     Api,
@@ -24,34 +24,23 @@ use crate::{
 
 type Split = BTreeMap<String, Vec<String>>;
 
-/// How often a change is repeated because the settings changed at the same moment. Each round has one winner, and
-/// Terraform changes ten resources at a time, starting the next when one is done.
-const ATTEMPTS: usize = 64;
-
 /// Changes the current settings, with retries on concurrent changes.
 pub(super) async fn change(
     api: &Api,
     caller: &Caller,
     edit: impl Fn(&mut Settings) -> Result<(), ApiError>,
 ) -> Result<Settings, ApiError> {
-    for attempt in 1.. {
-        let state = api.current().await?;
+    let compute = |state: &State| {
         let seen = (**state.settings()).clone();
         let mut settings = seen.clone();
         edit(&mut settings)?;
         // Local names win over the servers' only while there are servers.
         settings.override_local_dns &= !settings.nameservers.is_empty();
         forget_gone(&mut settings);
-        let command = Command::ReplaceSettings { seen: Box::new(seen), settings: Box::new(settings) };
-        match api.ask(caller, command).await? {
-            Err(Refusal::Changed { .. }) if attempt < ATTEMPTS => {}
-            answer => {
-                answer?;
-                break;
-            }
-        }
-    }
-    Ok((**api.latest().settings()).clone())
+        Ok((Command::ReplaceSettings { seen: Box::new(seen), settings: Box::new(settings) }, None))
+    };
+    api.propose_computed(caller, compute).await?;
+    Ok((**api.written().settings()).clone())
 }
 
 /// Keeps the exit node setting of the servers that remain.

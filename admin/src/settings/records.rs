@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, net::IpAddr};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{DnsRecord, Settings};
+use state_machine::{Command, DnsRecord, Settings};
 
-use super::dns::{change, domain};
+use super::dns::domain;
 use crate::{
     Api,
     auth::Caller,
@@ -25,10 +25,11 @@ struct ExtraRecord {
 }
 
 impl ExtraRecord {
-    fn address(&self) -> Result<IpAddr, ApiError> {
+    fn named(&self, name: String) -> Result<DnsRecord, ApiError> {
         let why =
             || format!("{:?} is not an IP address; a record must point to an address such as 100.64.0.7", self.value);
-        self.value.trim().parse().map_err(|_| ApiError::invalid(why()))
+        let value: IpAddr = self.value.trim().parse().map_err(|_| ApiError::invalid(why()))?;
+        Ok(DnsRecord { name, kind: if value.is_ipv4() { "A" } else { "AAAA" }.into(), value })
     }
 }
 
@@ -62,30 +63,13 @@ pub(crate) async fn edit(
     Extension(caller): Extension<Caller>,
     Json(request): StrictJson<ChangeRecordsRequest>,
 ) -> Result<Reply<ExtraRecords>, ApiError> {
-    let edit = |settings: &mut Settings| {
-        let records = &mut settings.extra_records;
-        // Older versions stored names from a configuration file as written, so these are not validated.
-        for old in &request.remove {
-            let address = old.address()?;
-            records.retain(|record| !is_same(record, &old.name, address));
-        }
-        for new in &request.add {
-            let (name, value) = (domain(&new.name)?, new.address()?);
-            if settings.dns_aliases.contains_key(&name) {
-                let why = format!("{name} is an alias; remove its CNAME entry from the configuration first");
-                return Err(ApiError::invalid(why));
-            }
-            if !records.iter().any(|record| is_same(record, &name, value)) {
-                records.push(DnsRecord { name, kind: if value.is_ipv4() { "A" } else { "AAAA" }.into(), value });
-            }
-        }
-        Ok(())
-    };
-    Ok(reply(&change(&api, &caller, edit).await?))
-}
-
-fn is_same(record: &DnsRecord, name: &str, address: IpAddr) -> bool {
-    record.value == address && record.name.trim_matches('.').eq_ignore_ascii_case(name.trim().trim_matches('.'))
+    let add = request.add.iter().map(|new| new.named(domain(&new.name)?)).collect::<Result<_, _>>()?;
+    // Older versions stored names from a configuration file as written, so these are not validated.
+    let remove = request.remove.iter().map(|old| old.named(old.name.trim().to_owned())).collect::<Result<_, _>>()?;
+    let command = Command::EditDnsRecords { add, remove };
+    // Below feature level 8 it replaces all settings.
+    api.propose_computed(&caller, |_| Ok((command.clone(), None))).await?;
+    Ok(reply(api.written().settings()))
 }
 
 fn reply(settings: &Settings) -> Reply<ExtraRecords> {

@@ -85,8 +85,17 @@ pub async fn change(
     Extension(caller): Extension<Caller>,
     Json(SettingsChange(request)): Json<SettingsChange>,
 ) -> Result<Reply<TailnetSettings>, ApiError> {
-    let now = json!(view(api.current().await?.settings()));
-    let (mut days, mut approval, mut updates) = (None, None, None);
+    let current = api.current().await?.settings().clone();
+    let mut wanted = Settings::clone(&current);
+    edit(&mut wanted, &request)?;
+    if wanted != *current || !caller.may_skip_log() {
+        wanted = change_settings(&api, &caller, |settings| edit(settings, &request)).await?;
+    }
+    Ok(Reply(view(&wanted)))
+}
+
+fn edit(settings: &mut Settings, request: &Map<String, Value>) -> Result<(), ApiError> {
+    let now = json!(view(settings));
     for (name, value) in request.iter().filter(|(_, value)| !value.is_null()) {
         let flag = || value.as_bool().ok_or_else(|| ApiError::invalid(format!("{name} must be true or false")));
         match now.get(name) {
@@ -99,24 +108,14 @@ pub async fn change(
                         "{KEY_DAYS} must be a whole number up to {DAYS_MAX}; 0 means that keys do not expire"
                     ))
                 };
-                days = Some(wished.ok_or_else(why)?);
+                settings.node_expiry_secs = wished.ok_or_else(why)? * DAY_SECS;
             }
-            Some(_) if name == APPROVAL => approval = Some(flag()?),
-            Some(_) if name == AUTO_UPDATES => updates = Some(flag()?),
+            Some(_) if name == APPROVAL => settings.node_approval = flag()?,
+            Some(_) if name == AUTO_UPDATES => settings.auto_update = Some(flag()?),
             Some(is) => {
                 return Err(ApiError::not_implemented(format!("{name} is {is} on this server and cannot be changed")));
             }
         }
     }
-    let edit = |settings: &mut Settings| {
-        settings.node_expiry_secs = days.map_or(settings.node_expiry_secs, |days| days * DAY_SECS);
-        settings.node_approval = approval.unwrap_or(settings.node_approval);
-        settings.auto_update = updates.or(settings.auto_update);
-        Ok(())
-    };
-    let settings = match days.is_some() || approval.is_some() || updates.is_some() {
-        true => change_settings(&api, &caller, edit).await?,
-        false => (**api.latest().settings()).clone(),
-    };
-    Ok(Reply(view(&settings)))
+    Ok(())
 }

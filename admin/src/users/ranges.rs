@@ -48,7 +48,7 @@ pub(crate) async fn set(
     let ranges = request.ranges.iter().map(read).collect::<Result<BTreeSet<IpNet>, ApiError>>()?;
     let user = users::find(&*api.current().await?, &id)?.id;
     api.propose(&caller, Command::SetUserRanges { user, ranges }).await?;
-    let state = api.latest();
+    let state = api.written();
     let user = state.user(user).ok_or_else(|| ApiError::not_found("the user was deleted in the meantime"))?;
     Ok(Reply(view(user)))
 }

@@ -14,10 +14,10 @@ use state_machine::{Command, Outcome, Role, State, UserId, codes};
 use crate::{
     Api,
     auth::Caller,
+    keys::remaining,
     policies::warnings::new_policy_warnings,
     request::{Json, Path, Query, Shared},
     status::ApiError,
-    users::roles::{program_keys, still_valid},
 };
 
 /// The owner consoles show for nodes that belong to their tags (Headscale's id for it).
@@ -84,6 +84,11 @@ pub(crate) struct UserFilter {
     pub email: Option<String>,
     /// The user id. 0 matches any user, for compatibility with the Headscale CLI.
     pub id: u64,
+    /// Not in Headscale: the page size.
+    #[schemars(range(min = 1))]
+    pub limit: Option<u64>,
+    /// Not in Headscale: the `next` value of the previous page.
+    pub after: u64,
 }
 
 /// `GET /user`.
@@ -95,7 +100,8 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<UserFilter>) -> 
         (_, Some(email)) => users.filter(|user| user.email == *email).collect(),
         _ => users.filter(|user| query.id == 0 || user.id == query.id).collect(),
     };
-    Ok(Reply(Users { users }))
+    let (users, next) = crate::paging::page(users.into_iter().map(|user| (user.id, user)), query.after, query.limit)?;
+    Ok(Reply(Users { users, next }))
 }
 
 /// `GET /user/{id}`, which Headscale had until 0.23.
@@ -137,7 +143,7 @@ pub(crate) async fn create(
         Outcome::User(id) => id,
         other => return Err(ApiError::unexpected(other)),
     };
-    let state = api.latest();
+    let state = api.written();
     let Reply(reply) = reply(&state, id)?;
     let older = state.users_called(&reply.user.email).find(|older| older.id < id);
     let warning = older.map(|older| {
@@ -155,7 +161,7 @@ pub(crate) async fn rename(
     let before = api.current().await?;
     let user = find(&before, &id)?.id;
     api.propose(&caller, Command::RenameUser { user, name }).await?;
-    let after = api.latest();
+    let after = api.written();
     let Reply(reply) = reply(&after, user)?;
     Ok(Reply(WithWarnings { reply, warnings: new_policy_warnings(&before, &after) }))
 }
@@ -169,9 +175,9 @@ pub(crate) async fn delete(
     let before = api.current().await?;
     let user = find(&before, &id)?.id;
     api.propose(&caller, Command::DeleteUser { user }).await?;
-    let after = api.latest();
+    let after = api.written();
     let mut warnings = new_policy_warnings(&before, &after);
-    warnings.extend(still_valid(&program_keys(&after, |creator, _| creator.user == Some(user)), "this user"));
+    warnings.extend(remaining::all_from(&after.with_origins(), "this user", |origin| origin.users.contains(&user)));
     if before.user(user).is_some_and(|user| !user.provider_id.is_empty()) {
         warnings
             .push("this person can sign in again as a new user; to block a person, use hsraft users suspend".into());

@@ -27,7 +27,8 @@ fn is_file(file: &Bytes) -> bool {
         return true;
     }
     let Ok((head, entries)) = format::segment_from_file(file) else { return false };
-    let again = format::segment_from_file(&format::segment_to_file(&head, &entries).into());
+    let again =
+        format::segment_from_file(&format::segment_to_file(&head, &entries, state_machine::FEATURE_LEVEL).into());
     assert!(again.is_ok_and(|(other, read)| other == head && read.len() == entries.len()));
     true
 }
@@ -91,7 +92,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// One entry of each kind, from the samples of the log's encoding.
 fn segment() -> Vec<u8> {
-    let empty = format::segment_to_file(&LogSegmentHeader { first: 7, last: 9, ..LogSegmentHeader::default() }, &[]);
+    let empty = format::segment_to_file(
+        &LogSegmentHeader { first: 7, last: 9, ..LogSegmentHeader::default() },
+        &[],
+        state_machine::BASE_LEVEL,
+    );
     let mut seed = [&[FILE], &empty[..empty.len() - 4]].concat();
     let samples = include_str!("../../../raft/tests/old/4bdd5f8.txt").lines();
     for (_, row) in samples.filter_map(|line| line.strip_prefix("row.")?.split_once(' ')) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use http::{Method, Request};
+use http::{Method, Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::SendRequest;
 use hyper_util::rt::TokioIo;
@@ -66,7 +66,26 @@ impl ApiClient {
 
     /// One call; after an error the next one dials anew.
     pub async fn call(&mut self, method: Method, path: &str, body: Option<&Value>, within: Duration) -> Result<Value> {
-        let called = tokio::time::timeout(within, self.try_call(method, path, body)).await;
+        let reply = self.send(method, path, &[], body, within).await?;
+        let place = || format!("{path} at {}", self.address);
+        if !reply.status().is_success() {
+            self.connection = None;
+            return Err(anyhow::anyhow!("{}: {}", reply.status(), String::from_utf8_lossy(reply.body()).trim())
+                .context(place()));
+        }
+        serde_json::from_slice(reply.body()).context("the reply is not JSON").with_context(place)
+    }
+
+    /// The same with more headers, and whatever the status.
+    pub async fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, String)],
+        body: Option<&Value>,
+        within: Duration,
+    ) -> Result<Response<Bytes>> {
+        let called = tokio::time::timeout(within, self.try_call(method, path, headers, body)).await;
         let called = called.unwrap_or_else(|_| bail!("no answer within {within:?}"));
         if called.is_err() {
             self.connection = None;
@@ -74,11 +93,19 @@ impl ApiClient {
         called.with_context(|| format!("{path} at {}", self.address))
     }
 
-    async fn try_call(&mut self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
+    async fn try_call(
+        &mut self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, String)],
+        body: Option<&Value>,
+    ) -> Result<Response<Bytes>> {
         self.connected().await?;
         let (requests, _) = self.connection.as_mut().expect("made above");
         let body = body.map(serde_json::to_vec).transpose()?.unwrap_or_default();
-        let request = Request::builder()
+        let request = headers
+            .iter()
+            .fold(Request::builder(), |request, (name, value)| request.header(*name, value))
             .method(method)
             .uri(path)
             .header("Host", &self.address)
@@ -87,13 +114,10 @@ impl ApiClient {
             .body(Full::new(Bytes::from(body)))?;
         requests.ready().await?;
         let response = requests.send_request(request).await?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), REPLY_BYTES_MAX).collect().await;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, REPLY_BYTES_MAX).collect().await;
         let body = body.map_err(|error| anyhow::anyhow!("the reply broke off: {error}"))?.to_bytes();
-        if !status.is_success() {
-            bail!("{status}: {}", String::from_utf8_lossy(&body).trim());
-        }
-        serde_json::from_slice(&body).context("the reply is not JSON")
+        Ok(Response::from_parts(head, body))
     }
 }
 

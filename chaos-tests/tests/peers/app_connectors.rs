@@ -38,6 +38,41 @@ async fn the_next_leader_moves_the_domain() {
     lose_a_connector(programs, true).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_host_stays_with_its_subnet_router_after_a_dns_answer_and_after_a_rollback() {
+    let test = "app_connectors::a_host_stays_with_its_subnet_router_after_a_dns_answer_and_after_a_rollback";
+    let Some(programs) = isolate_with(test, &["--own-internet"]) else { return };
+    serve_names().await;
+    serve_web().await;
+    let tailnet = Tailnet::up(programs, &POLICY.replace("autogroup:internet", "*")).await;
+    let router = tailnet.join("router", "bob", &["--advertise-routes=203.0.113.64/26"]).await;
+    tailnet.hsraft(&["nodes", "approve-routes", "--identifier", "1", "--routes", "203.0.113.64/26"]).await;
+    let laptop = tailnet.join("laptop", "bob", &["--advertise-routes=203.0.113.64/27"]).await;
+    let _connector = tailnet.join("connector", "tag:connector", &["--advertise-connector"]).await;
+    let alice = tailnet.join("alice-laptop", "alice", &["--accept-dns", "--accept-routes"]).await;
+    let is_carried_by = async |daemon: &Daemon| {
+        until("the connection takes the expected way", async || {
+            let caller = alice.exchange(&WEB_SERVER.to_string(), 80, "", Duration::from_secs(2)).await;
+            if caller.contains(&format!("pid={},", daemon.pid())) { Ok(()) } else { Err(caller) }
+        })
+        .await;
+    };
+
+    until("the status names the learned address", async || {
+        alice.run(&["dns", "query", "git.example.com"]).await?;
+        let (Ok(status) | Err(status)) = tailnet.try_hsraft(&["status"]).await;
+        if status.contains(&format!("already uses, such as {WEB_SERVER}/32")) { Ok(()) } else { Err(status) }
+    })
+    .await;
+    is_carried_by(&router).await;
+
+    let mistake = r#""203.0.113.0/24": ["autogroup:member"], "::/0""#;
+    tailnet.set_policy(&POLICY.replace("autogroup:internet", "*").replace(r#""::/0""#, mistake)).await;
+    is_carried_by(&laptop).await;
+    tailnet.hsraft(&["policy", "rollback"]).await;
+    is_carried_by(&router).await;
+}
+
 async fn lose_a_connector(programs: TailscalePrograms, kills_leader: bool) {
     serve_names().await;
     serve_web().await;

@@ -23,7 +23,7 @@ const RECHECK_GAP: Duration = Duration::from_millis(100);
 
 /// Whether a relay that verifies its clients accepts this key; the same for embedded and external relays.
 pub fn admits(state: &State, key: &NodeKey) -> bool {
-    state.node_by_key(key).is_some_and(|node| !node.suspended && !state.is_expired(node.id))
+    state.node_by_key(key).is_some_and(|node| !node.is_excluded() && !state.is_expired(node.id))
 }
 
 /// A relay whose ports are known, but which serves nobody yet: the cluster is told of it before it starts.

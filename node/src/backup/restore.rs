@@ -6,7 +6,7 @@ use api::{cluster::ClockStatus, files, problem::Problem, systemd};
 use cli::{Output, backup::KeyArgs};
 use raft::{
     World,
-    backup::{BackupObject, RecoveryKey, ReplayResult, ReplayStart, SealingKey},
+    backup::{BackupObject, RecoveryKey, ReplayResult, ReplayStart, RestoredState, SealingKey},
 };
 use state_machine::{State, Timestamp, codes};
 
@@ -17,12 +17,13 @@ use crate::data;
 pub struct RestoreTime {
     pub at: Option<Timestamp>,
     pub reset_clock: bool,
+    pub keep_revocations: Vec<cli::backup::RevocationKind>,
 }
 
 /// `snapshot restore`.
 pub async fn restore(
     location: &Location,
-    RestoreTime { at, reset_clock }: RestoreTime,
+    RestoreTime { at, reset_clock, keep_revocations }: RestoreTime,
     data_dir: &Path,
     name: &str,
     key: &KeyArgs,
@@ -48,10 +49,21 @@ pub async fn restore(
             output.notice("if this host's clock is right, start the member and run: hsraft clock reset");
         }
     }
+    let revocations = match at {
+        Some(_) => super::revocations::choose(location, &state, &keep_revocations, output, world).await?,
+        None => Vec::new(),
+    };
     let (upto, changed_at) = (state.revision(), state.now());
     let next = systemd::start_restored(&state.settings().server_url);
-    let settled = raft::backup::restore_folder(data_dir, name, state, term, &sealing, world).await.map_err(failed)?;
+    let settled =
+        raft::backup::restore_folder(data_dir, name, RestoredState { state, revocations }, term, &sealing, world)
+            .await
+            .map_err(failed)?;
     data::give_to_owner(data_dir, world)?;
+    output.notice(
+        "the sealing and recovery keys are those of the backup; once the member runs, replace them: \
+         hsraft key rotate --sealing-key",
+    );
     if let Some(aside) = &settled.set_aside {
         output.notice(&format!("files from an earlier start were moved to {}", aside.display()));
     }
@@ -266,7 +278,7 @@ mod tests {
         let command =
             Command::Found { cluster_id: cluster.into(), member, settings: Settings::default(), secrets: Vec::new() };
         let (mut state, at) = (State::default(), Timestamp(at));
-        state.apply_entry(Revision(1), &LogEntry { request: None, at, by: String::new(), command }).unwrap();
+        state.apply_entry(Revision(1), &LogEntry { request: None, at, by: String::new(), command, api: None }).unwrap();
         let storage = raft::backup::folder(target.to_str().unwrap(), &world.disk);
         let repository = BackupRepository::new(storage, cluster, world.disk.clone());
         let head = FullBackupHeader { cluster_id: cluster.into(), index: 1, term: 1, ..FullBackupHeader::default() };

@@ -6,7 +6,7 @@ use super::{members::json, *};
 
 const LOGIN: &str = "hskey-authreq-aaaaaaaaaaaaaaaaaaaaaaaa";
 
-async fn run(member: &Process, line: &str) -> String {
+pub(super) async fn run(member: &Process, line: &str) -> String {
     member.word(&line.split(' ').collect::<Vec<_>>()).await.unwrap_or_else(|error| panic!("{line}: {error}"))
 }
 

@@ -12,6 +12,7 @@ use state_machine::{MemberId, State, Timestamp};
 use tokio::time::{Instant, sleep, sleep_until};
 use world::ObjectStorage;
 
+use super::audit_copy::AuditCopy;
 use crate::{
     backup::{
         BackupError,
@@ -78,6 +79,7 @@ const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(3600);
 struct BackupAgent {
     core: Arc<MemberCore>,
     repository: BackupRepository,
+    audit_copy: AuditCopy,
     log: Log,
     name: String,
     folder: PathBuf,
@@ -141,6 +143,7 @@ pub async fn run_backup_agent(
     let verified_at_ms = note.and_then(|bytes| decode::<u64>(&bytes).ok()).unwrap_or_default();
     let report = BackupHealth { place: place.name().to_owned(), verified_at_ms, ..BackupHealth::default() };
     let mut agent = BackupAgent {
+        audit_copy: AuditCopy::new(place, &core.cluster_id),
         core,
         repository,
         log,
@@ -232,6 +235,7 @@ impl BackupAgent {
     /// Continues where another member, or an earlier start, ended.
     async fn pick_up(&mut self) -> Result<(), BackupError> {
         let items = self.repository.items().await?;
+        self.audit_copy.pick_up().await?;
         self.note_future_dates(&items);
         let full = items.iter().rev().find(|item| matches!(item, BackupObject::Full { .. }));
         (self.report.full_at_ms, self.report.index) = match full {
@@ -264,15 +268,20 @@ impl BackupAgent {
         }
         // A restore to a point in time cannot replay the entries from before a reset of the clock: they are dated later.
         let cluster_time = state.now();
-        if !complete || cluster_time < self.cluster_time || !is_within(FULL_EVERY_MS, self.report.full_at_ms, now) {
+        let is_due =
+            !complete || cluster_time < self.cluster_time || !is_within(FULL_EVERY_MS, self.report.full_at_ms, now);
+        if is_due {
             // While cluster time is wrong, the older backups are the better ones.
             let may_prune = !is_trying && !state.is_ahead_of(Timestamp(now));
-            self.archive_full(state, now).await?;
+            self.archive_full(state.clone(), now).await?;
             if may_prune && self.core.quorum().can_commit() {
                 self.prune(now).await;
             }
         }
         (self.report.archived_at_ms, self.cluster_time) = (now, cluster_time);
+        if is_due || self.audit_copy.is_behind(&state) {
+            self.audit_copy.append(&state, now).await?;
+        }
         Ok(())
     }
 
@@ -299,7 +308,8 @@ impl BackupAgent {
             if state_machine::mutants::is_active("backup-skips-an-entry") && entries.len() > 1 {
                 entries.pop();
             }
-            self.repository.put_segment(head, entries).await?;
+            let level = self.core.latest.borrow().feature_level();
+            self.repository.put_segment(head, entries, level).await?;
             self.report.index = last;
         }
         Ok(true)
@@ -328,7 +338,9 @@ impl BackupAgent {
     /// Deletes old backups. That this fails, as with an access key that may only write, keeps no new one from being
     /// made.
     async fn prune(&mut self, now: u64) {
+        let retention_secs = self.core.latest.borrow().settings().audit_retention_secs;
         let result = self.repository.prune(RetentionPolicy::default(), now).await;
+        let result = result.and(self.audit_copy.prune(retention_secs).await);
         let error = result.err().map(|error| error.to_string()).unwrap_or_default();
         if !error.is_empty() && self.report.prune_error.is_empty() {
             tracing::warn!(error, "cannot delete old backups; retrying every hour");

@@ -1,16 +1,55 @@
 //! Two kinds of file. Each is: magic, length and bytes of the head (encoding.rs), the body, CRC32C of everything before.
 //!
 //! The body of a full backup is State's own snapshot; the body of a segment is log rows, each preceded by its length.
+//! From feature level 8 on the body is compressed with zstd, and the magic ends in 2.
+
+use std::io::{self, Read};
 
 use bytes::Bytes;
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use state_machine::{Revision, State, codec};
+use state_machine::{Feature, Revision, State, codec};
 
 use crate::encoding::{self, Blob, types::Entry};
 
 const FULL: &[u8; 8] = b"HSRFULL1";
 const SEGMENT: &[u8; 8] = b"HSRLOGS1";
+
+/// The last byte of the magic of a compressed file.
+const COMPRESSED: u8 = b'2';
+/// Its window of 2 MiB spans the largest policy, so each version in the history costs only its differences.
+const ZSTD_LEVEL: i32 = 6;
+/// More than a member can hold.
+const BODY_BYTES_MAX: u64 = 4 << 30;
+
+pub(super) fn compress(body: &[u8]) -> Vec<u8> {
+    zstd::bulk::compress(body, ZSTD_LEVEL).expect("compression in memory does not fail")
+}
+
+fn decompress(bytes: &[u8]) -> io::Result<Bytes> {
+    let mut body = Vec::new();
+    zstd::Decoder::with_buffer(bytes)?.take(BODY_BYTES_MAX).read_to_end(&mut body)?;
+    Ok(body.into())
+}
+
+fn compressed(magic: &[u8; 8]) -> [u8; 8] {
+    let mut magic = *magic;
+    magic[7] = COMPRESSED;
+    magic
+}
+
+/// `level` is the cluster's: until it is raised, an older program must be able to restore.
+fn write_at<H: Serialize>(level: u32, magic: &[u8; 8], head: &H, body: &[u8]) -> Vec<u8> {
+    match level >= Feature::CompressedBackups.level() {
+        true => write(&compressed(magic), head, &compress(body)),
+        false => write(magic, head, body),
+    }
+}
+
+fn read_whole<H: DeserializeOwned>(magic: &[u8; 8], file: &Bytes) -> Result<(H, Bytes), String> {
+    let (head, body) = read(magic, file)?;
+    Ok((head, if file.starts_with(magic) { body } else { decompress(&body).map_err(|error| error.to_string())? }))
+}
 
 /// Header of a full backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +106,10 @@ fn read<H: DeserializeOwned>(magic: &[u8; 8], file: &Bytes) -> Result<(H, Bytes)
     if crc32c::crc32c(body) != u32::from_le_bytes(*sum) {
         return Err("the checksum does not match".into());
     }
-    let rest = body.strip_prefix(magic).ok_or("unknown file type, possibly written by a newer version")?;
+    let rest = body
+        .strip_prefix(magic)
+        .or(body.strip_prefix(&compressed(magic)))
+        .ok_or("unknown file type, possibly written by a newer version")?;
     let (length, rest) = rest.split_first_chunk::<4>().ok_or("it is too short")?;
     let length = u32::from_le_bytes(*length) as usize;
     let head = rest.get(..length).ok_or("it is too short")?;
@@ -77,12 +119,12 @@ fn read<H: DeserializeOwned>(magic: &[u8; 8], file: &Bytes) -> Result<(H, Bytes)
 
 /// Encodes a full backup.
 pub fn full_to_file(head: &FullBackupHeader, state: &State) -> Vec<u8> {
-    write(FULL, head, &state.to_snapshot())
+    write_at(state.feature_level(), FULL, head, &state.to_snapshot())
 }
 
 /// Reads [`full_to_file`] and compares the State's hash.
 pub fn full_from_file(file: &Bytes) -> Result<FullBackup, String> {
-    let (head, body): (FullBackupHeader, Bytes) = read(FULL, file)?;
+    let (head, body): (FullBackupHeader, Bytes) = read_whole(FULL, file)?;
     let state = State::from_snapshot(&body).map_err(|error| error.to_string())?;
     if state.hash()[..] != head.state_hash.0[..] || state.revision().0 != head.index {
         return Err("the state does not match the header".into());
@@ -96,19 +138,19 @@ pub fn full_head(file: &Bytes) -> Result<FullBackupHeader, String> {
 }
 
 /// Encodes a log segment.
-pub fn segment_to_file(head: &LogSegmentHeader, entries: &[Entry]) -> Vec<u8> {
+pub fn segment_to_file(head: &LogSegmentHeader, entries: &[Entry], level: u32) -> Vec<u8> {
     let mut body = Vec::new();
     for entry in entries {
         let row = encoding::entry_to_row(entry);
         body.extend((row.len() as u32).to_le_bytes());
         body.extend(row);
     }
-    write(SEGMENT, head, &body)
+    write_at(level, SEGMENT, head, &body)
 }
 
 /// Reads [`segment_to_file`].
 pub fn segment_from_file(file: &Bytes) -> Result<(LogSegmentHeader, Vec<Entry>), String> {
-    let (head, body): (LogSegmentHeader, Bytes) = read(SEGMENT, file)?;
+    let (head, body): (LogSegmentHeader, Bytes) = read_whole(SEGMENT, file)?;
     let mut entries = Vec::new();
     let mut rest = &body[..];
     while let Some((length, more)) = rest.split_first_chunk::<4>() {

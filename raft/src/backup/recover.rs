@@ -123,7 +123,7 @@ pub async fn recover(left: SurvivingMember, world: &World) -> Result<RestoredMem
     let sealing = left.sealing?;
     let replacement = Replacement::begin(&left.folder, world)?;
     let term = left.term.max(left.last.1);
-    replace_member(replacement, &left.name, left.state, term, &sealing, &left.keys, world).await
+    replace_member(replacement, &left.name, left.state.into(), term, &sealing, &left.keys, world).await
 }
 
 /// The sealing key a folder has, or a file that holds one.

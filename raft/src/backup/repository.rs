@@ -221,9 +221,14 @@ impl BackupRepository {
         Ok(item)
     }
 
-    pub async fn put_segment(&self, head: LogSegmentHeader, entries: Vec<Entry>) -> Result<BackupObject, BackupError> {
+    pub async fn put_segment(
+        &self,
+        head: LogSegmentHeader,
+        entries: Vec<Entry>,
+        level: u32,
+    ) -> Result<BackupObject, BackupError> {
         let item = BackupObject::Segment { first: head.first, last: head.last, taken_ms: head.taken_ms };
-        let bytes = self.slowly(move || format::segment_to_file(&head, &entries)).await?;
+        let bytes = self.slowly(move || format::segment_to_file(&head, &entries, level)).await?;
         world::failpoint!("archive.segment.before", |error| Err(self.failed(&self.name())(error)));
         self.write(&item, bytes).await?;
         world::failpoint!("archive.segment.after", |error| Err(self.failed(&self.name())(error)));

@@ -9,7 +9,7 @@ use std::{
 };
 
 use state_machine::{
-    ApplyContext, Command, ManagedCertificate, Member, MemberId, Revision, SealedSecret, State, Timestamp,
+    Command, Feature, LogEntry, ManagedCertificate, Member, MemberId, Revision, SealedSecret, State, Timestamp,
 };
 use world::World;
 
@@ -40,6 +40,19 @@ pub struct RestoredMember {
     pub set_aside: Option<PathBuf>,
 }
 
+/// What a new cluster begins with.
+pub struct RestoredState {
+    pub state: State,
+    /// Applied before any client can connect.
+    pub revocations: Vec<Command>,
+}
+
+impl From<State> for RestoredState {
+    fn from(state: State) -> RestoredState {
+        RestoredState { state, revocations: Vec::new() }
+    }
+}
+
 fn unusable(error: impl ToString) -> BackupError {
     BackupError::Unusable(error.to_string())
 }
@@ -48,7 +61,7 @@ fn unusable(error: impl ToString) -> BackupError {
 pub async fn restore_folder(
     folder: &Path,
     name: &str,
-    state: State,
+    state: impl Into<RestoredState>,
     term: u64,
     sealing: &SealingKey,
     world: &World,
@@ -57,7 +70,7 @@ pub async fn restore_folder(
     data_dir::require_no_member(&*world.disk, folder)?;
     let replacement = Replacement::begin(folder, world)?;
     data_dir::require_no_member(&*world.disk, folder)?;
-    replace_member(replacement, name, state, term, sealing, &KeyLocation::new(folder, None), world).await
+    replace_member(replacement, name, state.into(), term, sealing, &KeyLocation::new(folder, None), world).await
 }
 
 /// What RocksDB needs beside the rows, which it writes twice: to its log and to its tables.
@@ -81,13 +94,13 @@ fn require_space(folder: &Path, state: &State, world: &World) -> Result<(), Star
 pub(super) async fn replace_member(
     replacement: Replacement<'_>,
     name: &str,
-    state: State,
+    state: RestoredState,
     term: u64,
     sealing: &SealingKey,
     keys: &KeyLocation,
     world: &World,
 ) -> Result<RestoredMember, BackupError> {
-    require_space(keys.folder(), &state, world)?;
+    require_space(keys.folder(), &state.state, world)?;
     keys.put_elsewhere(&*world.disk, sealing)?;
     match write_member(name, state, term, sealing, &keys.for_folder(&replacement.staging()), world).await {
         Ok(member) => Ok(RestoredMember { set_aside: replacement.commit()?, ..member }),
@@ -100,7 +113,7 @@ pub(super) async fn replace_member(
 
 async fn write_member(
     name: &str,
-    mut state: State,
+    RestoredState { mut state, revocations }: RestoredState,
     term: u64,
     sealing: &SealingKey,
     keys: &KeyLocation,
@@ -119,8 +132,11 @@ async fn write_member(
         Command::Refound { cluster_id: cluster_id.clone(), member, secrets: vec![(CA_SECRET.to_owned(), sealed)] };
     let certificate_kept = certificate_for_clients(&state, me);
     let at = Timestamp(world.clock.now_ms());
-    for (command, revision) in std::iter::once(command).chain(certificate_kept).zip(index..) {
-        state.apply(ApplyContext { at, revision: Revision(revision) }, command).map_err(unusable)?;
+    for (command, revision) in std::iter::once(command).chain(certificate_kept).chain(revocations).zip(index..) {
+        // As on a member's socket, so that the audit log keeps it as a person's change.
+        let api = state.has(Feature::CallersInLog).then(Box::default);
+        let entry = LogEntry { request: None, at, by: "restore".into(), command, api };
+        state.apply_entry(Revision(revision), &entry).map_err(unusable)?;
     }
 
     // Without a listen address the folder would look like one written by 4bdd5f8, and only local members could join.

@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future::BoxFuture};
 use ipnet::IpNet;
-use state_machine::{Command, JoinToken, MemberId, MemberRole, RequestId, SealedSecret, State};
+use state_machine::{Command, JoinToken, MemberId, MemberRole, Proposer, RequestId, SealedSecret, State};
 use tokio::{
     sync::{broadcast, watch},
     time::timeout,
@@ -77,8 +77,17 @@ impl Cluster {
     /// Proposes a command from any member; returns once this member has applied it. Retries use one request id until a
     /// deadline of ten seconds (later while a large transfer makes progress), so the command is applied at most once. After an error it may still be applied, unless
     /// the error rules that out.
-    pub fn propose<'a>(&'a self, by: &'a str, command: Command) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
+    pub fn propose<'a>(
+        &'a self,
+        by: impl Into<Proposer>,
+        command: Command,
+    ) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
         self.core.propose(self.core.new_request(), by, command)
+    }
+
+    /// An id for [`Cluster::propose_as`] that no other request has.
+    pub fn new_request(&self) -> RequestId {
+        self.core.new_request()
     }
 
     /// Sends packets of relay clients to another member until they end, on a connection that Raft does not use.
@@ -101,7 +110,7 @@ impl Cluster {
     pub fn propose_as<'a>(
         &'a self,
         id: RequestId,
-        by: &'a str,
+        by: impl Into<Proposer>,
         command: Command,
     ) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
         self.core.propose(id, by, command)
@@ -266,6 +275,12 @@ impl Cluster {
         self.core.statuses.clone()
     }
 
+    /// Signs sessions and access tokens. It is the same at all members, and changes with the sealing key.
+    pub fn token_key(&self) -> [u8; 32] {
+        let root = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, self.core.sealing.of(&self.latest()).bytes());
+        ring::hmac::sign(&root, b"hsraft token key 2").as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+
     /// A secret of the cluster: `noise` is the Noise private key, `ca` the CA's private key.
     pub fn secret(&self, name: &str) -> Option<Zeroizing<Vec<u8>>> {
         self.core.secret(name)
@@ -292,13 +307,14 @@ impl Cluster {
     }
 
     /// Creates the recovery key for backups and replicates the sealing key wrapped with it; the text is shown once.
-    pub async fn create_recovery_key(&self, by: &str) -> Result<Zeroizing<String>, ProposeError> {
+    pub async fn create_recovery_key(&self, by: impl Into<Proposer>) -> Result<Zeroizing<String>, ProposeError> {
+        let by = by.into();
         let key = RecoveryKey::new(&self.core.world.entropy);
         for _ in 0..SECRET_WRITE_ATTEMPTS {
             let sealing = self.core.sealing.of(&self.latest());
             let secret = key.wrap(&sealing, &self.core.world.entropy);
             let command = Command::PutSecret { name: RECOVERY_SECRET.into(), secret };
-            let applied = self.propose(by, command).await?;
+            let applied = self.propose(by.clone(), command).await?;
             applied.answer.map_err(ProposeError::Refused)?;
             // The sealing key may have been replaced in the meantime; the recovery key would then open nothing.
             if self.is_recovery_key(&key.text()) {
@@ -388,8 +404,8 @@ impl Cluster {
 
     /// Removes a member permanently; its id is never used again. From any member. Refused when the remaining voters
     /// would have no quorum, unless `force`.
-    pub async fn remove_member(&self, id: MemberId, force: bool, by: &str) -> Result<(), ProposeError> {
-        self.core.remove_member(id, force, by).await
+    pub async fn remove_member(&self, id: MemberId, force: bool, by: impl Into<Proposer>) -> Result<(), ProposeError> {
+        self.core.remove_member(id, force, by.into()).await
     }
 
     /// Transfers leadership (for at most a second, or two leases), stops, and closes the database.

@@ -22,7 +22,7 @@ use std::{
 };
 
 use openraft::{ChangeMembers, async_runtime::WatchReceiver};
-use state_machine::{Command, Member, MemberId, MemberRole, MemberState, State, Timestamp};
+use state_machine::{Command, Member, MemberId, MemberRole, MemberState, Proposer, State, Timestamp};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -446,7 +446,7 @@ impl MemberCore {
 
     /// A removed member stops at once, but the change of the voters still needs a majority of the old ones. Where that
     /// includes this member, as with two voters, it must give up its vote while it still runs.
-    async fn demote_if_needed(self: &Arc<Self>, id: MemberId, by: &str) -> Result<(), ProposeError> {
+    async fn demote_if_needed(self: &Arc<Self>, id: MemberId, by: Proposer) -> Result<(), ProposeError> {
         if self.other_voters(id).is_none_or(|(healthy, left)| healthy * 2 != left + 1) {
             return Ok(());
         }
@@ -485,7 +485,7 @@ impl MemberCore {
     }
 
     /// Removes a member permanently. Refused when the remaining voters would have no quorum, unless `force`.
-    pub async fn remove_member(self: &Arc<Self>, id: MemberId, force: bool, by: &str) -> Result<(), ProposeError> {
+    pub async fn remove_member(self: &Arc<Self>, id: MemberId, force: bool, by: Proposer) -> Result<(), ProposeError> {
         if !force {
             let until = Instant::now() + HEALTH_SETTLE_TIME;
             // The view arrives once a second and cannot be awaited, so it is polled.
@@ -497,7 +497,7 @@ impl MemberCore {
             }
         }
         // Before a transfer: after one, this member has no view of the others for a while.
-        self.demote_if_needed(id, by).await?;
+        self.demote_if_needed(id, by.clone()).await?;
         if self.leadership.borrow().leader == Some(id) {
             self.transfer_leader(None).await?;
         }

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
-use state_machine::{Command, DerBytes, MemberId, MemberState, Outcome, Refusal};
+use state_machine::{Command, DerBytes, MemberId, MemberState, Outcome, Proposer, Refusal};
 
 use crate::{
     encoding::PeerMethod,
@@ -71,7 +71,7 @@ impl Cluster {
 
     /// Starts a CA rotation and returns its generation. Members follow by themselves; when the last one has, the old CA
     /// is no longer trusted.
-    pub async fn rotate_authority(&self, by: &str) -> Result<Result<u64, Refusal>, ProposeError> {
+    pub async fn rotate_authority(&self, by: impl Into<Proposer>) -> Result<Result<u64, Refusal>, ProposeError> {
         let (core, world) = (&self.core, &self.core.world);
         let state = self.confirm().await.map_err(failed)?;
         let trust = core.trust(&state);
@@ -96,14 +96,17 @@ impl Cluster {
     }
 
     /// Seals all secrets under a new data key: its id, and how many secrets.
-    pub async fn rotate_data_key(&self, by: &str) -> Result<Result<(u32, usize), Refusal>, ProposeError> {
-        let core = &self.core;
+    pub async fn rotate_data_key(
+        &self,
+        by: impl Into<Proposer>,
+    ) -> Result<Result<(u32, usize), Refusal>, ProposeError> {
+        let (core, by) = (&self.core, by.into());
         for _ in 0..RESEAL_ATTEMPTS {
             let state = self.confirm().await.map_err(failed)?;
             let (secrets, dropped) = core.sealing.of(&state).reseal(&state, &core.world.entropy).map_err(failed)?;
             let (count, id) = (secrets.len() - 1, secrets.iter().map(|(_, sealed)| sealed.key_id).max().unwrap_or(0));
             let command = Command::ResealSecrets { seen: state.secrets_fingerprint(), secrets, dropped };
-            match self.propose(by, command).await?.answer {
+            match self.propose(by.clone(), command).await?.answer {
                 Ok(_) => return Ok(Ok((id, count))),
                 Err(Refusal::SecretsChanged) => {}
                 Err(refusal) => return Ok(Err(refusal)),
@@ -113,7 +116,11 @@ impl Cluster {
     }
 
     /// Records that the operator has stored the recovery key; false: the text is not the current key.
-    pub async fn confirm_recovery_key(&self, text: &str, by: &str) -> Result<Result<bool, Refusal>, ProposeError> {
+    pub async fn confirm_recovery_key(
+        &self,
+        text: &str,
+        by: impl Into<Proposer>,
+    ) -> Result<Result<bool, Refusal>, ProposeError> {
         let state = self.confirm().await.map_err(failed)?;
         let Some(key) = state.recovery_fingerprint().filter(|_| self.is_recovery_key(text)) else {
             return Ok(Ok(false));

@@ -119,6 +119,12 @@ async fn certificates_use_the_injected_clock() {
     let leaf = sign_member(&ours.authority, &ours.key, &public, MemberId(1), ours.id, &old_world).unwrap();
     let late = MemberTls::new(ours.credentials(&leaf, &key), ours.world.clock.clone()).unwrap();
     assert!(!meet(late.client(), &two, "member-2.abcd2345.hsraft").await.0, "expired by its own clock");
+    let future = ours.member(3);
+    let leaf = sign_member(&ours.authority, &ours.key, &public, MemberId(3), ours.id, &ours.world).unwrap();
+    let early = MemberTls::new(ours.credentials(&leaf, &key), old_world.clock.clone()).unwrap();
+    assert!(meet(early.client(), &two, "member-2.abcd2345.hsraft").await.0, "the caller's is not valid yet");
+    assert!(meet(two.client(), &early, "member-3.abcd2345.hsraft").await.0, "the server's is not valid yet");
+    assert!(!meet(two.client(), &future, "member-3.abcd2345.hsraft").await.0, "the caller's has expired");
 }
 
 /// Through every mixture of who has moved and who has not, members believe each other; and who lost the old

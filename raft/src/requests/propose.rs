@@ -10,7 +10,9 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use openraft::errors::{ClientWriteError, RaftError};
-use state_machine::{Command, CommandResult, LogEntry, MemberId, RequestId, Revision, Timestamp, codec, mutants};
+use state_machine::{
+    Command, CommandResult, LogEntry, MemberId, Proposer, RequestId, Revision, Timestamp, codec, mutants,
+};
 use tokio::{
     sync::{mpsc, watch},
     time::{Instant, timeout},
@@ -46,10 +48,11 @@ impl MemberCore {
     pub fn propose<'a>(
         self: &'a Arc<Self>,
         request: RequestId,
-        by: &'a str,
+        by: impl Into<Proposer>,
         command: Command,
     ) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
-        let proposed = self.propose_until(request, by, command, Deadline::after(PROPOSE_TIMEOUT, &self.dialer.links));
+        let proposed =
+            self.propose_until(request, by.into(), command, Deadline::after(PROPOSE_TIMEOUT, &self.dialer.links));
         async move {
             self.metrics.proposals.inc();
             proposed.await.inspect_err(|_| self.metrics.proposal_failures.inc())
@@ -60,7 +63,7 @@ impl MemberCore {
     async fn propose_until(
         self: &Arc<Self>,
         request: RequestId,
-        by: &str,
+        Proposer { by, api }: Proposer,
         command: Command,
         deadline: Deadline,
     ) -> Result<AppliedCommand, ProposeError> {
@@ -70,7 +73,7 @@ impl MemberCore {
         {
             return Ok(AppliedCommand { revision: self.latest.borrow().revision(), answer: Err(refusal) });
         }
-        let mut entry = LogEntry { request: Some(request), at: Timestamp(0), by: by.into(), command };
+        let mut entry = LogEntry { request: Some(request), at: Timestamp(0), by, command, api };
         let mut bytes = Bytes::from(codec::encode_entry(&entry));
         if bytes.len() > COMMAND_BYTES_MAX {
             return Err(ProposeError::TooLarge(bytes.len(), COMMAND_BYTES_MAX));

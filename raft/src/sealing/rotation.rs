@@ -16,7 +16,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use state_machine::{Command, Member, MemberId, Refusal, codes};
+use state_machine::{Command, Member, MemberId, Proposer, Refusal, codes};
 use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
@@ -140,9 +140,13 @@ impl MemberCore {
 impl Cluster {
     /// Replaces the sealing key of all members, and with it the data key and the recovery key. Refused with the name of
     /// the member that cannot store the new one.
-    pub async fn rotate_sealing_key(&self, by: &str) -> Result<Result<SealingKeyRotation, Refusal>, ProposeError> {
+    pub async fn rotate_sealing_key(
+        &self,
+        by: impl Into<Proposer>,
+    ) -> Result<Result<SealingKeyRotation, Refusal>, ProposeError> {
+        let by = by.into();
         for _ in 0..ATTEMPTS {
-            match self.try_to_rotate(by).await? {
+            match self.try_to_rotate(by.clone()).await? {
                 Err(Refusal::SecretsChanged) => {}
                 done => return Ok(done),
             }
@@ -150,7 +154,7 @@ impl Cluster {
         Ok(Err(Refusal::SecretsChanged))
     }
 
-    async fn try_to_rotate(&self, by: &str) -> Result<Result<SealingKeyRotation, Refusal>, ProposeError> {
+    async fn try_to_rotate(&self, by: Proposer) -> Result<Result<SealingKeyRotation, Refusal>, ProposeError> {
         let (core, entropy) = (&self.core, &self.core.world.entropy);
         let state = self.confirm().await.map_err(failed)?;
         if !state.secrets().contains_key(RECOVERY_SECRET) {
@@ -163,7 +167,7 @@ impl Cluster {
         let (secrets, dropped) = sealing.reseal(&state, entropy).map_err(failed)?;
         let (name, row) = secrets.first().cloned().ok_or_else(|| failed("no data key was created"))?;
         let command = Command::ResealSecrets { seen: state.secrets_fingerprint(), secrets, dropped };
-        if let Err(refusal) = self.propose(by, command).await?.answer {
+        if let Err(refusal) = self.propose(by.clone(), command).await?.answer {
             return Ok(Err(refusal));
         }
         let state = self.confirm().await.map_err(failed)?;

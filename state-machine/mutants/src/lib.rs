@@ -32,3 +32,27 @@ pub fn hash_order(bound: u128) -> u128 {
     static MAPS: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
     u128::from(MAPS.fetch_add(1, std::sync::atomic::Ordering::Relaxed)) % bound
 }
+
+#[cfg(feature = "enabled")]
+thread_local! {
+    static REMOVED_CHECKS: std::cell::RefCell<Vec<String>> = const { std::cell::RefCell::new(Vec::new()) };
+}
+
+/// Disables exactly these authorization checks on this thread, so that a property test can show that it needs each.
+#[cfg(feature = "enabled")]
+pub fn remove_checks(names: &[&str]) {
+    REMOVED_CHECKS.set(names.iter().map(|name| (*name).to_owned()).collect());
+}
+
+/// Whether a test has disabled this authorization check.
+#[cfg(feature = "enabled")]
+pub fn is_removed(check: &str) -> bool {
+    REMOVED_CHECKS.with_borrow(|removed| removed.iter().any(|name| name == check))
+}
+
+/// Whether a test has disabled this authorization check: never, in this build.
+#[cfg(not(feature = "enabled"))]
+#[inline]
+pub const fn is_removed(_check: &str) -> bool {
+    false
+}

@@ -41,7 +41,7 @@ pub(crate) fn add_offers(messages: &mut Messages, viewer: &RenderedNode, accessi
         messages.insert("services-too-many", medium("This machine offers too many services", text));
     }
     let (mut hidden, mut unapproved, mut misconfigured) = (Vec::new(), Vec::new(), Vec::new());
-    for (name, offer) in node.offered.services.iter().filter(|(_, offer)| offer.active) {
+    for (name, offer) in node.offered.valid().filter(|(_, offer)| offer.active) {
         match facts.hosted.binary_search_by(|hosted| hosted.service.name.cmp(name)).map(|at| &facts.hosted[at].service)
         {
             Ok(service) if service.is_covered_by(offer) => {}

@@ -333,6 +333,11 @@ impl Policy {
         self.document.node_attributes.iter().flat_map(|entry| entry.pools.iter().copied())
     }
 
+    /// The addresses and prefixes that select nodes, in any kind of rule.
+    pub fn named_prefixes(&self) -> Vec<IpNet> {
+        self.program().named_prefixes().collect()
+    }
+
     /// Whether one of the aliases matches the owner.
     fn means(&self, aliases: &[Alias], owner: &Owner) -> bool {
         aliases.iter().any(|alias| match (alias, owner) {

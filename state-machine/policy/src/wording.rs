@@ -63,7 +63,19 @@ const PHRASES: &[(&str, &str)] = &[
 
 /// The stored text of a [`PolicyError`](crate::PolicyError) as it is shown to people.
 pub fn shown(stored: &str) -> String {
-    PHRASES.iter().fold(stored.to_owned(), |text, (stored, shown)| text.replace(stored, shown))
+    reworded(stored, PHRASES)
+}
+
+/// Replaces phrases, except in double quotes: what stands there is the user's.
+pub fn reworded(stored: &str, phrases: &[(&str, &str)]) -> String {
+    let mut is_escaped = false;
+    let parts = stored.split_inclusive(|c| {
+        let ends_part = c == '"' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        ends_part
+    });
+    let reword = |part: &str| phrases.iter().fold(part.to_owned(), |text, (stored, shown)| text.replace(stored, shown));
+    parts.enumerate().map(|(nth, part)| if nth % 2 == 0 { reword(part) } else { part.to_owned() }).collect()
 }
 
 #[cfg(test)]

@@ -7,14 +7,15 @@ use std::{
 
 use ipnet::IpNet;
 
+use super::{changed, invalid, not_found};
 use crate::{
+    Reason,
     allocate::{AddressPools, ChosenAddresses},
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{changed, invalid, not_found};
 
 /// The maximum number of ranges per user.
 const RANGES_MAX: usize = 16;
@@ -29,7 +30,7 @@ impl State {
     ) -> CommandResult {
         let node = self.known_node(id)?;
         if ipv4.is_none() && ipv6.is_none() {
-            return Err(invalid(ObjectKind::Node, format!("no address for node {id} is given")));
+            return Err(invalid(ObjectKind::Node, reason::no_address_given(id)));
         }
         if let Some(address) = ipv4.filter(|address| node.ipv4 != Some(*address)) {
             self.check_address_is_free(address.into())?;
@@ -54,14 +55,14 @@ impl State {
             return Err(Refusal::AddressTaken { address: address.to_string(), node });
         }
         self.check_not_of_service(address)?;
-        let unfit = |why: String| Err(Refusal::AddressUnfit { address: address.to_string(), why });
+        let unfit = |why: Reason| Err(Refusal::AddressRejected { address: address.to_string(), reason: why });
         if let IpAddr::V4(address) = address
             && let Some(service) = self.service_reserving(address)
         {
-            return unfit(format!("it is reserved for {service}"));
+            return unfit(reason::address_of_cloud_service(service));
         }
         if let Some(range) = self.reserved_via_range().filter(|range| range.contains(&address)) {
-            return unfit(format!("{range} is reserved for 4via6 subnet routes"));
+            return unfit(reason::address_in_via_range(range));
         }
         let (prefix, free) = match address {
             IpAddr::V4(one) => {
@@ -70,9 +71,9 @@ impl State {
             IpAddr::V6(one) => (self.settings().prefix_v6.map(IpNet::from), self.indexes.free_ipv6.has(one.to_bits())),
         };
         match prefix {
-            None => unfit("the tailnet has no prefix of that family".into()),
-            Some(prefix) if !prefix.contains(&address) => unfit(format!("it is outside {prefix}")),
-            Some(_) if !free => unfit("clients, or the prefix itself, keep it for themselves".into()),
+            None => unfit(reason::no_prefix_of_family()),
+            Some(prefix) if !prefix.contains(&address) => unfit(reason::outside_prefix(prefix)),
+            Some(_) if !free => unfit(reason::address_reserved()),
             Some(_) => Ok(()),
         }
     }
@@ -127,7 +128,7 @@ impl State {
         let user = self.user(id).cloned().ok_or_else(|| not_found(ObjectKind::User, id))?;
         let ranges: BTreeSet<IpNet> = ranges.iter().map(IpNet::trunc).collect();
         if ranges.len() > RANGES_MAX {
-            return Err(invalid(ObjectKind::User, format!("{} ranges; a user has at most {RANGES_MAX}", ranges.len())));
+            return Err(invalid(ObjectKind::User, reason::too_many_ranges(ranges.len(), RANGES_MAX)));
         }
         for range in &ranges {
             let prefix = match range {
@@ -136,10 +137,10 @@ impl State {
             };
             let why = match prefix {
                 Some(prefix) if prefix.contains(range) => continue,
-                Some(prefix) => format!("it is outside {prefix}"),
-                None => "the tailnet has no prefix of that family".into(),
+                Some(prefix) => reason::outside_prefix(prefix),
+                None => reason::no_prefix_of_family(),
             };
-            return Err(Refusal::AddressUnfit { address: range.to_string(), why });
+            return Err(Refusal::AddressRejected { address: range.to_string(), reason: why });
         }
         if user.ranges == ranges {
             return Ok(Outcome::Unchanged);

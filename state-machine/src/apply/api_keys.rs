@@ -1,13 +1,13 @@
 //! API keys, OAuth clients and federated identities.
 
+use super::{check_text, invalid, not_found};
 use crate::{
     model::*,
     names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, invalid, not_found};
 
 /// The description of a key.
 pub(super) const DESCRIPTION_BYTES_MAX: usize = 255;
@@ -24,7 +24,7 @@ pub(super) fn check_federation(key: &ApiKey) -> Result<(), Refusal> {
     let Some(federation) = &key.federation else { return Ok(()) };
     // Without scopes a key may do everything.
     if key.scopes.is_empty() || key.bcrypt.is_some() {
-        return Err(invalid(ObjectKind::ApiKey, "a federated identity needs a scope, and cannot have a secret"));
+        return Err(invalid(ObjectKind::ApiKey, reason::federated_identity_form()));
     }
     federation.check().map_err(|why| invalid(ObjectKind::ApiKey, why))
 }
@@ -48,10 +48,10 @@ impl State {
         let key = change(known.clone());
         // Without scopes a key may do everything.
         if known.scopes.is_empty() || key.scopes.is_empty() {
-            return Err(invalid(ObjectKind::ApiKey, "only an OAuth client can be changed, and it needs a scope"));
+            return Err(invalid(ObjectKind::ApiKey, reason::not_an_oauth_client()));
         }
         if key.federation.is_some() && known.federation.is_none() {
-            let why = "an OAuth client with a secret cannot become a federated identity; create a new identity";
+            let why = reason::client_cannot_be_federated();
             return Err(invalid(ObjectKind::ApiKey, why));
         }
         self.check_api_key(&key)?;
@@ -66,14 +66,11 @@ impl State {
         self.check_tags(&key.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         check_text(ObjectKind::ApiKey, "description", &key.description, DESCRIPTION_BYTES_MAX)?;
         if key.scopes.len() > SCOPES_MAX || key.scopes.iter().any(|scope| !is_scope(scope)) {
-            return Err(invalid(
-                ObjectKind::ApiKey,
-                "a scope is a few words in small letters, such as devices:core:read",
-            ));
+            return Err(invalid(ObjectKind::ApiKey, reason::scope_syntax()));
         }
         check_federation(key)?;
         if key.role.has_user() != key.user.is_some() {
-            return Err(invalid(ObjectKind::ApiKey, "a key of role user names a user, and no other key does"));
+            return Err(invalid(ObjectKind::ApiKey, reason::key_role_and_user()));
         }
         if let Some(user) = key.user {
             self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?;

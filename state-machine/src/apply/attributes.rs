@@ -1,12 +1,12 @@
 //! Custom posture attributes of nodes.
 
+use super::{check_text, invalid, not_found};
 use crate::{
     model::*,
     outcome::{CommandResult, ObjectKind, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, invalid, not_found};
 
 pub(crate) const ATTRIBUTES_MAX: usize = 100;
 const COMMENT_BYTES_MAX: usize = 1_024;
@@ -17,7 +17,7 @@ impl State {
         let node = self.known_node(id)?;
         check_attribute(&name, &attribute)?;
         if let Some(expiry) = attribute.expiry.filter(|expiry| *expiry <= self.now()) {
-            let why = format!("its expiry {expiry} is in the past; give a later time, or delete the attribute");
+            let why = reason::attribute_expired(expiry);
             return Err(invalid(ObjectKind::Attribute, why));
         }
         let mut next = node.clone();
@@ -48,13 +48,14 @@ pub(super) fn check_attributes(node: &Node) -> Result<(), Refusal> {
 }
 
 fn check_attribute(name: &str, attribute: &CustomAttribute) -> Result<(), Refusal> {
-    ::policy::check_attribute(name, &attribute.value).map_err(|why| invalid(ObjectKind::Attribute, why))?;
+    ::policy::check_attribute(name, &attribute.value)
+        .map_err(|why| invalid(ObjectKind::Attribute, reason::attribute_syntax(why)))?;
     check_text(ObjectKind::Attribute, "comment", &attribute.comment, COMMENT_BYTES_MAX)
 }
 
 fn check_count(node: &Node) -> Result<(), Refusal> {
     if node.attributes.len() > ATTRIBUTES_MAX {
-        let why = format!("a node has at most {ATTRIBUTES_MAX}; delete one first: hsraft nodes attributes delete");
+        let why = reason::too_many_attributes(ATTRIBUTES_MAX);
         return Err(invalid(ObjectKind::Attribute, why));
     }
     Ok(())

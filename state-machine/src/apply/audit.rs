@@ -6,6 +6,8 @@
 
 mod fields;
 mod json;
+mod long_lists;
+mod retention;
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
@@ -26,8 +28,8 @@ use json::Json;
 const CHANGES_MAX: usize = 64;
 
 impl State {
-    /// The tables before a command that is logged.
-    pub(super) fn before_audited(&self, command: &Command) -> Option<Tables> {
+    /// Whether the changes of a command are logged.
+    pub(super) fn is_audited(&self, command: &Command) -> bool {
         let by_itself = matches!(
             command,
             Command::Report { .. }
@@ -55,13 +57,14 @@ impl State {
             Command::BeginLogin { .. } => true,
             _ => false,
         };
-        (!by_itself || (has_consequences && self.has(Feature::AuditedReports))).then(|| self.tables.clone())
+        !by_itself || (has_consequences && self.has(Feature::AuditedReports))
     }
 
     /// Logs the changes of an entry, if there are any.
     pub(super) fn audit(&mut self, before: &Tables, entry: &LogEntry) {
         // An app connector learns hundreds of routes, which would displace everything else.
-        let omits_learned = self.has(Feature::AppConnectors) && !matches!(entry.command, Command::ApproveRoutes { .. });
+        let omits_learned = self.has(Feature::AppConnectors)
+            && !matches!(entry.command, Command::ApproveRoutes { .. } | Command::EditRoutes { .. });
         // Any node can call itself a connector; only the policy makes it one.
         let policy = self.policy_in_force().filter(|_| omits_learned);
         let learns_routes = |node: &Node| {
@@ -77,19 +80,30 @@ impl State {
             return;
         }
         let last = self.tables.audit.get_max().map(|(_, row)| row.clone());
-        let (number, hash) = last.map_or((1, [0; 32]), |row| (row.number + 1, row.hash));
-        let text = self.audit_text(number, entry, changes);
-        let row = AuditRow { number, hash: AuditRow::chain(&hash, &text), text: text.into() };
-        self.tables.audit.insert(number, Arc::new(row));
-        let keep = usize::try_from(self.settings().audit_rows).unwrap_or(usize::MAX).max(1);
-        while self.tables.audit.len() > keep
-            && let Some((oldest, _)) = self.tables.audit.get_min().cloned()
-        {
-            self.tables.audit.remove(&oldest);
+        let (last, hash) = last.map_or((0, [0; 32]), |row| (row.number, row.hash));
+        let (mut number, mut routine, mut marks) = (last + 1, false, Vec::new());
+        if self.has(Feature::LastingAudit) {
+            changes.iter_mut().take(CHANGES_MAX).for_each(long_lists::keep_differences);
+            routine = retention::is_routine(before, entry);
+            marks.extend(routine.then_some(("routine", Json::Flag(true))));
+            marks.extend(self.last_lasting_entry().map(|row| ("follows", Json::Text(hex_digits(&row.hash)))));
+            if matches!(entry.command, Command::Refound { .. }) {
+                // The old cluster has used an unknown number of further numbers, but fewer than one a millisecond.
+                number = number.max(self.now().0);
+                marks.push(("restored_after", Json::Number(last)));
+            }
         }
+        let text = self.audit_text(number, entry, changes, marks);
+        self.append_audit_row(AuditRow {
+            number,
+            hash: AuditRow::chain(&hash, &text),
+            text: text.into(),
+            previous: None,
+            routine,
+        });
     }
 
-    fn audit_text(&self, number: u64, entry: &LogEntry, mut changes: Vec<Json>) -> String {
+    fn audit_text(&self, number: u64, entry: &LogEntry, mut changes: Vec<Json>, marks: FieldList) -> String {
         let (by, from) = actor(&entry.by);
         let left_out = changes.len().saturating_sub(CHANGES_MAX) as u64;
         changes.truncate(CHANGES_MAX);
@@ -99,7 +113,7 @@ impl State {
             ("at", Json::Text(self.now().to_string())),
             ("by", Json::Text(by.to_owned())),
             ("from", Json::Text(from.to_owned())),
-            ("what", Json::Text(entry.command.name().replace('_', " "))),
+            ("what", Json::Text(action(self, &entry.command))),
             ("changes", Json::List(changes)),
         ];
         if let Some(user) = person_behind(self, by) {
@@ -108,7 +122,24 @@ impl State {
         if left_out > 0 {
             fields.push(("left_out", Json::Number(left_out)));
         }
+        fields.extend(marks);
         Json::Object(fields).to_string()
+    }
+}
+
+fn hex_digits(hash: &[u8; 32]) -> String {
+    hash.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Filters and exports know a change by one name, whether it edits a list or replaces it.
+fn action(state: &State, command: &Command) -> String {
+    match command {
+        Command::EditNodeTags { .. } => "set node tags".into(),
+        Command::EditRoutes { .. } => "approve routes".into(),
+        Command::EditDnsRecords { .. } => "replace settings".into(),
+        Command::RollBackPolicy { .. } => "set policy".into(),
+        Command::Refound { .. } if state.has(Feature::LastingAudit) => "restore".into(),
+        other => other.name().replace('_', " "),
     }
 }
 
@@ -120,7 +151,7 @@ fn person_behind<'a>(state: &'a State, by: &str) -> Option<&'a Arc<User>> {
 }
 
 /// The caller and its address: `api key ab12… from 192.0.2.7`. Callers on the member itself have no address.
-fn actor(by: &str) -> (&str, &str) {
+pub(super) fn actor(by: &str) -> (&str, &str) {
     match by.rsplit_once(" from ") {
         Some((who, from)) if from.parse::<std::net::IpAddr>().is_ok() => (who, from),
         _ => (by, ""),

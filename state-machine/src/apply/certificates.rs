@@ -8,14 +8,14 @@
 //!
 //! A member that is down delays the removal. It can be removed from the cluster instead.
 
+use super::{check_text, invalid, not_found, secrets::check_secret};
 use crate::{
     model::*,
     names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, invalid, not_found, secrets::check_secret};
 
 /// The name of the CA's private key among the secrets.
 const CA_KEY_SECRET: &str = "ca";
@@ -51,7 +51,7 @@ impl State {
     ) -> CommandResult {
         for der in [&before, &certificate, &cross] {
             if der.0.is_empty() || der.0.len() > CERTIFICATE_BYTES_MAX {
-                let why = format!("a certificate of an authority has 1 to {CERTIFICATE_BYTES_MAX} bytes");
+                let why = reason::ca_certificate_size(CERTIFICATE_BYTES_MAX);
                 return Err(invalid(ObjectKind::Certificate, why));
             }
         }
@@ -64,13 +64,10 @@ impl State {
             return Err(Refusal::RotationUnderWay { waiting: waiting.iter().map(name).collect() });
         }
         if newest.as_ref().is_some_and(|newest| newest.certificate != before) {
-            return Err(invalid(
-                ObjectKind::Certificate,
-                "the authority was replaced meanwhile; look at hsraft cert status",
-            ));
+            return Err(invalid(ObjectKind::Certificate, reason::ca_rotated_concurrently()));
         }
         if before == certificate {
-            return Err(invalid(ObjectKind::Certificate, "an authority does not replace itself"));
+            return Err(invalid(ObjectKind::Certificate, reason::ca_unchanged()));
         }
 
         let now = self.now();
@@ -143,7 +140,7 @@ impl State {
         if let Some(request) = &request {
             check_certificate_request(request)?;
             if !self.certificates().contains_key(&request.name) && self.certificates().len() >= CERTIFICATES_MAX {
-                return Err(invalid(ObjectKind::Certificate, format!("more than {CERTIFICATES_MAX} names")));
+                return Err(invalid(ObjectKind::Certificate, reason::too_many_certificates(CERTIFICATES_MAX)));
             }
         }
         let dropped = self.drop_certificate_requests(member, request.as_ref().map_or("", |request| &request.name));
@@ -199,7 +196,7 @@ impl State {
         self.check_seal(&key)?;
         check_text(ObjectKind::Certificate, "URL of the order", &order.url, 2_048)?;
         if order.challenges.len() > CHALLENGES_MAX {
-            return Err(invalid(ObjectKind::Certificate, format!("more than {CHALLENGES_MAX} challenges")));
+            return Err(invalid(ObjectKind::Certificate, reason::too_many_challenges(CHALLENGES_MAX)));
         }
         for challenge in &order.challenges {
             check_text(ObjectKind::Certificate, "token of a challenge", &challenge.token, 512)?;
@@ -224,10 +221,10 @@ impl State {
         check_secret(&secret, &key)?;
         self.check_seal(&key)?;
         if chain.is_empty() || chain.len() > CHAIN_BYTES_MAX {
-            return Err(invalid(ObjectKind::Certificate, format!("a chain has 1 to {CHAIN_BYTES_MAX} bytes")));
+            return Err(invalid(ObjectKind::Certificate, reason::chain_size(CHAIN_BYTES_MAX)));
         }
         if not_after <= not_before {
-            return Err(invalid(ObjectKind::Certificate, "it ends before it begins"));
+            return Err(invalid(ObjectKind::Certificate, reason::certificate_validity()));
         }
         self.put_secret(secret, key);
         self.drop_secret(&ManagedCertificate::next_key(name));
@@ -260,10 +257,10 @@ impl State {
 
 fn check_certificate_request(request: &CertificateRequest) -> Result<(), Refusal> {
     names::check_domain(&request.name)
-        .map_err(|why| invalid(ObjectKind::Certificate, format!("name {:?}: {why}", request.name)))?;
+        .map_err(|why| invalid(ObjectKind::Certificate, reason::in_certificate_name(&request.name).because(why)))?;
     for (field, text, max) in [("name", &request.name, 253), ("directory", &request.directory, 2_048)] {
         if text.is_empty() {
-            return Err(invalid(ObjectKind::Certificate, format!("it needs a {field}")));
+            return Err(invalid(ObjectKind::Certificate, reason::field_missing(field)));
         }
         check_text(ObjectKind::Certificate, field, text, max)?;
     }

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use super::{
+    Feature, check_text, feature_levels::BASE_LEVEL, invalid, secrets::check_secret, settings::check_settings,
+};
 use crate::{
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::{OTHER_REGIONS_MAX, State},
-};
-
-use super::{
-    Feature, check_text, feature_levels::BASE_LEVEL, invalid, secrets::check_secret, settings::check_settings,
 };
 
 const REGIONS_MAX: usize = 1_000;
@@ -27,7 +27,7 @@ impl State {
             return Err(Refusal::AlreadyFounded);
         }
         if cluster_id.is_empty() {
-            return Err(invalid(ObjectKind::Member, "a cluster needs an id"));
+            return Err(invalid(ObjectKind::Member, reason::cluster_id_missing()));
         }
         check_text(ObjectKind::Member, "cluster id", &cluster_id, 64)?;
         self.check_new_member(&member, None)?;
@@ -56,7 +56,7 @@ impl State {
         secrets: Vec<(String, SealedSecret)>,
     ) -> CommandResult {
         if cluster_id.is_empty() || *self.cluster_id() == cluster_id {
-            return Err(invalid(ObjectKind::Member, "a cluster that begins again needs an id of its own"));
+            return Err(invalid(ObjectKind::Member, reason::cluster_id_reused()));
         }
         check_text(ObjectKind::Member, "cluster id", &cluster_id, 64)?;
         self.check_facts_of_new(&member)?;
@@ -77,6 +77,7 @@ impl State {
         let member = Member { feature_level: member.feature_level.max(BASE_LEVEL), ..member };
         let id = member.id;
         self.cluster_mut().id = cluster_id;
+        self.cluster_mut().restored_at = self.has(Feature::LastingAudit).then(|| self.now());
         for (name, secret) in secrets {
             self.put_secret(name, secret);
         }
@@ -86,7 +87,7 @@ impl State {
 
     pub(super) fn set_derp_regions(&mut self, regions: Vec<DerpRegion>) -> CommandResult {
         if regions.len() > REGIONS_MAX {
-            return Err(invalid(ObjectKind::Region, format!("more than {REGIONS_MAX} regions")));
+            return Err(invalid(ObjectKind::Region, reason::too_many_regions(REGIONS_MAX)));
         }
         let (mut ids, mut names) = (BTreeSet::new(), BTreeSet::new());
         for region in &regions {
@@ -125,27 +126,24 @@ impl State {
     fn check_region(&self, region: &DerpRegion) -> Result<(), Refusal> {
         let id = region.id;
         if id == 0 || id > 65_535 {
-            return Err(invalid(ObjectKind::Region, format!("id {id} is not between 1 and 65535")));
+            return Err(invalid(ObjectKind::Region, reason::region_id_range(id)));
         }
         let is_of_member = match self.has(Feature::RegionIdsBetweenMembers) {
             true => self.members().values().any(|member| member.region_id == id),
             false => id > OTHER_REGIONS_MAX && id <= self.tables.cluster.last_region,
         };
         if is_of_member {
-            return Err(invalid(ObjectKind::Region, format!("id {id} belongs to a member of the cluster")));
+            return Err(invalid(ObjectKind::Region, reason::region_id_of_member(id)));
         }
         if region.nodes.len() > NODES_PER_REGION_MAX {
-            return Err(invalid(
-                ObjectKind::Region,
-                format!("region {id} has more than {NODES_PER_REGION_MAX} relays"),
-            ));
+            return Err(invalid(ObjectKind::Region, reason::too_many_relays(id, NODES_PER_REGION_MAX)));
         }
         for (field, text) in [("code", &region.code), ("name", &region.name)] {
             check_text(ObjectKind::Region, field, text, 255)?;
         }
         for node in &region.nodes {
             if node.name.is_empty() {
-                return Err(invalid(ObjectKind::Region, format!("a relay of region {id} has no name")));
+                return Err(invalid(ObjectKind::Region, reason::relay_name_missing(id)));
             }
             for text in [&node.name, &node.host_name, &node.cert_name, &node.ipv4, &node.ipv6] {
                 check_text(ObjectKind::Region, "description of a relay", text, 255)?;

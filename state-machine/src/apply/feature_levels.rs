@@ -115,6 +115,26 @@ pub enum Feature {
     ClockReset,
     /// A member's relay that fails its probes loses its place in the map.
     MemberRelayProbes,
+    /// An entry names its caller and what the caller intends, and apply decides.
+    CallersInLog,
+    /// Keys and nodes record who created them, also through other keys.
+    Origins,
+    /// A route records whether the policy approved it, and its approval ends with a rollback or with the node's owner.
+    ApprovalOrigins,
+    /// A node does not get a name that the DNS settings use.
+    ReservedNames,
+    /// The audit log keeps people's changes by age, holds the differences of long lists, and records a restore.
+    LastingAudit,
+    /// Sessions and access tokens are signed with a key that changes with the sealing key.
+    RotatingTokenKey,
+    /// The one-use keys of ephemeral nodes are removed once they are spent.
+    SpentKeyRemoval,
+    /// A freed address is the last one to be given again.
+    FreedAddressesLast,
+    /// Backups are compressed.
+    CompressedBackups,
+    /// A refusal stores a code with arguments instead of a text.
+    ReasonCodes,
 }
 
 impl Feature {
@@ -162,7 +182,18 @@ impl Feature {
             | Feature::AppConnectors
             | Feature::FederatedIdentities
             | Feature::WithdrawnRoutes => 7,
-            Feature::ClockReset | Feature::MemberRelayProbes => 8,
+            Feature::ClockReset
+            | Feature::MemberRelayProbes
+            | Feature::CallersInLog
+            | Feature::Origins
+            | Feature::ApprovalOrigins
+            | Feature::ReservedNames
+            | Feature::LastingAudit
+            | Feature::RotatingTokenKey
+            | Feature::SpentKeyRemoval
+            | Feature::FreedAddressesLast
+            | Feature::CompressedBackups
+            | Feature::ReasonCodes => 8,
         }
     }
 }
@@ -183,6 +214,11 @@ impl Command {
             | Command::RefreshUser { .. }
             | Command::DenyUser { .. } => Feature::UserRoles.level(),
             Command::RouterHealth { .. } | Command::RegionHealth { .. } => Feature::HealthProbes.level(),
+            Command::EditNodeTags { .. }
+            | Command::EditRoutes { .. }
+            | Command::EditDnsRecords { .. }
+            | Command::RollBackPolicy { .. } => Feature::CallersInLog.level(),
+            Command::PruneSpentKeys => Feature::SpentKeyRemoval.level(),
             Command::ResetClock => Feature::ClockReset.level(),
             Command::RelayHealth { .. } => Feature::MemberRelayProbes.level(),
             Command::RecordFileSettings { .. } => Feature::FileSettings.level(),
@@ -287,7 +323,9 @@ fn level_if(is_used: bool, feature: Feature) -> u32 {
 
 fn level_of_user(user: &User) -> u32 {
     let has_role = !user.role.is_member() || user.role_from_provider || !user.delegation.is_empty();
-    level_if(has_role || user.suspended, Feature::UserRoles).max(level_if(user.renamed, Feature::UniqueUserNames))
+    level_if(has_role || user.suspended, Feature::UserRoles)
+        .max(level_if(user.renamed, Feature::UniqueUserNames))
+        .max(level_if(user.suspended_by_delegate, Feature::CallersInLog))
 }
 
 fn level_of_node(node: &Node) -> u32 {
@@ -296,6 +334,8 @@ fn level_of_node(node: &Node) -> u32 {
         .max(level_if(!node.withdrawn_routes.is_empty(), Feature::WithdrawnRoutes))
         .max(level_if(!node.offered.is_empty(), Feature::Services))
         .max(level_if(!node.attributes.is_empty(), Feature::DevicePosture))
+        .max(level_if(!node.origin.is_empty(), Feature::Origins))
+        .max(level_if(!node.auto_approved.is_empty(), Feature::ApprovalOrigins))
 }
 
 fn level_of_report(report: &NodeReport) -> u32 {
@@ -306,6 +346,8 @@ fn level_of_report(report: &NodeReport) -> u32 {
 fn level_of_pre_auth_key(key: &PreAuthKey) -> u32 {
     level_if(key.not_preauthorized, Feature::KeysWithoutPreauthorization)
         .max(level_if(key.creator.is_some() || key.self_service, Feature::KeyCreators))
+        .max(level_if(key.removable || key.spent_at.is_some(), Feature::SpentKeyRemoval))
+        .max(level_if(!key.origin.is_empty(), Feature::Origins))
 }
 
 fn level_of_api_key(key: &ApiKey) -> u32 {
@@ -313,6 +355,7 @@ fn level_of_api_key(key: &ApiKey) -> u32 {
     level_if(!is_first_role, Feature::UserRoles)
         .max(level_if(key.creator.is_some(), Feature::KeyCreators))
         .max(level_if(key.federation.is_some(), Feature::FederatedIdentities))
+        .max(level_if(!key.origin.is_empty(), Feature::Origins))
 }
 
 /// The lowest level at which a value keeps all its fields; 0 if it does at every level.
@@ -349,6 +392,18 @@ impl State {
         }
         if !self.has(Feature::TagsFromOneSource) && level >= Feature::TagsFromOneSource.level() {
             self.record_claimed_tags();
+        }
+        let is_new = |feature: Feature| level >= feature.level() && !self.has(feature);
+        let [origins, approvals, token_key] =
+            [Feature::Origins, Feature::ApprovalOrigins, Feature::RotatingTokenKey].map(is_new);
+        if origins {
+            self.derive_origins();
+        }
+        if approvals {
+            self.mark_learned_routes();
+        }
+        if token_key {
+            self.cluster_mut().old_tokens_until = Some(self.now().after(super::secrets::OLD_TOKENS_LIFE));
         }
         self.enter_level(level);
         if self.has(Feature::Services) {

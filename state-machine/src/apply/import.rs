@@ -2,15 +2,16 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use super::{changed, check_text, invalid, not_found, register::check_hostinfo, users::TAGGED_DEVICES};
 use crate::{
+    Reason,
     command::ImportedRows,
     model::*,
     names,
     outcome::{CommandResult, ObjectKind, Refusal},
+    reason,
     state::State,
 };
-
-use super::{changed, check_text, invalid, not_found, register::check_hostinfo, users::TAGGED_DEVICES};
 
 /// JSON readers keep integers up to 53 bits.
 const ID_MAX: u64 = 1 << 53;
@@ -49,10 +50,10 @@ impl State {
         }
         check_id(ObjectKind::User, user.id.0)?;
         if user.id.0 == TAGGED_DEVICES {
-            return Err(invalid(ObjectKind::User, format!("{TAGGED_DEVICES} is what clients call tagged devices")));
+            return Err(invalid(ObjectKind::User, reason::user_id_reserved(TAGGED_DEVICES)));
         }
         if user.name.is_empty() {
-            return Err(invalid(ObjectKind::User, format!("user {} has no name", user.id)));
+            return Err(invalid(ObjectKind::User, reason::user_name_missing(user.id)));
         }
         check_text(ObjectKind::User, "name", &user.name, 255)?;
         check_text(ObjectKind::User, "display name", &user.display_name, 255)?;
@@ -89,7 +90,7 @@ impl State {
         match key.user {
             Some(user) => drop(self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?),
             None if key.tags.is_empty() => {
-                return Err(invalid(ObjectKind::PreAuthKey, format!("key {} has neither user nor tags", key.id)));
+                return Err(invalid(ObjectKind::PreAuthKey, reason::imported_key_owner_missing(key.id)));
             }
             None => {}
         }
@@ -139,13 +140,13 @@ impl State {
     }
 
     fn check_import_of_node(&self, node: &Node, used_keys: &BTreeSet<PreAuthKeyId>) -> Result<(), Refusal> {
-        let wrong = |why: String| invalid(ObjectKind::Node, format!("node {}: {why}", node.id));
+        let wrong = |why: Reason| invalid(ObjectKind::Node, reason::in_node(node.id).because(why));
         check_id(ObjectKind::Node, node.id.0)?;
         if node.machine_key.is_zero() || node.node_key.is_zero() {
-            return Err(wrong("a machine key and a node key are needed".into()));
+            return Err(wrong(reason::imported_node_keys_missing()));
         }
         if node.ipv4.is_none() && node.ipv6.is_none() {
-            return Err(wrong("it has no address".into()));
+            return Err(wrong(reason::address_missing()));
         }
         names::check_label(&node.given_name).map_err(&wrong)?;
         self.check_tags(&node.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
@@ -153,21 +154,27 @@ impl State {
         check_hostinfo(&node.hostinfo)?;
         super::attributes::check_attributes(node)?;
         if node.offered.clone().bounded() != node.offered {
-            return Err(wrong("it offers more services or ports than a node may".into()));
+            return Err(wrong(reason::too_many_offers()));
         }
         let user = node.user;
         if user.is_some_and(|user| self.user(user).is_none()) || (user.is_none() && !node.is_tagged()) {
-            return Err(wrong("it has no owner".into()));
+            return Err(wrong(reason::owner_missing()));
         }
         if let Some(id) = node.pre_auth_key {
             let key = self.pre_auth_key(id).ok_or_else(|| not_found(ObjectKind::PreAuthKey, id))?;
             if !key.used || (!key.reusable && used_keys.contains(&id)) {
-                return Err(wrong(format!("pre-auth key {id} cannot have let it in")));
+                return Err(wrong(reason::key_did_not_register(id)));
             }
         }
         let exits: BTreeSet<_> = node.approved_routes.iter().filter(|route| route.prefix_len() == 0).collect();
         if exits.len() == 1 || node.approved_routes.iter().any(|route| *route != route.trunc()) {
-            return Err(wrong("its approved routes are not masked, or hold half an exit node".into()));
+            return Err(wrong(reason::malformed_approvals()));
+        }
+        let automatic_exits = exits.iter().filter_map(|route| node.auto_approved.get(route)).collect::<Vec<_>>();
+        if node.auto_approved.keys().any(|route| !node.approved_routes.contains(route))
+            || !(automatic_exits.is_empty() || matches!(automatic_exits[..], [v4, v6] if v4 == v6))
+        {
+            return Err(wrong(reason::malformed_automatic_approvals()));
         }
         let taken = |other: Option<&Arc<Node>>| match other {
             Some(other) => Err(Refusal::Taken { what: ObjectKind::Node, name: other.given_name.clone() }),
@@ -180,7 +187,7 @@ impl State {
         addresses.try_for_each(|address| self.check_not_of_service(address))?;
         let other = node.ipv4.and_then(|address| self.node_by_ipv4(address));
         match other.or_else(|| node.ipv6.and_then(|address| self.node_by_ipv6(address))) {
-            Some(other) => Err(wrong(format!("its address is that of node {}", other.id))),
+            Some(other) => Err(wrong(reason::address_of_other_node(other.id))),
             None => Ok(()),
         }
     }
@@ -225,7 +232,7 @@ fn unchanged_or_taken(is_same: bool, what: ObjectKind, id: impl ToString) -> Res
 fn check_id(what: ObjectKind, id: u64) -> Result<(), Refusal> {
     match (1..ID_MAX).contains(&id) {
         true => Ok(()),
-        false => Err(invalid(what, format!("the id {id} is not between 1 and 2^53"))),
+        false => Err(invalid(what, reason::id_range(id))),
     }
 }
 
@@ -238,6 +245,6 @@ fn check_bcrypt(what: ObjectKind, hash: &Option<String>) -> Result<(), Refusal> 
     };
     match hash.as_ref().is_none_or(fits) {
         true => Ok(()),
-        false => Err(invalid(what, "its hash is not one of bcrypt")),
+        false => Err(invalid(what, reason::not_bcrypt())),
     }
 }

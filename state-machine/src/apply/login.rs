@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use crate::{
-    command::ClientRegistration,
-    model::*,
-    outcome::{CommandResult, ObjectKind, Outcome, Refusal},
-    state::State,
-};
-
 use super::{
     check_text,
     feature_levels::Feature,
     invalid, not_found,
     register::{NodeAssignment, check_client},
+};
+use crate::{
+    command::ClientRegistration,
+    model::*,
+    outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
+    state::State,
 };
 
 /// How long a login is valid. Clients offer its URL for an hour less (`ipnlocal/local.go`, `authURLTime`), and open a
@@ -44,7 +44,7 @@ impl State {
             return Ok(Outcome::Login(waiting));
         }
         if id.0.is_empty() || id.0.len() > 64 {
-            return Err(invalid(ObjectKind::Login, "a login id has 1 to 64 characters"));
+            return Err(invalid(ObjectKind::Login, reason::login_id_length()));
         }
         if self.login(&id).is_some() {
             return Err(Refusal::Taken { what: ObjectKind::Login, name: id.0 });
@@ -117,6 +117,7 @@ impl State {
             return Err(Refusal::TagsNotPermitted { tags: tags.into_iter().collect() });
         }
         let owner = NodeAssignment {
+            origin: Origin::default(),
             user: Some(user),
             approved: method != RegisterMethod::Oidc,
             claimed_tags: self.claimed_tags(Some(user), &tags, tagged),

@@ -2,14 +2,14 @@
 
 use std::net::IpAddr;
 
+use super::{changed, check_text, feature_levels::BASE_LEVEL, invalid, not_found};
 use crate::{
     model::*,
     mutants, names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{changed, check_text, feature_levels::BASE_LEVEL, invalid, not_found};
 
 /// The maximum number of members that one join token admits.
 const JOIN_TOKEN_USES_MAX: u32 = 7;
@@ -21,7 +21,7 @@ const ADDRESSES_MAX: usize = 8;
 impl State {
     pub(super) fn create_join_token(&mut self, token: JoinToken) -> CommandResult {
         if token.id.is_empty() {
-            return Err(invalid(ObjectKind::JoinToken, "a token needs an id"));
+            return Err(invalid(ObjectKind::JoinToken, reason::token_id_missing()));
         }
         check_text(ObjectKind::JoinToken, "id", &token.id, 64)?;
         check_text(ObjectKind::JoinToken, "member name", &token.name, names::LABEL_BYTES_MAX)?;
@@ -29,21 +29,18 @@ impl State {
             return Err(Refusal::Taken { what: ObjectKind::JoinToken, name: token.id });
         }
         if token.expires_at <= self.now() {
-            return Err(invalid(ObjectKind::JoinToken, "it would have expired already"));
+            return Err(invalid(ObjectKind::JoinToken, reason::token_expired()));
         }
         // A single use is stored as 0, as in tokens of earlier versions.
         let uses = if token.uses <= 1 { 0 } else { token.uses };
         if uses > JOIN_TOKEN_USES_MAX {
-            return Err(invalid(
-                ObjectKind::JoinToken,
-                format!("a token is good for at most {JOIN_TOKEN_USES_MAX} members"),
-            ));
+            return Err(invalid(ObjectKind::JoinToken, reason::too_many_token_uses(JOIN_TOKEN_USES_MAX)));
         }
         if uses > 0 && !token.name.is_empty() {
-            return Err(invalid(ObjectKind::JoinToken, "a token for one name is good for one member"));
+            return Err(invalid(ObjectKind::JoinToken, reason::named_token_reused()));
         }
         if token.from.len() > NETWORKS_MAX {
-            return Err(invalid(ObjectKind::JoinToken, format!("a token names at most {NETWORKS_MAX} networks")));
+            return Err(invalid(ObjectKind::JoinToken, reason::too_many_networks(NETWORKS_MAX)));
         }
         let generation = self.authority_generation();
         self.put_join_token(JoinToken { created_at: self.now(), used_by: None, used: 0, uses, generation, ..token });
@@ -68,7 +65,7 @@ impl State {
             return Err(Refusal::TokenOutdated);
         }
         if !token.name.is_empty() && token.name != member.name {
-            let why = format!("the token is for a member named {:?}, not {:?}", token.name, member.name);
+            let why = reason::token_for_other_member(&token.name, &member.name);
             return Err(invalid(ObjectKind::Member, why));
         }
         let (addresses, feature_level) = (Vec::new(), member.feature_level.max(BASE_LEVEL));
@@ -98,9 +95,7 @@ impl State {
             return Ok(never_came.map(|known| known.id));
         }
         if token.name != replaces || member.name != replaces {
-            let why = format!(
-                "only a token for {replaces:?}, used by a member of this name, can replace it; make one with: hsraft token create --name {replaces}"
-            );
+            let why = reason::token_cannot_replace(replaces);
             return Err(invalid(ObjectKind::Member, why));
         }
         let known =
@@ -118,7 +113,7 @@ impl State {
             member.id != id && member.state == MemberState::Active && member.role == MemberRole::Voter
         });
         if role == MemberRole::Learner && other_voters.count() == 0 {
-            return Err(invalid(ObjectKind::Member, "the last voter has to vote"));
+            return Err(invalid(ObjectKind::Member, reason::last_voter()));
         }
         self.put_member(Member { role, insist, ..known });
         Ok(Outcome::Member(id))
@@ -136,11 +131,11 @@ impl State {
     pub(super) fn set_member_addresses(&mut self, id: MemberId, addresses: Vec<IpAddr>) -> CommandResult {
         let known = self.active_member(id)?.clone();
         if addresses.len() > ADDRESSES_MAX {
-            let why = format!("{} addresses are more than the {ADDRESSES_MAX} a member may have", addresses.len());
+            let why = reason::too_many_member_addresses(addresses.len(), ADDRESSES_MAX);
             return Err(invalid(ObjectKind::Member, why));
         }
         if let Some(address) = addresses.iter().find(|address| address.is_unspecified() || address.is_multicast()) {
-            return Err(invalid(ObjectKind::Member, format!("{address} is no address a client can dial")));
+            return Err(invalid(ObjectKind::Member, reason::address_not_dialable(address)));
         }
         if known.addresses == addresses {
             return Ok(Outcome::Unchanged);
@@ -176,7 +171,7 @@ impl State {
         }
         let active = self.members().values().filter(|member| member.state == MemberState::Active);
         if active.count() == 1 {
-            return Err(invalid(ObjectKind::Member, "the last member cannot be removed"));
+            return Err(invalid(ObjectKind::Member, reason::last_member()));
         }
         self.put_member(Member { state: MemberState::Removed, ..(*known).clone() });
         self.forget_sessions(id);
@@ -208,9 +203,7 @@ impl State {
         let member = self.member(id).ok_or_else(|| not_found(ObjectKind::Member, id))?;
         match member.state {
             MemberState::Active => Ok(member),
-            MemberState::Removed => {
-                Err(invalid(ObjectKind::Member, format!("member {id} was removed from the cluster")))
-            }
+            MemberState::Removed => Err(invalid(ObjectKind::Member, reason::member_removed(id))),
         }
     }
 

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use tailcfg::{MachineKey, NodeKey};
 
+use super::{check_text, invalid, not_found};
 use crate::{
     model::*,
     names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, invalid, not_found};
 
 const NOTE_BYTES_MAX: usize = 1_024;
 
@@ -90,7 +90,7 @@ impl State {
         self.check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         self.check_tags_exist(&tags)?;
         if tags.is_empty() && node.user.is_none() {
-            return Err(invalid(ObjectKind::Tag, format!("node {id} has no owner and must keep at least one tag")));
+            return Err(invalid(ObjectKind::Tag, reason::last_tag(id)));
         }
         let claimed_tags = node.claimed_tags.intersection(&tags).cloned().collect();
         let tagged = self.with_approvals(Node { tags, claimed_tags, ..node.clone() });
@@ -101,7 +101,7 @@ impl State {
         let node = self.known_node(id)?;
         self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?;
         if node.is_tagged() {
-            return Err(invalid(ObjectKind::Node, format!("node {id} belongs to its tags, not to a user")));
+            return Err(invalid(ObjectKind::Node, reason::node_is_tagged(id)));
         }
         self.replace_node(&node.clone(), Node { user: Some(user), ..node })
     }

@@ -1,13 +1,13 @@
 //! Users from a login provider: what its answers change.
 
+use super::{check_text, feature_levels::Feature, invalid, users};
 use crate::{
     model::*,
     names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, feature_levels::Feature, invalid, users};
 
 /// The groups of one user at the provider.
 const GROUPS_MAX: usize = 512;
@@ -149,10 +149,10 @@ impl State {
 
 pub(super) fn check_identity(identity: &OidcIdentity) -> Result<(), Refusal> {
     if identity.provider_id.is_empty() {
-        return Err(invalid(ObjectKind::SignIn, "the provider gave no subject"));
+        return Err(invalid(ObjectKind::SignIn, reason::subject_missing()));
     }
     if identity.role == Role::DelegatedAdmin {
-        return Err(invalid(ObjectKind::SignIn, "a login provider cannot give the role delegated-admin"));
+        return Err(invalid(ObjectKind::SignIn, reason::delegation_from_provider()));
     }
     let texts = [
         ("subject", &identity.provider_id, 2_048),
@@ -163,7 +163,7 @@ pub(super) fn check_identity(identity: &OidcIdentity) -> Result<(), Refusal> {
     texts.into_iter().try_for_each(|(field, text, max)| check_text(ObjectKind::SignIn, field, text, max))?;
     users::check_picture(&identity.profile_pic_url)?;
     if identity.groups.len() > GROUPS_MAX {
-        let why = format!("the provider names {} groups, at most {GROUPS_MAX} are kept", identity.groups.len());
+        let why = reason::too_many_groups(identity.groups.len(), GROUPS_MAX);
         return Err(invalid(ObjectKind::SignIn, why));
     }
     identity.groups.iter().try_for_each(|group| check_text(ObjectKind::SignIn, "name of a group", group, 255))

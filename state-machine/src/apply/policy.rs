@@ -12,7 +12,7 @@ use crate::{
     state::State,
 };
 
-use super::{check_text, feature_levels::Feature};
+use super::{check_text, feature_levels::Feature, not_found};
 
 /// Far above the limits of Headscale and the hosted control plane.
 const POLICY_BYTES_MAX: usize = 1024 * 1024;
@@ -74,6 +74,26 @@ impl State {
         Ok(Outcome::Policy(number))
     }
 
+    pub(super) fn roll_back_policy(&mut self, to: u64, over: Option<u64>, author: String) -> CommandResult {
+        let over = over.unwrap_or(self.tables.cluster.last_policy);
+        let mut outcome = self.replace_policy(over, self.policy_text(to)?, author)?;
+        for node in self.nodes().clone().values() {
+            let mut undone = self.routes_without_rule(node);
+            undone.retain(|route| node.auto_approved[route] > to);
+            if !undone.is_empty() {
+                let mut node = Node::clone(node);
+                node.withdraw_routes(&undone);
+                self.put_node(node);
+                outcome = Outcome::Policy(self.tables.cluster.last_policy);
+            }
+        }
+        Ok(outcome)
+    }
+
+    pub(super) fn policy_text(&self, number: u64) -> Result<Arc<str>, Refusal> {
+        Ok(self.policy_history().get(&number).ok_or_else(|| not_found(ObjectKind::Policy, number))?.text.clone())
+    }
+
     /// After the policy, or its meaning, has changed.
     pub(super) fn approve_by_policy(&mut self, nodes: Vec<Arc<Node>>) {
         for node in nodes {
@@ -91,11 +111,13 @@ impl State {
 
     /// Adds the routes that the policy approves automatically. Routes stay approved, or withdrawn, except for those that
     /// an app connector has learned.
-    pub(super) fn with_approvals(&self, mut node: Node) -> Node {
-        for route in self.unlearned_routes(&node) {
-            node.approved_routes.remove(&route);
-        }
-        let advertised = node.hostinfo.routable_ips.iter().map(IpNet::trunc);
+    pub(crate) fn with_approvals(&self, mut node: Node) -> Node {
+        node.withdraw_routes(&self.unlearned_routes(&node));
+        let contested = self.contested_routes(&node);
+        node.withdraw_routes(
+            &contested.iter().filter(|route| node.auto_approved.contains_key(route)).copied().collect(),
+        );
+        let advertised = node.hostinfo.routable_ips.iter().map(IpNet::trunc).filter(|route| !contested.contains(route));
         let open = advertised.filter(|route| !node.approved_routes.contains(route));
         let mut more = self.approved_by_policy(&node, open.filter(|route| !node.withdrawn_routes.contains(route)));
         if more.iter().any(primaries::is_exit_route) {
@@ -103,8 +125,17 @@ impl State {
             more.insert("0.0.0.0/0".parse().expect("a prefix"));
             more.insert("::/0".parse().expect("a prefix"));
         }
+        if self.has(Feature::ApprovalOrigins) {
+            node.auto_approved.extend(more.iter().map(|route| (*route, self.tables.cluster.last_policy)));
+        }
         node.approved_routes.extend(more);
         node
+    }
+
+    /// The routes that an earlier policy has approved for the node, and that the current one would not approve.
+    pub fn routes_without_rule(&self, node: &Node) -> BTreeSet<IpNet> {
+        let with_rule = self.approved_by_policy(node, node.auto_approved.keys().copied());
+        node.auto_approved.keys().filter(|route| !with_rule.contains(route)).copied().collect()
     }
 
     /// The single addresses that an app connector no longer advertises, and that the policy would approve again. They

@@ -1,13 +1,16 @@
 //! Pre-auth keys, with which nodes join without a login.
 
+use super::{api_keys::DESCRIPTION_BYTES_MAX, check_text, invalid, not_found};
 use crate::{
     model::*,
     mutants, names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
 
-use super::{api_keys::DESCRIPTION_BYTES_MAX, check_text, invalid, not_found};
+/// Beyond this number, the keys of finished jobs are removed before their time.
+const SPENT_KEYS_MAX: usize = 4_096;
 
 impl State {
     pub(super) fn create_pre_auth_key(&mut self, key: PreAuthKey) -> CommandResult {
@@ -17,7 +20,7 @@ impl State {
         if let Some(user) = key.user {
             self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?;
         } else if key.tags.is_empty() {
-            return Err(invalid(ObjectKind::PreAuthKey, "a key needs a user, tags, or both"));
+            return Err(invalid(ObjectKind::PreAuthKey, reason::key_owner_missing()));
         }
         self.check_not_suspended(key.user)?;
         if self.pre_auth_key_by_prefix(&key.prefix).is_some() {
@@ -27,7 +30,9 @@ impl State {
         let facts = self.cluster_mut();
         facts.last_pre_auth_key += 1;
         let id = PreAuthKeyId(facts.last_pre_auth_key);
-        self.put_pre_auth_key(PreAuthKey { id, used: false, created_at: self.now(), ..key });
+        let removable = !key.reusable && self.has(crate::Feature::SpentKeyRemoval);
+        self.put_pre_auth_key(PreAuthKey { id, used: false, removable, spent_at: None, created_at: self.now(), ..key });
+        self.limit_spent_keys();
         Ok(Outcome::PreAuthKey(id))
     }
 
@@ -45,6 +50,25 @@ impl State {
         self.pre_auth_key(id).ok_or_else(|| not_found(ObjectKind::PreAuthKey, id))?;
         self.forget_pre_auth_key(id);
         Ok(Outcome::Done)
+    }
+
+    pub(super) fn prune_spent_keys(&mut self) -> CommandResult {
+        let has_node =
+            |id| self.indexes.nodes_by_pre_auth_key.range((id, NodeId(0))..=(id, NodeId(u64::MAX))).next().is_some();
+        let spent = self
+            .pre_auth_keys()
+            .values()
+            .filter(|key| !key.reusable && !key.is_usable(self.now()) && !has_node(key.id));
+        let spent = Vec::from_iter(spent.map(|key| key.id));
+        spent.iter().for_each(|id| self.drop_pre_auth_key(*id));
+        super::changed(spent.len() as u64)
+    }
+
+    fn limit_spent_keys(&mut self) {
+        let spent = self.indexes.spent_keys.clone();
+        for (_, id) in spent.keys().take(spent.len().saturating_sub(SPENT_KEYS_MAX)) {
+            self.forget_pre_auth_key(*id);
+        }
     }
 
     /// Deletes the key. Nodes that were registered with it stay.

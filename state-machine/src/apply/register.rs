@@ -8,16 +8,16 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tailcfg::{HOSTINFO_BYTES_MAX, ROUTES_MAX, TAGS_MAX, TEXT_BYTES_MAX};
 
+use super::{check_text, feature_levels::Feature, invalid};
 use crate::{
     allocate::ChosenAddresses,
     command::ClientRegistration,
     model::*,
     mutants,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, feature_levels::Feature, invalid};
 
 impl State {
     pub(super) fn register_with_key(
@@ -54,6 +54,7 @@ impl State {
             granted: self.expiry_by_key(&key),
             requested_expiry: client.expiry,
             approved: key.approves(),
+            origin: self.origin_of_nodes(&key),
             claimed_tags,
         };
         let id = match node {
@@ -201,7 +202,7 @@ impl State {
                 if let Some(replaced) = replaced.filter(|_| self.has(Feature::OldKeySelectsNode)) {
                     return Ok(Some(replaced.clone()));
                 }
-                let why = format!("{} users own nodes on this machine; delete all but one of them", several.len());
+                let why = reason::several_users_on_machine(several.len());
                 Err(invalid(ObjectKind::Node, why))
             }
         }
@@ -218,7 +219,7 @@ impl State {
     pub(super) fn enter(&mut self, client: &ClientRegistration, owner: NodeAssignment) -> Result<NodeId, Refusal> {
         let reach = self.reach_of(owner.user, &owner.tags);
         let chosen: ChosenAddresses = self.choose_addresses(&reach, client.seed)?;
-        let given_name = self.name_for_new_node(&client.hostname, &client.hostinfo);
+        let given_name = self.name_for_new_node(&client.hostname, &client.hostinfo, !owner.tags.is_empty());
         let facts = self.cluster_mut();
         facts.last_node += 1;
         let mut id = NodeId(facts.last_node);
@@ -238,6 +239,7 @@ impl State {
             given_name,
             expiry: self.expiry_for(&owner),
             unapproved: self.needs_approval(&owner),
+            origin: owner.origin,
             claimed_tags: owner.claimed_tags,
             user: owner.user,
             tags: owner.tags,
@@ -272,10 +274,12 @@ impl State {
             ephemeral: owner.ephemeral,
             expiry,
             unapproved: waits,
+            origin: super::origins::union(&node.origin, owner.origin),
             claimed_tags: owner.claimed_tags,
             ..node.clone()
         };
-        if changes_hands {
+        // From level 8 on, `put_node` ends the approvals.
+        if changes_hands && !self.has(Feature::ApprovalOrigins) {
             next.approved_routes.clear();
         }
         self.copy_client_fields(&mut next, client);
@@ -323,7 +327,7 @@ impl State {
         let (old, new) = (self.label_of(&node.hostname), self.label_of(&hostname));
         node.hostname = hostname;
         if old != new && !node.renamed && !self.is_placeholder(&new) {
-            node.given_name = self.unique_name(&new, Some(node.id));
+            node.given_name = self.unique_name(&new, Some(node.id), node.is_tagged());
         }
     }
 
@@ -386,12 +390,13 @@ pub(super) struct NodeAssignment {
     pub requested_expiry: Option<Timestamp>,
     /// An administrator registers the node, or has preauthorized its key.
     pub approved: bool,
+    pub origin: Origin,
     pub claimed_tags: BTreeSet<String>,
 }
 
 pub(super) fn check_client(client: &ClientRegistration) -> Result<(), Refusal> {
     if client.machine_key.is_zero() || client.node_key.is_zero() {
-        return Err(invalid(ObjectKind::Node, "a registration needs a machine key and a node key"));
+        return Err(invalid(ObjectKind::Node, reason::registration_keys_missing()));
     }
     check_text(ObjectKind::Node, "host name", &client.hostname, TEXT_BYTES_MAX)?;
     check_hostinfo(&client.hostinfo)
@@ -400,13 +405,13 @@ pub(super) fn check_client(client: &ClientRegistration) -> Result<(), Refusal> {
 /// The server shortens what clients send to these limits before it proposes anything.
 pub(super) fn check_hostinfo(hostinfo: &Hostinfo) -> Result<(), Refusal> {
     if hostinfo.raw.len() > HOSTINFO_BYTES_MAX {
-        return Err(invalid(ObjectKind::Node, format!("Hostinfo is longer than {HOSTINFO_BYTES_MAX} bytes")));
+        return Err(invalid(ObjectKind::Node, reason::hostinfo_too_long(HOSTINFO_BYTES_MAX)));
     }
     if hostinfo.routable_ips.len() > ROUTES_MAX {
-        return Err(invalid(ObjectKind::Route, format!("more than {ROUTES_MAX} routes are advertised")));
+        return Err(invalid(ObjectKind::Route, reason::too_many_advertised_routes(ROUTES_MAX)));
     }
     if hostinfo.request_tags.len() > TAGS_MAX {
-        return Err(invalid(ObjectKind::Tag, format!("more than {TAGS_MAX} tags are requested")));
+        return Err(invalid(ObjectKind::Tag, reason::too_many_requested_tags(TAGS_MAX)));
     }
     check_text(ObjectKind::Node, "operating system", &hostinfo.os, TEXT_BYTES_MAX)?;
     check_text(ObjectKind::Node, "client version", &hostinfo.ipn_version, TEXT_BYTES_MAX)

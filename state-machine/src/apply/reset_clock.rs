@@ -84,7 +84,8 @@ impl State {
         let audited = self.tables.audit.values().filter_map(|row| row.at());
         let changes = audited.chain([self.now()]).filter(|at| *at > to).collect();
         // While the time stood still, every revocation got that one time; while it ran, lost entries had unknown ones.
-        let oldest = self.tables.audit.values().next().filter(|row| row.number > 1).and_then(|row| row.at());
+        let oldest =
+            self.tables.audit.values().rfind(|row| self.follows_discarded_entries(row)).and_then(|row| row.at());
         let unknown_until = oldest.filter(|at| *at < self.now()).unwrap_or_default();
         let correction = Correction { to, changes, unknown_until };
         self.correct_credentials(&correction);
@@ -103,6 +104,7 @@ impl State {
         update_rows(&mut tables.pre_auth_keys, |key| {
             key.expiration = key.expiration.map(|at| times.expiry(at, key.created_at));
             key.created_at = times.past(key.created_at);
+            key.spent_at = key.spent_at.min(Some(now));
         });
         update_rows(&mut tables.api_keys, |key| {
             key.expiration = key.expiration.map(|at| times.expiry(at, key.created_at));
@@ -136,6 +138,8 @@ impl State {
 
     /// The audit log keeps its dates, because its entries never change.
     fn correct_dates(&mut self, now: Timestamp) {
+        let cluster = self.cluster_mut();
+        cluster.old_tokens_until = cluster.old_tokens_until.min(Some(now.after(super::secrets::OLD_TOKENS_LIFE)));
         let tables = &mut self.tables;
         update_rows(&mut tables.requests, |row| row.at = row.at.min(now));
         update_rows(&mut tables.members, |row| row.joined_at = row.joined_at.min(now));

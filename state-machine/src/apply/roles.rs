@@ -1,12 +1,12 @@
 //! Roles of users, and suspension.
 
+use super::{invalid, not_found};
 use crate::{
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{invalid, not_found};
 
 impl State {
     pub(super) fn set_user_role(&mut self, id: UserId, role: Role, delegation: Delegation) -> CommandResult {
@@ -22,7 +22,7 @@ impl State {
 
     pub(super) fn check_role(&self, role: Role, delegation: &Delegation) -> Result<(), Refusal> {
         if (role == Role::DelegatedAdmin) == delegation.is_empty() {
-            let why = "the role delegated-admin needs users or tags to manage, and no other role takes any";
+            let why = reason::role_and_delegation();
             return Err(invalid(ObjectKind::User, why));
         }
         self.check_tags(&delegation.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
@@ -31,10 +31,10 @@ impl State {
 
     pub(super) fn set_suspended(&mut self, id: UserId, suspended: bool) -> CommandResult {
         let user = self.known_user(id)?;
-        if user.suspended == suspended {
+        if user.suspended == suspended && !user.suspended_by_delegate {
             return Ok(Outcome::Unchanged);
         }
-        self.replace_user(&user, User { suspended, ..user.clone() });
+        self.replace_user(&user, User { suspended, suspended_by_delegate: false, ..user.clone() });
         Ok(Outcome::User(id))
     }
 

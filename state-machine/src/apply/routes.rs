@@ -5,21 +5,26 @@ use std::collections::BTreeSet;
 use ipnet::IpNet;
 use tailcfg::ROUTES_MAX;
 
+use super::{feature_levels::Feature, invalid};
 use crate::{
     model::*,
     outcome::{CommandResult, ObjectKind, Refusal},
-    primaries,
+    primaries, reason,
     state::State,
 };
 
-use super::{feature_levels::Feature, invalid};
-
 impl State {
-    /// Replaces all approved routes. A route may be approved before it is advertised.
-    pub(super) fn approve_routes(&mut self, id: NodeId, routes: BTreeSet<IpNet>) -> CommandResult {
+    /// Replaces all approved routes. A route may be approved before it is advertised. An automatic approval
+    /// of one of the `named` routes becomes a manual one.
+    pub(super) fn approve_routes(
+        &mut self,
+        id: NodeId,
+        routes: &BTreeSet<IpNet>,
+        named: &BTreeSet<IpNet>,
+    ) -> CommandResult {
         let node = self.known_node(id)?;
         if routes.len() > ROUTES_MAX {
-            return Err(invalid(ObjectKind::Route, format!("more than {ROUTES_MAX} routes")));
+            return Err(invalid(ObjectKind::Route, reason::too_many_routes(ROUTES_MAX)));
         }
         let mut approved = BTreeSet::new();
         for route in routes {
@@ -33,7 +38,11 @@ impl State {
             approved.insert("::/0".parse().expect("a prefix"));
         }
         let withdrawn_routes = self.withdrawn_routes(&node, &approved);
-        self.replace_node(&node.clone(), Node { approved_routes: approved, withdrawn_routes, ..node })
+        let names_exit = named.iter().any(primaries::is_exit_route);
+        let is_named = |route: &IpNet| named.contains(route) || (names_exit && primaries::is_exit_route(route));
+        let mut auto_approved = node.auto_approved.clone();
+        auto_approved.retain(|route, _| approved.contains(route) && !is_named(route));
+        self.replace_node(&node.clone(), Node { approved_routes: approved, withdrawn_routes, auto_approved, ..node })
     }
 
     /// The routes that are taken away, now or earlier, and that the policy would approve again.
@@ -50,7 +59,7 @@ impl State {
 fn check_route(route: &IpNet) -> Result<(), Refusal> {
     let first = route.network();
     if !primaries::is_exit_route(route) && (first.is_loopback() || first.is_multicast()) {
-        return Err(invalid(ObjectKind::Route, format!("{route} never leaves a machine or is multicast")));
+        return Err(invalid(ObjectKind::Route, reason::local_route(route)));
     }
     Ok(())
 }

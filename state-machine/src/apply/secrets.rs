@@ -4,13 +4,13 @@
 
 use sha2::{Digest, Sha256};
 
+use super::{check_text, invalid, not_found};
 use crate::{
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, invalid, not_found};
 
 const SECRET_BYTES_MAX: usize = 64 * 1024;
 const SECRETS_MAX: usize = 1_024;
@@ -21,7 +21,21 @@ const DATA_KEY_PREFIX: &str = "data-key.";
 /// The name of the encrypted sealing key.
 const RECOVERY_SECRET: &str = "recovery";
 
+/// As long as a console session, which outlasts an access token.
+pub(super) const OLD_TOKENS_LIFE: std::time::Duration = std::time::Duration::from_secs(12 * 3600);
+
 impl State {
+    /// Whether tokens are valid that were signed with the key of earlier feature levels, which cannot be rotated.
+    pub fn accepts_old_tokens(&self, now: Timestamp) -> bool {
+        !self.has(crate::Feature::RotatingTokenKey)
+            || self.tables.cluster.old_tokens_until.is_some_and(|until| now < until)
+    }
+
+    /// When the cluster was restored or recovered, if it still has the sealing key of that time.
+    pub fn restored_at(&self) -> Option<Timestamp> {
+        self.tables.cluster.restored_at
+    }
+
     pub(super) fn replace_secret(&mut self, name: String, secret: SealedSecret) -> CommandResult {
         check_secret(&name, &secret)?;
         self.check_seal(&secret)?;
@@ -42,18 +56,23 @@ impl State {
             return Err(Refusal::SecretsChanged);
         }
         if secrets.len() > SECRETS_MAX || dropped.len() > SECRETS_MAX {
-            return Err(invalid(ObjectKind::Name, format!("more than {SECRETS_MAX} secrets")));
+            return Err(invalid(ObjectKind::Name, reason::too_many_secrets(SECRETS_MAX)));
         }
         for (name, secret) in &secrets {
             check_secret(name, secret)?;
         }
         if let Some(other) = dropped.iter().find(|name| !name.starts_with(DATA_KEY_PREFIX)) {
-            return Err(invalid(ObjectKind::Name, format!("secret {other:?} is no data key")));
+            return Err(invalid(ObjectKind::Name, reason::not_a_data_key(other)));
         }
         if let Some(both) = dropped.iter().find(|name| secrets.iter().any(|(sealed, _)| sealed == *name)) {
-            return Err(invalid(ObjectKind::Name, format!("secret {both:?} cannot be sealed and dropped at once")));
+            return Err(invalid(ObjectKind::Name, reason::secret_sealed_and_dropped(both)));
         }
         dropped.iter().for_each(|name| self.drop_secret(name));
+        // Only a new sealing key comes with a new recovery key.
+        if secrets.iter().any(|(name, _)| name == RECOVERY_SECRET) {
+            let cluster = self.cluster_mut();
+            (cluster.old_tokens_until, cluster.restored_at) = (None, None);
+        }
         let count = secrets.len() as u64;
         for (name, secret) in secrets {
             self.put_secret(name, secret);
@@ -110,11 +129,11 @@ impl State {
 
 pub(super) fn check_secret(name: &str, secret: &SealedSecret) -> Result<(), Refusal> {
     if name.is_empty() {
-        return Err(invalid(ObjectKind::Name, "a secret needs a name"));
+        return Err(invalid(ObjectKind::Name, reason::secret_name_missing()));
     }
     check_text(ObjectKind::Name, "name of a secret", name, 64)?;
     if secret.ciphertext.len() > SECRET_BYTES_MAX || secret.nonce.len() > 64 {
-        return Err(invalid(ObjectKind::Name, format!("secret {name:?} is longer than {SECRET_BYTES_MAX} bytes")));
+        return Err(invalid(ObjectKind::Name, reason::secret_too_long(name, SECRET_BYTES_MAX)));
     }
     Ok(())
 }

@@ -4,17 +4,16 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use tailcfg::TAGS_MAX;
 
+use super::{check_text, invalid, not_found};
 use crate::{
     allocate::ChosenAddresses,
     dns_names,
     model::*,
     mutants,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
-    service_ports,
+    reason, service_ports,
     state::State,
 };
-
-use super::{check_text, invalid, not_found};
 
 pub(crate) const SERVICES_MAX: usize = 4_096;
 const APPROVED_HOSTS_MAX: usize = 1_024;
@@ -53,14 +52,10 @@ impl State {
         if !approved {
             service.approved_hosts.remove(&id);
         } else if !node.is_tagged() {
-            let why = format!(
-                "{} belongs to a user, and only tagged nodes can host a service; tag it first: hsraft nodes tag",
-                node.given_name
-            );
+            let why = reason::host_not_tagged(&node.given_name);
             return Err(invalid(ObjectKind::Node, why));
         } else if service.approved_hosts.insert(id) && service.approved_hosts.len() > APPROVED_HOSTS_MAX {
-            let why =
-                format!("it already has {APPROVED_HOSTS_MAX} approved hosts; use autoApprovers.services for more");
+            let why = reason::too_many_hosts(APPROVED_HOSTS_MAX);
             return Err(invalid(ObjectKind::Service, why));
         }
         self.replace_service(Some(&known), service)
@@ -90,7 +85,8 @@ impl State {
     }
 
     fn check_spec(&self, spec: &ServiceSpec, known: Option<&Service>) -> Result<(), Refusal> {
-        ::policy::check_service_name(&spec.name).map_err(|why| invalid(ObjectKind::Service, why))?;
+        ::policy::check_service_name(&spec.name)
+            .map_err(|why| invalid(ObjectKind::Service, reason::service_name_syntax(why)))?;
         check_sizes(spec)?;
         service_ports::check(&spec.ports).map_err(|why| invalid(ObjectKind::Service, why))?;
         let mut tags: BTreeSet<String> = spec.tags.iter().cloned().collect();
@@ -98,7 +94,7 @@ impl State {
         // A tag that the policy has dropped since must not block other changes.
         tags.retain(|tag| known.is_none_or(|known| !known.tags.contains(tag)));
         if let Some(tag) = tags.iter().find(|tag| self.policy_in_force().is_some_and(|policy| !policy.has_tag(tag))) {
-            return Err(invalid(ObjectKind::Tag, format!("{tag} is not defined; add it to tagOwners in the policy")));
+            return Err(invalid(ObjectKind::Tag, reason::tag_undefined(tag)));
         }
         if known.is_none() {
             self.check_room_for_service(spec.name.trim_start_matches(Service::PREFIX))?;
@@ -113,14 +109,11 @@ impl State {
 
     fn check_room_for_service(&self, label: &str) -> Result<(), Refusal> {
         if self.services().len() >= SERVICES_MAX {
-            let why = format!("the tailnet already has {SERVICES_MAX} services; delete one: hsraft services delete");
+            let why = reason::too_many_services(SERVICES_MAX);
             return Err(invalid(ObjectKind::Service, why));
         }
         if self.is_placeholder(label) {
-            return Err(invalid(
-                ObjectKind::Service,
-                format!("every resolver answers {label} itself; choose another name"),
-            ));
+            return Err(invalid(ObjectKind::Service, reason::service_name_reserved(label)));
         }
         if let Some(node) = self.node_by_name(label) {
             return Err(name_in_use(label, format!("node {}", node.id)));
@@ -161,7 +154,7 @@ fn check_sizes(spec: &ServiceSpec) -> Result<(), Refusal> {
         ("characters in its display name", spec.display_name.chars().count(), DISPLAY_NAME_CHARS_MAX),
     ];
     if let Some((what, size, max)) = sizes.into_iter().find(|(_, size, max)| size > max) {
-        return Err(invalid(ObjectKind::Service, format!("it has {size} {what}, at most {max} are allowed")));
+        return Err(invalid(ObjectKind::Service, reason::service_too_large(size, what, max)));
     }
     check_text(ObjectKind::Service, "display name", &spec.display_name, 4 * DISPLAY_NAME_CHARS_MAX)?;
     check_text(ObjectKind::Service, "comment", &spec.comment, COMMENT_BYTES_MAX)?;

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use super::{Feature, check_text, invalid, not_found};
 use crate::{
-    allocate, dns_names,
+    Reason, allocate, dns_names,
     model::*,
     names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{Feature, check_text, invalid, not_found};
 
 /// So that the longest node name, a dot and the domain are a valid DNS name (RFC 1035: 253 visible bytes).
 const BASE_DOMAIN_BYTES_MAX: usize = 253 - names::LABEL_BYTES_MAX - 1;
@@ -29,7 +29,7 @@ impl State {
     pub(super) fn record_file_settings(&mut self, id: MemberId, file_hashes: BTreeMap<String, u64>) -> CommandResult {
         let member = self.member(id).cloned().ok_or_else(|| not_found(ObjectKind::Member, id))?;
         if file_hashes.len() > LIST_MAX {
-            return Err(invalid(ObjectKind::Settings, format!("a file has at most {LIST_MAX} settings")));
+            return Err(invalid(ObjectKind::Settings, reason::too_many_settings(LIST_MAX)));
         }
         if member.file_hashes == file_hashes {
             return Ok(Outcome::Unchanged);
@@ -50,26 +50,26 @@ impl State {
 }
 
 pub(super) fn check_settings(settings: &Settings, level: u32) -> Result<(), Refusal> {
-    let refuse = |why: String| Err(invalid(ObjectKind::Settings, why));
+    let refuse = |why: Reason| Err(invalid(ObjectKind::Settings, why));
     if settings.prefix_v4.is_none() && settings.prefix_v6.is_none() {
-        return refuse("a tailnet needs prefixes.v4, prefixes.v6 or both".into());
+        return refuse(reason::prefix_missing());
     }
     if let Some(prefix) = settings.prefix_v4 {
         let whole: ipnet::Ipv4Net = allocate::CGNAT.parse().expect("a prefix");
         if !whole.contains(&prefix) {
-            return refuse(format!("prefixes.v4 {prefix} is outside {whole}, which is all that clients accept"));
+            return refuse(reason::prefix_v4_outside(prefix, whole));
         }
         if prefix.prefix_len() > 30 || prefix != prefix.trunc() {
-            return refuse(format!("prefixes.v4 {prefix} must be a network of at most 30 bits, like {whole}"));
+            return refuse(reason::prefix_v4_length(prefix, whole));
         }
     }
     if let Some(prefix) = settings.prefix_v6 {
         let whole: ipnet::Ipv6Net = allocate::ULA.parse().expect("a prefix");
         if !whole.contains(&prefix) {
-            return refuse(format!("prefixes.v6 {prefix} is outside {whole}, which is all that clients accept"));
+            return refuse(reason::prefix_v6_outside(prefix, whole));
         }
         if prefix.prefix_len() > 126 || prefix != prefix.trunc() {
-            return refuse(format!("prefixes.v6 {prefix} must be a network of at most 126 bits, like {whole}"));
+            return refuse(reason::prefix_v6_length(prefix, whole));
         }
     }
     if !settings.base_domain.is_empty() {
@@ -77,18 +77,16 @@ pub(super) fn check_settings(settings: &Settings, level: u32) -> Result<(), Refu
         // An underscore is then allowed wherever a letter is.
         if !(takes_underscores && names::check_domain(&settings.base_domain.replace('_', "u")).is_ok()) {
             names::check_domain(&settings.base_domain)
-                .map_err(|why| invalid(ObjectKind::Settings, format!("dns.base_domain: {why}")))?;
+                .map_err(|why| invalid(ObjectKind::Settings, reason::in_base_domain().because(why)))?;
         }
         if settings.base_domain.len() > BASE_DOMAIN_BYTES_MAX {
-            return refuse(format!("dns.base_domain is longer than {BASE_DOMAIN_BYTES_MAX} bytes"));
+            return refuse(reason::base_domain_too_long(BASE_DOMAIN_BYTES_MAX));
         }
     }
     if !settings.node_certificates.is_off() {
         let longest = BASE_DOMAIN_BYTES_MAX - TextRecord::PREFIX.len();
         if settings.base_domain.is_empty() || settings.base_domain.len() > longest {
-            return refuse(format!(
-                "cluster.cert_dns needs a dns.base_domain of at most {longest} bytes: certificates are for names in it"
-            ));
+            return refuse(reason::base_domain_for_certificates(longest));
         }
     }
     check_text(ObjectKind::Settings, "server_url", &settings.server_url, 512)?;
@@ -101,7 +99,7 @@ pub(super) fn check_settings(settings: &Settings, level: u32) -> Result<(), Refu
         ("dns.nameservers", settings.with_exit_node.values().map(|servers| servers.len() + 1).sum()),
     ];
     if let Some((name, length)) = lists.into_iter().find(|(_, length)| *length > LIST_MAX) {
-        return refuse(format!("{name} has {length} entries, at most {LIST_MAX} are allowed"));
+        return refuse(reason::list_too_long(name, length, LIST_MAX));
     }
     let split = settings.split_dns.iter().flat_map(|(suffix, resolvers)| std::iter::once(suffix).chain(resolvers));
     let beside = settings.with_exit_node.iter().flat_map(|(suffix, servers)| std::iter::once(suffix).chain(servers));
@@ -125,9 +123,7 @@ pub(super) fn check_settings(settings: &Settings, level: u32) -> Result<(), Refu
         if name.split('.').any(str::is_empty)
             || name.contains(|c: char| !c.is_ascii_graphic() || c.is_ascii_uppercase())
         {
-            return refuse(format!(
-                "dns.extra_records {name:?}: an alias has names in lower case, without empty labels"
-            ));
+            return refuse(reason::alias_syntax(name));
         }
     }
     for record in &settings.extra_records {
@@ -137,10 +133,7 @@ pub(super) fn check_settings(settings: &Settings, level: u32) -> Result<(), Refu
             _ => false,
         };
         if !fits {
-            return refuse(format!(
-                "dns.extra_records {:?}: type {:?} with value {} (only A with IPv4 and AAAA with IPv6 are served)",
-                record.name, record.kind, record.value
-            ));
+            return refuse(reason::record_type(&record.name, &record.kind, record.value));
         }
     }
     Ok(())

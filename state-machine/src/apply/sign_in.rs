@@ -4,13 +4,13 @@
 
 use std::time::Duration;
 
+use super::{check_text, invalid, not_found, people::check_identity};
 use crate::{
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, invalid, not_found, people::check_identity};
 
 /// The time for the whole sign-in.
 const SIGN_IN_LIFETIME: Duration = Duration::from_secs(15 * 60);
@@ -23,7 +23,7 @@ impl State {
     pub(super) fn begin_sign_in(&mut self, id: String, subject: SignInSubject, provider: String) -> CommandResult {
         let is_hash = id.len() == 64 && id.bytes().all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte));
         if !is_hash {
-            return Err(invalid(ObjectKind::SignIn, "its id is not a hash"));
+            return Err(invalid(ObjectKind::SignIn, reason::sign_in_id_syntax()));
         }
         check_text(ObjectKind::SignIn, "provider", &provider, 2_048)?;
         if self.sign_in(&id).is_some() {
@@ -96,7 +96,8 @@ impl State {
                 next.finish_login(login, user, RegisterMethod::Oidc, identity.expiry, seed)?
             }
             (SignInSubject::Login(login), false) => {
-                next.reject_login(login, format!("turned away by {}", display_name(identity)))?
+                let verb = if next.has(crate::Feature::ReasonCodes) { "rejected" } else { "turned away" };
+                next.reject_login(login, format!("{verb} by {}", display_name(identity)))?
             }
             (SignInSubject::SshCheck(check), true) => {
                 next.check_owner_of_source(check, identity)?;
@@ -119,8 +120,7 @@ impl State {
         match person.is_some() && !source.is_tagged() && source.user == person {
             true => Ok(()),
             false => {
-                let why =
-                    format!("it comes from {}, which is not a node of {}", source.given_name, display_name(identity));
+                let why = reason::source_of_other_user(&source.given_name, display_name(identity));
                 Err(invalid(ObjectKind::SshCheck, why))
             }
         }

@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
+use super::{check_text, invalid, not_found};
 use crate::{
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, invalid, not_found};
 
 /// How long the node waits (`ssh/tailssh`: 30 minutes for a delegated action).
 const SSH_CHECK_LIFETIME: Duration = Duration::from_secs(30 * 60);
@@ -37,7 +37,7 @@ impl State {
         }
         check_text(ObjectKind::SshCheck, "user", &local_user, 255)?;
         if id.is_empty() || id.len() > 64 {
-            return Err(invalid(ObjectKind::SshCheck, "an id has 1 to 64 characters"));
+            return Err(invalid(ObjectKind::SshCheck, reason::check_id_length()));
         }
         let now = self.now();
         let open = self.ssh_checks_of(source, target).find(|check| {
@@ -91,11 +91,12 @@ impl State {
     }
 
     fn open_ssh_check(&self, id: &str, by: &str) -> Result<SshCheck, Refusal> {
-        check_text(ObjectKind::SshCheck, "name of who decides", by, 255)?;
+        let field = if self.has(crate::Feature::ReasonCodes) { "approver's name" } else { "name of who decides" };
+        check_text(ObjectKind::SshCheck, field, by, 255)?;
         let check = self.ssh_check(id).ok_or_else(|| not_found(ObjectKind::SshCheck, id))?;
         match check.result == SshCheckResult::Waiting && check.expires_at > self.now() {
             true => Ok((**check).clone()),
-            false => Err(invalid(ObjectKind::SshCheck, "it was decided already or has expired; see: hsraft ssh list")),
+            false => Err(invalid(ObjectKind::SshCheck, reason::check_over())),
         }
     }
 }

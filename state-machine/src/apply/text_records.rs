@@ -8,13 +8,14 @@ use std::{sync::Arc, time::Duration};
 
 use tailcfg::{MachineKey, NodeKey};
 
+use super::invalid;
 use crate::{
+    Reason,
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::invalid;
 
 /// An ACME server checks the record within seconds and may retry for a minute or two; a DNS server with secondaries may
 /// need as long. A record that is left behind must not stay valid.
@@ -55,22 +56,22 @@ impl State {
         name: &str,
         value: &str,
     ) -> Result<Option<TextRecord>, Refusal> {
-        let refuse = |why: &str| Err(invalid(ObjectKind::TextRecord, why));
+        let refuse = |why: Reason| Err(invalid(ObjectKind::TextRecord, why));
         let elsewhere = match self.settings().node_certificates {
-            NodeCertificateMode::Off => return refuse("nodes get no certificates here (cluster.cert_dns.mode)"),
+            NodeCertificateMode::Off => return refuse(reason::node_certificates_off()),
             NodeCertificateMode::Answered => false,
             NodeCertificateMode::Updated => true,
         };
         let node = self.node_with_keys(machine_key, node_key)?;
         if self.is_expired(node.id) {
-            return refuse("the node's key has expired; log in again: tailscale up");
+            return refuse(reason::node_expired());
         }
         self.check_not_suspended(node.user.filter(|_| node.suspended))?;
         if node.unapproved {
-            return refuse("the node waits for an approval: hsraft nodes approve");
+            return refuse(reason::node_unapproved());
         }
         if name.len() > NAME_BYTES_MAX {
-            return refuse("the name is longer than names are");
+            return refuse(reason::record_name_too_long());
         }
         let (name, own) = (name.trim_end_matches('.').to_ascii_lowercase(), self.challenge_name(&node.given_name));
         let service = self.service_of_challenge(&name).filter(|service| self.is_host_of(node.id, service));
@@ -80,7 +81,7 @@ impl State {
         }
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
         if value.len() != VALUE_BYTES || !value.bytes().all(fits) {
-            return refuse("a value has 43 characters of A-Z, a-z, 0-9, - and _");
+            return refuse(reason::challenge_syntax());
         }
         let now = self.now();
         let known = self.text_records().get(&TextRecord::key(&name, value)).cloned();

@@ -1,13 +1,13 @@
 //! Creating, renaming and deleting users.
 
+use super::{check_text, feature_levels::Feature, invalid, not_found};
 use crate::{
     model::*,
     names,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, feature_levels::Feature, invalid, not_found};
 
 /// Clients know this id as "tagged-devices"; no user may have it.
 pub(super) const TAGGED_DEVICES: u64 = 2_147_455_555;
@@ -120,6 +120,6 @@ pub(super) fn check_picture(url: &str) -> Result<(), Refusal> {
     };
     match fits {
         true => Ok(()),
-        false => Err(invalid(ObjectKind::User, format!("the picture {url:?} is not an http or https URL"))),
+        false => Err(invalid(ObjectKind::User, reason::picture_url(url))),
     }
 }

@@ -3,35 +3,35 @@
 
 mod node_events;
 
+use super::{check_text, invalid, not_found, secrets::check_secret};
 use crate::{
-    Feature,
+    Feature, Reason,
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
+    reason,
     state::State,
 };
-
-use super::{check_text, invalid, not_found, secrets::check_secret};
 
 const WEBHOOKS_MAX: usize = 32;
 const URL_BYTES_MAX: usize = 2_048;
 
 impl State {
     pub(super) fn create_webhook(&mut self, webhook: Webhook, secret: SealedSecret) -> CommandResult {
-        let refuse = |why: String| Err(invalid(ObjectKind::Webhook, why));
+        let refuse = |why: Reason| Err(invalid(ObjectKind::Webhook, why));
         let Webhook { id, url, events, format, .. } = webhook;
         if id.len() != 8 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return refuse("an id has 8 hexadecimal digits".into());
+            return refuse(reason::webhook_id_syntax());
         }
         if self.webhooks().contains_key(&id) {
             return Err(Refusal::Taken { what: ObjectKind::Webhook, name: id });
         }
         if self.webhooks().len() >= WEBHOOKS_MAX {
-            return refuse(format!("there are {WEBHOOKS_MAX} already; delete one first: hsraft webhooks delete"));
+            return refuse(reason::too_many_webhooks(WEBHOOKS_MAX));
         }
         check_text(ObjectKind::Webhook, "URL", &url, URL_BYTES_MAX)?;
         let host = url.strip_prefix("https://").or(url.strip_prefix("http://"));
         if !host.is_some_and(|host| !host.is_empty() && !host.starts_with('/') && !host.contains(char::is_whitespace)) {
-            return refuse("the URL must start with https:// or http:// and name a host".into());
+            return refuse(reason::webhook_url());
         }
         // An older program can read a command with newer events, and refuses it with these words.
         let known = match self.has(Feature::WebhookAlerts) {
@@ -40,7 +40,7 @@ impl State {
         };
         if let Some(unknown) = events.iter().find(|event| !known.contains(&event.as_str())) {
             let known = known.join(", ");
-            return refuse(format!("{unknown:?} never happens; there are {known}"));
+            return refuse(reason::unknown_event(unknown, known));
         }
         let name = Webhook::secret(&id);
         check_secret(&name, &secret)?;

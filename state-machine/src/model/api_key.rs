@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     federation::Federation,
     ids::{ApiKeyId, UserId},
-    role::Creator,
+    role::{Creator, Origin},
     time::Timestamp,
 };
 
@@ -45,6 +45,9 @@ pub struct ApiKey {
     /// Present for a federated identity: an OAuth client that presents an OIDC token instead of a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub federation: Option<Federation>,
+    /// Recorded from feature level 8 on.
+    #[serde(skip_serializing_if = "Origin::is_empty")]
+    pub origin: Origin,
 }
 
 impl ApiKey {

@@ -9,10 +9,16 @@ use sha2::{Digest, Sha256};
 /// `sha256(hash of the row before, as 64 hexadecimal digits, then the text)`. The first row follows 64 zeros.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRow {
-    /// Starts at 1, without gaps.
+    /// Starts at 1. A restore skips numbers, and old entries are discarded.
     pub number: u64,
     pub text: Arc<str>,
     pub hash: [u8; 32],
+    /// The hash of the entry before it, once that has been discarded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<[u8; 32]>,
+    /// Written by a node or a job; such entries are discarded first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub routine: bool,
 }
 
 impl AuditRow {

@@ -3,6 +3,8 @@ use std::{collections::BTreeMap, net::IpAddr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::{Reason, reason};
+
 const TEXT_BYTES_MAX: usize = 1_024;
 const CLAIMS_MAX: usize = 32;
 /// Room for dozens of RSA keys with their certificate chains.
@@ -27,35 +29,31 @@ pub struct Federation {
 
 impl Federation {
     /// Refuses rules that are too large, or that would accept the tokens of strangers.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), Reason> {
         if self.claims.len() > CLAIMS_MAX {
-            return Err(format!("{} claim rules are more than the {CLAIMS_MAX} allowed", self.claims.len()));
+            return Err(reason::too_many_claims(self.claims.len(), CLAIMS_MAX));
         }
         let claims = self.claims.iter().flat_map(|(name, rule)| [("name of a claim", name), ("claim rule", rule)]);
         let fields = [("issuer", &self.issuer), ("subject", &self.subject), ("audience", &self.audience)];
         for (field, text) in fields.into_iter().chain(claims) {
             if text.trim().is_empty() {
-                return Err(format!("the {field} must not be empty"));
+                return Err(reason::field_empty(field));
             }
             if text.len() > TEXT_BYTES_MAX || text.chars().any(char::is_control) {
-                return Err(format!("the {field} must have at most {TEXT_BYTES_MAX} bytes and no control characters"));
+                return Err(reason::field_syntax(field, TEXT_BYTES_MAX));
             }
         }
         if !self.subject.chars().any(char::is_alphanumeric) {
-            return Err(format!(
-                "the subject {:?} matches every token of the issuer, also those of its other customers; name the \
-                 workload, such as repo:example/app:*",
-                self.subject
-            ));
+            return Err(reason::subject_matches_all(&self.subject));
         }
         if self.keys.as_ref().is_some_and(|keys| keys.trim().is_empty() || keys.len() > KEYS_BYTES_MAX) {
-            return Err(format!("the issuer's keys must be a JWK set of at most {KEYS_BYTES_MAX} bytes"));
+            return Err(reason::issuer_keys_size(KEYS_BYTES_MAX));
         }
         self.check_issuer()
     }
 
     /// OpenID Connect Discovery 1.0, section 3. Keys that are fetched without TLS could be anybody's.
-    fn check_issuer(&self) -> Result<(), String> {
+    fn check_issuer(&self) -> Result<(), Reason> {
         let (scheme, rest) = self.issuer.split_once("://").unwrap_or_default();
         let authority = rest.split('/').next().unwrap_or_default();
         let host = match authority.strip_prefix('[') {
@@ -68,15 +66,11 @@ impl Federation {
             || authority.contains('@')
             || rest.contains(|c: char| c.is_whitespace() || "?#\\".contains(c))
         {
-            return Err("the issuer must be the https:// URL in the iss claim of its tokens, without a user name, \
-                        query or fragment"
-                .into());
+            return Err(reason::issuer_url());
         }
         let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         if scheme == "http" && !is_loopback && self.keys.is_none() {
-            return Err("the issuer's keys cannot be fetched safely over http://; use https://, or give the keys \
-                        with --jwks"
-                .into());
+            return Err(reason::issuer_over_http());
         }
         Ok(())
     }
@@ -125,7 +119,7 @@ mod tests {
                 "33 claim rules",
             ),
         ] {
-            let why = federation.check().unwrap_err();
+            let why = federation.check().unwrap_err().to_string();
             assert!(why.contains(reason), "{why}");
         }
     }

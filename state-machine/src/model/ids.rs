@@ -1,6 +1,6 @@
 //! Ids. They are never reused.
 
-use std::fmt;
+use std::{fmt, ops::RangeInclusive};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -48,6 +48,33 @@ id!(
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RequestId(pub u128);
+
+impl RequestId {
+    const BODY_SHIFT: u32 = 40;
+    const KEY_SHIFT: u32 = 72;
+
+    /// The id of a command whose request has an `Idempotency-Key`. It consists of the first bits of three hashes: 56 of the
+    /// key, 32 of the request's body, and 40 of the command's name within the request.
+    pub fn of_key(key: u128, body: u32, command: u128) -> RequestId {
+        let key = key >> Self::KEY_SHIFT << Self::KEY_SHIFT;
+        RequestId(key | u128::from(body) << Self::BODY_SHIFT | command >> (128 - Self::BODY_SHIFT))
+    }
+
+    /// All ids with the same key.
+    pub(crate) fn same_key(self) -> RangeInclusive<RequestId> {
+        self.with_any_low_bits(Self::KEY_SHIFT)
+    }
+
+    /// All ids with the same key and body.
+    pub(crate) fn same_request(self) -> RangeInclusive<RequestId> {
+        self.with_any_low_bits(Self::BODY_SHIFT)
+    }
+
+    fn with_any_low_bits(self, bits: u32) -> RangeInclusive<RequestId> {
+        let low = (1 << bits) - 1;
+        RequestId(self.0 & !low)..=RequestId(self.0 | low)
+    }
+}
 
 /// The id of a login in its URL: 24 random URL-safe characters.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -40,10 +40,11 @@ pub(crate) use placement::Cohort;
 pub use placement::{Affinity, ServicePlacement, VIEWER_SLOTS};
 pub use policy::PolicyVersion;
 pub use pre_auth_key::PreAuthKey;
-pub use role::{Creator, Delegation, Role};
+pub use role::{Creator, Delegation, Origin, Role};
 pub use service::{
     AddressOwner, HostApproval, HostStatus, OfferedService, OfferedServices, Service, ServiceHost, ServiceSpec,
 };
+pub(crate) use settings::is_default_audit_retention;
 pub use settings::{AUDIT_ROWS_DEFAULT, AddressAllocation, DnsRecord, NodeCertificateMode, Settings};
 pub use sign_in::{OidcIdentity, SignIn, SignInProgress, SignInRules, SignInSubject};
 pub use ssh_check::{SshCheck, SshCheckResult};

@@ -13,6 +13,7 @@ use super::{
     attribute::CustomAttribute,
     ids::{MemberId, NodeId, PreAuthKeyId, SessionId, UserId},
     placement::Affinity,
+    role::Origin,
     service::OfferedServices,
     time::Timestamp,
     user::User,
@@ -88,6 +89,13 @@ pub struct Node {
     /// Custom posture attributes, by name with `custom:`. They are removed when the node gets another owner.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub attributes: BTreeMap<String, CustomAttribute>,
+    /// Recorded from feature level 8 on.
+    #[serde(skip_serializing_if = "Origin::is_empty")]
+    pub origin: Origin,
+    /// The approved routes that no administrator has approved, each with the version of the policy that did.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, u64>")]
+    pub auto_approved: BTreeMap<IpNet, u64>,
 }
 
 impl Node {
@@ -106,6 +114,11 @@ impl Node {
     pub(crate) fn has_other_owner_than(&self, old: &Node) -> bool {
         let has_other_user = self.user.is_some() && self.user != old.user;
         has_other_user || ((self.is_tagged() || old.is_tagged()) && self.tags.is_disjoint(&old.tags))
+    }
+
+    pub(crate) fn withdraw_routes(&mut self, routes: &BTreeSet<IpNet>) {
+        self.approved_routes.retain(|route| !routes.contains(route));
+        self.auto_approved.retain(|route, _| !routes.contains(route));
     }
 
     /// Whether the node key has expired at `now`.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ids::{PreAuthKeyId, UserId},
-    role::Creator,
+    role::{Creator, Origin},
     time::Timestamp,
 };
 
@@ -42,6 +42,15 @@ pub struct PreAuthKey {
     /// Whether its user created it without administrator permissions.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub self_service: bool,
+    /// Recorded from feature level 8 on.
+    #[serde(skip_serializing_if = "Origin::is_empty")]
+    pub origin: Origin,
+    /// Whether the key is removed after its ephemeral node: true for one-use keys that were created at feature level 8.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub removable: bool,
+    /// When that node was deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spent_at: Option<Timestamp>,
 }
 
 impl PreAuthKey {

@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::ids::UserId;
+use super::ids::{ApiKeyId, UserId};
 
 /// The role of a user, which determines the user's permissions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -107,5 +107,20 @@ impl Creator {
     pub fn key_prefix(name: &str) -> Option<&str> {
         let federated = || name.strip_prefix(Creator::FEDERATED)?.split(' ').next();
         name.strip_prefix("api key ").or(name.strip_prefix("oauth client ")).or_else(federated)
+    }
+}
+
+/// Everyone who created a key or node or changed its permissions, directly or through other keys. It outlives those keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(rename = "StoredOrigin")]
+pub struct Origin {
+    pub users: BTreeSet<UserId>,
+    pub api_keys: BTreeSet<ApiKeyId>,
+}
+
+impl Origin {
+    pub fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.api_keys.is_empty()
     }
 }

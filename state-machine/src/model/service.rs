@@ -131,6 +131,15 @@ impl OfferedServices {
         self.hash == hash[..hash.floor_char_boundary(Self::HASH_BYTES_MAX)]
     }
 
+    /// The offers with a valid name and valid ports. Others can never be served, and must not get into the commands that
+    /// operators are advised to run. Earlier releases have stored such offers.
+    pub fn valid(&self) -> impl Iterator<Item = (&String, &OfferedService)> {
+        let is_valid = |name, offer: &OfferedService| {
+            policy::check_service_name(name).is_ok() && service_ports::check(&offer.ports).is_ok()
+        };
+        self.services.iter().filter(move |(name, offer)| is_valid(name.as_str(), offer))
+    }
+
     /// The offers that fit the limits, with the others counted in `omitted`.
     pub fn bounded(mut self) -> OfferedServices {
         self.hash.truncate(self.hash.floor_char_boundary(Self::HASH_BYTES_MAX));

@@ -55,9 +55,12 @@ pub struct Settings {
     /// `cluster.dial_plan`: clients get the members' addresses and no longer depend on DNS.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dial_plan: bool,
-    /// `cluster.audit_rows`: the maximum number of entries in the audit log.
+    /// `cluster.audit_rows`: how many routine entries the audit log keeps, and at least how many others.
     #[serde(skip_serializing_if = "is_default_audit_rows")]
     pub audit_rows: u64,
+    /// `cluster.audit_retention` in seconds: how long it keeps the changes that people make.
+    #[serde(skip_serializing_if = "is_default_audit_retention")]
+    pub audit_retention_secs: u64,
     /// `node.approval`: nodes that join by a login provider need the approval of an administrator.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub node_approval: bool,
@@ -100,6 +103,9 @@ impl Settings {
         if level < crate::Feature::DnsAliases.level() {
             settings.dns_aliases.clear();
         }
+        if level < crate::Feature::LastingAudit.level() {
+            settings.audit_retention_secs = AUDIT_RETENTION_DEFAULT_SECS;
+        }
         settings
     }
 
@@ -113,6 +119,13 @@ impl Settings {
 fn is_default_audit_rows(rows: &u64) -> bool {
     *rows == AUDIT_ROWS_DEFAULT
 }
+
+pub(crate) fn is_default_audit_retention(secs: &u64) -> bool {
+    *secs == AUDIT_RETENTION_DEFAULT_SECS
+}
+
+/// Covers a leap year.
+const AUDIT_RETENTION_DEFAULT_SECS: u64 = 366 * 24 * 3600;
 
 /// The default length of the audit log; a row takes about half a kilobyte.
 pub const AUDIT_ROWS_DEFAULT: u64 = 10_000;
@@ -141,6 +154,7 @@ impl Default for Settings {
             taildrop: true,
             dial_plan: false,
             audit_rows: AUDIT_ROWS_DEFAULT,
+            audit_retention_secs: AUDIT_RETENTION_DEFAULT_SECS,
             node_approval: false,
             node_certificates: NodeCertificateMode::Off,
             auto_update: None,

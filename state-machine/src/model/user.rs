@@ -44,6 +44,9 @@ pub struct User {
     /// Whether the user is suspended: the user's nodes have no access, and keys and sign-ins are rejected.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub suspended: bool,
+    /// Whether only a delegated administrator has suspended the user, so that one may also restore the user.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub suspended_by_delegate: bool,
     /// Whether an administrator has set the name, so a sign-in does not change it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub renamed: bool,

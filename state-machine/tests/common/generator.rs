@@ -82,10 +82,31 @@ impl Generator {
                     Command::ResetClock
                 }
                 1 => Command::RelayHealth { member: self.member(state), responds: self.rng.often(40) },
+                2 => Command::EditNodeTags { node: self.node(state), add: self.tags(), remove: self.tags() },
+                3 => {
+                    let [approve, withdraw] = [(); 2].map(|()| self.rng.often(70).then(|| self.routes()));
+                    Command::EditRoutes { node: self.node(state), approve, withdraw }
+                }
+                4 => {
+                    let record = |host| DnsRecord {
+                        name: "a.example.com".into(),
+                        kind: "A".into(),
+                        value: [10, 0, 0, host].into(),
+                    };
+                    let [add, remove] = [(); 2].map(|()| vec![record(self.rng.below(3) as u8)]);
+                    Command::EditDnsRecords { add, remove }
+                }
+                5 => Command::RollBackPolicy { to: self.rng.below(3), over: None, author: "law".into() },
+                6 => Command::PruneSpentKeys,
                 _ => self.command(state),
             };
-            let request = self.rng.often(60).then(|| RequestId(u128::from(self.revision) << 64 | 7));
-            LogEntry { request, at: Timestamp(self.now), by: "law".into(), command }
+            let request = self.rng.often(60).then(|| RequestId(u128::from(self.revision) << 71 | 7));
+            let api = (state.has(Feature::CallersInLog) && self.rng.often(30)).then(|| {
+                let key = state.api_keys().values().nth(self.rng.below(3) as usize);
+                let credential = key.map(|key| state_machine::access::Credential::of_key(key));
+                Box::new(ApiRequest { credential, idempotent: self.rng.often(30), based_on: None })
+            });
+            LogEntry { request, at: Timestamp(self.now), by: "law".into(), command, api }
         };
         self.asked.extend(entry.request.map(|_| entry.clone()));
         (Revision(self.revision), entry)

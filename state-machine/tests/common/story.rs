@@ -57,7 +57,7 @@ impl Story {
         let revision = Revision(self.next_revision);
         self.next_revision += 1;
         let request = words.get("request").map(|id| RequestId(id.parse().unwrap()));
-        let entry = LogEntry { request, at: self.now, by: "story".into(), command };
+        let entry = LogEntry { request, at: self.now, by: "story".into(), command, api: None };
         let entry = codec::decode_entry(&codec::encode_entry(&entry)).unwrap();
         let answer = self.state.apply_entry(revision, &entry);
         assert_eq!(codec::decode_answer(&codec::encode_answer(&answer)).unwrap(), answer);

@@ -10,6 +10,7 @@
   import FormDialog from '../parts/FormDialog.svelte';
   import TagInput from '../parts/TagInput.svelte';
   import { changes } from '../state/changes.svelte';
+  import { replacerOf } from '../state/replace';
   import { CLIENT_SCOPES } from '../state/rights';
   import { session } from '../state/session.svelte';
   import { claimLines, parseClaims } from '../text/claims';
@@ -26,6 +27,7 @@
   let { isFederated, edited, onclose, oncreated }: Props = $props();
   const t = $derived(lang.t);
   const old = untrack(() => edited);
+  const replace = old && replacerOf(`${KEYS}/${old.id}`);
   const before = { scopes: old?.scopes ?? [], tags: old?.tags ?? [], description: old?.description ?? '' };
 
   const trustBefore = {
@@ -85,14 +87,14 @@
   );
 
   async function save() {
-    if (!old) {
+    if (!old || !replace) {
       const json = { keyType: 'client', ...wanted };
       return oncreated(await changes.send<TailscaleKey>({ path: KEYS, method: 'POST', json }));
     }
-    const put = (json: typeof before) => changes.send({ path: `${KEYS}/${old.id}`, method: 'PUT', json });
-    await put(wanted);
+    await replace(wanted);
+    const restore = replacerOf(`${KEYS}/${old.id}`);
     const restored = { ...before, ...(isFederated ? trustBefore : {}) };
-    changes.tell({ text: t.oauth.saved(wanted.description || old.id), command: line, undo: () => put(restored) });
+    changes.tell({ text: t.oauth.saved(wanted.description || old.id), command: line, undo: () => restore(restored) });
   }
 </script>
 

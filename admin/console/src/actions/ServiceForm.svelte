@@ -6,7 +6,8 @@
   import FormDialog from '../parts/FormDialog.svelte';
   import TagInput from '../parts/TagInput.svelte';
   import { changes } from '../state/changes.svelte';
-  import { definitionOf, definitionPath, putService } from '../state/services';
+  import { replacerOf } from '../state/replace';
+  import { createService, definitionOf, definitionPath } from '../state/services';
   import { session } from '../state/session.svelte';
   import { command, curl } from '../text/commands';
   import { tagProblem } from '../text/tags';
@@ -15,13 +16,14 @@
   interface Props {
     edited: ServiceDetails | undefined;
     offer: ServiceOffer | undefined;
-    /** The names of all services: a PUT would replace one of them without asking. */
+    /** The names of all services. */
     taken: string[];
     onclose: () => void;
   }
   let { edited, offer, taken, onclose }: Props = $props();
   const t = $derived(lang.t);
   const old = untrack(() => edited);
+  const replace = old && replacerOf(definitionPath(old.name));
   const start = old ?? untrack(() => offer);
 
   let typed = $state(start?.name ?? '');
@@ -50,11 +52,13 @@
   );
 
   async function save() {
-    const notice = old
-      ? { text: t.services.saved(name), undo: () => putService(old.name, definitionOf(old)) }
-      : { text: t.services.created(name) };
-    await putService(name, wanted);
-    changes.tell({ ...notice, command: line });
+    if (!old || !replace) {
+      await createService(name, wanted);
+      return changes.tell({ text: t.services.created(name), command: line });
+    }
+    await replace(wanted);
+    const restore = replacerOf(definitionPath(name));
+    changes.tell({ text: t.services.saved(name), command: line, undo: () => restore(definitionOf(old)) });
   }
 </script>
 

@@ -25,7 +25,7 @@
   async function suspend() {
     const answer = await send({});
     changes.tell({ text: t.users.suspendDone(user.name), command: line });
-    if (answer.programKeys.length + answer.taggedNodes.length > 0) result = answer;
+    if (answer.programKeys.length + answer.taggedNodes.length > 0 || answer.warnings?.length) result = answer;
     else onclose();
   }
 

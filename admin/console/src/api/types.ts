@@ -203,6 +203,10 @@ export interface ApiKey {
  */
 export interface ApiKeys {
   apiKeys: ApiKey[];
+  /**
+   * Not in Headscale: the value to pass as `after` for the next page, if there is one.
+   */
+  next?: string;
 }
 
 /**
@@ -226,6 +230,10 @@ export interface AuditChange {
    * The kind of object, such as `node`; the fields depend on it.
    */
   object: string;
+  /**
+   * The long lists of which `before` has only the removed elements, and `after` only the added ones.
+   */
+  partial?: string[];
 }
 
 /**
@@ -265,6 +273,10 @@ export interface AuditRecord {
   by: string;
   changes: AuditChange[];
   /**
+   * The hash of the last entry before this one that is not routine.
+   */
+  follows?: string | null;
+  /**
    * The caller's address. Empty for a caller on the member's own host.
    */
   from: string;
@@ -280,6 +292,14 @@ export interface AuditRecord {
    * The position in the audit log.
    */
   number: number;
+  /**
+   * For a restore, the number of the last entry in the backup.
+   */
+  restored_after?: number | null;
+  /**
+   * Whether a node or a job caused the change. Such entries are discarded first.
+   */
+  routine?: boolean;
   /**
    * The user who created the caller's key or, if there is none, the user for whom the key acts.
    */
@@ -1443,6 +1463,10 @@ export interface PreAuthKey {
  * A list of pre-auth keys.
  */
 export interface PreAuthKeys {
+  /**
+   * Not in Headscale: the value to pass as `after` for the next page, if there is one.
+   */
+  next?: string;
   preAuthKeys: PreAuthKey[];
 }
 
@@ -2133,6 +2157,10 @@ export interface UserCount {
  * A list of users.
  */
 export interface Users {
+  /**
+   * Not in Headscale: the value to pass as `after` for the next page, if there is one.
+   */
+  next?: string;
   users: User[];
 }
 

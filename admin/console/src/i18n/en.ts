@@ -987,6 +987,7 @@ export const en = {
     older: 'Show older entries',
     nothing: 'No matching entries',
     end: 'End of the log.',
+    partial: '(unchanged elements are not shown)',
     leftOut: (count: number) => `and ${s(count, 'more change')} by the same entry`,
     /** The log names most changes well enough. */
     verbs: {

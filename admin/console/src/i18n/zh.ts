@@ -988,6 +988,7 @@ export const zh: Messages = {
     older: '显示更早的记录',
     nothing: '没有符合条件的记录',
     end: '已到最早的记录。',
+    partial: '（未变化的元素不显示）',
     leftOut: (count) => `同一操作还有 ${n(count)} 项更改`,
     verbs: {
       found: '创建集群',

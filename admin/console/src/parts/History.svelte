@@ -55,6 +55,7 @@
                       {#if change.after}<ins title={t.log.after}>
                           <bdi>{fieldText(field, change.after[field], names)}</bdi>
                         </ins>{/if}
+                      {#if change.partial?.includes(field)}<span class="soft">{t.log.partial}</span>{/if}
                     </dd>
                   {/each}
                 </dl>

@@ -13,6 +13,6 @@ export function definitionOf(service: ServiceDetails): ServiceDefinition {
   return { name, displayName, addrs: addresses, comment, annotations, ports, tags };
 }
 
-export function putService(name: string, json: ServiceDefinition): Promise<unknown> {
-  return changes.send({ path: definitionPath(name), method: 'PUT', json });
+export function createService(name: string, json: ServiceDefinition): Promise<unknown> {
+  return changes.send({ path: definitionPath(name), method: 'PUT', json, headers: { 'If-None-Match': '*' } });
 }

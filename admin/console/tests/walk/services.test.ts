@@ -88,6 +88,19 @@ test('editing a service keeps the annotations of other programs', async () => {
   expect(await service('svc:db')).toEqual({ ...before, comment: 'primary' });
 });
 
+test('a form does not overwrite what somebody else has changed meanwhile', async () => {
+  const path = `${DEFINITIONS}/svc:shared`;
+  await lab.api(path, { ports: ['tcp:80', 'tcp:22'] }, 'PUT');
+  const page = await visit('services');
+  await Promise.all([page.waitForResponse(/services\/svc%3Ashared$/), press(page, 'Edit… svc:shared')]);
+  await lab.api(path, { ports: ['tcp:80'] }, 'PUT');
+  await page.fill(`${DIALOG} [name=comment]`, 'late');
+  await page.press(`${DIALOG} [name=comment]`, 'Enter');
+  await see(page, DIALOG, /changed/);
+  await inspectAll(page, 'service-conflict');
+  expect(await service('svc:shared')).toMatchObject({ ports: ['tcp:80'], comment: '' });
+});
+
 test('the approval of a host is withdrawn, and a service is deleted', async () => {
   await lab.api(`${DEFINITIONS}/svc:old`, { ports: ['tcp:80'], tags: ['tag:web'] }, 'PUT');
   const page = await visit('services');

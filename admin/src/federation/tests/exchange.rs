@@ -165,6 +165,9 @@ async fn a_key_names_its_workload_and_is_deleted_after_its_node() {
     let (finished, running, unused) = (new_key().await, new_key().await, new_key().await);
     assert_eq!(running["createdBy"]["name"], format!("federated identity {id} ({SUBJECT})"));
     let request = json!({ "capabilities": { "devices": { "create": { "tags": ["tag:ci"] } } } });
+    assert_eq!(running["expirySeconds"], 3600);
+    let lasting = setup.call(&access_token, "POST", KEYS, json!({ "expirySeconds": 3601 })).await;
+    assert!(lasting.1.to_string().contains("an hour at most"), "{lasting:?}");
     let (_, by_hand) = setup.administer("POST", KEYS, request).await;
     register(1, &running);
     for (number, key) in [(2, &finished), (3, &by_hand)] {

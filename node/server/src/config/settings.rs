@@ -62,6 +62,7 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         taildrop: document.flag("taildrop.enabled"),
         dial_plan: document.flag("cluster.dial_plan"),
         audit_rows: audit_rows(document),
+        audit_retention_secs: document.duration("cluster.audit_retention").as_secs(),
         node_approval: document.flag("node.approval"),
         node_certificates,
         auto_update: document.flag_if_set("auto_update.enabled"),

@@ -65,22 +65,23 @@ fn policy(d: &mut Document, text: &str, state: Option<&mut State>) -> Option<Fou
     const KEY: &str = "policy.path";
     let file = d.text(KEY).unwrap_or_default();
     let checked = policy::Policy::parse(text).and_then(|parsed| parsed.policy.check_alone().map(|_| parsed.warnings));
+    let is_old = || {
+        policy::Policy::parse(text).is_err()
+            && api::policy::convert::convert(text).is_ok_and(|new| policy::Policy::parse(&new.text).is_ok())
+    };
+    let mut next = "to test the file, run: hsraft policy check";
     let why = match checked {
         Ok(warnings) => {
             warnings.iter().for_each(|warning| d.odd(KEY, &format!("{file}: {warning}")));
             apply(state?, Command::SetPolicy { text: text.into(), author: String::new() }).err()?.to_string()
         }
+        Err(error) if is_old() => {
+            next = "to fix this, run: hsraft policy convert";
+            policy::PolicyError { hint: None, ..error }.to_string()
+        }
         Err(error) => error.to_string(),
     };
-    let is_old = || api::policy::convert::convert(text).is_ok_and(|new| policy::Policy::parse(&new.text).is_ok());
-    let next = match why.contains("hsraft policy convert") {
-        true => String::new(),
-        false if policy::Policy::parse(text).is_err() && is_old() => {
-            format!("; to fix this, run: hsraft policy convert --file {file}")
-        }
-        false => format!("; to test the file, run: hsraft policy check --file {file}"),
-    };
-    let problem = d.places.problem(KEY, &format!("{file}: {why}{next}"));
+    let problem = d.places.problem(KEY, &format!("{file}: {why}; {next} --file {file}"));
     Some(FoundingProblem { code: &codes::POLICY_REJECTED, problem })
 }
 

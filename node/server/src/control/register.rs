@@ -309,7 +309,11 @@ async fn wait(
             LoginProgress::Waiting => {}
             LoginProgress::Registered(node) => return registered(&state, node),
             LoginProgress::Rejected(reason) => {
-                let error = state_machine::wording::shown(&reason);
+                let error = if state.has(state_machine::Feature::ReasonCodes) {
+                    reason
+                } else {
+                    state_machine::wording::shown(&reason)
+                };
                 return respond(&RegisterResponse { error, ..RegisterResponse::default() });
             }
             // Unknown, run out, or somebody else's: start over.

@@ -231,7 +231,8 @@ mod tests {
             Command::SetPolicy { text: "{}".into(), author: text("cli") },
         ];
         let mut apply = |index: usize, command| {
-            let entry = LogEntry { request: None, at: Timestamp(1_800_000_000_000), by: text("cli"), command };
+            let entry =
+                LogEntry { request: None, at: Timestamp(1_800_000_000_000), by: text("cli"), command, api: None };
             state.apply_entry(Revision(index as u64 + 1), &entry).unwrap();
             state.clone()
         };
@@ -276,7 +277,7 @@ mod tests {
         let mut state = State::default();
         let member = Member { id: MemberId(1), name: "hs1".into(), ..Member::default() };
         let found = Command::Found { cluster_id: "c".into(), member, settings: Settings::default(), secrets: vec![] };
-        let entry = LogEntry { request: None, at: Timestamp(1), by: "cli".into(), command: found };
+        let entry = LogEntry { request: None, at: Timestamp(1), by: "cli".into(), command: found, api: None };
         state.apply_entry(Revision(1), &entry).unwrap();
         let (one, two) = (BTreeSet::from([MemberId(1)]), BTreeSet::from([MemberId(1), MemberId(3)]));
         let status = RaftStatus { learners: vec![MemberId(4)], ..RaftStatus::default() };

@@ -39,6 +39,14 @@ impl WebhookBatch {
         let mut batch = WebhookBatch { through: from, ..WebhookBatch::default() };
         let mut node_events = state.node_events().range(from.node_event + 1..).map(|(_, event)| event).peekable();
         for (number, row) in state.audit_log().range(from.audit_row + 1..) {
+            let rows = number - batch.through.audit_row - 1;
+            if rows > 0 && state.follows_discarded_entries(row) {
+                tracing::warn!(
+                    webhook = webhook.id,
+                    rows,
+                    "webhook events lost: their audit log entries were already deleted"
+                );
+            }
             let (index, events) = WebhookEvent::of_audit_row(state, row);
             while let Some(event) = node_events.next_if(|event| event.index.0 < index) {
                 if !batch.add_node_event(state, webhook, event) {
@@ -98,12 +106,6 @@ impl WebhookBatch {
 }
 
 fn warn_of_losses(state: &State, webhook: &Webhook, from: Position) {
-    if let Some((oldest, _)) = state.audit_log().get_min()
-        && *oldest > from.audit_row + 1
-    {
-        let rows = oldest - from.audit_row - 1;
-        tracing::warn!(webhook = webhook.id, rows, "webhook events lost: their audit log entries were already deleted");
-    }
     if state.node_events().len() >= NodeEvent::STORED_MAX
         && state.node_events().get_min().is_some_and(|(oldest, _)| *oldest > from.node_event + 1)
         && NodeEventKind::ALL.iter().any(|kind| webhook.wants(kind.name()))
@@ -126,7 +128,8 @@ mod tests {
         let settings = Settings { base_domain: "tail.example".into(), ..Settings::default() };
         let found = Command::Found { cluster_id: "c".into(), member, settings, secrets: vec![] };
         for (index, command) in std::iter::once(found).chain(commands).enumerate() {
-            let entry = LogEntry { request: None, at: Timestamp(1_800_000_000_000), by: "cli".into(), command };
+            let entry =
+                LogEntry { request: None, at: Timestamp(1_800_000_000_000), by: "cli".into(), command, api: None };
             state.apply_entry(Revision(index as u64 + 1), &entry).unwrap();
         }
         state

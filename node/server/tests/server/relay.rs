@@ -110,7 +110,7 @@ async fn relay_clients_do_not_lock_their_address_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn expired_and_suspended_nodes_are_disconnected() {
+async fn expired_suspended_and_unapproved_nodes_are_disconnected() {
     let member = Member::start_with(with_relay).await;
     let key = derp::PrivateKey::generate(&member.world.entropy);
     let laptop = Machine { node_key: key.public(), ..Machine::new(1, "laptop") };
@@ -128,6 +128,7 @@ async fn expired_and_suspended_nodes_are_disconnected() {
     let (node, user) = (NodeId(1), UserId(1));
     for (take, give) in [
         (Command::SuspendUser { user }, Command::RestoreUser { user }),
+        (Command::SetNodeApproval { node, approved: false }, Command::SetNodeApproval { node, approved: true }),
         (Command::SetNodeExpiry { node, expiry: Some(Timestamp(0)) }, Command::SetNodeExpiry { node, expiry: None }),
     ] {
         let mut client = connect().await.unwrap();

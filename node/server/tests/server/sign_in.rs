@@ -491,6 +491,17 @@ async fn a_member_with_a_misspelled_restriction_lets_nobody_sign_in() {
     end(vec![member]).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_address_can_start_only_a_burst_of_sign_ins() {
+    let (mock, _stop) = provider().await;
+    let member = Member::start_with(|options| options.oidc = Some(oidc(&mock))).await;
+    let (_, path) = knock(&Machine::new(1, "laptop"), &member).await;
+    let pages = futures::future::join_all((0..200).map(|_| get(&member, &path, ""))).await;
+    let refused = pages.iter().filter(|page| page.status == 429 && page.body.contains("HSR-1307")).count();
+    assert!((1..=170).contains(&refused), "{refused}");
+    end(vec![member]).await;
+}
+
 /// A whole sign-in to the console.
 async fn console(mock: &MockProvider, member: &Member, user: MockUser) -> Answer {
     mock.queue(user);

@@ -288,12 +288,28 @@ impl Tailnet {
             24 => {
                 let tags: BTreeSet<String> =
                     if self.roll(2) == 0 { BTreeSet::new() } else { BTreeSet::from(["tag:web".to_owned()]) };
-                let _ = self.apply(Command::SetNodeTags { node, tags });
+                let command = match self.roll(2) {
+                    0 => Command::SetNodeTags { node, tags },
+                    _ => Command::EditNodeTags { node, add: tags, remove: BTreeSet::new() },
+                };
+                let _ = self.apply(command);
             }
             25 => {
                 let routes = ["10.1.0.0/16", "fd00:1::/64", "0.0.0.0/0"].iter().take(self.roll(4) as usize);
                 let routes = routes.map(|route| route.parse().unwrap()).collect();
                 let _ = self.apply(Command::ApproveRoutes { node, routes });
+            }
+            26 if self.roll(2) == 0 => {
+                let record =
+                    DnsRecord { name: "edit.example.com".into(), kind: "A".into(), value: [10, 0, 0, 1].into() };
+                let to = self.state.policy().map_or(0, |version| version.number - 1);
+                let command = match self.roll(4) {
+                    0 => Command::PruneSpentKeys,
+                    1 => Command::EditRoutes { node, approve: None, withdraw: None },
+                    2 => Command::EditDnsRecords { add: vec![record], remove: Vec::new() },
+                    _ => Command::RollBackPolicy { to, over: None, author: "test".into() },
+                };
+                let _ = self.apply(command);
             }
             26 => _ = self.apply(Command::MoveNode { node, user }),
             27 => {

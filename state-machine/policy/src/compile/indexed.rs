@@ -166,6 +166,15 @@ struct AliasIndex {
 }
 
 impl IndexedDocument {
+    /// The prefixes in all aliases.
+    pub fn named_prefixes(&self) -> impl Iterator<Item = IpNet> {
+        let sets = self.words.numbers.keys().filter_map(|alias| match alias {
+            Alias::Nets(set) => Some(set),
+            _ => None,
+        });
+        sets.flat_map(|set| set.nets.iter().copied())
+    }
+
     /// `unset`: no policy is set, and everything is allowed.
     pub fn new(document: Arc<Document>, unset: bool) -> IndexedDocument {
         let mut words = AliasIndex::default();

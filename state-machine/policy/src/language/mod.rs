@@ -18,4 +18,5 @@ pub(crate) mod recorders;
 pub(crate) mod references;
 pub(crate) mod rules;
 pub(crate) mod ssh;
+mod ssh_checks;
 pub(crate) mod tree;

@@ -198,3 +198,10 @@ pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
         }
     }
 }
+
+impl Postures {
+    /// Whether some node may fail all of these.
+    pub(crate) fn restrict(&self, any_of: &BitSet) -> bool {
+        !any_of.is_empty() && any_of.iter().all(|number| !self.list[number].conditions.is_empty())
+    }
+}

@@ -132,7 +132,6 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     for value in bounded(fields.take("ssh")?, "ssh")? {
         document.ssh.push(ssh::rule(reader, &known, value)?);
     }
-    super::recorders::warn(reader, &document);
     for value in bounded(fields.take("nodeAttrs")?, "nodeAttrs")? {
         document.node_attributes.push(node_attributes::entry(reader, &known, value, &mut document.apps)?);
     }
@@ -157,6 +156,8 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     refuse_foreign_sections(&mut fields)?;
     fields.finish()?;
     document.names = known;
+    super::recorders::warn(reader, &document);
+    super::ssh_checks::warn(reader, &document);
     postures::warn(reader, &document);
     app_connectors::warn(reader, &document);
     Ok(document)

@@ -22,7 +22,7 @@ pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
     let mut senders = BTreeMap::new();
     for tag in document.ssh.iter().flat_map(|rule| &rule.recorders) {
         if senders.len() < RECORDER_TAGS_MAX {
-            senders.entry(tag).or_insert_with(|| Senders::to(document, tag));
+            senders.entry(tag).or_insert_with(|| [false, true].map(|always| Senders::to(document, tag, always)));
         }
     }
     for rule in &document.ssh {
@@ -34,10 +34,11 @@ pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
             continue;
         };
         let tags: BTreeSet<&String> = rule.recorders.iter().collect();
-        let reaches =
-            |server: &Alias| tags.iter().any(|tag| senders.get(tag).is_none_or(|known| known.may_include(server)));
-        if let Some(server) = servers(rule).find(|server| !reaches(server)) {
-            let effect = if rule.enforce_recorder { "rejected" } else { "not recorded" };
+        let reaches = |server: &Alias, always: bool| {
+            tags.iter().any(|tag| senders.get(tag).is_none_or(|known| known[usize::from(always)].may_include(server)))
+        };
+        let effect = if rule.enforce_recorder { "rejected" } else { "not recorded" };
+        if let Some(server) = servers(rule).find(|server| !reaches(server, false)) {
             reader.warn(
                 rule.at,
                 format!(
@@ -45,6 +46,12 @@ pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
                      grant {{\"src\": [\"{server}\"], \"dst\": [\"{first}\"], \"ip\": [\"tcp:{RECORDER_PORT}\"]}}"
                 ),
             );
+        } else if let Some(server) = servers(rule).find(|server| !reaches(server, true)) {
+            let text = format!(
+                "{server} reaches the recorder {first} only while it meets a posture, and otherwise its SSH sessions \
+                 are {effect}: give that rule a srcPosture without conditions"
+            );
+            reader.warn(rule.at, text);
         }
     }
 }
@@ -66,10 +73,12 @@ struct Senders<'a> {
 }
 
 impl<'a> Senders<'a> {
-    fn to(document: &'a Document, recorder: &'a str) -> Senders<'a> {
+    /// `always`: whatever their postures.
+    fn to(document: &'a Document, recorder: &'a str, always: bool) -> Senders<'a> {
         // A recorder reaches itself.
         let mut senders = Senders { anybody: !document.restricts, tags: [recorder].into(), ..Senders::default() };
-        for source in document.rules.iter().filter(|rule| opens(rule, recorder)).flat_map(|rule| &rule.sources) {
+        let rules = document.rules.iter().filter(|rule| !always || !document.names.postures.restrict(&rule.postures));
+        for source in rules.filter(|rule| opens(rule, recorder)).flat_map(|rule| &rule.sources) {
             match source {
                 Alias::Wildcard | Alias::AnyAddress | Alias::Nets(_) => senders.anybody = true,
                 Alias::Tagged => senders.all_tags = true,

@@ -168,3 +168,10 @@ fn what_released_editions_ignored_still_loads() {
         assert!(fit && stored.outdated().len() == expected.len(), "{:?}", stored.outdated());
     }
 }
+
+#[test]
+fn an_error_quotes_the_policy_unchanged() {
+    for source in ["rename users, x", "a\" rename users, x"] {
+        assert_refused(&json!({"grants": [grant(source, "*")]}), &format!("{source:?}"));
+    }
+}

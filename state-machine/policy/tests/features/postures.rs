@@ -253,3 +253,19 @@ fn tests_use_only_the_attributes_that_they_give() {
     let without = policy(json!({"src": "alice@", "accept": ["tag:server:443"]}));
     assert_refused(&without, "srcPostureAttrs do not meet the posture");
 }
+
+#[test]
+fn a_posture_that_can_disable_recording_or_a_check_causes_a_warning() {
+    let warnings = |posture: &str| {
+        let ssh = |action, posture| json!({"action": action, "src": ["autogroup:member"], "dst": ["tag:server"], "users": ["root"], "recorder": ["tag:recorder"], "srcPosture": [posture]});
+        let text = json!({
+            "tagOwners": {"tag:server": [], "tag:recorder": []},
+            "postures": {"posture:managed": ["custom:managed == true"], "posture:any": []},
+            "grants": [{"src": ["tag:server"], "dst": ["tag:recorder"], "ip": ["80"], "srcPosture": [posture]}],
+            "ssh": [ssh("check", posture), ssh("accept", "posture:any")],
+        });
+        let all = format!("{:?}", Policy::parse(&text.to_string()).unwrap().warnings);
+        ["sessions are not recorded", "may log in without a check"].map(|warning| all.contains(warning))
+    };
+    assert_eq!([warnings("posture:managed"), warnings("posture:any")], [[true; 2], [false; 2]]);
+}

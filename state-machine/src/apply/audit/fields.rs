@@ -313,6 +313,10 @@ impl AuditFields for Settings {
             ("taildrop", flag(self.taildrop)),
             ("dial_plan", flag(self.dial_plan)),
             ("audit_rows", number(self.audit_rows)),
+            (
+                "audit_retention_secs",
+                shown(Some(self.audit_retention_secs).filter(|secs| !is_default_audit_retention(secs))),
+            ),
             ("node_approval", flag(self.node_approval)),
             ("node_certificates", text(certificates)),
             ("auto_update", shown(self.auto_update)),

@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// A value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Json {
     Null,
     Flag(bool),

@@ -199,7 +199,7 @@ fn every_role_that_may_ask_may_read_services_and_attributes() {
             let own = Some(state_machine::UserId(1));
             let rights = Rights { own, delegation: Some(Default::default()), ..rights };
             let reads = rights.read.has(Scope::Services) && rights.read.has(Scope::DeviceAttributes);
-            assert!(reads || rights.admit(route.permission).is_err(), "{}", route.template());
+            assert!(reads || route.permission.admit(&rights).is_err(), "{}", route.template());
         }
     }
 }

@@ -99,7 +99,8 @@ impl ConsoleCallback<'_> {
                 break;
             }
         }
-        Ok(session::cookie_for(&handler.control.token_key, &state, &key, handler.now()))
+        let keys = admin::TokenKeys { rotating: handler.control.cluster.token_key(), fixed: handler.control.token_key };
+        Ok(session::cookie_for(&keys, &state, &key, handler.now()))
     }
 
     async fn key_for(&self, claims: &Claims, admitted: Admitted) -> Result<ApiKey, SignInFailure> {

@@ -20,6 +20,7 @@ pub struct ClusterMetrics {
     is_leader: IntGauge,
     voters_silent: IntGauge,
     users_suspended: IntGauge,
+    pools_nearly_full: IntGauge,
     services: IntGauge,
     service_hosts: GaugeVec,
     round_trip: GaugeVec,
@@ -60,6 +61,10 @@ impl ClusterMetrics {
                  has a quorum.",
             )?,
             users_suspended: gauge("hsraft_users_suspended", "Number of suspended users.")?,
+            pools_nearly_full: gauge(
+                "hsraft_address_pools_nearly_full",
+                "Number of prefixes, user ranges and policy pools with at most a tenth of their addresses free.",
+            )?,
             services: gauge("hsraft_services", "Number of defined services.")?,
             service_hosts: gauges(
                 "hsraft_service_hosts_serving",
@@ -100,6 +105,7 @@ impl ClusterMetrics {
         };
         self.voters_silent.set(status.voters.iter().filter(is_silent).count() as i64);
         self.users_suspended.set(state.users().values().filter(|user| user.suspended).count() as i64);
+        self.pools_nearly_full.set(state.nearly_full_pools().len() as i64);
         for metric in [&self.service_hosts, &self.round_trip, &self.throughput, &self.silence] {
             metric.reset();
         }
