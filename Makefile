@@ -76,7 +76,7 @@ lint-rust:
 		--profile rust-client -- --deny warnings
 
 lint-scripts:
-	@$(PREPARE) shellcheck=shellcheck pip3=python3-pip
+	@$(PREPARE) shellcheck=shellcheck go=golang-go pip3=python3-pip
 	@deploy/build/lint-scripts.sh
 
 # Cargo itself must reach its registry. Only the advisories need another host, so they have their own target.
@@ -118,7 +118,7 @@ endif
 BENCH ?= failover capacity load services relay
 
 bench:
-	@$(PREPARE) tc=iproute2 python3=python3
+	@$(PREPARE) tc=iproute2 python3=python3 faketime=faketime
 	@$(ROCKSDB)
 	@bench="$$($(PROGRAM) bench)"; \
 	program="$(RELEASED)"; \

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lints what is not Rust: shell scripts with shellcheck, Python with ruff and mypy, workflows with actionlint.
+# Lints what is not Rust: shell scripts with shellcheck, Python with ruff and mypy, Go with vet, workflows with actionlint.
 #
 # ruff and mypy are installed once into the cache, in the versions of lint-requirements.txt.
 set -euo pipefail
@@ -36,6 +36,8 @@ for script in "${python[@]}"; do
     *) PYTHONPATH=$tools "$tools/bin/mypy" --strict --cache-dir "$tools/mypy-cache" "$script" ;;
     esac
 done
+
+(cd chaos-tests/porcupine && go vet . && ! gofmt -l . | grep .)
 
 actionlint=$(deploy/build/tool.sh actionlint)
 "$actionlint" .github/workflows/*.yml
