@@ -15,5 +15,7 @@ mod page;
 mod policies;
 #[path = "manual/release.rs"]
 mod release;
+#[path = "manual/security_model.rs"]
+mod security_model;
 #[path = "manual/translations.rs"]
 mod translations;
