@@ -28,6 +28,7 @@ from scenarios import (
     client_cost,
     create,
     failover,
+    finalize,
     health,
     learned_address,
     lost_member,
@@ -81,6 +82,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "policy": slow_links.commit_policies,
     "health": health.run,
     "upgrade": upgrade.run,
+    "finalize": finalize.run,
     "join-older": upgrade.join_older_cluster,
     "no-hairpin": learned_address.without_hairpin,
     "hairpin": learned_address.with_hairpin,
@@ -132,7 +134,7 @@ def parse_arguments() -> argparse.Namespace:
     summary = f"{', '.join(plain)}; one variant is NAME:{'|'.join(VARIANTS)}, or as in disk-full:5-leader"
     add("scenarios", nargs="+", choices=sorted({*plain, *SCENARIOS}), metavar="SCENARIO", help=summary)
     add("--deb", type=existing_path, required=True, metavar="FILE", help="the package to test")
-    add("--old-deb", type=existing_path, metavar="FILE", help="the package that `upgrade` and `join-older` start from")
+    add("--old-deb", type=existing_path, metavar="FILE", help="the package that the upgrade scenarios start from")
     add("--tailscale", type=existing_path, required=True, metavar="DIR", help="has tailscaled and tailscale")
     add("--runs", type=positive, default=10, metavar="N", help="runs of each time that has a goal (10)")
     add("--repeat", type=positive, default=1, metavar="N", help="runs of each whole scenario, on a new cluster (1)")
@@ -142,8 +144,8 @@ def parse_arguments() -> argparse.Namespace:
     add("--report", type=Path, metavar="FILE", help="also write the table there")
     arguments = parser.parse_args()
 
-    if arguments.old_deb is None and {"upgrade", "join-older", "all"} & set(arguments.scenarios):
-        parser.error("the scenarios `upgrade` and `join-older` need --old-deb")
+    if arguments.old_deb is None and {"upgrade", "finalize", "join-older", "all"} & set(arguments.scenarios):
+        parser.error("the scenarios `upgrade`, `finalize` and `join-older` need --old-deb")
     if arguments.subnet + arguments.jobs > 256:
         parser.error("--subnet and --jobs reach beyond 10.77.255")
     for program in ("tailscaled", "tailscale"):

@@ -196,6 +196,15 @@ impl Connection {
         })
     }
 
+    /// As `tailscale logout` does: with an expiry in the past.
+    pub async fn log_out(&self, identity: &Identity) -> Result<()> {
+        let node_key = identity.node_key.to_string();
+        let request = json!({ "Version": CAPABILITY_VERSION, "NodeKey": node_key, "Expiry": "1970-01-01T00:02:03Z" });
+        let answer = self.post_for_json("/machine/register", &request).await?;
+        ensure!(answer["Error"].as_str().is_none_or(str::is_empty), "the logout was refused: {answer}");
+        Ok(())
+    }
+
     /// Reports endpoints and the home relay; returns once the server has stored them.
     pub async fn update(&self, identity: &Identity, endpoints: &[SocketAddr], home_derp: u32) -> Result<()> {
         let mut hostinfo = identity.hostinfo();

@@ -3,6 +3,7 @@
 //! `make bench` runs `failover`, `capacity`, `load`, `services` and `relay`. `bench state` and `bench proposals` need nothing else; the others
 //! start real members and want the `hsraft` program (beside this one, or named by HSRAFT_BIN).
 
+mod ageing;
 mod handover;
 mod lists;
 mod load;
@@ -53,6 +54,8 @@ enum Benchmark {
     Kills(product::KillArguments),
     /// What writers and clients notice when members are stopped, drained, or hand their lead over.
     Handover(handover::Arguments),
+    /// Memory, backup size and audit log after a year of CI jobs and DNS edits. Needs libfaketime.
+    Ageing(ageing::Arguments),
 }
 
 fn main() -> Result<()> {
@@ -77,6 +80,7 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
         Benchmark::Member(arguments) => runtime.block_on(proposals::member(arguments)),
         Benchmark::Product(arguments) => runtime.block_on(product::run(arguments)),
         Benchmark::Lists(arguments) => runtime.block_on(lists::run(arguments)),
+        Benchmark::Ageing(arguments) => one_thread()?.block_on(ageing::run(arguments)),
         Benchmark::Kills(arguments) => runtime.block_on(product::kills(arguments)),
         Benchmark::Handover(arguments) => runtime.block_on(handover::run(arguments)),
     }
@@ -88,7 +92,7 @@ fn all(runtime: &tokio::runtime::Runtime) -> Result<()> {
         uplink::run_in_own_network([what.into()])?;
     }
     // The last three leave this process on one core.
-    for what in ["state", "proposals", "product", "lists", "kills", "handover", "load", "services", "relay"] {
+    for what in ["state", "proposals", "product", "lists", "kills", "handover", "ageing", "load", "services", "relay"] {
         println!("\n== {what}");
         run(Arguments::parse_from(["bench", what]).what, runtime)?;
     }
