@@ -150,6 +150,19 @@ async fn approvals_end_with_the_owner() {
 }
 
 #[tokio::test]
+async fn undoing_a_change_of_owner_approves_the_routes_again_if_the_caller_may() {
+    let (base, path) = (with_routers().await, "/api/v1/cluster/nodes/change");
+    for (who, expected) in [("adam", "10.3.0.0/24"), ("ivan", "")] {
+        let sample = base.fork();
+        let reply =
+            sample.done_by(who, "POST", path, json!({ "nodes": ["7"], "change": { "user": "stranger" } })).await;
+        assert_eq!(approved(&sample, 7), "");
+        sample.done_by(who, "POST", path, json!({ "restore": reply["before"] })).await;
+        assert_eq!(approved(&sample, 7), expected);
+    }
+}
+
+#[tokio::test]
 async fn a_host_name_does_not_take_the_name_of_a_dns_record() {
     let sample = Sample::new().await;
     let records = ["grafana", "machine40.tail.example.net"].map(|name| json!({ "name": name, "value": "10.0.0.1" }));

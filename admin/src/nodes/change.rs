@@ -340,7 +340,18 @@ async fn change_one(
     };
     let command_id = api.command_id(caller, id);
     let answer = propose(api, caller, command_id, change.command(node).0).await?;
-    let (_, mut was) = change.command(api.backend.latest().node_before(command_id).unwrap_or(node));
+    let latest = api.backend.latest();
+    let old = latest.node_before(command_id).unwrap_or(node);
+    let (_, mut was) = change.command(old);
+    // A change of owner ends approvals, and undoing it brings back only the automatic ones.
+    let has_lost = |new: &Node| {
+        old.approved_routes.difference(&new.approved_routes).any(|route| !old.auto_approved.contains_key(route))
+    };
+    if caller.rights.write.has(access::Scope::Routes)
+        && latest.after_command(command_id).node(old.id).is_some_and(|new| has_lost(new))
+    {
+        was.approved_routes = Some(old.approved_routes.clone());
+    }
     if let Some(fields) = earlier {
         was.take_from(fields);
     }

@@ -196,6 +196,10 @@ describe('daily work', () => {
     await page.keyboard.press('Tab');
     const tag = await page.innerText(`${DIALOG} pre`);
     await submit(page);
+    // The first tag is a change of owner.
+    await see(page, '.notice', 'is no longer approved for 10.1.0.0/24');
+    await page.getByRole('button', { name: 'Approve routes' }).press('Enter');
+    await page.getByRole('button', { name: 'Approve routes' }).waitFor({ state: 'detached' });
     const changed = { tags: ['tag:web'], expired: false, approvedRoutes: ['10.1.0.0/24'] };
     expect(await machines('bulk')).toMatchObject([changed, changed]);
     await eventually(() => lab.shell(tag));
