@@ -309,8 +309,12 @@ fn open_database(path: &Path, disk: &dyn Disk) -> Result<DB, OpenError> {
     } else {
         disk.create_dir_all(path)?;
     }
+    // The state and the end of the log are in memory, so few blocks are read twice. The default is 32 MiB for each table.
+    let mut blocks = rocksdb::BlockBasedOptions::default();
+    blocks.set_block_cache(&rocksdb::Cache::new_lru_cache(4 << 20));
     let families = Table::ALL.map(|table| {
         let mut family = portable_options();
+        family.set_block_based_table_factory(&blocks);
         family.set_write_buffer_size(if table == Table::Meta { 1 << 20 } else { 16 << 20 });
         if env.is_some() {
             // Simulations run many short-lived members in one process: allocate memory in small blocks.

@@ -11,6 +11,7 @@ use crate::backup::{
 
 /// Segments read at the same time: a day of them is read from a distant bucket within minutes.
 const READ_AHEAD: usize = 16;
+const ENTRIES_PER_TURN: u64 = 16;
 
 /// Result of a replay.
 #[derive(Debug)]
@@ -176,7 +177,7 @@ async fn replay_from(
     let mut segments = stream::iter(later)
         .map(move |item| {
             let source = source.clone();
-            async move { source.segment(&item).await }
+            async move { source.read(&item).await }
         })
         .buffered(READ_AHEAD);
     // A damaged segment may have been written again under another name.
@@ -185,8 +186,12 @@ async fn replay_from(
         let at = done.state.revision().0;
         match item {
             BackupObject::Full { index, .. } if compare && *index == at && *index != done.head.index => {
+                // One state at a time. Reading a full backup compares its state with the hash in its header.
+                let replayed = std::mem::take(&mut done.state);
+                let hash = repository.slowly(move || replayed.hash()).await?;
                 let other = repository.full(item).await?;
-                if other.state.hash() != done.state.hash() {
+                done.state = other.state;
+                if other.head.state_hash.0[..] != hash {
                     return Err(BackupError::Damaged {
                         path: repository.path(item),
                         why: "replaying the log produces a different state".into(),
@@ -206,7 +211,8 @@ async fn replay_from(
                 if *last <= at {
                     continue;
                 }
-                let (segment, entries) = match read {
+                // Only now: decoded, a segment is many times larger.
+                let (segment, entries) = match async { repository.decode_segment(item, read?).await }.await {
                     Ok(read) => read,
                     Err(error) => {
                         done.had_read_error |= matches!(error, BackupError::Disk { .. });
@@ -221,6 +227,10 @@ async fn replay_from(
                         return Ok(done);
                     }
                     done.entries += 1;
+                    // A test restore shares its threads with Raft.
+                    if done.entries.is_multiple_of(ENTRIES_PER_TURN) {
+                        tokio::task::yield_now().await;
+                    }
                 }
                 done.term = done.term.max(segment.term);
             }

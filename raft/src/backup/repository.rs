@@ -176,7 +176,7 @@ impl BackupRepository {
         Ok(items)
     }
 
-    async fn read(&self, item: &BackupObject) -> Result<Bytes, BackupError> {
+    pub(super) async fn read(&self, item: &BackupObject) -> Result<Bytes, BackupError> {
         let name = below(&self.folder, &item.file_name());
         let bytes = self.place.get(&name).await.map_err(self.failed(&self.path(item)))?;
         Ok(bytes.ok_or_else(|| self.damaged(item, "it does not exist"))?.into())
@@ -203,7 +203,10 @@ impl BackupRepository {
         }
     }
 
-    async fn slowly<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, BackupError> {
+    pub(super) async fn slowly<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, BackupError> {
         run_blocking(&self.disk, work).await.map_err(self.failed(&self.name()))
     }
 
@@ -246,7 +249,14 @@ impl BackupRepository {
     }
 
     pub async fn segment(&self, item: &BackupObject) -> Result<(LogSegmentHeader, Vec<Entry>), BackupError> {
-        let bytes = self.read(item).await?;
+        self.decode_segment(item, self.read(item).await?).await
+    }
+
+    pub(super) async fn decode_segment(
+        &self,
+        item: &BackupObject,
+        bytes: Bytes,
+    ) -> Result<(LogSegmentHeader, Vec<Entry>), BackupError> {
         self.slowly(move || format::segment_from_file(&bytes)).await?.map_err(|why| self.damaged(item, why))
     }
 
