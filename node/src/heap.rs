@@ -8,6 +8,35 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Trimming walks the whole heap, so a member at rest does not do it.
 const GROWTH_KB: u64 = 8 * 1024;
 
+/// Must run before the process has threads.
+///
+/// glibc has eight arenas for each core, and each keeps its own peak. After freeing one snapshot, it also stops mapping
+/// buffers of that size separately, and then cannot return them. Together that doubles the heap of a busy member.
+#[allow(unsafe_code, reason = "mallopt takes no pointer")]
+pub fn configure() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    {
+        use std::ffi::c_int;
+
+        unsafe extern "C" {
+            safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+        }
+        const M_TRIM_THRESHOLD: c_int = -1;
+        const M_MMAP_THRESHOLD: c_int = -3;
+        const M_ARENA_MAX: c_int = -8;
+        let cores = std::thread::available_parallelism().map_or(2, |cores| cores.get().clamp(2, 64) as c_int);
+        for (variable, parameter, value) in [
+            ("MALLOC_ARENA_MAX", M_ARENA_MAX, cores),
+            ("MALLOC_MMAP_THRESHOLD_", M_MMAP_THRESHOLD, 1 << 20),
+            ("MALLOC_TRIM_THRESHOLD_", M_TRIM_THRESHOLD, 4 << 20),
+        ] {
+            if std::env::var_os(variable).is_none() {
+                mallopt(parameter, value);
+            }
+        }
+    }
+}
+
 /// Trims the heap once the process has stopped growing.
 pub async fn trim_after_bursts(disk: Arc<dyn Disk>) {
     watch_growth(|| resident_kb(&*disk), async || drop(tokio::task::spawn_blocking(trim).await)).await;
