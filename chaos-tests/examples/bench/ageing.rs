@@ -16,7 +16,7 @@ use http::Method;
 use serde_json::{Value, json};
 use tokio::{process::Command, time::sleep};
 
-use crate::table::ResultTable;
+use crate::{table::ResultTable, usage::ServerProcesses};
 
 /// What happens in the year.
 #[derive(clap::Args)]
@@ -51,7 +51,7 @@ pub async fn run(Arguments { members, jobs, dns_edits, steps }: Arguments) -> Re
     let first_change = cluster.ask(0, Method::GET, "/api/v1/cluster/audit?object=policy", None).await?["rows"].take();
 
     let largest = |cluster: &ProcessCluster| cluster.memory().into_values().fold(0.0, f64::max);
-    let mut peak_mb = 0f64;
+
     for step in 0..steps {
         let part = |all: usize| all * step / steps..all * (step + 1) / steps;
         let running = stream::iter(part(jobs)).map(|number| job(&cluster, number % members, number, &client["key"]));
@@ -59,7 +59,7 @@ pub async fn run(Arguments { members, jobs, dns_edits, steps }: Arguments) -> Re
         for number in part(dns_edits) {
             edit_records(&cluster, json!({ "add": [record(RECORDS + number)], "remove": [record(number)] })).await?;
         }
-        peak_mb = peak_mb.max(largest(&cluster));
+
         eprintln!("{} jobs, {} DNS edits: {:.0} MB", part(jobs).end, part(dns_edits).end, largest(&cluster));
         set_clocks_ahead(&cluster, part(YEAR_SECS).end)?;
         sleep(CLOCKS_SETTLE).await;
@@ -79,7 +79,8 @@ pub async fn run(Arguments { members, jobs, dns_edits, steps }: Arguments) -> Re
     table.record("Audit log", format!("{} to {}", kept[0]["record"]["at"], last[0]["record"]["at"]));
     let keys = get("preauthkey").await?;
     table.record("Pre-auth keys", keys["preAuthKeys"].as_array().context("no list")?.len().to_string());
-    table.record("Largest member after any step", format!("{peak_mb:.0} MB"));
+    let processes = ServerProcesses((0..members).filter_map(|member| cluster.pid(member)).collect());
+    table.record("Peak of any member", format!("{:.0} MB", processes.largest_peak_kb()? / 1024.0));
     table.record("Largest member at the end", format!("{:.0} MB", largest(&cluster)));
     table.record("Full backup", format!("{:.1} MB", backup.body().len() as f64 / 1e6));
     table.print();

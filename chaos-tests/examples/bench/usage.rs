@@ -32,6 +32,12 @@ impl ServerProcesses {
         self.0.iter().map(|pid| resident(pid).context("the server has ended")).sum()
     }
 
+    /// The most resident memory that any one of them has had.
+    pub fn largest_peak_kb(&self) -> Result<f64> {
+        let peak = |pid| number_after(Path::new(&format!("/proc/{pid}/status")), "VmHWM:");
+        self.0.iter().try_fold(0f64, |most, pid| Ok(most.max(peak(pid).context("the server has ended")?)))
+    }
+
     /// The share of a core that is used during `span`.
     pub async fn cpu_share(&self, span: Duration) -> f64 {
         let (before, begun) = (self.cpu_secs(), Instant::now());
