@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -13,7 +14,7 @@ from scenarios.context import Context
 from system import ScenarioError, require, wait_until
 
 ROUND_TRIP_MS = 70
-SAMPLES = 5
+SAMPLES = 8
 DEVICES = "v2/tailnet/-/devices"
 # `#` stands for a number that differs in each request.
 WRITES: list[tuple[str, str, object]] = [
@@ -44,7 +45,9 @@ def run(context: Context) -> None:
     credentials = _credentials(first, key)
     before = _round_trips(members, key, 0)
     stored = _stored(first)
-    first.run("rm -rf old.hsrbak restored; hsraft recovery-key create --force >old.key; hsraft snapshot save old.hsrbak")
+    first.run(
+        "rm -rf old.hsrbak restored; hsraft recovery-key create --force >old.key; hsraft snapshot save old.hsrbak"
+    )
 
     def check() -> None:
         for member in members:
@@ -95,9 +98,12 @@ def _round_trips(members: Sequence[Machine], key: str, number: int) -> dict[str,
     counts = {}
     for role, member in (("leader", members[0]), ("follower", members[1])):
         for write in WRITES:
-            requests = (json.loads(json.dumps(write).replace("#", str(number + nth))) for nth in range(SAMPLES))
-            secs = min(_call(member, key, *request)[1] for request in requests)
-            counts[f"{role}, {write[0]} {write[1]}"] = round(secs * 1000 / ROUND_TRIP_MS)
+            secs = []
+            for nth in range(SAMPLES):
+                # At a steady pace, every request could wait behind a heartbeat that is under way.
+                time.sleep(nth * 0.025)
+                secs.append(_call(member, key, *json.loads(json.dumps(write).replace("#", str(number + nth))))[1])
+            counts[f"{role}, {write[0]} {write[1]}"] = round(min(secs) * 1000 / ROUND_TRIP_MS)
         number += SAMPLES
     return counts
 
