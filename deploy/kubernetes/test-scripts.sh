@@ -41,10 +41,19 @@ FAKE
 given() { # FILE=TEXT…
     for pair; do echo "${pair#*=}" >"$work/${pair%%=*}"; done
 }
+# Ends what COMMAND leaves running, as the end of a container does: it would take the next case's reply or move its clock.
+# Those processes inherit descriptor 3, so the output ends only when they are gone.
+contained() { # COMMAND…
+    local code=0
+    timeout 120 "$@" 2>&1 3>&1 &
+    wait $! || code=$?
+    kill -KILL -- -$! 2>/dev/null || true
+    return "$code"
+}
 expect() { # CODE TEXT WHAT COMMAND…
     local code=0 said
     : >"$LOG"
-    said=$(timeout 120 "${@:4}" 2>&1) || code=$?
+    said=$(contained "${@:4}") || code=$?
     said+=$(<"$LOG")
     [[ $code = "$1" && $said = *"$2"* ]] || { echo "FAILED: $3: exit $code, $said" >&2; exit 1; }
 }
@@ -76,17 +85,19 @@ probe 0 "" "too few others are ready"
 given now=3000
 probe 0 "" "too few others have been ready for long"
 
-mkfifo "$work/result"
+new_pod() { # TIME
+    rm -f "$work/result"
+    mkfifo "$work/result"
+    given now="$1"
+}
 waits() { # WHAT
-    given now=0
+    new_pod 0
     hook 0 "" "$1"
     [ ! -s "$LOG" ] || { echo "FAILED: $1: $(<"$LOG")" >&2; exit 1; }
 }
 gives_up() { # TEXT WHAT
-    given now=0
+    new_pod 0
     hook 0 "$@"
-    # Ends the member's command, as the end of the container does.
-    echo 0 >"$work/result"
 }
 waits "another pod is ready"
 given hsraft-ready= dns-down=
@@ -95,6 +106,7 @@ rm "$work/dns-down"
 gives_up "no pod has been ready" "all pods are deleted"
 given hsraft-members= hsraft-ready=10.0.0.2
 gives_up "was deleted" "the release is uninstalled"
-given hsraft-members="$all" now=1000
+given hsraft-members="$all"
+new_pod 1000
 echo 20 >"$work/result" &
 hook 20 "member stop failed (exit 20)" "the member does not get its turn"
