@@ -27,7 +27,7 @@ static OPENAPI: LazyLock<Value> = LazyLock::new(document::build);
 static SWAGGER: LazyLock<Value> = LazyLock::new(|| swagger::convert(&OPENAPI));
 static PAGE: LazyLock<String> = LazyLock::new(|| page::render(&OPENAPI));
 static YAML: LazyLock<String> =
-    LazyLock::new(|| serde_yaml_ng::to_string(&*OPENAPI).expect("JSON can be written as YAML"));
+    LazyLock::new(|| yaml_serde::to_string(&*OPENAPI).expect("JSON can be written as YAML"));
 
 /// The documents, without authentication: they are the same for every installation.
 pub(crate) fn routes() -> Router<Api> {

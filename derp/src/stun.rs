@@ -35,7 +35,7 @@ pub fn parse_request(bytes: &[u8]) -> Option<TransactionId> {
         return None;
     }
     let covered = &bytes[..bytes.len() - FINGERPRINT_LEN];
-    if fingerprint[4..8] != (crc32(covered) ^ FINGERPRINT_XOR).to_be_bytes() {
+    if fingerprint[4..8] != (crc32fast::hash(covered) ^ FINGERPRINT_XOR).to_be_bytes() {
         return None;
     }
     if !is_tailscale(before)? {
@@ -94,7 +94,7 @@ pub fn request(transaction: &TransactionId) -> Vec<u8> {
     out.extend_from_slice(&SOFTWARE.to_be_bytes());
     out.extend_from_slice(&(SOFTWARE_NAME.len() as u16).to_be_bytes());
     out.extend_from_slice(SOFTWARE_NAME);
-    let fingerprint = crc32(&out) ^ FINGERPRINT_XOR;
+    let fingerprint = crc32fast::hash(&out) ^ FINGERPRINT_XOR;
     out.extend_from_slice(&FINGERPRINT.to_be_bytes());
     out.extend_from_slice(&4u16.to_be_bytes());
     out.extend_from_slice(&fingerprint.to_be_bytes());
@@ -105,18 +105,6 @@ fn be16(bytes: &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes(bytes.try_into().ok()?))
 }
 
-/// CRC-32 as in Ethernet and zip; requests are so short that a table would not pay.
-fn crc32(bytes: &[u8]) -> u32 {
-    let mut crc = u32::MAX;
-    for byte in bytes {
-        crc ^= u32::from(*byte);
-        for _ in 0..8 {
-            crc = (crc >> 1) ^ (0xedb8_8320 & (crc & 1).wrapping_neg());
-        }
-    }
-    !crc
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -124,8 +112,8 @@ mod tests {
     const TRANSACTION: TransactionId = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
 
     #[test]
-    fn crc_of_the_usual_nine_digits() {
-        assert_eq!(crc32(b"123456789"), 0xcbf4_3926);
+    fn a_request_ends_with_its_fingerprint() {
+        assert!(hex::encode(request(&TRANSACTION)).ends_with("80280004b32c370f"));
     }
 
     #[test]

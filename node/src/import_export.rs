@@ -24,7 +24,7 @@ use headscale::{
 };
 use serde::Serialize;
 use serde_json::json;
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use state_machine::{codes, counted};
 

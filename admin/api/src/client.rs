@@ -362,13 +362,11 @@ pub fn escape(text: &str) -> String {
     escaped
 }
 
-/// Where the machines we know keep the certificates they trust.
-const SYSTEM_BUNDLES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
+/// The certificates that this machine trusts, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`. Read anew each time, so
+/// that an added CA needs no restart.
+pub fn system_certificates() -> Vec<CertificateDer<'static>> {
+    rustls_native_certs::load_native_certs().certs
+}
 
 /// TLS with any certificate, for a probe that sends nothing secret.
 pub async fn unverified_tls<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin>(
@@ -393,19 +391,14 @@ fn tls(trust: &Trust) -> Result<rustls::ClientConfig, Problem> {
 }
 
 fn roots(trust: &Trust) -> Result<rustls::RootCertStore, Problem> {
-    let files: Vec<PathBuf> = match trust {
-        Trust::File(file) => vec![file.clone()],
-        _ => match std::env::var_os("SSL_CERT_FILE") {
-            Some(file) => vec![file.into()],
-            None => SYSTEM_BUNDLES.iter().map(PathBuf::from).filter(|file| file.exists()).take(1).collect(),
-        },
-    };
     let mut roots = rustls::RootCertStore::empty();
-    for file in &files {
+    if let Trust::File(file) = trust {
         let certificates = CertificateDer::pem_file_iter(file).map_err(|error| {
             Problem::of(&codes::FILE_UNREADABLE, format!("cannot read certificates from {}: {error}", file.display()))
         })?;
         roots.add_parsable_certificates(certificates.flatten());
+    } else {
+        roots.add_parsable_certificates(system_certificates());
     }
     match roots.is_empty() {
         true => Err(Problem::of(

@@ -5,7 +5,7 @@
 use std::{cell::Cell, fmt, marker::PhantomData};
 
 use serde::de::{self, DeserializeOwned, DeserializeSeed, VariantAccess};
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 /// The longest real files are lists of DNS records, at about 100 bytes a record.
 const BYTES_MAX: usize = 8 << 20;
@@ -21,7 +21,7 @@ pub enum YamlError {
     /// With the line, where it is known.
     TooDeep(Option<usize>),
     TooManyAliases,
-    Invalid(serde_yaml_ng::Error),
+    Invalid(yaml_serde::Error),
 }
 
 impl YamlError {
@@ -117,13 +117,13 @@ pub fn parse_with<'de, S: DeserializeSeed<'de>>(text: &'de str, seed: S) -> Resu
     // Without aliases a byte of text makes less than two values or bytes.
     let (budget, exceeded) = (Cell::new(2 * text.len() + EXPANSION_MAX), Cell::new(None));
     let measure = Measure { depth: 0, budget: &budget, exceeded: &exceeded };
-    measure.deserialize(serde_yaml_ng::Deserializer::from_str(text)).map_err(|error| match exceeded.take() {
+    measure.deserialize(yaml_serde::Deserializer::from_str(text)).map_err(|error| match exceeded.take() {
         Some(limit) => limit,
         // The library's own limit for aliases.
         None if error.to_string().starts_with("repetition limit") => YamlError::TooManyAliases,
         None => YamlError::Invalid(error),
     })?;
-    seed.deserialize(serde_yaml_ng::Deserializer::from_str(text)).map_err(YamlError::Invalid)
+    seed.deserialize(yaml_serde::Deserializer::from_str(text)).map_err(YamlError::Invalid)
 }
 
 /// Where a character stands inside brackets (libyaml, `scanner.c`).

@@ -11,9 +11,9 @@ use api::{
     files,
     problem::Problem,
 };
-use serde_yaml_ng::Value;
 use state_machine::{Timestamp, codes};
 use url::Url;
+use yaml_serde::Value;
 
 use super::{
     GlobalOptions, duration,

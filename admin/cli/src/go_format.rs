@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn yaml_keeps_them() {
-        let text = serde_yaml_ng::to_string(&GoYaml(&vec![key()].doc())).unwrap();
+        let text = yaml_serde::to_string(&GoYaml(&vec![key()].doc())).unwrap();
         for line in [
             "- user:\n    id: 1\n",
             "    profilepicurl: ''\n",

@@ -260,7 +260,7 @@ impl Pages<'_> {
 
 fn render<T: Serialize>(value: &T, format: Format) -> Result<String, Problem> {
     match format {
-        Format::Yaml => serde_yaml_ng::to_string(value).map_err(unwritable),
+        Format::Yaml => yaml_serde::to_string(value).map_err(unwritable),
         Format::JsonLine => serde_json::to_string(value).map_err(unwritable).map(|text| text + "\n"),
         Format::Json | Format::Human | Format::Markdown | Format::Html => {
             let mut bytes = Vec::new();

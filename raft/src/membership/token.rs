@@ -49,7 +49,9 @@ impl JoinCredential {
         let mut parts = text.trim().split('.');
         let (prefix, cluster_id, pin, id, secret) =
             (parts.next()?, parts.next()?, parts.next()?, parts.next()?, parts.next()?);
-        let is_word = |word: &str, length| word.len() == length && word.bytes().all(|byte| ALPHABET.contains(&byte));
+        let is_word = |word: &str, length| {
+            word.len() == length && word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'2'..=b'7'))
+        };
         if prefix != PREFIX || parts.next().is_some() || !is_word(id, 8) || !is_word(secret, 52) {
             return None;
         }
@@ -71,40 +73,14 @@ pub fn token_cluster_id(token: &str) -> Option<String> {
     JoinCredential::parse(token).map(|token| token.cluster_id)
 }
 
-const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
-
 /// RFC 4648, section 6, lower case and without padding.
 pub fn base32(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity((bytes.len() * 8).div_ceil(5));
-    let (mut buffer, mut bits) = (0u32, 0);
-    for byte in bytes {
-        buffer = (buffer << 8) | u32::from(*byte);
-        bits += 8;
-        while bits >= 5 {
-            bits -= 5;
-            text.push(char::from(ALPHABET[(buffer >> bits) as usize & 31]));
-        }
-    }
-    if bits > 0 {
-        text.push(char::from(ALPHABET[(buffer << (5 - bits)) as usize & 31]));
-    }
-    text
+    data_encoding::BASE32_NOPAD.encode(bytes).to_ascii_lowercase()
 }
 
 /// Reads [`base32`].
 pub fn from_base32(text: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(text.len() * 5 / 8);
-    let (mut buffer, mut bits) = (0u32, 0);
-    for letter in text.bytes() {
-        let value = ALPHABET.iter().position(|known| *known == letter)?;
-        buffer = ((buffer << 5) | value as u32) & 0xfff;
-        bits += 5;
-        if bits >= 8 {
-            bits -= 8;
-            bytes.push((buffer >> bits) as u8);
-        }
-    }
-    Some(bytes)
+    data_encoding::BASE32_NOPAD_NOCASE.decode(text.as_bytes()).ok()
 }
 
 #[cfg(test)]

@@ -189,7 +189,7 @@ pub(crate) fn nearest_attribute(name: &str) -> Option<&'static str> {
         // People leave out the URL before a name.
         let forms = [known, known.trim_start_matches("https://"), known.rsplit('/').next().unwrap_or(known)];
         let close = forms.into_iter().filter(|form| form.len().abs_diff(name.len()) <= EDITS_MAX);
-        let edits = close.map(|form| edit_distance(&name, form)).min()?;
+        let edits = close.map(|form| strsim::levenshtein(&name, form)).min()?;
         (edits <= EDITS_MAX.min(name.len() / 3)).then_some((edits, known))
     };
     let known = ATTRIBUTES.iter().flat_map(|(_, names)| names.iter().copied());
@@ -198,19 +198,6 @@ pub(crate) fn nearest_attribute(name: &str) -> Option<&'static str> {
 
 /// A name that needs more edits is another name.
 const EDITS_MAX: usize = 3;
-
-/// Levenshtein's distance, in bytes.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.bytes().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
-        for (j, y) in b.bytes().enumerate() {
-            let best = (diagonal + usize::from(x != y)).min(row[j] + 1).min(row[j + 1] + 1);
-            diagonal = std::mem::replace(&mut row[j + 1], best);
-        }
-    }
-    row[b.len()]
-}
 
 /// What a node's attributes say about NextDNS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use api::{
     key_format,
     secrets::{PREFIXES, SecretShape, is_secret_name},
 };
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 const REMOVED: &str = "(removed)";
 /// A shorter secret may be an ordinary word, which would be guessed from the places where it is missing.
@@ -36,7 +36,7 @@ impl KnownSecrets {
         }
         // A spelling that only the parser knows: the file is written anew, without its comments.
         remove_values(&mut parsed, &secrets);
-        mask_text(&serde_yaml_ng::to_string(&parsed).unwrap_or_default())
+        mask_text(&yaml_serde::to_string(&parsed).unwrap_or_default())
     }
 
     /// A text without the secrets of all files so far.

@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn the_configuration_is_yaml() {
-        let value: serde_yaml_ng::Value = api::yaml::parse(&layout().config(&layout().place(1))).unwrap();
+        let value: yaml_serde::Value = api::yaml::parse(&layout().config(&layout().place(1))).unwrap();
         assert_eq!(value["server_url"], "http://127.0.0.1:8080");
         assert_eq!(value["listen_addr"], "127.0.0.1:8090");
         assert_eq!(value["unix_socket"], "/tmp/a lab/hs2/hsraft.sock");

@@ -1,83 +1,26 @@
 //! Two texts line by line.
 
+use std::time::Duration;
+
+use similar::{Algorithm, capture_diff_slices_deadline, group_diff_ops};
+
 /// Equal lines that are shown around a difference.
 const AROUND: usize = 3;
-/// Beyond this product of lengths the middle is shown as taken away and put in.
-const PRODUCT_MAX: usize = 4_000_000;
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Step {
-    Same,
-    Gone,
-    New,
-}
+/// After this time the rest is still correct, but not the shortest.
+const SEARCH_MAX: Duration = Duration::from_secs(2);
 
 /// What to take away (`-`) and put in (`+`) to get from one text to the other, with some lines around; empty for equal
 /// texts.
 pub fn differences(old: &str, new: &str) -> String {
     let (old, new): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
-    let steps = steps(&old, &new);
-    let near = |index: usize| {
-        let from = index.saturating_sub(AROUND);
-        steps[from..(index + AROUND + 1).min(steps.len())].iter().any(|step| *step != Step::Same)
-    };
-    let (mut text, mut left, mut right, mut shown) = (String::new(), 0, 0, false);
-    for (index, step) in steps.iter().enumerate() {
-        let show = near(index);
-        if show && !shown {
-            text += &format!("@@ line {} → line {} @@\n", left + 1, right + 1);
+    let (deadline, mut text) = ((tokio::time::Instant::now() + SEARCH_MAX).into_std(), String::new());
+    for group in group_diff_ops(capture_diff_slices_deadline(Algorithm::Myers, &old, &new, Some(deadline)), AROUND) {
+        text += &format!("@@ line {} → line {} @@\n", group[0].old_range().start + 1, group[0].new_range().start + 1);
+        for change in group.iter().flat_map(|step| step.iter_changes(&old, &new)) {
+            text += &format!("{}{}\n", change.tag(), change.value());
         }
-        shown = show;
-        let (mark, line) = match step {
-            Step::Same => (' ', new[right]),
-            Step::Gone => ('-', old[left]),
-            Step::New => ('+', new[right]),
-        };
-        if show {
-            text += &format!("{mark}{line}\n");
-        }
-        left += usize::from(*step != Step::New);
-        right += usize::from(*step != Step::Gone);
     }
     text
-}
-
-/// The longest common subsequence, between what the texts share at both ends.
-fn steps(old: &[&str], new: &[&str]) -> Vec<Step> {
-    let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let (old, new) = (&old[head..], &new[head..]);
-    let tail = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
-    let (old, new) = (&old[..old.len() - tail], &new[..new.len() - tail]);
-    let mut steps = vec![Step::Same; head];
-    if old.len().saturating_mul(new.len()) > PRODUCT_MAX {
-        steps.extend(vec![Step::Gone; old.len()]);
-        steps.extend(vec![Step::New; new.len()]);
-    } else {
-        // common[i][j]: how much old[i..] and new[j..] have in common.
-        let mut common = vec![vec![0u32; new.len() + 1]; old.len() + 1];
-        for i in (0..old.len()).rev() {
-            for j in (0..new.len()).rev() {
-                common[i][j] = match old[i] == new[j] {
-                    true => common[i + 1][j + 1] + 1,
-                    false => common[i + 1][j].max(common[i][j + 1]),
-                };
-            }
-        }
-        let (mut i, mut j) = (0, 0);
-        while i < old.len() || j < new.len() {
-            let step = match (old.get(i), new.get(j)) {
-                (Some(a), Some(b)) if a == b => Step::Same,
-                (Some(_), Some(_)) if common[i + 1][j] >= common[i][j + 1] => Step::Gone,
-                (Some(_), None) => Step::Gone,
-                _ => Step::New,
-            };
-            i += usize::from(step != Step::New);
-            j += usize::from(step != Step::Gone);
-            steps.push(step);
-        }
-    }
-    steps.extend(vec![Step::Same; tail]);
-    steps
 }
 
 #[cfg(test)]
@@ -97,5 +40,7 @@ mod tests {
         let long: String = (0..3_000).map(|n| format!("x{n}\n")).collect();
         let other: String = (0..3_000).map(|n| format!("y{n}\n")).collect();
         assert_eq!(differences(&long, &other).lines().count(), 6_001);
+        let large: String = (0..50_000).map(|n| format!("x{n}\n")).collect();
+        assert_eq!(differences(&large, &format!("first\n{large}last\n")).lines().count(), 10);
     }
 }

@@ -19,7 +19,7 @@ pub fn preview(scenario: &str, output: &Output) -> Result<i32, Problem> {
     // Keys are those of the wire, and stay as they are.
     let text = match output.format {
         Format::JsonLine => serde_json::to_string(&answer).map_err(|error| error.to_string()),
-        Format::Yaml => serde_yaml_ng::to_string(&answer).map_err(|error| error.to_string()),
+        Format::Yaml => yaml_serde::to_string(&answer).map_err(|error| error.to_string()),
         _ => serde_json::to_string_pretty(&answer).map_err(|error| error.to_string()),
     };
     let text = text.map_err(|why| Problem::of(&codes::OUTPUT_BROKEN, why))?;

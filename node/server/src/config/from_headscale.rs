@@ -8,8 +8,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use serde_yaml_ng::{Mapping, Value};
 use world::Disk;
+use yaml_serde::{Mapping, Value};
 
 use super::{
     keys::{self, KnownKey, Retired},
@@ -174,7 +174,7 @@ fn translated(
 }
 
 fn write(value: &Value) -> Result<String, String> {
-    serde_yaml_ng::to_string(value).map_err(|error| error.to_string())
+    yaml_serde::to_string(value).map_err(|error| error.to_string())
 }
 
 /// Variables win over the file, as they do at Headscale.

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use super::{
     keys::{self, RETIRED, Retired},
@@ -39,7 +39,7 @@ pub fn migrate(text: &str) -> Result<MigratedConfig, String> {
         None => {
             changes
                 .push("the file could not be edited line by line, so it was rewritten without its comments".to_owned());
-            serde_yaml_ng::to_string(&value).map_err(|error| error.to_string())?
+            yaml_serde::to_string(&value).map_err(|error| error.to_string())?
         }
     };
     Ok(MigratedConfig { text, changes })
@@ -183,7 +183,7 @@ fn put(lines: &mut Vec<String>, path: &str, value: &Value) -> Option<()> {
     for part in rest.iter().rev() {
         new = Value::Mapping([(Value::String((*part).to_owned()), new)].into_iter().collect());
     }
-    let text = serde_yaml_ng::to_string(&new).ok()?;
+    let text = yaml_serde::to_string(&new).ok()?;
     let new = text.lines().map(|line| format!("{}{line}", " ".repeat(indent)));
     lines.splice(position..position, new.collect::<Vec<_>>());
     Some(())

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::SocketAddr};
 
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use super::{
     DATA_DIR,
@@ -25,7 +25,7 @@ pub fn shared_part(text: &str) -> String {
 fn edited_or_anew(edited: String, value: &Value) -> String {
     match api::yaml::parse_file(&edited).is_ok_and(|read| read == *value) {
         true => edited,
-        false => serde_yaml_ng::to_string(value).unwrap_or_default(),
+        false => yaml_serde::to_string(value).unwrap_or_default(),
     }
 }
 
@@ -35,14 +35,14 @@ type Change = (String, Option<String>);
 /// Takes out what is one machine's own, and sections that are empty then.
 fn strip(above: &str, value: &mut Value, changes: &mut Vec<Change>) {
     let Value::Mapping(mapping) = value else { return };
-    let mut kept = serde_yaml_ng::Mapping::new();
+    let mut kept = yaml_serde::Mapping::new();
     for (key, mut value) in std::mem::take(mapping) {
         let name = key.as_str().unwrap_or_default().to_lowercase();
         let path = if above.is_empty() { name } else { format!("{above}.{name}") };
         let is_elsewhere = path == "cluster.data_dir" && value.as_str() != Some(DATA_DIR);
-        let held = value.as_mapping().map_or(0, serde_yaml_ng::Mapping::len);
+        let held = value.as_mapping().map_or(0, yaml_serde::Mapping::len);
         strip(&path, &mut value, changes);
-        let is_emptied = held > 0 && value.as_mapping().is_some_and(serde_yaml_ng::Mapping::is_empty);
+        let is_emptied = held > 0 && value.as_mapping().is_some_and(yaml_serde::Mapping::is_empty);
         // On another machine they would be wrong.
         let is_own = matches!(keys::find(&path), Some(KnownKey::Read(key)) if key.scope == Scope::Machine);
         if is_own || is_elsewhere || is_emptied {

@@ -7,7 +7,7 @@ pub fn mistake(text: &str) -> Option<(usize, String)> {
     let found = text.lines().enumerate().find_map(|(index, line)| Some((index + 1, shown(in_line(line)?))));
     found.or_else(|| {
         // Within braces tabs are allowed.
-        api::yaml::parse::<serde_yaml_ng::Value>(text).err().filter(|error| !error.is_over_limit())?;
+        api::yaml::parse::<yaml_serde::Value>(text).err().filter(|error| !error.is_over_limit())?;
         let has_tab = |line: &str| line[..line.len() - line.trim_start().len()].contains('\t');
         let line = text.lines().position(has_tab)? + 1;
         Some((line, "is indented with a tab: YAML allows only spaces".to_owned()))

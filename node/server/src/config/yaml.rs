@@ -1,6 +1,6 @@
 //! Values under dotted paths, whatever the case of their letters.
 
-use serde_yaml_ng::{Mapping, Value};
+use yaml_serde::{Mapping, Value};
 
 use super::{keys, tree::Node, values};
 
@@ -40,7 +40,7 @@ fn nest(above: &str, mapping: Mapping, to: &mut Value) {
 }
 
 fn scalar(value: &Value) -> String {
-    value.as_str().map_or_else(|| serde_yaml_ng::to_string(value).unwrap_or_default().trim().to_owned(), str::to_owned)
+    value.as_str().map_or_else(|| yaml_serde::to_string(value).unwrap_or_default().trim().to_owned(), str::to_owned)
 }
 
 /// The texts of a list, or the words of a text.

@@ -1,10 +1,6 @@
 //! One HTTP request through the world's network: bounded, with a deadline. Only [`download`] follows redirects.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, header};
@@ -27,14 +23,6 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// As many as Go follows (`net/http`, `defaultCheckRedirect`).
 const REDIRECTS_MAX: usize = 10;
-
-/// Where systems keep their CA bundle.
-const CA_BUNDLES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 /// Why a request failed.
 #[derive(Debug, Error)]
@@ -273,13 +261,14 @@ async fn exchange_slowly(
 }
 
 fn client_config(authorities: Option<&Path>, disk: &dyn Disk) -> Result<Arc<ClientConfig>, FetchError> {
-    let named: Vec<PathBuf> = match authorities {
-        Some(path) => vec![path.to_owned()],
-        None => CA_BUNDLES.iter().map(PathBuf::from).collect(),
+    let certificates = match authorities {
+        Some(path) => {
+            CertificateDer::pem_slice_iter(&disk.read(path).ok().flatten().unwrap_or_default()).flatten().collect()
+        }
+        None => api::client::system_certificates(),
     };
-    let pem = named.iter().find_map(|path| disk.read(path).ok().flatten()).ok_or(FetchError::NoAuthorities)?;
     let mut roots = RootCertStore::empty();
-    let (good, _) = roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).filter_map(Result::ok));
+    let (good, _) = roots.add_parsable_certificates(certificates);
     if good == 0 {
         return Err(FetchError::NoAuthorities);
     }
