@@ -1,6 +1,7 @@
 //! Reading requests the way Headscale's consoles send them: JSON under any `Content-Type` or none, an empty body for
 //! `{}`, parameters in the query, the body or both.
 
+mod fields;
 mod query;
 
 pub use query::{Consistency, Query, from_pairs, pairs};
@@ -80,20 +81,27 @@ impl<T: DeserializeOwned, S: Sync, const BYTES_MAX: usize, const STRICT: bool> F
 }
 
 pub fn parsed<T: DeserializeOwned>(text: &[u8], is_strict: bool) -> Result<T, ApiError> {
-    // serde would read a list as the fields of a struct, in their order.
     if text.trim_ascii_start().starts_with(b"[") {
         return Err(ApiError::invalid("invalid JSON body: it must be an object, not a list"));
     }
-    let (mut reader, mut unknown) = (serde_json::Deserializer::from_slice(text), None);
-    let value = serde_ignored::deserialize(&mut reader, |path| {
-        let path = path.to_string().replace(".?", "");
-        if is_strict && !HARMLESS_FIELDS.contains(&path.as_str()) {
-            unknown.get_or_insert(path);
-        }
-    });
-    let value = value.and_then(|value| reader.end().map(|()| value));
-    let value = value.map_err(|error| ApiError::invalid(format!("invalid JSON body: {error}")))?;
-    unknown.map_or(Ok(value), |field| Err(not_understood("field", &field)))
+    let json =
+        serde_json::from_slice(text).map_err(|error| ApiError::invalid(format!("invalid JSON body: {error}")))?;
+    let read = |null_is_empty| {
+        let mut unknown = None;
+        let mut note = |path: serde_ignored::Path<'_>| {
+            let path = path.to_string().replace(".?", "");
+            if is_strict && !HARMLESS_FIELDS.contains(&fields::field_of(&path, &HARMLESS_FIELDS).as_str()) {
+                unknown.get_or_insert(path);
+            }
+        };
+        let value = serde_path_to_error::deserialize(serde_ignored::Deserializer::new(
+            fields::Body { json, null_is_empty },
+            &mut note,
+        ));
+        let value: T = value.map_err(|error| ApiError::invalid(format!("invalid JSON body: {error}")))?;
+        unknown.map_or(Ok(value), |field| Err(not_understood("field", &field)))
+    };
+    read(false).or_else(|error| read(true).map_err(|_| error))
 }
 
 /// Refuses a query that the handler would ignore.

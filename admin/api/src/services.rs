@@ -83,23 +83,14 @@ pub struct ServiceDefinition {
     /// A name for people, which clients show.
     pub display_name: String,
     /// At most one IPv4 and one IPv6 address. An omitted address is kept, or allocated for a new service.
-    #[serde(deserialize_with = "null_as_empty")]
     pub addrs: Vec<String>,
     pub comment: String,
     /// Data of other programs, returned unchanged.
-    #[serde(deserialize_with = "null_as_empty")]
     pub annotations: BTreeMap<String, String>,
     /// The ports that every host must serve, such as `tcp:443`, or only `do-not-validate`.
-    #[serde(deserialize_with = "null_as_empty")]
     pub ports: Vec<String>,
     /// Tags by which the policy can refer to the service.
-    #[serde(deserialize_with = "null_as_empty")]
     pub tags: Vec<String>,
-}
-
-/// Go writes an empty list or map as null.
-fn null_as_empty<'de, D: serde::Deserializer<'de>, T: Deserialize<'de> + Default>(from: D) -> Result<T, D::Error> {
-    Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
 /// Whether a device may host a service.

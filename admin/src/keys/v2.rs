@@ -116,14 +116,8 @@ struct Create {
     reusable: bool,
     ephemeral: bool,
     preauthorized: bool,
-    #[serde(deserialize_with = "or_none")]
     #[schemars(with = "Option<Vec<String>>")]
     tags: BTreeSet<String>,
-}
-
-/// Programs write `null` for an empty list or map.
-fn or_none<'de, D: serde::Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
-    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
 /// The requested lifetime of a key. The log stamps the creation a little after the expiry was computed, so the
@@ -309,10 +303,8 @@ pub struct CreateKeyRequest {
     #[schemars(range(min = 0))]
     expiry_seconds: i64,
     description: String,
-    #[serde(deserialize_with = "or_none")]
     #[schemars(with = "Option<Vec<String>>")]
     scopes: BTreeSet<String>,
-    #[serde(deserialize_with = "or_none")]
     #[schemars(with = "Option<Vec<String>>")]
     tags: BTreeSet<String>,
     /// For a federated identity: the `iss` claim of its ID tokens, an https URL unless `jwks` is set.
@@ -322,7 +314,6 @@ pub struct CreateKeyRequest {
     /// The value that the `aud` claim must have. If empty, it is generated, or kept in an update.
     audience: String,
     /// Patterns for other claims, by name. Dots in a name also select nested claims.
-    #[serde(deserialize_with = "or_none")]
     #[schemars(with = "Option<BTreeMap<String, String>>")]
     custom_claim_rules: BTreeMap<String, String>,
     /// Not in Tailscale: the issuer's public keys as the text of a JWK set, which are then not fetched. An update keeps

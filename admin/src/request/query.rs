@@ -77,8 +77,32 @@ pub fn pairs(text: &str) -> BTreeMap<String, String> {
 
 /// Reads [`pairs`] into a struct.
 pub fn from_pairs<T: DeserializeOwned>(values: &BTreeMap<String, String>) -> Result<T, ApiError> {
-    let fields = values.iter().map(|(name, text)| (name.as_str(), Parameter { name, text }));
-    T::deserialize(MapDeserializer::new(fields)).map_err(invalid)
+    T::deserialize(Parameters(values)).map_err(invalid)
+}
+
+struct Parameters<'a>(&'a BTreeMap<String, String>);
+
+impl<'de> Deserializer<'de> for Parameters<'_> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_struct("", &[], visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        let named = self.0.iter().map(|(name, text)| (super::fields::field_of(name, fields), Parameter { name, text }));
+        visitor.visit_map(MapDeserializer::new(named))
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct newtype_struct
+        seq tuple tuple_struct map enum identifier ignored_any
+    }
 }
 
 fn invalid(error: Error) -> ApiError {
