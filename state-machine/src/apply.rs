@@ -80,6 +80,7 @@ impl State {
         };
         if let (Some(before), Ok(_)) = (&before, &answer) {
             self.audit(&before.tables, entry);
+            self.record_settings(before, audit::actor(&entry.by).0);
         }
         if let Some(id) = entry.request {
             self.remember(id, entry, &answer, before.as_ref());
@@ -108,6 +109,12 @@ impl State {
             self.review_learned_routes(&before);
         }
         Ok(outcome)
+    }
+
+    /// The state that a command would lead to now.
+    pub fn preview(&self, command: Command) -> Result<State, Refusal> {
+        let mut after = self.clone();
+        after.apply(ApplyContext { at: self.now(), revision: self.revision() }, command).map(|_| after)
     }
 
     fn execute(&mut self, stamp: ApplyContext, command: Command) -> CommandResult {

@@ -112,7 +112,7 @@ impl SettingsUndo {
         SettingsUndo { other_fields: (before != after).then(|| Box::new(before)), kept, removed }
     }
 
-    fn apply(&self, settings: &mut Settings) {
+    pub fn apply(&self, settings: &mut Settings) {
         let mut kept = std::mem::take(&mut settings.extra_records).into_iter().take(self.kept);
         if let Some(earlier) = &self.other_fields {
             settings.clone_from(earlier);

@@ -12,6 +12,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
 
 use crate::{
+    SettingsVersion,
     apply::Feature,
     codec::{self, DecodeError, ROW_BYTES_MAX},
     model::*,
@@ -46,6 +47,7 @@ macro_rules! every_table {
             27 "services" services;
             28 "placements" placements;
             29 "freed_addresses" freed_addresses;
+            30 "settings_history" settings_history;
         }
     };
 }
@@ -294,6 +296,7 @@ rows_with_ids! {
     ApiKey.id: ApiKeyId;
     Login.id: LoginId;
     PolicyVersion.number: u64;
+    SettingsVersion.number: u64;
     Member.id: MemberId;
     JoinToken.id: String;
     SshCheck.id: String;

@@ -65,6 +65,7 @@ pub(crate) struct Tables {
     pub services: OrdMap<String, Arc<Service>>,
     pub placements: OrdMap<String, Arc<ServicePlacement>>,
     pub freed_addresses: OrdMap<IpNet, FreedAddress>,
+    pub settings_history: OrdMap<u64, Arc<crate::SettingsVersion>>,
 }
 
 /// The position in the log, and the time.

@@ -112,6 +112,7 @@ impl State {
         let has_other_owner = node.has_other_owner_than(old);
         if has_other_owner {
             node.attributes.clear();
+            node.expiry_disabled = false;
             self.withdraw_host_approvals(node.id);
         }
         if !self.has(Feature::ApprovalOrigins) {

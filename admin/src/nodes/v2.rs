@@ -340,7 +340,7 @@ pub async fn set_key(
 ) -> Result<Reply<Empty>, ApiError> {
     let state = api.current().await?;
     let current = nodes::find(&state, &id)?.expiry;
-    if current.is_none() == request.key_expiry_disabled && caller.may_skip_log() {
+    if current.is_some() && !request.key_expiry_disabled && caller.may_skip_log() {
         return Ok(Reply(Empty {}));
     }
     let life = match state.settings().node_expiry_secs {

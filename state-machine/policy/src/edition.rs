@@ -16,6 +16,8 @@ pub enum PolicyEdition {
     Second,
     /// Also accepts what Headscale 0.29 accepts and Tailscale has no rule against. It refuses attributes that harm
     /// clients. It has services, device postures and Taildrop grants, and checks the definitions of app connectors.
-    #[default]
     Third,
+    /// Has the autogroups of network admins, IT admins and auditors.
+    #[default]
+    Fourth,
 }

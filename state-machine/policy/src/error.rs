@@ -61,7 +61,9 @@ impl std::error::Error for PolicyError {}
 impl From<crate::hujson::SyntaxError> for PolicyError {
     fn from(error: crate::hujson::SyntaxError) -> PolicyError {
         let place = Some(TextPosition { line: error.line, column: error.column });
-        PolicyError { message: error.what.to_string(), place, hint: None }
+        let hint = matches!(error.what, crate::hujson::SyntaxProblem::TooLong(_))
+            .then(|| format!("shorten its longest lists; {}", crate::language::app_connectors::fewer_routes()));
+        PolicyError { message: error.what.to_string(), place, hint }
     }
 }
 

@@ -59,6 +59,7 @@ pub use compiled_policy::CompiledPolicy;
 pub use edition::PolicyEdition;
 pub use error::{PolicyError, PolicyWarning, TextPosition};
 pub use language::{
+    app_connectors::CONNECTOR_ROUTES_MAX,
     document::CheckPeriod,
     ports::{DEFAULT_PROTOCOLS, PolicyPorts, protocol_name},
     references::{UnmatchedKind, UnmatchedName},

@@ -172,7 +172,7 @@ pub(crate) fn means_user(names: &DefinedNames, alias: &Alias, user: &PolicyUser)
         }
         Alias::OidcGroup(group) => user.groups.contains(group),
         Alias::Member => true,
-        Alias::Role(role) => user.role >= *role,
+        Alias::Role(role) => user.role.is_in(*role),
         _ => false,
     }
 }

@@ -375,3 +375,42 @@ fn sessions_that_cannot_be_recorded_get_a_warning() {
     );
     assert_eq!(warnings(&grant("autogroup:member", "tag:rec", "80"), own), "");
 }
+
+#[test]
+fn more_routes_than_a_connector_serves_are_reported_with_an_alternative() {
+    let text = |count: u32| {
+        let routes =
+            Vec::from_iter((0..count).map(|n| format!("{}/24", std::net::Ipv4Addr::from(0x6E00_0000 + n * 512))));
+        format!(
+            r#"{{"tagOwners": {{"tag:web": []}}, "nodeAttrs": [{{"target": ["*"], "app": {{
+            "tailscale.com/app-connectors": [{{"name": "a", "connectors": ["tag:web"], "routes": {routes:#?}}}]}}}}]}}"#
+        )
+    };
+    for (count, limit) in [(20_000, "domains and routes"), (50_000, "bytes")] {
+        let complaint = complaint(&text(count));
+        assert!(complaint.contains(limit) && complaint.contains("use an exit node"), "{complaint}");
+    }
+    let warnings = |count| Policy::parse(&text(count)).unwrap().warnings;
+    assert_eq!(warnings(1_024), []);
+    assert!(warnings(1_025)[0].message.contains("tag:web would have 1025 routes"));
+}
+
+#[test]
+fn the_autogroup_of_a_limited_role_contains_only_that_role() {
+    let limited = ["network-admin", "it-admin", "auditor"];
+    for group in limited.into_iter().chain(["admin"]) {
+        for role in limited.into_iter().chain(["admin", "owner"]) {
+            let mut tailnet = tailnet();
+            let user =
+                PolicyUser { id: 2, name: "bob".into(), role: UserRole::named(role).unwrap(), ..PolicyUser::default() };
+            tailnet.users.insert(2, user.into());
+            let verdict = if role == group || (role, group) == ("owner", "admin") { "accept" } else { "deny" };
+            let text = format!(
+                r#"{{"tagOwners": {{"tag:web": []}}, "tests": [{{"src": "bob@", "{verdict}": ["tag:web:22"]}}],
+                "grants": [{{"src": ["autogroup:{group}"], "dst": ["tag:web"], "ip": ["22"]}}]}}"#
+            );
+            assert_eq!(Policy::parse(&text).unwrap().policy.check(&tailnet), Ok(()), "{role} in {group}");
+            assert_eq!(Policy::parse_as(PolicyEdition::Third, &text).is_ok(), group == "admin");
+        }
+    }
+}

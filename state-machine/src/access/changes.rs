@@ -497,6 +497,8 @@ impl Check<'_> {
             with_exit_node,
             ..settings.clone()
         };
+        let owners = |it: &Settings| it.oidc.as_ref().map(|rules| rules.owner.clone()).unwrap_or_default();
+        self.owner_if(owners(seen) != owners(settings))?;
         let changed = [(without_dns != *settings, Scope::Dns), (without_dns != *seen, Scope::Settings)];
         changed.into_iter().filter(|(is_changed, _)| *is_changed).try_for_each(|(_, scope)| self.scope(scope))
     }

@@ -135,6 +135,14 @@ pub enum Feature {
     CompressedBackups,
     /// A refusal stores a code with arguments instead of a text.
     ReasonCodes,
+    /// Earlier versions of the settings are kept.
+    SettingsHistory,
+    /// The settings have the regions of `derp.paths` that override those of `derp.urls`.
+    DerpOverrides,
+    /// Policies are read in the fourth edition of the language.
+    FourthPolicyEdition,
+    /// A disabled key expiry outlasts the node's next login.
+    LastingDisabledExpiry,
 }
 
 impl Feature {
@@ -193,7 +201,11 @@ impl Feature {
             | Feature::SpentKeyRemoval
             | Feature::FreedAddressesLast
             | Feature::CompressedBackups
-            | Feature::ReasonCodes => 8,
+            | Feature::ReasonCodes
+            | Feature::SettingsHistory
+            | Feature::DerpOverrides
+            | Feature::FourthPolicyEdition
+            | Feature::LastingDisabledExpiry => 8,
         }
     }
 }
@@ -335,6 +347,7 @@ fn level_of_node(node: &Node) -> u32 {
         .max(level_if(!node.offered.is_empty(), Feature::Services))
         .max(level_if(!node.attributes.is_empty(), Feature::DevicePosture))
         .max(level_if(!node.origin.is_empty(), Feature::Origins))
+        .max(level_if(node.expiry_disabled, Feature::LastingDisabledExpiry))
         .max(level_if(!node.auto_approved.is_empty(), Feature::ApprovalOrigins))
 }
 

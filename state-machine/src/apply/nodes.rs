@@ -63,7 +63,8 @@ impl State {
             return Ok(Outcome::Unchanged);
         }
         let expiry = expiry.map(|expiry| expiry.max(self.now()));
-        self.replace_node(&node.clone(), Node { expiry, ..node })
+        let expiry_disabled = expiry.is_none() && self.has(crate::Feature::LastingDisabledExpiry);
+        self.replace_node(&node.clone(), Node { expiry, expiry_disabled, ..node })
     }
 
     pub(super) fn set_node_approval(&mut self, id: NodeId, approved: bool) -> CommandResult {

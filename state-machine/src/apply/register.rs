@@ -257,7 +257,7 @@ impl State {
 
     /// An existing node registers again: it keeps id, addresses and name.
     pub(super) fn renew(&mut self, node: &Node, client: &ClientRegistration, owner: NodeAssignment) -> NodeId {
-        let expiry = self.expiry_for(&owner);
+        let expiry = self.expiry_for(&owner).filter(|_| !node.expiry_disabled || owner.user != node.user);
         // What an administrator approved for one owner does not pass to a user who logs in on the same machine.
         let changes_hands = self.has(Feature::TagsFromOneSource) && owner.user.is_some() && owner.user != node.user;
         let gains_tags =

@@ -146,6 +146,7 @@ impl State {
         update_rows(&mut tables.users, |row| row.created_at = row.created_at.min(now));
         update_rows(&mut tables.services, |row| row.created_at = row.created_at.min(now));
         update_rows(&mut tables.webhooks, |row| row.created_at = row.created_at.min(now));
+        update_rows(&mut tables.settings_history, |row| row.set_at = row.set_at.min(now));
         update_rows(&mut tables.policies, |row| row.set_at = row.set_at.min(now));
     }
 }

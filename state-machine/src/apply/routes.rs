@@ -13,6 +13,9 @@ use crate::{
     state::State,
 };
 
+// The policy crate does not depend on the protocol, so it repeats this limit for its warning.
+const _: () = assert!(::policy::CONNECTOR_ROUTES_MAX == ROUTES_MAX);
+
 impl State {
     /// Replaces all approved routes. A route may be approved before it is advertised. An automatic approval
     /// of one of the `named` routes becomes a manual one.

@@ -23,7 +23,7 @@ pub struct AuditRow {
 
 impl AuditRow {
     /// When it was written. Only numbers precede that field.
-    pub(crate) fn at(&self) -> Option<super::Timestamp> {
+    pub fn at(&self) -> Option<super::Timestamp> {
         super::Timestamp::parse(self.text.split_once("\"at\":\"")?.1.split_once('"')?.0)
     }
 

@@ -53,6 +53,9 @@ pub struct Node {
     pub created_at: Timestamp,
     /// When the node key expires. Absent means never.
     pub expiry: Option<Timestamp>,
+    /// An administrator has disabled key expiry, also for later logins by the same owner.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub expiry_disabled: bool,
     pub hostinfo: Hostinfo,
     pub endpoints: Vec<Endpoint>,
     /// The id of the home DERP region (`NetInfo.PreferredDERP`), or 0 if there is none yet.

@@ -53,7 +53,10 @@ impl Role {
         match self {
             Role::Owner => policy::UserRole::Owner,
             Role::Admin => policy::UserRole::Admin,
-            _ => policy::UserRole::Member,
+            Role::NetworkAdmin => policy::UserRole::NetworkAdmin,
+            Role::ItAdmin => policy::UserRole::ItAdmin,
+            Role::Auditor => policy::UserRole::Auditor,
+            Role::DelegatedAdmin | Role::Member => policy::UserRole::Member,
         }
     }
 }

@@ -84,6 +84,9 @@ pub struct Settings {
     /// Absent until a member with a login provider has stored its rules; until then each member follows its file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oidc: Option<SignInRules>,
+    /// `derp.paths` beside `derp.urls`: replaces or removes fetched regions. While it is absent, the leader's file counts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub derp_overrides: Option<BTreeMap<u32, Option<super::DerpRegion>>>,
 }
 
 impl Settings {
@@ -102,6 +105,9 @@ impl Settings {
         }
         if level < crate::Feature::DnsAliases.level() {
             settings.dns_aliases.clear();
+        }
+        if level < crate::Feature::DerpOverrides.level() {
+            settings.derp_overrides = None;
         }
         if level < crate::Feature::LastingAudit.level() {
             settings.audit_retention_secs = AUDIT_RETENTION_DEFAULT_SECS;
@@ -162,6 +168,7 @@ impl Default for Settings {
             secure_client: String::new(),
             with_exit_node: BTreeMap::new(),
             oidc: None,
+            derp_overrides: None,
         }
     }
 }

@@ -3,6 +3,7 @@
 
 mod rewrite;
 mod ssh;
+mod tailscale;
 mod text;
 
 use std::{collections::BTreeSet, net::IpAddr};
@@ -43,6 +44,7 @@ pub fn convert(text: &str) -> Result<Converted, String> {
     let mut converted = Converted::read(text)?;
     let is_yaml = !converted.notes.is_empty();
     let has_bare_users = converted.modernize(InexpressibleSsh::Keep)?;
+    tailscale::convert(&mut converted)?;
     // Only Headscale 0.25 and older took these forms, and allowed nothing without rules.
     if is_yaml || has_bare_users {
         converted.deny_without_rules()?;
@@ -255,14 +257,18 @@ impl Converted {
             return Ok(());
         }
         let entries: Vec<String> = missing.iter().map(|tag| format!("{}: []", Value::from(tag.as_str()))).collect();
-        let entries = entries.join(", ");
-        let edit = match text.section("tagOwners") {
-            Some(null) if defined.is_null() => Some((null.bytes.clone(), format!("{{{entries}}}"))),
+        self.notes.push(format!("tagOwners: {} had no owner; add the users who may assign it", missing.join(", ")));
+        self.add_entries("tagOwners", &entries.join(", "))
+    }
+
+    fn add_entries(&mut self, name: &str, entries: &str) -> Result<(), String> {
+        let text = LocatedText::parse(&self.text)?;
+        let edit = match text.section(name) {
+            Some(null) if field(&text.document, name).is_null() => Some((null.bytes.clone(), format!("{{{entries}}}"))),
             Some(section) => text.prepend(section, format!("{entries}, ")),
-            None => text.prepend_section(&format!("\"tagOwners\": {{{entries}}}")),
+            None => text.prepend_section(&format!("\"{name}\": {{{entries}}}")),
         };
         self.text = text.edited(edit.into_iter().collect());
-        self.notes.push(format!("tagOwners: {} had no owner; add the users who may assign it", missing.join(", ")));
         Ok(())
     }
 }

@@ -69,7 +69,7 @@ impl<'a> Selectors<'a> {
             reasons.insert(reason);
             Vec::new()
         };
-        let is_computed = matches!(word, "autogroup:admin" | "autogroup:owner")
+        let is_computed = word.strip_prefix("autogroup:").and_then(UserRole::named).is_some()
             || word.starts_with("user:*@")
             || (place == Place::GroupMember && word.starts_with("oidc:"));
         let is_member = word == "autogroup:member";
@@ -120,8 +120,9 @@ impl<'a> Selectors<'a> {
         };
         match word.trim() {
             "autogroup:member" | "autogroup:members" | "autogroup:self" => matching(&|_| true),
-            "autogroup:admin" => matching(&|user| user.role >= UserRole::Admin),
-            "autogroup:owner" => matching(&|user| user.role >= UserRole::Owner),
+            word if let Some(role) = word.strip_prefix("autogroup:").and_then(UserRole::named) => {
+                matching(&|user| user.role.is_in(role))
+            }
             word if word.starts_with("group:") => {
                 self.members(word).into_iter().flat_map(|it| self.users(it)).collect()
             }

@@ -71,6 +71,7 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         with_exit_node,
         // `shared_settings` adds them.
         oidc: None,
+        derp_overrides: None,
     }
 }
 

@@ -410,7 +410,7 @@ impl AliasIndex {
             self.directories.get(group).into_iter().flatten().for_each(|word| bits.insert(*word));
         }
         // An owner is an administrator too.
-        self.roles.iter().filter(|(role, _)| user.role >= *role).for_each(|(_, word)| bits.insert(*word));
+        self.roles.iter().filter(|(role, _)| user.role.is_in(*role)).for_each(|(_, word)| bits.insert(*word));
         bits
     }
 

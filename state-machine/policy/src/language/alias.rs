@@ -53,8 +53,35 @@ pub(crate) struct AddressSet {
 pub enum UserRole {
     #[default]
     Member,
+    Auditor,
+    ItAdmin,
+    NetworkAdmin,
     Admin,
     Owner,
+}
+
+impl UserRole {
+    const NAMES: [(UserRole, &str); 5] = [
+        (UserRole::Owner, "owner"),
+        (UserRole::Admin, "admin"),
+        (UserRole::NetworkAdmin, "network-admin"),
+        (UserRole::ItAdmin, "it-admin"),
+        (UserRole::Auditor, "auditor"),
+    ];
+
+    /// The role of `autogroup:NAME`.
+    pub fn named(name: &str) -> Option<UserRole> {
+        UserRole::NAMES.iter().find(|it| it.1 == name).map(|it| it.0)
+    }
+
+    fn name(self) -> &'static str {
+        UserRole::NAMES.iter().find(|it| it.0 == self).map_or("member", |it| it.1)
+    }
+
+    /// Whether a user with this role is in the autogroup of another. Only `autogroup:admin` has two roles.
+    pub fn is_in(self, group: UserRole) -> bool {
+        self == group || (self, group) == (UserRole::Owner, UserRole::Admin)
+    }
 }
 
 /// The names that a policy defines, for reading aliases.
@@ -91,9 +118,13 @@ impl DefinedNames {
         let word = word.trim();
         let plain = |alias| Ok((alias, None));
         if let Some(name) = word.strip_prefix("autogroup:") {
-            return auto_group(name).map(|alias| (alias, None)).ok_or_else(|| AliasError {
+            return auto_group(name, self.edition).map(|alias| (alias, None)).ok_or_else(|| AliasError {
                 message: format!("unknown autogroup {word:?}"),
-                hint: Some("there are autogroup:member, tagged, self, internet, danger-all, admin and owner".into()),
+                hint: Some(match self.edition >= PolicyEdition::Fourth {
+                    true => "valid names are autogroup:member, tagged, self, internet, danger-all, owner, admin, network-admin, \
+                             it-admin and auditor; hsraft policy convert replaces those that only Tailscale has".into(),
+                    false => "there are autogroup:member, tagged, self, internet, danger-all, admin and owner".into(),
+                }),
             });
         }
         if word == "*" {
@@ -104,7 +135,13 @@ impl DefinedNames {
                 true => plain(Alias::Group(word.to_owned())),
                 false => Err(AliasError {
                     message: format!("group not found: {word:?}"),
-                    hint: Some(format!("define it: \"groups\": {{ {word:?}: [\"alice@example.com\"] }}")),
+                    hint: Some(match self.edition >= PolicyEdition::Fourth && word.contains('@') {
+                        true => format!(
+                            "for a group of the identity provider, write {:?}",
+                            word.replacen("group:", "oidc:", 1)
+                        ),
+                        false => format!("define it: \"groups\": {{ {word:?}: [\"alice@example.com\"] }}"),
+                    }),
                 }),
             };
         }
@@ -181,7 +218,7 @@ pub(crate) fn modern_user(name: &str) -> String {
     if name.contains('@') { name.to_owned() } else { format!("{name}@") }
 }
 
-fn auto_group(name: &str) -> Option<Alias> {
+fn auto_group(name: &str, edition: PolicyEdition) -> Option<Alias> {
     Some(match name {
         "danger-all" => Alias::AnyAddress,
         "internet" => Alias::Internet,
@@ -189,9 +226,9 @@ fn auto_group(name: &str) -> Option<Alias> {
         "member" | "members" => Alias::Member,
         "tagged" => Alias::Tagged,
         "self" => Alias::SelfNodes,
-        "admin" => Alias::Role(UserRole::Admin),
-        "owner" => Alias::Role(UserRole::Owner),
-        _ => return None,
+        _ => Alias::Role(
+            UserRole::named(name).filter(|role| *role >= UserRole::Admin || edition >= PolicyEdition::Fourth)?,
+        ),
     })
 }
 
@@ -210,8 +247,7 @@ impl std::fmt::Display for Alias {
             Alias::Member => f.write_str("autogroup:member"),
             Alias::Tagged => f.write_str("autogroup:tagged"),
             Alias::SelfNodes => f.write_str("autogroup:self"),
-            Alias::Role(UserRole::Owner) => f.write_str("autogroup:owner"),
-            Alias::Role(_) => f.write_str("autogroup:admin"),
+            Alias::Role(role) => write!(f, "autogroup:{}", role.name()),
             Alias::User(name) if name.contains('@') => f.write_str(name),
             Alias::User(name) => write!(f, "{name}@"),
             Alias::Domain(domain) => write!(f, "user:*@{domain}"),

@@ -1,7 +1,7 @@
 //! Parses the values of `tailscale.com/app-connectors` (`appctype.AppConnectorAttr`), and warns about apps that cannot
 //! work.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::IpNet;
 
@@ -26,6 +26,8 @@ use crate::{
 /// Every node gets all apps, and every client of an app gets its domains.
 const APPS_MAX: usize = 1_000;
 const DOMAINS_AND_ROUTES_MAX: usize = 10_000;
+/// As many as a node can advertise.
+pub const CONNECTOR_ROUTES_MAX: usize = 1_024;
 const NAME_BYTES_MAX: usize = 255;
 /// Each tag costs one pass over all rules; further tags are not checked.
 const CHECKED_TAGS_MAX: usize = 64;
@@ -40,7 +42,7 @@ pub(crate) fn read(
     let given = entries(capabilities, "app")?.iter().rfind(|(key, _)| key.name == APP_CONNECTORS);
     let Some((_, values)) = given.filter(|(_, values)| !values.is_null()) else { return Ok(()) };
     for value in list(values, APP_CONNECTORS)? {
-        match app(reader, names, value, targets).and_then(|app| within_limits(apps, app)) {
+        match app(reader, names, value, targets).and_then(|app| within_limits(reader.edition, apps, app)) {
             Ok(app) => apps.push(app),
             Err(error) if reader.edition >= PolicyEdition::Third => {
                 return Err(ReadError { message: format!("{APP_CONNECTORS}: {}", error.message), ..error });
@@ -52,11 +54,24 @@ pub(crate) fn read(
     Ok(())
 }
 
-fn within_limits(apps: &[ConnectorApp], app: ConnectorApp) -> Result<ConnectorApp, ReadError> {
+/// Advice for a policy that lists the prefixes of a whole country.
+pub(crate) fn fewer_routes() -> String {
+    format!(
+        "an app connector serves at most {CONNECTOR_ROUTES_MAX} routes: list domains or wider prefixes instead, or use an \
+         exit node and put the prefixes in the routing table of its host"
+    )
+}
+
+fn within_limits(edition: PolicyEdition, apps: &[ConnectorApp], app: ConnectorApp) -> Result<ConnectorApp, ReadError> {
     let entries: usize = apps.iter().chain([&app]).map(|app| app.domains.len() + app.routes.len()).sum();
     if apps.len() >= APPS_MAX || entries > DOMAINS_AND_ROUTES_MAX {
         let limits = format!("at most {APPS_MAX} apps with {DOMAINS_AND_ROUTES_MAX} domains and routes are allowed");
-        return Err(ReadError::new(app.at, limits).hint("combine domains with *.example.com"));
+        let routes: usize = apps.iter().chain([&app]).map(|app| app.routes.len()).sum();
+        let hint = match edition >= PolicyEdition::Fourth && routes > DOMAINS_AND_ROUTES_MAX / 2 {
+            true => fewer_routes(),
+            false => "combine domains with *.example.com".into(),
+        };
+        return Err(ReadError::new(app.at, limits).hint(hint));
     }
     Ok(app)
 }
@@ -122,6 +137,7 @@ fn domain(word: &str) -> Option<String> {
 pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
     let mut checked = BTreeSet::new();
     let mut learning = BTreeSet::new();
+    let mut routes = BTreeMap::<_, BTreeSet<&IpNet>>::new();
     for app in &document.apps {
         let mut warn = |what: String| reader.warn(app.at, format!("app {:?}: {what}", app.name));
         if app.connectors.is_empty() {
@@ -138,6 +154,13 @@ pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
             let is_new = checked.len() < CHECKED_TAGS_MAX && checked.insert(tag);
             if is_new && document.restricts && !document.rules.iter().any(|rule| opens(rule, tag)) {
                 warn(format!("no rule lets nodes use {tag}: add a grant with \"dst\": [\"autogroup:internet\"]"));
+            }
+            let served = routes.entry(tag).or_default();
+            if checked.contains(tag) && served.len() <= CONNECTOR_ROUTES_MAX {
+                served.extend(&app.routes);
+                if served.len() > CONNECTOR_ROUTES_MAX {
+                    warn(format!("{tag} would have {} routes, but {}", served.len(), fewer_routes()));
+                }
             }
             let is_new = !app.domains.is_empty() && checked.contains(tag) && learning.insert(tag);
             let mut approvers = document.approvers.iter().flat_map(|(_, approvers)| approvers);

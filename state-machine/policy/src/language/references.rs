@@ -111,7 +111,7 @@ struct KnownNames<'a> {
     /// In lower case, as users are compared.
     users: BTreeSet<String>,
     shared: BTreeSet<&'a String>,
-    highest_role: UserRole,
+    roles: BTreeSet<UserRole>,
     domains: BTreeSet<String>,
     directories: BTreeSet<&'a str>,
     tags: BTreeSet<&'a str>,
@@ -128,7 +128,7 @@ impl KnownNames<'_> {
         KnownNames {
             users: users().flat_map(|user| user.called()).collect(),
             shared: users().flat_map(|user| &user.taken_names).collect(),
-            highest_role: users().map(|user| user.role).max().unwrap_or_default(),
+            roles: users().map(|user| user.role).collect(),
             domains: users().filter_map(|user| user.domain()).map(str::to_lowercase).collect(),
             directories: users().flat_map(|user| &user.groups).map(String::as_str).collect(),
             tags: tags.map(String::as_str).collect(),
@@ -141,7 +141,7 @@ impl KnownNames<'_> {
         let (kind, is_known) = match alias {
             Alias::User(name) if self.shared.contains(&name_key(name)) => (UnmatchedKind::SharedName, false),
             Alias::User(name) => (UnmatchedKind::User, self.users.contains(&name_key(name))),
-            Alias::Role(role) => (UnmatchedKind::Role, self.highest_role >= *role),
+            Alias::Role(role) => (UnmatchedKind::Role, self.roles.iter().any(|held| held.is_in(*role))),
             Alias::Domain(domain) => (UnmatchedKind::Domain, self.domains.contains(&domain.to_lowercase())),
             Alias::OidcGroup(group) => (UnmatchedKind::Directory, self.directories.contains(group.as_str())),
             Alias::Tag(tag) => (UnmatchedKind::Tag, self.tags.contains(tag.as_str())),

@@ -323,6 +323,7 @@ impl AuditFields for Settings {
             ("latest_client", text(&self.latest_client)),
             ("secure_client", text(&self.secure_client)),
             ("with_exit_node", list(beside)),
+            ("derp_overrides", shown(self.derp_overrides.as_ref().map(crate::Version::of))),
             ("oidc_allowed_domains", list(self.oidc.iter().flat_map(|rules| &rules.allowed_domains))),
             ("oidc_allowed_groups", list(self.oidc.iter().flat_map(|rules| &rules.allowed_groups))),
             ("oidc_allowed_users", list(self.oidc.iter().flat_map(|rules| &rules.allowed_users))),
