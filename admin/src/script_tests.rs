@@ -81,7 +81,7 @@ async fn play(script: &str) -> String {
 async fn execute(cluster: &Arc<FakeCluster>, words: &str) -> String {
     let words =
         ["hsraft".to_owned()].into_iter().chain(words.split(' ').map(|word| word.replace("''", "").replace('~', " ")));
-    let (words, hints) = accept_old_syntax(words.map(std::ffi::OsString::from).collect());
+    let words = accept_old_syntax(words.map(std::ffi::OsString::from).collect());
     let cli = match Cli::try_parse_from(words) {
         Ok(cli) => cli,
         Err(error) => {
@@ -89,7 +89,6 @@ async fn execute(cluster: &Arc<FakeCluster>, words: &str) -> String {
         }
     };
     let (output, text) = Output::captured(cli.global.output);
-    hints.iter().for_each(|hint| output.notice(hint));
     let ctx = CommandContext {
         client: cluster.client(),
         output: output.clone(),

@@ -140,4 +140,4 @@ class Client:
 
 
 def new_login_line(member: Machine, key_options: str) -> str:
-    return printed_line(member.run(f"hsraft preauthkeys create {key_options}"), "tailscale up")
+    return printed_line(member.run_in_terminal(f"hsraft preauthkeys create {key_options}"), "tailscale up")

@@ -22,7 +22,7 @@ def init(machine: Machine) -> str:
 
 
 def new_join_line(member: Machine) -> str:
-    return printed_line(member.run("hsraft token create"), "hsraft join")
+    return printed_line(member.run_in_terminal("hsraft token create"), "hsraft join")
 
 
 def form(lab: Lab, size: int, package: Path | None = None) -> list[Machine]:

@@ -71,6 +71,10 @@ class Machine:
             raise ScenarioError(f"`{command}` on {self.name} ended with {result.returncode}:\n{result.stdout}")
         return result.stdout
 
+    def run_in_terminal(self, command: str) -> str:
+        """Only a terminal gets the hints."""
+        return self.run(shlex.join(["script", "--quiet", "--return", "--command", command, "/dev/null"]))
+
     def install(self, package: Path) -> None:
         if self.package != package:
             shutil.copyfile(package, self.file("/root/hsraft.deb"))

@@ -211,11 +211,11 @@ pub async fn recovery_key(word: RecoveryKeyCommand, ctx: &CommandContext) -> Res
             }
             let reply: Value = ctx.client.post("/api/v1/cluster/recovery-key", json!({})).await?;
             ctx.output.text(reply["key"].as_str().unwrap_or_default())?;
-            ctx.output.notice(
+            ctx.output.hint(
                 "Store this key in a safe place, separate from the members. You need it to restore a backup if all \
                  members are lost.",
             );
-            ctx.output.notice("Then run: hsraft recovery-key confirm hsrk1-…");
+            ctx.output.hint("Then run: hsraft recovery-key confirm hsrk1-…");
             Ok(())
         }
         RecoveryKeyCommand::Confirm { key } => {

@@ -256,13 +256,13 @@ pub async fn token(word: TokenCommand, ctx: &CommandContext) -> Result<(), Probl
             ctx.output.show_native(&reply, || format!("{}\n", reply.token))?;
             if ctx.output.format == Format::Human {
                 let address = reply.addresses.first().map_or("HOST:PORT", String::as_str);
-                ctx.output.notice(&format!(
+                ctx.output.hint(&format!(
                     "Run this command as root on the new machine within {}:",
                     span(reply.ttl_secs * 1000)
                 ));
-                ctx.output.notice(&format!("  {}", join::join_command(address, &reply.token)));
+                ctx.output.hint(&format!("  {}", join::join_command(address, &reply.token)));
                 if join::is_inner(address) {
-                    ctx.output.notice(
+                    ctx.output.hint(
                         "hint: this address is reachable only from this machine; to let other members join, set \
                          cluster.peer_listen_addr: 0.0.0.0:7443 and cluster.peer_advertise_addr: ADDRESS:7443 in the \
                          configuration, and restart the member",

@@ -55,7 +55,7 @@ impl CommandContext {
         };
         let target = match address {
             Some(address) => Target::Remote(remote(&address, global, &file)?),
-            None => Target::Socket(socket(global, &file, &folder)),
+            None => Target::Socket(wait_as_headscale(|| socket(global, &file, &folder))),
         };
         let client = match timeout {
             Some(timeout) => Client::new(target, timeout),
@@ -90,6 +90,15 @@ pub fn shape() -> JsonDialect {
         Ok("0.30" | "rest") => JsonDialect::Rest,
         _ => JsonDialect::Structs,
     }
+}
+
+/// Headscale's CLI waits 5 s for its server, and scripts that have just started the service rely on that.
+#[expect(clippy::disallowed_methods, reason = "nothing else runs yet")]
+fn wait_as_headscale(socket: impl Fn() -> PathBuf) -> PathBuf {
+    if super::called_as_headscale(env::args_os().next().as_ref()) {
+        (0..50).take_while(|_| !socket().exists()).for_each(|_| std::thread::sleep(Duration::from_millis(100)));
+    }
+    socket()
 }
 
 /// Flag, variable, the file's `unix_socket`, the member's data folder, the usual places.

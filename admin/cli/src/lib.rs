@@ -65,7 +65,7 @@ pub use output::{Format, Output};
 
 /// hsraft: a Tailscale control server whose state survives the loss of a machine.
 #[derive(Debug, Parser)]
-#[command(name = "hsraft", version = concat!(env!("CARGO_PKG_VERSION")), disable_help_subcommand = false)]
+#[command(name = "hsraft", version = concat!(env!("CARGO_PKG_VERSION")), disable_help_subcommand = false, args_override_self = true)]
 #[command(
     after_help = "Start here:\n  hsraft init https://hs.example.com   create a cluster; prints the join command for the other machines\n  hsraft preauthkeys create --user alice\n                                       create a key that registers the first node\n  hsraft status                        show the health of the cluster\n  hsraft lab up                        start a test cluster of three members on this machine"
 )]
@@ -337,13 +337,9 @@ pub fn command() -> clap::Command {
 pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, i32> {
     let words: Vec<OsString> = words.into_iter().collect();
     let is_headscale = called_as_headscale(words.first());
-    let (words, hints) = old_syntax::accept_old_syntax(words);
+    let words = old_syntax::accept_old_syntax(words);
     match command().try_get_matches_from(words).and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => {
-            let output = Output::default();
-            hints.iter().for_each(|hint| output.notice(hint));
-            Ok(cli)
-        }
+        Ok(cli) => Ok(cli),
         Err(error) => {
             print_help_or_error(&error, Language::from_environment());
             Err(exit_as(is_headscale, error.exit_code()))

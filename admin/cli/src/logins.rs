@@ -55,7 +55,7 @@ pub async fn mention(ctx: &CommandContext) {
 
 fn show(logins: &[LoginRow], ctx: &CommandContext) -> Result<(), Problem> {
     ctx.output.write(&table(logins).render())?;
-    ctx.output.notice(&next_steps(logins));
+    ctx.output.hint(&next_steps(logins));
     Ok(())
 }
 

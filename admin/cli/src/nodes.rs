@@ -265,7 +265,8 @@ pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem>
             ctx.output.warn(&response.warnings);
             ctx.output.done("Node deleted")
         }
-        NodeCommand::Tag { node, tags } => {
+        NodeCommand::Tag { node, mut tags } => {
+            tags.retain(|tag| !tag.is_empty());
             change(ctx, node_path(&node, "/tags"), json!({ "tags": tags }), "Node updated\n").await
         }
         NodeCommand::ApproveRoutes { node, routes } => {

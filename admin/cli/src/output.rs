@@ -161,6 +161,18 @@ impl Output {
         self.notice_exact(&clean_text(text));
     }
 
+    /// Whether a person reads standard output. Scripts take the last line of both channels for the result.
+    pub fn shows_hints(&self) -> bool {
+        self.format == Format::Human && (self.captured.is_some() || io::IsTerminal::is_terminal(&io::stdout()))
+    }
+
+    /// A next step. It may contain a secret, so it goes only to a terminal, and never to standard error.
+    pub fn hint(&self, text: &str) {
+        if self.shows_hints() {
+            drop(self.line(text));
+        }
+    }
+
     fn notice_exact(&self, text: &str) {
         match &self.captured {
             Some(captured) => captured.lock().expect("tests do not panic here").push_str(&format!("{text}\n")),

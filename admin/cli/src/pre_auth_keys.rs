@@ -14,7 +14,6 @@ use serde_json::{Value, json};
 use state_machine::codes;
 
 use super::{
-    Format,
     context::CommandContext,
     duration,
     table::{Table, lines, moment},
@@ -88,7 +87,7 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
                 "reusable": reusable,
                 "ephemeral": ephemeral,
                 "expiration": ctx.now.after(expiration).to_string(),
-                "aclTags": tags,
+                "aclTags": Vec::from_iter(tags.iter().filter(|tag| !tag.is_empty())),
                 "description": description,
                 "preauthorized": needs_approval.then_some(false),
             });
@@ -105,11 +104,11 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
                 ctx.output.warn(&["this member runs an older version, which ignores --needs-approval".to_owned()]);
             }
             let key = &reply.pre_auth_key.key;
-            ctx.output.show(&reply.pre_auth_key, || format!("{key}\n"))?;
-            if ctx.output.format == Format::Human {
+            // The key comes last, also with `docker exec -t`.
+            if ctx.output.shows_hints() {
                 print_usage(key, ctx).await;
             }
-            Ok(())
+            ctx.output.show(&reply.pre_auth_key, || format!("{key}\n"))
         }
         PreAuthKeyCommand::List { user } => {
             let filter = user.map(|user| format!("?user={}", escape(&user))).unwrap_or_default();
@@ -150,7 +149,7 @@ fn is_name(user: &str) -> bool {
 /// The line for the machine that shall become a node; nothing for a caller who may not ask where the server is.
 async fn print_usage(key: &str, ctx: &CommandContext) {
     if let Ok(status) = ctx.client.get::<ClusterStatus>("/api/v1/cluster/status").await {
-        ctx.output.notice(&format!(
+        ctx.output.hint(&format!(
             "To register a machine, run this command on it:\n  tailscale up --login-server {} --auth-key {key}",
             status.server_url
         ));

@@ -76,7 +76,7 @@ async fn change(ctx: &CommandContext, which: &RouteSelector, verb: &str, message
 }
 
 fn hint(output: &Output, today: &str) {
-    output.notice(&format!("hint: Headscale removed `routes` in 0.26; use: hsraft {today}"));
+    output.hint(&format!("hint: Headscale removed `routes` in 0.26; use: hsraft {today}"));
 }
 
 fn table(routes: &[Route]) -> Table {

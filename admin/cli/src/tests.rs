@@ -180,7 +180,7 @@ fn words_of_headscale() {
     ];
     for line in lines {
         let words = ["hsraft"].into_iter().chain(line.split(' ').map(|word| if word == "''" { "" } else { word }));
-        let (words, _) = old_syntax::accept_old_syntax(words.map(OsString::from).collect());
+        let words = old_syntax::accept_old_syntax(words.map(OsString::from).collect());
         if let Err(error) = Cli::try_parse_from(words) {
             panic!("{line}: {error}");
         }

@@ -86,7 +86,7 @@ def _old_copy(tailnet: Tailnet) -> Iterator[None]:
     tailnet.network.heal()
     yield
     require(victim.run(f"cat {DATA}/quarantine.txt"), "old copy", "--replace hs1")
-    token = tailnet.others[0].run("hsraft token create --name hs1")
+    token = tailnet.others[0].run_in_terminal("hsraft token create --name hs1")
     line = printed_line(token, "hsraft join")
     victim.run(
         f"systemctl stop hsraft; hsraft data set-aside && {line}{'' if '--replace' in line else ' --replace hs1'}"

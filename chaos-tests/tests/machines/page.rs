@@ -36,6 +36,9 @@ const REPORTS: [&str; 7] = [
     "tailscale --socket=lab/client.sock status",
 ];
 
+/// Commands whose hints the pages show. They print them only on a terminal.
+const WITH_HINTS: [&str; 2] = ["hsraft token create", "hsraft preauthkeys create"];
+
 /// Only a test that hangs gets this far. A client may need two minutes to notice that its server's host has vanished.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(300);
 
@@ -177,7 +180,7 @@ impl<'a> Page<'a> {
         let mut values: Vec<_> = self.values.iter().collect();
         values.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
         let script = values.into_iter().fold(block.text.clone(), |script, (name, value)| script.replace(name, value));
-        (block.clone(), script)
+        (block.clone(), script.lines().map(with_terminal).collect())
     }
 }
 
@@ -225,6 +228,13 @@ fn hosts(script: &str) -> Vec<&str> {
         "any member" => vec!["hs1"],
         "the client" => vec![CLIENT],
         names => names.split(" and ").collect(),
+    }
+}
+
+fn with_terminal(line: &str) -> String {
+    match WITH_HINTS.iter().any(|command| line.starts_with(command)) {
+        true => format!("script -qec '{line}' /dev/null </dev/null\n"),
+        false => format!("{line}\n"),
     }
 }
 
