@@ -51,7 +51,7 @@ prepare_slow_tier() {
 }
 
 # Each test is in exactly one tier.
-quick='not (binary_id(chaos-tests::*) or binary_id(node::process) or binary_id(policy::oracle) or test(impact_why_and_the_maps))
+quick='not (binary_id(chaos-tests::*) or binary_id(node::process) or binary_id(policy::oracle) or test(an_unedited_file_changes_nothing) or test(impact_why_and_the_maps))
     or binary_id(chaos-tests::manual)
     or (binary_id(chaos-tests::house) and not test(/^(operators::the_|packages::|alerts::promtool)/))
     or test(/^(first_seeds|console_unit_tests|console_dist)/)'

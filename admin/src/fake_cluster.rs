@@ -180,6 +180,7 @@ impl FakeCluster {
             leaving: tokio_util::sync::CancellationToken::new(),
             trusted,
             policy_file: false,
+            config_files: self.clone(),
             console_provider: None,
             drills_freeze: Vec::new(),
         };
@@ -214,6 +215,24 @@ impl FakeCluster {
             true => Ok(()),
             false => Err(BackendError::NoQuorum("no leader".into())),
         }
+    }
+}
+
+impl crate::settings::ConfigFiles for FakeCluster {
+    fn parse(
+        &self,
+        _: &Settings,
+        _: &std::collections::BTreeMap<String, String>,
+    ) -> Result<(Settings, Vec<String>), String> {
+        Err("a plain State has no configuration".into())
+    }
+
+    fn differences(&self, _: &State) -> std::collections::BTreeSet<String> {
+        Default::default()
+    }
+
+    fn reload(&self, _: api::settings::ReloadRequest) -> BoxFuture<'_, Result<api::settings::SettingsReport, String>> {
+        Box::pin(async { Err("a plain State has no configuration".into()) })
     }
 }
 

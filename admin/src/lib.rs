@@ -58,7 +58,7 @@ mod route;
 #[cfg(test)]
 mod script_tests;
 mod services;
-mod settings;
+pub mod settings;
 pub mod stale;
 mod status;
 pub mod throttle;
@@ -71,6 +71,7 @@ pub use auth::verify_bcrypt;
 pub use cluster::view::{Verdict, verdict};
 pub use console::{files::ConsoleFiles, session};
 pub use federation::IssuerClient;
+pub use policies::questions::nodes_losing_access;
 pub use token_keys::TokenKeys;
 
 use std::{sync::Arc, time::Duration};
@@ -116,6 +117,7 @@ pub struct RouterOptions {
     pub trusted: bool,
     /// This member reads the policy from a file (`policy.mode: file`), so the API cannot set it.
     pub policy_file: bool,
+    pub config_files: Arc<dyn settings::ConfigFiles>,
     /// The pages of the web console.
     pub console: ConsoleFiles,
     /// With a login provider: whether this member's file gives anybody a role in the console.

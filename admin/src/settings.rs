@@ -1,18 +1,28 @@
 //! Settings that all members share: DNS, and those of the tailnet.
 
 mod dns;
+pub mod effects;
 mod records;
 mod tailnet;
+mod v1;
+pub mod values;
+
+pub use v1::ConfigFiles;
 
 use crate::{
     access::{
-        Scope::{Dns, Settings},
+        Scope::{Cluster, Dns, Settings},
         read, write,
     },
     route::{Route, routes},
 };
 
 pub(crate) const ROUTES: &[Route] = routes! {
+    GET "/api/v1/cluster/settings" => v1::list, read(Cluster), "ListSettings", "List the cluster-wide settings and their origins";
+    POST "/api/v1/cluster/settings" => v1::set, write(Cluster), "SetSettings", "Change cluster-wide settings";
+    GET "/api/v1/cluster/settings/history" => v1::history, read(Cluster), "ListSettingsHistory", "List the latest changes of the settings";
+    POST "/api/v1/cluster/settings/rollback" => v1::roll_back, write(Cluster), "RollBackSettings", "Restore an earlier version of the settings";
+    POST "/api/v1/cluster/settings/reload" => v1::reload, write(Cluster), "ReloadSettings", "Apply the edits in the configuration files of this member";
     GET "/api/v2/tailnet/{tailnet}/dns/nameservers" => dns::nameservers, read(Dns), "V2GetNameservers", "List the name servers";
     POST "/api/v2/tailnet/{tailnet}/dns/nameservers" => dns::set_nameservers, write(Dns), "V2SetNameservers", "Set the name servers";
     GET "/api/v2/tailnet/{tailnet}/dns/searchpaths" => dns::search_paths, read(Dns), "V2GetSearchPaths", "List the search domains";

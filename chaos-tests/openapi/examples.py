@@ -236,6 +236,9 @@ def cluster(api: Client) -> None:
         api.call(operation)
     for operation in "RenewCertificate ResealSecrets RotateSealingKey ListCertificates ClockStatus ResetClock".split():
         api.call(operation)
+    api.call("SetSettings", body={"values": {"node.expiry": "90d"}})
+    for operation in "ListSettings ListSettingsHistory RollBackSettings ReloadSettings".split():
+        api.call(operation)
     other = next(member for member in api.call("ListMembers")["members"] if not member["me"])
     api.call("ConnectMember", body={"address": other["peerAddress"]})
     api.call("TransferLeader", body={"to": "hs1"})

@@ -2,8 +2,8 @@
 # same on every member. To check a file without starting a member, run:
 #   hsraft configtest --config /etc/hsraft/config.yaml
 #
-# Settings marked (shared) are stored in the cluster. They are taken from this file when the cluster is created and on
-# reload (systemctl reload hsraft). After a reload, the log lists the changed settings that require a restart.
+# Settings marked (shared) are stored in the cluster. They are taken from this file when the cluster is created, and
+# after an edit by a restart or by hsraft settings reload, which also lists the changes that require a restart.
 # For all settings, with their types and defaults, see docs/reference/configuration.md.
 
 # The URL that clients use to log in. It must reach every member: use a DNS name with one address per member, or a
@@ -53,8 +53,7 @@ derp:
   # nothing. In a map, nomeasurenohome: true keeps nodes from choosing a region as their home, and
   # homeparams.regionscore makes a region more (0.5) or less (2) preferred.
   urls: []
-  # Files that contain DERP maps in Headscale's or Tailscale's format. They override derp.urls. If derp.urls is
-  # set, a change requires a restart.
+  # Files that contain DERP maps in Headscale's or Tailscale's format. They override derp.urls. (shared)
   paths: []
   # How often derp.urls is fetched. The minimum is 1m.
   update_frequency: 3h
@@ -86,9 +85,8 @@ log:
 policy:
   # If set to database, policy.path is ignored.
   mode: file
-  # Path to the initial policy of the cluster. To change the policy later, run hsraft policy set, or edit the file
-  # and send SIGHUP. An empty file is rejected, unless the configuration has Headscale's database section, in
-  # which case it means no policy.
+  # Path to the policy. A reload or a restart applies edits of that file. An empty file is rejected, unless the
+  # configuration has Headscale's database section, in which case it means no policy. (shared)
   path: ""
 
 dns:

@@ -2,15 +2,17 @@
 
 use std::io::IsTerminal;
 
-use api::problem::{Problem, exit};
+use api::{
+    problem::{Problem, exit},
+    settings::{ReloadRequest, SettingsReport},
+};
 use cli::{Cli, JoinArgs};
 use node::{
     Server,
     config::{self, LogOptions, ReadValues, verdict},
     journal,
     observe::{self, LogFilter},
-    options::{AddressSource, BackupStore, ConsoleFiles, JoinTokenSecret, MemberStart, Options},
-    reload::ReloadReport,
+    options::{AddressSource, BackupStore, ConsoleFiles, JoinTokenSecret, MemberStart, Options, PendingReload},
     service_manager::ServiceManager,
 };
 use raft::SharedConfig;
@@ -18,13 +20,13 @@ use state_machine::codes;
 use tokio::{
     runtime::{Builder, Runtime},
     signal::unix::{Signal, SignalKind, signal},
-    sync::watch,
+    sync::{mpsc, watch},
 };
 
 use crate::{
     RAFT_THREADS, config_problem, environment, error_text, fail_with, heap,
     join_progress::{JoinProgress, print_transfer_progress},
-    open_files, print_problem, read, setup,
+    open_files, print_problem, read, read_for_start, setup,
 };
 
 /// Not there yet; safe to run again.
@@ -32,7 +34,7 @@ const EXIT_CATCHING_UP: i32 = 20;
 
 /// `serve`, or `join` without a service; returns the exit code. `address` replaces the file's address for other members.
 pub fn run_member(cli: Cli, join: Option<JoinArgs>, address: Option<(String, AddressSource)>) -> i32 {
-    let config = match read(&cli) {
+    let config = match read_for_start(&cli.global) {
         Ok(config) => config,
         Err(error) => return config_problem(&error),
     };
@@ -76,13 +78,15 @@ pub fn run_member(cli: Cli, join: Option<JoinArgs>, address: Option<(String, Add
         None => given,
         Some(join) => as_joiner(given, join),
     };
+    let (reloads, requests) = mpsc::channel(1);
     let options = Options {
         backup_bucket,
+        reloads: Some(reloads),
         raft_runtime: Some(threads.raft.handle().clone()),
         relay_runtime: Some(threads.relay.handle().clone()),
         ..begun
     };
-    let reloader = Reloader { cli: &cli, values: config.values, log };
+    let reloader = Reloader { cli: &cli, values: config.values, log, requests };
     let (metrics_address, data_dir) = (options.metrics_listen, options.data_dir.clone());
     let code = threads.main.block_on(run(options, config.shared, join.as_ref(), reloader));
     threads.end();
@@ -241,9 +245,10 @@ async fn until_end(
             _ = signals.interrupt.recv() => return Ok(true),
             _ = signals.hang_up.recv() => {
                 service.reloads();
-                reloader.reload(server).await;
+                drop(reloader.reload(server, &ReloadRequest::default()).await);
                 service.reloaded();
             }
+            Some((request, result)) = reloader.requests.recv() => drop(result.send(reloader.reload(server, &request).await)),
         }
     }
 }
@@ -253,6 +258,7 @@ struct Reloader<'a> {
     cli: &'a Cli,
     values: ReadValues,
     log: LogState,
+    requests: mpsc::Receiver<PendingReload>,
 }
 
 impl Reloader<'_> {
@@ -263,19 +269,25 @@ impl Reloader<'_> {
         }
     }
 
-    async fn reload(&mut self, server: &Server) {
-        let config = match read(self.cli) {
+    async fn reload(&mut self, server: &Server, request: &ReloadRequest) -> Result<SettingsReport, String> {
+        let config = match read(self.cli).map_err(|error| format!("{error:#}")) {
             Ok(config) => config,
+            Err(error) if request.dry_run => return Err(error),
             Err(error) => {
-                return tracing::error!(error = format!("{error:#}"), "reload failed; nothing changed");
+                tracing::error!(error, "reload failed; nothing changed");
+                server.report_invalid_files(error.lines().map(str::to_owned).collect()).await;
+                return Err(error);
             }
         };
-        config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        let mut report = server.reload(&config.options).await;
-        report.restart = self.values.needs_restart(&config);
-        self.log.reload(&config.log, &mut report);
-        server.cluster().set_shared_config(SharedConfig { configuration: config.shared });
-        report.log();
+        let mut report = server.reload(&config.options, request).await?;
+        report.warnings.extend(config.warnings.iter().map(ToString::to_string));
+        report.needs_restart.extend(self.values.needs_restart(&config).into_iter().map(str::to_owned));
+        if !request.dry_run {
+            self.log.reload(&config.log, &mut report);
+            server.cluster().set_shared_config(SharedConfig { configuration: config.shared });
+            node::reload::log(&report);
+        }
+        Ok(report)
     }
 }
 
@@ -330,17 +342,17 @@ struct LogState {
 }
 
 impl LogState {
-    fn reload(&mut self, new: &LogOptions, report: &mut ReloadReport) {
+    fn reload(&mut self, new: &LogOptions, report: &mut SettingsReport) {
         if new.level == self.options.level {
             return;
         }
         if rust_log().is_some_and(|text| config::log_filter(&text).is_ok()) {
-            report.refused.push("log.level (RUST_LOG is set and takes precedence)".to_owned());
+            report.not_applied.push("log.level (RUST_LOG is set and takes precedence)".to_owned());
             return;
         }
         match self.filter.set(&new.filter()) {
-            Ok(()) => report.taken.push(format!("log.level: {}", new.level)),
-            Err(error) => return report.refused.push(format!("log.level ({error})")),
+            Ok(()) => report.reloaded.push(format!("log.level: {}", new.level)),
+            Err(error) => return report.not_applied.push(format!("log.level ({error})")),
         }
         self.options.level.clone_from(&new.level);
     }

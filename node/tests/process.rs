@@ -17,6 +17,8 @@ mod restart;
 mod restore;
 #[path = "process/secrets.rs"]
 mod secrets;
+#[path = "process/settings.rs"]
+mod settings;
 #[path = "process/setup.rs"]
 mod setup;
 #[path = "../../chaos-tests/src/skip.rs"]
@@ -197,7 +199,7 @@ async fn a_hang_up_takes_over_what_can_be_taken_over() {
     fs::write(process.file("config.yaml"), moved).unwrap();
     process.signal("HUP").await;
     let output = process.wait_for_log(&["reloaded in part"]).await;
-    for taken in ["tls_cert_path", "settings: extra_records", "policy.path", "log.level: debug"] {
+    for taken in ["tls_cert_path", "dns.extra_records", "policy.path", "log.level: debug"] {
         assert!(output.split("refused=").next().unwrap().contains(taken), "{taken}: {output}");
     }
     assert!(output.contains("refused=\"nothing\"") && output.contains("needs_restart=\"cluster.name\""), "{output}");
@@ -211,7 +213,7 @@ async fn a_hang_up_takes_over_what_can_be_taken_over() {
     process.signal("HUP").await;
     let output = process.wait_for_log(&["reloaded in part"]).await;
     let refused = output.split("refused=").nth(1).unwrap();
-    assert!(refused.contains("policy.path (") && refused.contains("contains no certificate"), "{output}");
+    assert!(refused.contains("policy.path: ") && refused.contains("contains no certificate"), "{output}");
     assert!(shows(&clients, &second).await);
     assert_eq!(process.word(&["policy", "get"]).await.unwrap(), "// two\n{}\n");
     fs::write(process.file("config.yaml"), "server_url: [").unwrap();

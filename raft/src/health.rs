@@ -76,6 +76,7 @@ pub struct Inner {
     pub client_certificate: Option<ClientCertificate>,
     pub client_port_closed: Option<String>,
     failing_services: BTreeMap<String, String>,
+    unapplied_edits: Vec<String>,
     duplicated_nodes: Vec<NodeId>,
     pub staleness: staleness::Staleness,
     pub write_check: WriteCheck,
@@ -180,6 +181,14 @@ impl HealthTracker {
             Some(why) => self.inner().failing_services.insert(service.to_owned(), line(why)),
             None => self.inner().failing_services.remove(service),
         };
+    }
+
+    pub fn report_unapplied_edits(&self, lines: Vec<String>) {
+        self.inner().unapplied_edits = lines;
+    }
+
+    pub fn unapplied_edits(&self) -> Vec<String> {
+        self.inner().unapplied_edits.clone()
     }
 
     pub fn report_duplicated_nodes(&self, nodes: impl Iterator<Item = NodeId>) {

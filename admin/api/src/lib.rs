@@ -25,6 +25,7 @@ pub mod posture;
 pub mod problem;
 pub mod secrets;
 pub mod services;
+pub mod settings;
 pub mod systemd;
 pub mod terminal;
 pub mod transfer;

@@ -103,6 +103,9 @@ pub struct PolicyImpact {
     pub kinds: usize,
     /// The nodes that were not compared because they are expired, suspended or awaiting approval.
     pub omitted: NodeGroup,
+    /// The number of nodes that could no longer reach something.
+    #[serde(default)]
+    pub nodes_losing_access: usize,
 }
 
 /// The access that each source gains and loses at each destination other than itself.

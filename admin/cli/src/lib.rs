@@ -38,6 +38,7 @@ pub mod program;
 mod routes;
 mod server;
 mod services;
+mod settings;
 mod shell;
 mod ssh;
 pub mod table;
@@ -165,6 +166,9 @@ pub enum CliCommand {
     /// Manage the access control policy
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
+    /// Show, change, reload and roll back the cluster-wide settings
+    #[command(subcommand, alias = "setting")]
+    Settings(settings::SettingsCommand),
     /// Approve or reject pending logins and SSH connections
     #[command(subcommand)]
     Auth(nodes::AuthCommand),
@@ -432,6 +436,7 @@ async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result
         CliCommand::OauthClients(command) => oauth_clients::run(command, ctx).await,
         CliCommand::FederatedIdentities(command) => federated_identities::run(command, ctx).await,
         CliCommand::Policy(command) => return policy::run(command, ctx).await,
+        CliCommand::Settings(command) => return settings::run(command, ctx).await,
         CliCommand::Auth(command) => nodes::run_auth(command, ctx).await,
         CliCommand::Ssh(command) => ssh::run(command, ctx).await,
         CliCommand::Webhooks(command) => webhooks::run(command, ctx).await,

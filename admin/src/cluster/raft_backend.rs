@@ -117,6 +117,7 @@ impl Backend for Cluster {
             client_certificate: seen.report.as_ref().and_then(|report| report.client_certificate.clone()),
             duplicated_nodes: seen.report.as_ref().map(|report| report.duplicated_nodes.clone()).unwrap_or_default(),
             failing_services: seen.report.as_ref().map(|report| report.failing_services.clone()).unwrap_or_default(),
+            unapplied_edits: seen.report.as_ref().map(|report| report.unapplied_edits.clone()).unwrap_or_default(),
             client_port_closed: seen.report.as_ref().and_then(|report| report.client_port_closed.clone()),
             certificate_ends: seen.report.as_ref().map(|report| Timestamp(report.certificate_ends_ms)),
             append_p99_us: seen.report.as_ref().and_then(|report| report.append_p99_us),

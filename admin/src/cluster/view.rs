@@ -157,6 +157,7 @@ pub struct MemberContact {
     pub client_port_closed: Option<String>,
     /// Services outside the cluster that fail for it, and why.
     pub failing_services: BTreeMap<String, String>,
+    pub unapplied_edits: Vec<String>,
     /// Nodes that it sees on several machines.
     pub duplicated_nodes: Vec<state_machine::NodeId>,
 }
@@ -375,6 +376,9 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     }
     warnings.extend(diagnosis::warnings(state, raft_view));
     warnings.extend(failing_services(state, raft_view));
+    for (id, contact) in &raft_view.contacts {
+        warnings.extend(contact.unapplied_edits.iter().map(|line| format!("{}: {line}", name_of(state, *id))));
+    }
     warnings.extend(super::tailnet_warnings::warnings(state, raft_view));
     warnings.extend(super::certificates::warnings(state, raft_view));
     warnings.extend(crate::nodes::warnings::for_status(state));

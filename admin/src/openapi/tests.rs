@@ -95,7 +95,9 @@ fn no_response_is_untyped() {
     }
     // Fields of any kind of object, and values that the policy hands to applications unread.
     let free = ["AuditChange.after.*", "AuditChange.before.*", "PolicyGrant.app.*.*", "PolicyNodeAttributes.app.*.*"];
-    assert_eq!(found, free.map(String::from).into());
+    // The type of a setting depends on its key.
+    let settings = ["SettingChange.after", "SettingChange.before", "SettingValue.value"];
+    assert_eq!(found, free.into_iter().chain(settings).map(String::from).collect());
 }
 
 /// schemars numbers the second type of a name, and which one that is depends on the order of the routes.

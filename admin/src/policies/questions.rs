@@ -120,15 +120,20 @@ pub(crate) async fn impact(
 ) -> Result<Reply<PolicyImpact>, ApiError> {
     let state = api.current().await?;
     v1::judge(&request.policy, &state)?;
-    let compare = || impact::of(&state, &request.policy);
-    let impact = match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => {
-            let _turn = COMPARISONS.acquire().await;
-            tokio::task::block_in_place(compare)
-        }
-        _ => compare(),
-    };
-    impact.map(Reply).map_err(ApiError::invalid)
+    compare(&state, &request.policy).await.map(Reply).map_err(ApiError::invalid)
+}
+
+/// How many nodes could no longer reach something under this policy; none if there is too much to compare.
+pub async fn nodes_losing_access(state: &state_machine::State, policy: &str) -> Option<usize> {
+    Some(compare(state, policy).await.ok()?.nodes_losing_access)
+}
+
+async fn compare(state: &state_machine::State, policy: &str) -> Result<PolicyImpact, String> {
+    if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+        return impact::of(state, policy);
+    }
+    let _turn = COMPARISONS.acquire().await;
+    tokio::task::block_in_place(|| impact::of(state, policy))
 }
 
 /// The policy version to restore.

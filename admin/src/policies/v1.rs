@@ -126,7 +126,7 @@ pub(crate) fn refuse_in_file_mode(api: &Api) -> Result<(), ApiError> {
     match api.options.policy_file {
         true => Err(ApiError::invalid(
             "update is disabled for modes other than 'database': this member reads the policy from policy.path; change \
-             that file and send SIGHUP to the member, or set policy.mode to database",
+             that file and run hsraft settings reload, or set policy.mode to database",
         )),
         false => Ok(()),
     }

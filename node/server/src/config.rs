@@ -8,6 +8,7 @@ mod cert_dns;
 mod certificate;
 mod derp_map;
 mod document;
+pub(crate) mod fallback;
 pub mod from_headscale;
 pub mod keys;
 mod log;
@@ -27,6 +28,7 @@ mod settings;
 pub mod shared;
 mod sources;
 mod spelling;
+pub mod stored;
 mod tree;
 mod trial;
 mod values;
@@ -84,6 +86,18 @@ pub struct Config {
     pub shared: String,
     pub values: ReadValues,
     places: Places,
+    shared_errors: Vec<ConfigProblem>,
+}
+
+impl Config {
+    /// Refuses what only a start accepts.
+    pub fn strict(self) -> Result<Config, ConfigError> {
+        if self.shared_errors.is_empty() {
+            Ok(self)
+        } else {
+            Err(ConfigError::Problems { problems: self.shared_errors })
+        }
+    }
 }
 
 /// Something that only the creation of a cluster needs is missing or wrong.
@@ -123,15 +137,30 @@ impl ConfigError {
 
 /// Reads a file. Relative paths inside it start at its folder.
 pub fn load(path: &Path, env: &BTreeMap<String, String>, disk: &dyn Disk) -> Result<Config, ConfigError> {
+    load_for_start(path, env, disk)?.strict()
+}
+
+/// The same, but accepts errors in the cluster-wide settings of a member that has run before.
+pub fn load_for_start(path: &Path, env: &BTreeMap<String, String>, disk: &dyn Disk) -> Result<Config, ConfigError> {
     let unreadable = |source| ConfigError::Unreadable { path: path.to_owned(), source };
     let bytes = disk.read(path).map_err(unreadable)?.ok_or_else(|| ConfigError::Missing { path: path.to_owned() })?;
     let text = policy::saved_text::decode(&bytes)
         .map_err(|error| unreadable(std::io::Error::new(std::io::ErrorKind::InvalidData, error)))?;
-    parse(&text, path, env, disk)
+    parse_for_start(&text, path, env, disk)
 }
 
 /// Reads the text of this file, which need not be there yet.
 pub fn parse(text: &str, path: &Path, env: &BTreeMap<String, String>, disk: &dyn Disk) -> Result<Config, ConfigError> {
+    parse_for_start(text, path, env, disk)?.strict()
+}
+
+/// See [`load_for_start`].
+pub fn parse_for_start(
+    text: &str,
+    path: &Path,
+    env: &BTreeMap<String, String>,
+    disk: &dyn Disk,
+) -> Result<Config, ConfigError> {
     let folder = path.parent().unwrap_or(Path::new("")).to_owned();
     let read = |relative: &Path| {
         let bytes = disk.read(&folder.join(relative)).map_err(|error| error.to_string()).transpose()?;
@@ -187,12 +216,15 @@ fn read_text(
     let d = &mut document;
     let settings = settings::read(d, read);
     let data_dir = d.path("cluster.data_dir").unwrap_or_default();
+    let fallback = (!founds(&data_dir)).then(|| fallback::Fallback::read(&data_dir, read)).flatten();
+    let settings = fallback.as_ref().filter(|_| !d.errors.is_empty()).map_or(settings, fallback::Fallback::settings);
     let address = member_address::read(d, env.get("HOSTNAME").map(String::as_str), &around(&data_dir));
     let noise_key = noise_key(d, read);
     let options = member_options(d, env, read, settings, data_dir, address);
     let options = Options { noise_private: noise_key.as_ref().ok().cloned().flatten(), ..options };
     let (log, backup) = (log::read(d), backup_url(d, env));
-    if !d.errors.is_empty() {
+    let can_start = !d.has_member_errors && fallback.is_some_and(|it| it.has_sign_in_rules || options.oidc.is_none());
+    if !d.errors.is_empty() && !can_start {
         let migrated = d.has_old_keys.then(|| migrate::migrate(text).ok()).flatten().filter(|new| new.text != text);
         let left = migrated.map(|new| match read_text(&new.text, file, folder, env, read, around, founds) {
             Err(ConfigError::Problems { problems }) => problems.len(),
@@ -215,10 +247,15 @@ fn read_text(
         }
         refused => noise_key.err().filter(|_| founds).or(refused),
     };
-    let Document { warnings, misspelled, values, places, .. } = document;
+    let Document { warnings, misspelled, values, places, errors: shared_errors, .. } = document;
+    let options = Options {
+        places: places.by_key(),
+        shared_errors: shared_errors.iter().map(ToString::to_string).collect(),
+        ..options
+    };
     let misspelled = misspelled.into_iter().map(|(_, problem)| problem).collect();
     let shared = shared::shared_part(text);
-    Ok(Config { options, log, backup, warnings, misspelled, not_for_founding, shared, values, places })
+    Ok(Config { options, log, backup, warnings, misspelled, not_for_founding, shared, values, places, shared_errors })
 }
 
 fn member_options(
@@ -271,6 +308,9 @@ fn member_options(
         allowed_origins: d.usable_items("http.cors.allowed_origins", origin),
         trusted_proxies: d.usable_items("trusted_proxies", trusted_proxy),
         extra_records_path: d.path(records::PATH_KEY),
+        shared_errors: Vec::new(),
+        places: BTreeMap::new(),
+        reloads: None,
         peer_listen,
         timing: d.choice("cluster.timing", [Timing::lan(), Timing::lan(), Timing::cautious(), Timing::wan()]),
         space: space(d),

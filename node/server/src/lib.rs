@@ -12,7 +12,7 @@
 //! | [`certificates`] | the certificate for clients, ACME, DNS for the certificates of nodes |
 //! | [`host`] | this machine's name and addresses, and checks before a member is created |
 //! | [`config`] | from Headscale's file format to [`Options`] |
-//! | [`settings`] | differences between this member's files and the cluster's settings, policy and DNS records |
+//! | [`settings`] | applies the edits in this member's files to the cluster |
 //! | [`control`] | Tailscale's control protocol: registration, map streams, presence, placement of clients |
 //! | [`login`] | OpenID Connect, and the pages that a client sends people to |
 //! | [`relay`] | the embedded DERP relay, and external DERP regions |

@@ -8,11 +8,13 @@ use std::{
     time::Duration,
 };
 
-pub use admin::ConsoleFiles;
+use api::settings::{ReloadRequest, SettingsReport};
 use state_machine::{CertificateRequest, DerpRegion, Settings, Timestamp};
 use url::Url;
 
 use crate::process::service_manager::ServiceManager;
+
+pub use admin::ConsoleFiles;
 
 /// Everything [`Server::start`](crate::Server::start) needs beside a world.
 #[derive(Clone, Debug)]
@@ -31,6 +33,12 @@ pub struct Options {
     pub policy: Option<String>,
     /// The file that the extra records of the settings come from; it is watched.
     pub extra_records_path: Option<PathBuf>,
+    /// The errors in the cluster-wide part of the files. With any, the member starts and applies no edit.
+    pub shared_errors: Vec<String>,
+    /// The file and line of each key that is set.
+    pub places: BTreeMap<&'static str, String>,
+    /// Takes the reloads that the API asks for.
+    pub reloads: Option<tokio::sync::mpsc::Sender<PendingReload>>,
     /// DERP regions that are not ours.
     pub derp: DerpMapOptions,
 
@@ -298,6 +306,9 @@ impl std::fmt::Debug for TsigSecret {
     }
 }
 
+/// A reload through the API, and where its result goes. Whoever has read the files at the start carries it out.
+pub type PendingReload = (ReloadRequest, tokio::sync::oneshot::Sender<Result<SettingsReport, String>>);
+
 /// Regions by id; `None` takes a region of an earlier map away.
 pub type DerpRegionMap = BTreeMap<u32, Option<DerpRegion>>;
 
@@ -458,6 +469,9 @@ impl Options {
             noise_private: None,
             policy: None,
             extra_records_path: None,
+            shared_errors: Vec::new(),
+            places: BTreeMap::new(),
+            reloads: None,
             derp: DerpMapOptions::default(),
             client_listen: anywhere,
             client_tls: None,

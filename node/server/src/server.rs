@@ -11,7 +11,6 @@ use futures::future::BoxFuture;
 use prometheus::Registry;
 use raft::{Cluster, ClusterClock, StartMode};
 use startup::ServerParts;
-use state_machine::Settings;
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 use world::World;
@@ -22,7 +21,6 @@ use crate::{
         client_certificate,
         tls::{self, CertificateChain, CertificateSource, ServedCertificate},
     },
-    config::replicated::{regions_for, shared_settings},
     control::{Control, noise},
     listen::ClientServices,
     login::{self, provider::Provider},
@@ -30,8 +28,8 @@ use crate::{
     observe::Metrics,
     options::{MemberStart, NoisePrivateKey, Options, ServerLimits},
     process::keys,
-    relay::{self, derp_map::has_regions},
-    settings::{SettingsFile, differences, extra_records},
+    relay,
+    settings::{SettingsSync, extra_records},
 };
 
 pub use error::StartError;
@@ -59,9 +57,7 @@ pub struct Server {
     pub(crate) files: watch::Sender<client_certificate::CertificateFiles>,
     registry: Registry,
     limits: ServerLimits,
-    /// What the policy file said when it was last read.
-    pub(crate) policy_file: watch::Sender<Option<Arc<str>>>,
-    pub(crate) settings_file: SettingsFile,
+    pub(crate) settings: Arc<SettingsSync>,
     /// Which file of extra records is watched.
     pub(crate) records_file: watch::Sender<Option<PathBuf>>,
     /// As it was started.
@@ -108,16 +104,15 @@ impl Server {
         options.service_manager.set_status("waiting for the cluster's state from another member");
         let noise_private = noise_key(&cluster).await?;
         cluster.metrics().register(&registry)?;
-        warn_about_settings_drift(&cluster, &shared_settings(&options));
-        warn_about_derp_drift(&cluster, &options);
+        let settings = SettingsSync::new(&cluster, &options, world.disk.clone(), &metrics);
 
         let (tasks, closing) = (TaskTracker::new(), ShutdownSignals::default());
-        let parts = ServerParts { options, world, cluster, metrics, registry, tasks, closing };
-        if let Err(refused) = parts.propose_founder_config().await {
+        let parts = ServerParts { options, world, cluster, metrics, settings, registry, tasks, closing };
+        if let Err(refused) = parts.propose_first_policy().await {
             parts.cluster.shutdown().await;
             return Err(refused);
         }
-        let policy_file = parts.start_tasks();
+        parts.start_tasks();
         let sign_in_key = login::flow::Key::of(&noise_private);
         let control = parts.start_control(noise_private);
         let relay_addr = relay.as_ref().and_then(relay::PreparedRelay::local_addr);
@@ -138,21 +133,22 @@ impl Server {
         };
         let addresses = parts.open_ports(&control, services, certificate.as_ref()).await?;
 
-        let ServerParts { options, world, cluster, registry, tasks, closing, .. } = parts;
-        let settings_file = SettingsFile::new(&cluster, &options);
-        let stored = settings_file.clone().store_at_start(options.name.clone());
-        let stored = tasks.spawn(closing.stop.clone().run_until_cancelled_owned(stored));
-        if settings_file.is_new() {
-            // So that a start that has ended has applied an edited rule. Without a quorum the task goes on by itself.
-            drop(tokio::time::timeout(SETTINGS_TIMEOUT, stored).await);
-        }
+        let ServerParts { options, world, cluster, registry, settings, tasks, closing, .. } = parts;
+        let (applied, has_applied) = tokio::sync::oneshot::channel();
+        let sync = settings.clone();
+        tasks.spawn(closing.stop.clone().run_until_cancelled_owned(async move {
+            sync.apply_at_start().await;
+            _ = applied.send(());
+            sync.follow().await;
+        }));
+        // So that a start that has ended has applied its edits. Without a quorum the task goes on by itself.
+        drop(tokio::time::timeout(SETTINGS_TIMEOUT, has_applied).await);
         let (records_file, path) = watch::channel(options.extra_records_path.clone());
         let watcher = extra_records::RecordsWatcher {
             cluster: cluster.clone(),
             disk: world.disk.clone(),
-            settings_file: settings_file.clone(),
+            settings: settings.clone(),
             path,
-            by: options.name.clone(),
         };
         tasks.spawn(closing.stop.clone().run_until_cancelled_owned(watcher.run()));
         tracing::info!(
@@ -165,14 +161,13 @@ impl Server {
         // The secrets in it have been used.
         let options = Options { noise_private: None, start: MemberStart::Continue, ..options };
         Ok(Server {
-            settings_file,
+            settings,
             records_file,
             cluster,
             control,
             relay,
             certificate,
             files,
-            policy_file,
             registry,
             limits: options.limits,
             options,
@@ -407,30 +402,4 @@ async fn noise_key(cluster: &Cluster) -> Result<Zeroizing<[u8; 32]>, StartError>
     };
     tracing::info!(key = %noise::public_key(&private), "Noise key of the cluster");
     Ok(private)
-}
-
-fn warn_about_settings_drift(cluster: &Cluster, file: &Settings) {
-    let state = cluster.latest();
-    if state.is_founded() {
-        // Until the cluster has rules for sign-ins, the file's count.
-        let file = Settings { oidc: state.settings().oidc.as_ref().and(file.oidc.clone()), ..file.clone() };
-        for difference in differences(state.settings(), &file) {
-            tracing::warn!(
-                difference,
-                "the configuration file differs from the cluster's settings; send SIGHUP to apply changes made to the \
-                 file"
-            );
-        }
-    }
-}
-
-/// A restart applies `derp.paths` only beside `derp.urls`, or while the cluster has no regions.
-fn warn_about_derp_drift(cluster: &Cluster, options: &Options) {
-    let state = cluster.latest();
-    if options.derp.urls.is_empty()
-        && !state.derp_regions().is_empty()
-        && !has_regions(&state, &regions_for(&state, &options.derp.fixed_regions()))
-    {
-        tracing::warn!("the regions in derp.paths differ from the cluster's; send SIGHUP to apply them");
-    }
 }

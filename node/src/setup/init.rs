@@ -35,7 +35,24 @@ struct PemPair {
 /// others in.
 pub async fn init(args: &InitArgs, global: &GlobalOptions, world: &World) -> Result<(), Problem> {
     let place = SetupTarget::choose(global, args.data_dir.as_deref(), world).await?;
-    let (text, mut config) = choose_config(args, &place, world)?;
+    let (mut text, mut config) = choose_config(args, &place, world)?;
+    if place.text.is_none()
+        && let Some(restored) = restored_settings(&config, world).await?
+    {
+        let stated = (&config.options.settings.server_url, args.base_domain.as_ref().unwrap_or(&restored.base_domain));
+        if stated != (&restored.server_url, &restored.base_domain) {
+            cli::Output::default().warn(&[format!(
+                "the restored cluster keeps its server URL {} and its base domain {}; to change them, run: hsraft \
+                 settings set",
+                restored.server_url, restored.base_domain
+            )]);
+        }
+        let with_restored = node::config::stored::with_restored(&text, &config.options.settings, &restored);
+        // The API accepts some values that a file may not have. The cluster keeps its settings with either file.
+        if let Ok(read) = place.parse(&with_restored, world) {
+            (text, config) = (with_restored, read);
+        }
+    }
     config.options = public_address::learn_from_dns(config.options, world).await;
     let given = check(args, &config, world).await?;
     let folder = config.options.data_dir.clone();
@@ -122,6 +139,17 @@ fn choose_config(args: &InitArgs, place: &SetupTarget, world: &World) -> Result<
         return Err(Problem::of(&codes::CONFIG_WRONG, text));
     }
     Ok((text, config))
+}
+
+async fn restored_settings(config: &Config, world: &World) -> Result<Option<state_machine::Settings>, Problem> {
+    let folder = &config.options.data_dir;
+    if !raft::has_identity(&*world.disk, folder) || raft::is_founding_pending(&*world.disk, folder) {
+        return Ok(None);
+    }
+    let member = raft::backup::inspect_folder(folder, None, world).await;
+    // Opening the database creates files.
+    crate::data::give_to_owner(folder, world)?;
+    Ok(member.ok().map(|member| (**member.state.settings()).clone()))
 }
 
 fn already(resident: &MemberDirInfo, folder: &Path, is_service: bool) -> Problem {

@@ -10,7 +10,7 @@ use super::{
 };
 
 /// The exit code, standard output and standard error.
-async fn attempt(member: &Process, line: &str) -> (i32, String, String) {
+pub(super) async fn attempt(member: &Process, line: &str) -> (i32, String, String) {
     let mut command = Command::new(PROGRAM);
     command.args(line.split_whitespace()).arg("--socket").arg(member.file("hsraft.sock")).stdin(Stdio::null());
     let output = command.current_dir(member.folder.path()).output().await.unwrap();

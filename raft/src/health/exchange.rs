@@ -118,6 +118,7 @@ fn own_report(core: &MemberCore, status: &RaftStatus) -> HealthReport {
         certificate: core.member_certificate(),
         client_certificate: core.health.client_certificate(),
         failing_services: core.health.failing_services(),
+        unapplied_edits: core.health.unapplied_edits(),
         duplicated_nodes: core.health.duplicated_nodes(),
         client_port_closed,
         links: core.dialer.links.map(Link::health).into_iter().map(|(to, link)| (to.0, link)).collect(),

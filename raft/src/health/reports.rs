@@ -63,6 +63,9 @@ pub struct HealthReport {
     /// Services outside the cluster that fail for it, and why.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failing_services: BTreeMap<String, String>,
+    /// Edits of its configuration files that are not in effect, and what to do about them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unapplied_edits: Vec<String>,
     /// Nodes whose older map stream at this member is still in use: several machines have their keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub duplicated_nodes: Vec<state_machine::NodeId>,

@@ -150,6 +150,11 @@ impl Cluster {
         self.core.health.report_service(service, failure);
     }
 
+    /// Reports edits of configuration files that are not in effect, for `hsraft status`: a few short lines.
+    pub fn report_unapplied_edits(&self, lines: Vec<String>) {
+        self.core.health.report_unapplied_edits(lines);
+    }
+
     /// Reports the nodes that run on several machines, for `hsraft status`.
     pub fn report_duplicated_nodes(&self, nodes: impl Iterator<Item = state_machine::NodeId>) {
         self.core.health.report_duplicated_nodes(nodes);

@@ -27,8 +27,11 @@ pub use wipe::{discard_new_member, wipe};
 /// The report in the folder of a quarantined member.
 pub(crate) const QUARANTINE_FILE: &str = "quarantine.txt";
 
+/// What the member's configuration files last said.
+pub const CONFIG_BASELINE_FILE: &str = "config.baseline";
+
 /// A member's files, without its identity and the marker of one that left. Keys come first: they are deleted first.
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     identity::SEALING_KEY_FILE,
     identity::SEALING_KEY_NEXT_FILE,
     identity::JOINING_KEY_FILE,
@@ -39,6 +42,7 @@ const FILES: [&str; 11] = [
     "backup.trial",
     "ready.probe",
     "metrics.scraped",
+    CONFIG_BASELINE_FILE,
     QUARANTINE_FILE,
 ];
 const FOLDERS: [&str; 3] = ["db", SNAPSHOTS, restart::FOLDER];

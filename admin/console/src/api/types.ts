@@ -1394,6 +1394,10 @@ export interface PolicyImpact {
    */
   kinds: number;
   /**
+   * The number of nodes that could no longer reach something.
+   */
+  nodes_losing_access: number;
+  /**
    * The nodes that were not compared because they are expired, suspended or awaiting approval.
    */
   omitted: NodeGroup;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::policy::{Access, AccessChange, AccessKind, Place, PlaceKind, PolicyImpact};
 use ipnet::IpNet;
 use policy::Ranges;
-use state_machine::{ApplyContext, Command, State};
+use state_machine::{Command, State};
 
 use super::{
     difference::Permissions,
@@ -35,10 +35,8 @@ pub(super) fn of(state: &State, text: &str) -> Result<PolicyImpact, String> {
 /// [`of`] with another limit.
 pub(super) fn within(state: &State, text: &str, steps: usize) -> Result<PolicyImpact, String> {
     // Setting a policy also approves routes and chooses their primaries.
-    let mut after = state.clone();
-    let context = ApplyContext { at: state.now(), revision: state.revision() };
     let command = Command::SetPolicy { text: text.into(), author: "impact".to_owned() };
-    after.apply(context, command).map_err(|refusal| refusal.to_string())?;
+    let after = state.preview(command).map_err(|refusal| refusal.to_string())?;
 
     let (old, new) = (Network::of(state), Network::of(&after));
     let groups = groups::groups(state, &[&old, &new]);
@@ -55,7 +53,8 @@ pub(super) fn within(state: &State, text: &str, steps: usize) -> Result<PolicyIm
     }
     let omitted = state.nodes().keys().map(|id| id.0).filter(|id| !old.clients.contains_key(id));
     let omitted = groups::named_nodes(state, omitted);
-    Ok(PolicyImpact { changes: comparison.into_changes(state), kinds: groups.len(), omitted })
+    let nodes_losing_access = comparison.nodes_losing_access();
+    Ok(PolicyImpact { nodes_losing_access, changes: comparison.into_changes(state), kinds: groups.len(), omitted })
 }
 
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -130,6 +129,14 @@ impl<'a> Comparison<'a> {
         let routers = comparison.firsts.iter().map(|[_, new]| new.router.as_ref());
         comparison.behind = routers.map(|router| router.map(|it| cells.behind(it)).unwrap_or_default()).collect();
         Ok(comparison)
+    }
+
+    fn nodes_losing_access(&self) -> usize {
+        let groups = self.changes.keys().filter(|(.., it)| !it.lost.is_empty()).flat_map(|(groups, ..)| groups);
+        let nodes = BTreeSet::from_iter(groups).into_iter().flat_map(|group| &self.groups[*group as usize].nodes);
+        let of_services =
+            self.service_changes.keys().filter(|(.., it)| !it.lost.is_empty()).flat_map(|(nodes, ..)| nodes);
+        BTreeSet::from_iter(nodes.chain(of_services)).len()
     }
 
     fn spend(&mut self, steps: usize) -> Result<(), String> {

@@ -33,6 +33,8 @@ pub struct Document {
     pub warnings: Vec<ConfigProblem>,
     /// Errors, which prevent the start.
     pub errors: Vec<ConfigProblem>,
+    /// Whether one of them is in a setting of the member itself, for which the cluster has no value.
+    pub has_member_errors: bool,
     /// See [`Sources`] for these four.
     pub misspelled: Vec<(String, ConfigProblem)>,
     pub has_old_keys: bool,
@@ -56,6 +58,12 @@ impl Places {
         }
     }
 
+    pub fn by_key(&self) -> BTreeMap<&'static str, String> {
+        let shown =
+            |place: &String, line: Option<usize>| line.map_or_else(|| place.clone(), |line| format!("{place}:{line}"));
+        self.of_keys.iter().map(|(key, (place, line, _))| (*key, shown(place, *line))).collect()
+    }
+
     /// The same at a line within its value.
     fn within(&self, key: &str, finding: &Finding) -> ConfigProblem {
         let problem = self.problem(key, &finding.text);
@@ -70,13 +78,7 @@ pub struct ReadValues(BTreeMap<&'static str, u64>);
 impl ReadValues {
     /// Keys that differ in a file that was read later, and are only read at the start.
     pub fn needs_restart(&self, new: &Config) -> Vec<&'static str> {
-        // Beside `derp.urls` the regions of files are merged by a task that knows those of the start.
-        let is_merged = !new.options.derp.urls.is_empty();
-        let waits = |key: &keys::Key| match key.change {
-            Change::Restart | Change::RestartWhenAddedOrRemoved => true,
-            Change::Reload => is_merged && key.path == "derp.paths",
-            Change::OnlyWhenCreated => false,
-        };
+        let waits = |key: &keys::Key| matches!(key.change, Change::Restart | Change::RestartWhenAddedOrRemoved);
         // What only one of them asked for depends on another key, which differs.
         let differs = |path: &str| self.0.get(path).zip(new.values.0.get(path)).is_some_and(|(old, new)| old != new);
         KEYS.iter().filter(|key| waits(key) && differs(key.path)).map(|key| key.path).collect()
@@ -355,6 +357,8 @@ impl Document {
     }
 
     pub fn wrong_within(&mut self, key: &str, finding: &Finding) {
+        let is_shared = KEYS.iter().any(|it| it.path == key && it.scope == keys::Scope::Cluster);
+        self.has_member_errors |= !is_shared;
         add_once(&mut self.errors, self.places.within(key, finding));
     }
 

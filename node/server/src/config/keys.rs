@@ -43,7 +43,7 @@ pub enum Kind {
 /// For whom a value counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// Replicated; the file counts when a cluster is created and on reload.
+    /// Replicated; the file counts when a cluster is created and when it is edited.
     Cluster,
     /// Read by each member; meant to be the same in all files.
     Member,
@@ -153,7 +153,7 @@ pub const KEYS: &[Key] = &[
     declare("derp.urls", List, "[]",
         "URLs of DERP maps, which the leader fetches. Later maps override earlier ones, and a failed fetch changes nothing. In a map, nomeasurenohome: true keeps nodes from choosing a region as their home, and homeparams.regionscore makes a region more (0.5) or less (2) preferred.").sample("[]"),
     declare("derp.paths", List, "[]",
-        "Files that contain DERP maps in Headscale's or Tailscale's format. They override derp.urls. If derp.urls is set, a change requires a restart.").changes(Reload).sample("[]"),
+        "Files that contain DERP maps in Headscale's or Tailscale's format. They override derp.urls.").cluster().sample("[]"),
     declare("derp.auto_update_enabled", Flag, "true",
         "Fetch derp.urls periodically. If false, they are fetched only once. Headscale's default is false."),
     declare("derp.update_frequency", Duration, "3h",
@@ -197,7 +197,7 @@ pub const KEYS: &[Key] = &[
     declare("policy.mode", Choice(&["file", "database"]), "file",
         "If set to database, policy.path is ignored.").sample("file"),
     declare("policy.path", File, "",
-        "Path to the initial policy of the cluster. To change the policy later, run hsraft policy set, or edit the file and send SIGHUP. An empty file is rejected, unless the configuration has Headscale's database section, in which case it means no policy.").changes(RestartWhenAddedOrRemoved).sample("\"\""),
+        "Path to the policy. A reload or a restart applies edits of that file. An empty file is rejected, unless the configuration has Headscale's database section, in which case it means no policy.").cluster().changes(RestartWhenAddedOrRemoved).sample("\"\""),
     declare("dns.magic_dns", Flag, "true",
         "Enable MagicDNS, which gives nodes names such as laptop.tailnet.example.net.").cluster().sample("true"),
     declare("dns.base_domain", Text, "(required with dns.magic_dns)",
@@ -540,18 +540,7 @@ pub fn nearest(path: &str) -> Option<&'static str> {
 
 /// How many letters to insert, drop or change. No key has a hundred.
 pub fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().take(100).enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let change = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = change.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
+    strsim::levenshtein(&a[..a.floor_char_boundary(100)], b)
 }
 
 #[cfg(test)]

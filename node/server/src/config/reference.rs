@@ -9,8 +9,8 @@ const SAMPLE_HEAD: &str = "\
 # same on every member. To check a file without starting a member, run:
 #   hsraft configtest --config /etc/hsraft/config.yaml
 #
-# Settings marked (shared) are stored in the cluster. They are taken from this file when the cluster is created and on
-# reload (systemctl reload hsraft). After a reload, the log lists the changed settings that require a restart.
+# Settings marked (shared) are stored in the cluster. They are taken from this file when the cluster is created, and
+# after an edit by a restart or by hsraft settings reload, which also lists the changes that require a restart.
 # For all settings, with their types and defaults, see docs/reference/configuration.md.
 
 ";
@@ -105,7 +105,7 @@ line and key.
 | `derp.urls` | Up to 10 redirects are followed, but never from HTTPS to HTTP. Credentials in a URL are sent only to that URL's server. |
 
 Each member checks the file in `dns.extra_records_path` twice a second, so you can edit it, rename another file over it,
-or update it as a Kubernetes volume. An edit replaces the cluster's records, even if it was made while the member was
+or update it as a Kubernetes volume. An edit changes only the names that it touches, even if it was made while the member was
 down. A file that merely differs from another member's file changes nothing. If the file is missing, empty or invalid,
 the cluster keeps its records and `hsraft status` reports the problem. To remove all records, write `[]` to the file.
 
@@ -134,13 +134,13 @@ A member also reads these variables:
 
 The Scope column shows where a value is kept:
 
-* **cluster**: The value is stored in the cluster. It is taken from the file when the cluster is created and on reload.
+* **cluster**: The value is stored in the cluster. It is taken from the file when the cluster is created, and after an edit.
 * **member**: Each member reads the value from its own file. Use the same value on every member.
 * **host**: The value differs between hosts, and `hsraft join` does not copy it.
 
 The Applied on column shows when a changed value takes effect:
 
-* **reload**: After you run `systemctl reload hsraft` on each member.
+* **reload**: After you run `hsraft settings reload` on each member, or restart it.
 * **restart**: After you restart the member. A reload logs the changed keys that require a restart.
 * **creation**: Only when a member or a cluster is created.
 ";

@@ -6,7 +6,7 @@ use state_machine::{DerpRegion, Settings, SignInRules, State};
 
 use crate::options::{OidcOptions, Options};
 
-/// What the author of a policy from `policy.path` begins with.
+/// What the author of a change from a file begins with.
 pub const FILE_OF: &str = "file of ";
 
 /// Members' regions are counted from here, as are those of many maps that were written for Headscale.
@@ -17,7 +17,8 @@ const RENUMBER_BY: u32 = 10_000;
 /// The shared settings of a file. With an unknown key below `oidc` its rules may lack a restriction, and do not count.
 pub fn shared_settings(options: &Options) -> Settings {
     let oidc = options.oidc.as_ref().filter(|oidc| oidc.misspelled.is_empty());
-    Settings { oidc: oidc.map(of_file), ..options.settings.clone() }
+    let derp_overrides = (!options.derp.urls.is_empty()).then(|| options.derp.fixed.clone());
+    Settings { oidc: oidc.map(of_file), derp_overrides, ..options.settings.clone() }
 }
 
 /// The rules of one member's file.
@@ -59,7 +60,7 @@ pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
         while !ids.insert(new) {
             new += RENUMBER_BY;
         }
-        tracing::info!(old, new, "DERP region renumbered: its ID is reserved for members");
+        tracing::debug!(old, new, "DERP region renumbered: its ID is reserved for members");
         region.id = new;
         // Names are unique in the whole map, and by custom begin with the id.
         for node in &mut region.nodes {

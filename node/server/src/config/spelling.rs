@@ -9,8 +9,12 @@ pub fn mistake(text: &str) -> Option<(usize, String)> {
         // Within braces tabs are allowed.
         api::yaml::parse::<yaml_serde::Value>(text).err().filter(|error| !error.is_over_limit())?;
         let has_tab = |line: &str| line[..line.len() - line.trim_start().len()].contains('\t');
-        let line = text.lines().position(has_tab)? + 1;
-        Some((line, "is indented with a tab: YAML allows only spaces".to_owned()))
+        let is_comment = |line: &str| ["//", "/*"].iter().any(|start| line.trim_start().starts_with(start));
+        let (index, why) = match text.lines().position(is_comment) {
+            Some(index) => (index, "is not a valid comment: in this file, a comment begins with #"),
+            None => (text.lines().position(has_tab)?, "is indented with a tab: YAML allows only spaces"),
+        };
+        Some((index + 1, why.to_owned()))
     })
 }
 
@@ -47,6 +51,7 @@ mod tests {
             ("{\n  \"Regions\":\u{a0}{}}\n", 2, "no-break"),
             ("server_url：https://x\n", 1, "wide character"),
             ("server_url: “https://x”\n", 1, "quotation mark"),
+            ("// hosts\n[\n  {\n    \"name\": \"a\"\n  }\n]\n", 1, "begins with #"),
             ("dns:\n\tmagic_dns: true\n", 2, "tab"),
         ] {
             let (at, why) = mistake(text).unwrap_or_else(|| panic!("{text:?}"));

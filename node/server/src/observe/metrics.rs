@@ -65,6 +65,7 @@ pub struct Metrics {
     pub presence_batch: Histogram,
     /// 1 while this member's policy file says something else than what is in force.
     pub policy_file_differs: IntGauge,
+    pub unapplied_edits: IntGauge,
     /// Requests to webhooks, by whether the receiver took them.
     pub webhook_requests: IntCounterVec,
     /// Webhooks whose last request failed; at the leader.
@@ -272,6 +273,10 @@ impl Metrics {
             webhooks_failing: gauge(
                 "hsraft_webhooks_failing",
                 "Number of webhooks whose last request failed. Reported by the leader.",
+            )?,
+            unapplied_edits: gauge(
+                "hsraft_unapplied_edits",
+                "Number of edits and errors in this member's configuration files that hsraft status lists as not applied.",
             )?,
             policy_file_differs: gauge(
                 "hsraft_policy_file_differs",

@@ -30,7 +30,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("node::tasks::elapse", "node::control::elapse"),
     ("node::tasks::extra_records", "node::settings::extra_records"),
     ("node::tasks::member_loss", "node::control::member_loss"),
-    ("node::tasks::policy_drift", "node::settings::policy_drift"),
+    ("node::tasks::policy_drift", "node::settings"),
     ("node::tasks::rebalance", "node::control::rebalance"),
     ("node::tasks::relay_probes", "node::relay::probes"),
     ("node::tasks::restart", "node::server::restart"),

@@ -42,7 +42,9 @@ pub async fn run(cluster: Cluster, maps: DerpMapOptions, world: World, by: Strin
     let mut status = cluster.watch_status();
     let mut due = Instant::now();
     let mut led = false;
+    let mut states = cluster.watch();
     loop {
+        let settings = cluster.latest().settings().clone();
         let leads = cluster.is_leader();
         if leads != led {
             cluster.report_service(SERVICE, None);
@@ -58,7 +60,10 @@ pub async fn run(cluster: Cluster, maps: DerpMapOptions, world: World, by: Strin
             }
             cluster.report_service(SERVICE, why.as_deref());
         }
+        let has_other_overrides =
+            |state: &std::sync::Arc<State>| state.settings().derp_overrides != settings.derp_overrides;
         tokio::select! { biased;
+            true = async { states.wait_for(has_other_overrides).await.is_ok() } => due = Instant::now(),
             changed = status.changed() => if changed.is_err() { return },
             () = tokio::time::sleep_until(due), if leads => {}
         }
@@ -66,7 +71,7 @@ pub async fn run(cluster: Cluster, maps: DerpMapOptions, world: World, by: Strin
 }
 
 /// Whether these are the cluster's external regions already.
-pub fn has_regions(state: &State, regions: &[DerpRegion]) -> bool {
+fn has_regions(state: &State, regions: &[DerpRegion]) -> bool {
     state.derp_regions().values().map(|region| region.without_health()).eq(regions.iter().cloned())
 }
 
@@ -78,7 +83,8 @@ async fn take_over(cluster: &Cluster, maps: &DerpMapOptions, world: &World, by: 
         fetched.push(fetch_map(url, maps, world).await?);
     }
     let state = cluster.latest();
-    let regions = regions_for(&state, &merged(&fetched, &maps.fixed));
+    let regions =
+        regions_for(&state, &merged(&fetched, state.settings().derp_overrides.as_ref().unwrap_or(&maps.fixed)));
     if has_regions(&state, &regions) {
         return Ok(());
     }

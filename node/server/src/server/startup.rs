@@ -1,6 +1,6 @@
 //! The steps of a start once the cluster runs: tasks, services and ports.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, sync::Arc};
 
 use prometheus::Registry;
 use raft::{Cluster, ProposeError};
@@ -13,7 +13,6 @@ use zeroize::Zeroizing;
 use super::{Addresses, StartError};
 use crate::{
     certificates::{cert_dns, client_certificate, tls::ServedCertificate},
-    config::replicated::regions_for,
     control::{
         Control, ControlDependencies, atlas, draining, duplicated_nodes, first_maps::FirstMaps, presence::Presence,
         rebalance, reports::Reports, rounds::Rounds, router_probes,
@@ -25,14 +24,11 @@ use crate::{
         Metrics,
         metrics::{cluster::ClusterMetrics, requests},
     },
-    options::{MemberStart, Options, authorities},
+    options::{Options, authorities},
     relay,
     server::tasks,
     webhooks::{self, sender},
 };
-
-/// After a proposal of the founder that no quorum answered.
-const PROPOSE_AGAIN: Duration = Duration::from_secs(5);
 
 /// What every part of a member is made from.
 pub(super) struct ServerParts {
@@ -40,6 +36,7 @@ pub(super) struct ServerParts {
     pub world: World,
     pub cluster: Cluster,
     pub metrics: Metrics,
+    pub settings: Arc<crate::settings::SettingsSync>,
     pub registry: Registry,
     pub tasks: TaskTracker,
     pub closing: ShutdownSignals,
@@ -69,12 +66,9 @@ impl ServerParts {
         Ok((listener, bound))
     }
 
-    /// Background tasks; the sender tells them what the policy file says.
-    pub(super) fn start_tasks(&self) -> watch::Sender<Option<Arc<str>>> {
-        let (policy_file, text) = watch::channel(self.options.policy.as_deref().map(Arc::from));
+    pub(super) fn start_tasks(&self) {
         let ServerParts { cluster, world, options, metrics, tasks, closing, .. } = self;
-        tasks::start(cluster, world, options, text, metrics, tasks, &closing.cut);
-        policy_file
+        tasks::start(cluster, world, options, metrics, tasks, &closing.cut);
     }
 
     /// The control protocol, and what it needs: maps, presence, reports.
@@ -308,6 +302,7 @@ impl ServerParts {
             leaving: self.closing.stop.clone(),
             trusted,
             policy_file: options.policy.is_some(),
+            config_files: self.settings.clone(),
             console: options.console.clone(),
             console_provider: options.oidc.as_ref().map(|oidc| !oidc.console.is_empty()),
             drills_freeze: options.drills_freeze.clone(),
@@ -316,59 +311,25 @@ impl ServerParts {
         requests::with_metrics(admin::router(control.cluster.clone(), router), &control.metrics)
     }
 
-    /// Proposes the founder's policy and DERP regions while the cluster has none. Without its policy the founder does not
-    /// serve: every node could reach all others.
-    pub(super) async fn propose_founder_config(&self) -> Result<(), StartError> {
-        let ServerParts { cluster, options, .. } = self;
-        let state = cluster.latest();
-        if !matches!(options.start, MemberStart::Found) || cluster.me() != MemberId(1) {
+    /// A new cluster does not serve without its policy: every node could reach all others.
+    pub(super) async fn propose_first_policy(&self) -> Result<(), StartError> {
+        let ServerParts { cluster, options, settings, .. } = self;
+        let is_new = cluster.me() == MemberId(1) && cluster.status().voters.len() < 2 && settings.is_first_start();
+        let Some(text) = options.policy.as_deref().filter(|_| is_new && cluster.latest().policy().is_none()) else {
             return Ok(());
+        };
+        let author = format!("{}{}", crate::config::replicated::FILE_OF, options.name);
+        match cluster.propose(&options.name, Command::SetPolicy { text: text.into(), author }).await {
+            Ok(applied) => applied.answer.map(drop).map_err(|refusal| StartError::Policy(refusal.to_string())),
+            Err(error @ ProposeError::TooLarge(..)) => Err(StartError::Policy(error.to_string())),
+            Err(error) => Err(raft::StartError::Engine(error.to_string()).into()),
         }
-        let mut later = Vec::new();
-        if let (Some(text), None) = (&options.policy, state.policy()) {
-            let command = Command::SetPolicy {
-                text: text.as_str().into(),
-                author: format!("{}{}", crate::config::replicated::FILE_OF, options.name),
-            };
-            match cluster.propose(&options.name, command.clone()).await {
-                Ok(applied) => drop(applied.answer.map_err(|refusal| StartError::Policy(refusal.to_string()))?),
-                Err(error @ ProposeError::TooLarge(..)) => return Err(StartError::Policy(error.to_string())),
-                Err(error) if cluster.status().voters.len() < 2 => {
-                    return Err(raft::StartError::Engine(error.to_string()).into());
-                }
-                // The other members of an existing cluster are away: this one is needed to bring them back.
-                Err(_) => later.push(command),
-            }
-        }
-        let regions = regions_for(&state, &options.derp.fixed_regions());
-        if state.derp_regions().is_empty() && !regions.is_empty() {
-            later.push(Command::SetDerpRegions { regions });
-        }
-        let (cluster, by, stop) = (cluster.clone(), options.name.clone(), self.closing.cut.clone());
-        self.tasks.spawn(stop.run_until_cancelled_owned(async move {
-            for command in later {
-                propose_until_answered(&cluster, &by, command).await;
-            }
-        }));
-        Ok(())
     }
 }
 
 fn listen_error<A: ToString>(what: &'static str, address: A) -> impl FnOnce(io::Error) -> StartError {
     let address = address.to_string();
     move |source| StartError::Listen { what, address, source }
-}
-
-async fn propose_until_answered(cluster: &Cluster, by: &str, command: Command) {
-    // Somebody else may have set a policy meanwhile.
-    while !(matches!(command, Command::SetPolicy { .. }) && cluster.latest().policy().is_some()) {
-        match cluster.propose(by, command.clone()).await.map(|applied| applied.answer) {
-            Ok(Ok(_)) => return,
-            Ok(Err(refusal)) => return tracing::error!(%refusal, "the configuration file was not applied; send SIGHUP"),
-            Err(error) => tracing::warn!(%error, "the configuration file is not applied yet; trying again"),
-        }
-        tokio::time::sleep(PROPOSE_AGAIN).await;
-    }
 }
 
 /// One port for both; where any will do, one that is free for both.

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use futures::{FutureExt, future::BoxFuture};
 use raft::Cluster;
-use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use world::World;
 
@@ -21,7 +20,6 @@ use crate::{
     process::task::restart_on_panic,
     relay::{address, derp_map, member_probes, probes},
     server::restart,
-    settings::policy_drift,
     webhooks::{self, sender},
 };
 
@@ -32,7 +30,6 @@ struct Context {
     world: World,
     name: String,
     options: Arc<Options>,
-    policy_file: watch::Receiver<Option<Arc<str>>>,
     metrics: Metrics,
 }
 
@@ -43,7 +40,6 @@ pub fn start(
     cluster: &Cluster,
     world: &World,
     options: &Options,
-    policy_file: watch::Receiver<Option<Arc<str>>>,
     metrics: &Metrics,
     tasks: &TaskTracker,
     stop: &CancellationToken,
@@ -53,19 +49,17 @@ pub fn start(
         world: world.clone(),
         name: options.name.clone(),
         options: Arc::new(without_secrets(options)),
-        policy_file,
         metrics: metrics.clone(),
     };
-    let (has_policy, has_urls) = (options.policy.is_some(), !options.derp.urls.is_empty());
+    let has_urls = !options.derp.urls.is_empty();
     // The names are labels of hsraft_task_panics_total.
-    let all: [(&'static str, bool, StartTask); 14] = [
+    let all: [(&'static str, bool, StartTask); 13] = [
         ("elapse", true, |it| elapse::run(it.cluster, it.world.clock, it.name).boxed()),
         ("member loss", true, |it| member_loss::run(it.cluster, it.name).boxed()),
         ("news", true, |it| activity_log::run(it.cluster).boxed()),
         ("addresses", true, |it| addresses::run(it.cluster, (*it.options).clone(), it.world).boxed()),
         ("relay address", true, |it| address::run(it.cluster, it.options, it.world).boxed()),
         ("restart", true, |it| restart::run(it.cluster, it.world, it.options.data_dir.clone(), it.name).boxed()),
-        ("policy drift", has_policy, |it| policy_drift::run(it.cluster, it.policy_file, it.metrics).boxed()),
         ("webhooks", true, |it| {
             webhooks::run(sender(&it.cluster, &it.world, &it.options), it.metrics, it.name).boxed()
         }),

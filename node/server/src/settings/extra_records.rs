@@ -15,7 +15,7 @@ use world::Disk;
 
 use crate::{
     config::records::{self, ExtraRecords},
-    settings::{SettingsFile, StoreError},
+    settings::SettingsSync,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -29,10 +29,9 @@ type Content = Result<Vec<u8>, String>;
 pub struct RecordsWatcher {
     pub cluster: Cluster,
     pub disk: Arc<dyn Disk>,
-    pub settings_file: SettingsFile,
+    pub settings: Arc<SettingsSync>,
     /// Set at each reload.
     pub path: watch::Receiver<Option<PathBuf>>,
-    pub by: String,
 }
 
 impl RecordsWatcher {
@@ -63,7 +62,8 @@ impl RecordsWatcher {
             if last.as_ref() != Some(&content) {
                 (last, handled) = (Some(content), false);
             } else if !handled {
-                handled = self.take_over(path, &content).await;
+                self.take_over(path, &content).await;
+                handled = true;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -74,15 +74,13 @@ impl RecordsWatcher {
         bytes.and_then(|bytes| bytes.ok_or_else(|| "no such file".to_owned()))
     }
 
-    /// False if it must be tried again.
-    async fn take_over(&self, path: &Path, content: &Content) -> bool {
+    async fn take_over(&self, path: &Path, content: &Content) {
         let failure = match self.parse(path, content) {
             Ok(None) => None,
-            Ok(Some(records)) => match self.settings_file.store_records(records, &self.by).await {
-                Ok(()) => None,
-                Err(StoreError::Refused(why)) => Some(format!("{}: {why}", path.display())),
-                Err(StoreError::TryAgain) => return false,
-            },
+            Ok(Some(records)) => {
+                self.settings.apply_records(records).await;
+                None
+            }
             Err(why) => Some(why),
         };
         let failure = failure.map(|why| format!("{why}; the cluster keeps its current records"));
@@ -90,7 +88,6 @@ impl RecordsWatcher {
             tracing::warn!(why, "cannot apply the extra records file");
         }
         self.cluster.report_service(SERVICE, failure.as_deref());
-        true
     }
 
     /// None: an empty file, and no records that it could be mistaken to remove.

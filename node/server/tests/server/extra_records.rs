@@ -70,7 +70,7 @@ async fn edits_apply_without_a_signal_and_a_broken_file_keeps_the_records() {
         reports(&server, Some(why)).await;
         serves(&server, "swapped").await;
     }
-    assert_eq!(server.reload(&options(folder.path())).await.taken, Vec::<String>::new());
+    assert_eq!(server.reload(&options(folder.path()), &Default::default()).await.unwrap().changes, []);
     reports(&server, Some("is empty")).await;
     server
         .cluster()
@@ -86,6 +86,11 @@ async fn edits_apply_without_a_signal_and_a_broken_file_keeps_the_records() {
     within(server.drain()).await;
     fs::write(at("now/r.json"), records("meanwhile")).unwrap();
     let server = start(folder.path()).await;
-    serves(&server, "meanwhile").await;
+    // The edit leaves the record that came from the API.
+    let has_both = |state: &std::sync::Arc<state_machine::State>| {
+        let names = state.settings().extra_records.iter().map(|record| record.name.as_str());
+        names.eq(["elsewhere", "meanwhile"]) && state.settings().dns_aliases["git"] == "meanwhile"
+    };
+    drop(within(server.cluster().watch().wait_for(has_both)).await.unwrap());
     within(server.drain()).await;
 }

@@ -16,13 +16,14 @@ async fn a_file_is_taken_over_once_and_compared_ever_after() {
     // Whoever sets another one (a member without a file) makes the file stale, and that is told.
     member.done(Command::SetPolicy { text: "{}".into(), author: "somebody".to_owned() }).await;
     member.metric_reaches("hsraft_policy_file_differs", 1.0).await;
-    // A reload with the untouched file does not undo that; an edit does.
-    let output = member.server.reload(&reloaded(text)).await;
-    assert!(output.refused.iter().any(|refused| refused.contains("changed through the API")), "{output:?}");
+    // A reload with the untouched file does not undo that, and an edit does so only on request.
+    let output = reload(&member, text, &[]).await;
+    assert!(output.warnings[0].contains("--overwrite policy.path"), "{output:?}");
     assert_eq!(&*member.server.cluster().latest().policy().unwrap().text, "{}");
     let text = "// edited\n{\"acls\": []}";
-    let output = member.server.reload(&reloaded(text)).await;
-    assert!(output.taken.contains(&"policy.path".to_owned()), "{output:?}");
+    let output = reload(&member, text, &[]).await;
+    assert!(output.changes.is_empty() && output.not_applied[0].contains("changed elsewhere"), "{output:?}");
+    assert_eq!(reload(&member, text, &["policy.path"]).await.changes[0].key, "policy.path");
     assert_eq!(&*member.server.cluster().latest().policy().unwrap().text, text);
     within(async {
         while member.metric("hsraft_policy_file_differs") > 0.0 {
@@ -32,14 +33,16 @@ async fn a_file_is_taken_over_once_and_compared_ever_after() {
     .await;
 
     // A file that means nothing is refused, and the one in force stays.
-    let output =
-        member.server.reload(&reloaded("{\"acls\": [{\"action\": \"deny\", \"src\": [], \"dst\": []}]}")).await;
-    assert!(output.refused.iter().any(|refused| refused.contains("action=\"deny\" is not supported")), "{output:?}");
+    let output = reload(&member, "{\"acls\": [{\"action\": \"deny\", \"src\": [], \"dst\": []}]}", &[]).await;
+    assert!(
+        output.not_applied.iter().any(|refused| refused.contains("action=\"deny\" is not supported")),
+        "{output:?}"
+    );
     assert_eq!(&*member.server.cluster().latest().policy().unwrap().text, text);
 
     // So is one that the cluster refuses.
-    let output = member.server.reload(&reloaded(FAILING)).await;
-    assert!(output.refused.iter().any(|refused| refused.contains("test(s) failed")), "{output:?}");
+    let output = reload(&member, FAILING, &[]).await;
+    assert!(output.not_applied.iter().any(|refused| refused.contains("test(s) failed")), "{output:?}");
     assert_eq!(&*member.server.cluster().latest().policy().unwrap().text, text);
     member.metric_reaches("hsraft_policy_file_differs", 1.0).await;
     member.server.drain().await;
@@ -67,6 +70,9 @@ async fn a_founder_does_not_serve_without_its_policy() {
     server.drain().await;
 }
 
-fn reloaded(text: &str) -> node::Options {
-    node::Options { policy: Some(text.to_owned()), ..node::Options::new("hs1", "/nowhere") }
+async fn reload(member: &Member, text: &str, overwrite: &[&str]) -> api::settings::SettingsReport {
+    let settings = (**member.server.cluster().latest().settings()).clone();
+    let options = node::Options { policy: Some(text.to_owned()), settings, ..node::Options::new("hs1", "/nowhere") };
+    let overwrite = overwrite.iter().map(|key| (*key).to_owned()).collect();
+    member.server.reload(&options, &api::settings::ReloadRequest { overwrite, ..Default::default() }).await.unwrap()
 }

@@ -27,8 +27,9 @@ async fn restart_and_reload_keep_what_the_api_has_set() {
     for (in_file, in_force) in [(0, 30 * 86_400), (3_600, 3_600)] {
         let server = Server::start(file(in_file), world::real::world()).await.unwrap();
         assert_eq!(**server.cluster().latest().settings(), by_api);
-        let report = server.reload(&file(in_file)).await;
-        assert!(report.refused.iter().any(|kept| kept.starts_with("node_approval")), "{report:?}");
+        let request = api::settings::ReloadRequest { overwrite: vec!["all".into()], ..Default::default() };
+        let report = server.reload(&file(in_file), &request).await.unwrap();
+        assert!(report.warnings.iter().any(|kept| kept.starts_with("node.approval")), "{report:?}");
         assert_eq!(**server.cluster().latest().settings(), Settings { node_expiry_secs: in_force, ..by_api.clone() });
         within(server.drain()).await;
     }

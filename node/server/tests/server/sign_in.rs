@@ -9,7 +9,7 @@ use node::{
     options::{JoinTokenSecret, MemberStart, OidcClientSecret, OidcOptions, Pkce},
 };
 use serde_json::{Value, json};
-use state_machine::{Command, MemberRole, State};
+use state_machine::{Command, MemberRole};
 use tokio_util::sync::CancellationToken;
 
 use crate::common::{Machine, Member, within};
@@ -534,8 +534,7 @@ async fn every_member_follows_the_clusters_rules_and_every_answer_counts() {
         options.start = MemberStart::Join { addresses, token: JoinTokenSecret(token), replaces: String::new() };
     })
     .await;
-    let has_settled = |state: &Arc<State>| state.members().values().all(|member| !member.file_hashes.is_empty());
-    within(lax.server.cluster().watch().wait_for(has_settled)).await.unwrap();
+
     let in_groups =
         |groups: &[&str]| MockUser { groups: groups.iter().map(|group| (*group).into()).collect(), ..ann() };
     // The provider begins with its configured user.

@@ -30,9 +30,3 @@
   ansible.builtin.command: hsraft restart --wait-for {{ hsraft_restart_wait }}
   changed_when: true
   when: hsraft_outdated.stdout != ''
-
-- name: Reload the member to apply cluster-wide settings
-  ansible.builtin.service:
-    name: hsraft
-    state: reloaded
-  when: "'new configuration' in hsraft_outdated.stdout"

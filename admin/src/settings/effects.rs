@@ -1,0 +1,40 @@
+//! What a change of the settings does to the nodes.
+
+use api::settings::SettingsReport;
+use state_machine::{Settings, State, counted};
+
+use super::values::{changes, entries};
+
+/// The report for replacing the settings of this state.
+pub fn of(state: &State, new: &Settings) -> SettingsReport {
+    let (old, nodes) = (state.settings(), state.nodes());
+    let is_renaming = old.base_domain != new.base_domain || (old.magic_dns && !new.magic_dns);
+    let outside = |it: &Settings| {
+        let is_outside = |node: &&std::sync::Arc<state_machine::Node>| {
+            node.ipv4.is_some_and(|ip| it.prefix_v4.is_none_or(|prefix| !prefix.contains(&ip)))
+                || node.ipv6.is_some_and(|ip| it.prefix_v6.is_none_or(|prefix| !prefix.contains(&ip)))
+        };
+        nodes.values().filter(is_outside).count()
+    };
+    let mut warnings = Vec::new();
+    if outside(new) > outside(old) {
+        warnings.push(format!(
+            "addresses outside the prefixes stay in use by {}; see hsraft nodes set-ip and hsraft nodes backfillips",
+            counted(outside(new), "node")
+        ));
+    }
+    if old.server_url != new.server_url && !nodes.is_empty() {
+        warnings.push(format!(
+            "keep {} working: it is the login server of {}",
+            old.server_url,
+            counted(nodes.len(), "node")
+        ));
+    }
+    SettingsReport {
+        changes: changes(&entries(old), &entries(new)),
+        renamed_nodes: if is_renaming { nodes.len() } else { 0 },
+        cut_off_nodes: Some(0),
+        warnings,
+        ..SettingsReport::default()
+    }
+}
