@@ -197,7 +197,9 @@ async fn carry_out(word: PolicyCommand, ctx: &CommandContext) -> Result<(), Prob
             let query = number.map(|number| format!("?number={number}")).unwrap_or_default();
             let reply: PolicyText = ctx.client.get(&format!("/api/v1/policy{query}")).await?;
             // The original text in every format, so that it can be written to a file and set again.
-            let line_break = if reply.policy.ends_with('\n') { "" } else { "\n" };
+            // Headscale always adds a line break, and its scripts remove that.
+            let is_headscale = crate::called_as_headscale(std::env::args_os().next().as_ref());
+            let line_break = if reply.policy.ends_with('\n') && !is_headscale { "" } else { "\n" };
             ctx.output.write_exact(&format!("{}{line_break}", reply.policy))
         }
         PolicyCommand::Set { file, bypass } => {
