@@ -538,9 +538,9 @@ pub fn nearest(path: &str) -> Option<&'static str> {
         .map(|(_, key)| key)
 }
 
-/// How many letters to insert, drop or change. No key has a hundred.
+/// How many letters to insert, drop or change. For a much longer `a` it is only an upper bound, which costs nothing.
 pub fn distance(a: &str, b: &str) -> usize {
-    strsim::levenshtein(&a[..a.floor_char_boundary(100)], b)
+    if a.len() > 2 * b.len() + 8 { a.len() } else { strsim::levenshtein(a, b) }
 }
 
 #[cfg(test)]
