@@ -104,6 +104,7 @@ export const en = {
       `Check these members and the network to them, and start those that are stopped: ${names}. Connected machines keep working.`,
     tryingMembers: 'Trying all members. This page reconnects automatically.',
     reasons: 'Needs attention',
+    unapplied: 'Configuration that is not in effect',
     notes: 'Recommendations',
     silent: (name: string, span: string) => `${name} has not responded for ${span}`,
     replace:

@@ -136,6 +136,7 @@ export const zh: Messages = {
     startMissing: (names) => `请检查以下成员及其网络，并启动已停止的成员：${names}。已连接的设备不受影响。`,
     tryingMembers: '正在反复尝试所有地址，恢复后页面会自动继续。',
     reasons: '需要处理',
+    unapplied: '未生效的配置',
     notes: '建议处理',
     silent: (name, span) => `${name} 已 ${span}无响应`,
     replace: '请启动该成员或修复其网络。仅当确实无法恢复时，才用此命令允许替换成员加入：',

@@ -18,6 +18,7 @@
   import Moment from '../parts/Moment.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
   import State from '../parts/State.svelte';
+  import UnappliedEdits from '../parts/UnappliedEdits.svelte';
   import { changes } from '../state/changes.svelte';
   import { clock } from '../state/clock.svelte';
   import { cluster } from '../state/cluster.svelte';
@@ -131,6 +132,7 @@
         {t.cluster.add}
       </Deed>{/if}
   </header>
+  <UnappliedEdits />
 
   {#if status}
     {#if found.length > 0}

@@ -6,6 +6,7 @@
   import Field from '../parts/Field.svelte';
   import Loading from '../parts/Loading.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
+  import UnappliedEdits from '../parts/UnappliedEdits.svelte';
   import Webhooks from '../parts/Webhooks.svelte';
   import { changes } from '../state/changes.svelte';
   import { clock } from '../state/clock.svelte';
@@ -185,6 +186,7 @@
 
 <div class="page">
   <header><h1>{t.settings.title}</h1></header>
+  <UnappliedEdits />
   <Loading of={found}>
     {#if form}
       <form class="two" onsubmit={save}>
