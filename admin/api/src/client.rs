@@ -1,9 +1,9 @@
 //! The HTTP client for the API: over the local member's unix socket, or to a remote member with an API key.
-#![expect(clippy::disallowed_methods, reason = "the command line is a process of its own: it has no world")]
 
 use std::{
+    net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -13,6 +13,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
     Method, Request, StatusCode,
     body::Incoming,
+    client::conn::http1::{self, SendRequest},
     header,
     http::{HeaderName, HeaderValue, response::Parts},
 };
@@ -66,12 +67,60 @@ pub struct Client {
     allows_for_size: bool,
     /// `If-Match` or `If-None-Match`.
     condition: Option<(HeaderName, HeaderValue)>,
+    /// If any, they replace those of the URL's host.
+    addresses: Vec<IpAddr>,
+    keeps_connections: bool,
+    connections: Arc<Mutex<Connections>>,
 }
+
+/// What the clones of a client share.
+#[derive(Default)]
+struct Connections {
+    /// It is tried first, so that a command with many calls waits for a dead address once.
+    last_address: Option<SocketAddr>,
+    tls: Option<Arc<rustls::ClientConfig>>,
+    idle: Vec<Connection>,
+    has_written: bool,
+}
+
+type Connection = SendRequest<Full<Bytes>>;
 
 impl Client {
     /// A client that gives up after `timeout` per call.
     pub fn new(target: Target, timeout: Duration) -> Client {
-        Client { target, timeout, allows_for_size: false, condition: None }
+        Client {
+            target,
+            timeout,
+            allows_for_size: false,
+            condition: None,
+            addresses: Vec::new(),
+            keeps_connections: false,
+            connections: Arc::default(),
+        }
+    }
+
+    /// The same, but it connects to these addresses without asking DNS.
+    pub fn at(self, addresses: Vec<IpAddr>) -> Client {
+        Client { addresses, ..self }
+    }
+
+    /// The same, but it reuses connections. A call then fails if the member closes one at that moment.
+    pub fn keeping_connections(self) -> Client {
+        Client { keeps_connections: true, ..self }
+    }
+
+    /// The same without its connections.
+    pub fn unconnected(&self) -> Client {
+        Client { connections: Arc::default(), ..self.clone() }
+    }
+
+    /// Whether it has sent anything but `GET`.
+    pub fn has_written(&self) -> bool {
+        self.connections().has_written
+    }
+
+    pub fn target(&self) -> &Target {
+        &self.target
     }
 
     /// The same, but it waits longer for a large request, which the members may pass on over slow links.
@@ -181,6 +230,7 @@ impl Client {
         path: &str,
         body: Option<Value>,
     ) -> Result<(Parts, Bytes), Problem> {
+        self.connections().has_written |= method != Method::GET;
         let mut request = Request::builder().method(method).header(header::ACCEPT, "application/json");
         if let Some((name, value)) = &self.condition {
             request = request.header(name, value);
@@ -204,19 +254,47 @@ impl Client {
             .uri(format!("{prefix}{path}"))
             .body(Full::new(body))
             .map_err(|error| Problem::of(&codes::REQUEST_UNWRITABLE, format!("cannot request {path}: {error}")))?;
-        match &self.target {
-            Target::Socket(socket) => {
-                let stream = call_local(socket).await.map_err(|error| no_socket(socket, error))?;
-                self.over(stream, request).await
+        let idle = {
+            let idle = &mut self.connections().idle;
+            idle.retain(|connection| !connection.is_closed());
+            // The oldest first, so that none is idle until the member closes it.
+            idle.iter().position(Connection::is_ready).map(|index| idle.remove(index))
+        };
+        let mut connection = match (idle, &self.target) {
+            (Some(connection), _) => connection,
+            (None, Target::Socket(socket)) => {
+                self.over(call_local(socket).await.map_err(|error| no_socket(socket, error))?).await?
             }
-            Target::Remote(remote) => self.remotely(remote, request).await,
-        }
+            (None, Target::Remote(remote)) => self.remotely(remote).await?,
+        };
+        let reply = async {
+            let (head, body) =
+                connection.send_request(request).await.map_err(|error| self.broken(&error))?.into_parts();
+            let body = Limited::<Incoming>::new(body, REPLY_BYTES_MAX).collect().await;
+            Ok((head, body.map_err(|error| self.broken(&error))?.to_bytes()))
+        };
+        let reply = reply.await;
+        self.connections().idle.extend((self.keeps_connections && reply.is_ok()).then_some(connection));
+        reply
     }
 
-    async fn remotely(&self, remote: &RemoteMember, request: Request<Full<Bytes>>) -> Result<(Parts, Bytes), Problem> {
+    fn connections(&self) -> MutexGuard<'_, Connections> {
+        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn dial(&self, host: &str, port: u16) -> std::io::Result<tokio::net::TcpStream> {
+        let mut addresses = match self.addresses.is_empty() {
+            true => dial::resolve(&format!("{host}:{port}")).await?,
+            false => self.addresses.iter().map(|address| (*address, port).into()).collect(),
+        };
+        let last = self.connections().last_address;
+        addresses.sort_by_key(|address| Some(*address) != last);
+        dial::race(addresses).await.inspect(|stream| self.connections().last_address = stream.peer_addr().ok())
+    }
+
+    async fn remotely(&self, remote: &RemoteMember) -> Result<Connection, Problem> {
         let host = remote.url.host_str().unwrap_or_default();
-        let port = remote.url.port_or_known_default().unwrap_or(443);
-        let stream = tokio::net::TcpStream::connect((host.trim_matches(['[', ']']), port)).await;
+        let stream = self.dial(host, remote.url.port_or_known_default().unwrap_or(443)).await;
         let stream = stream.map_err(|error| {
             Problem::of(
                 &codes::CALL_UNREACHABLE,
@@ -226,11 +304,14 @@ impl Client {
         // A few small writes: waiting to fill packets would only add time.
         stream.set_nodelay(true).ok();
         if remote.url.scheme() == "http" {
-            return self.over(stream, request).await;
+            return self.over(stream).await;
         }
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
             .map_err(|_| Problem::of(&codes::ADDRESS_WRONG, format!("{host:?} is not a host name")))?;
-        let connector = tokio_rustls::TlsConnector::from(Arc::new(tls(&remote.trust)?));
+        let connector = tokio_rustls::TlsConnector::from(match &mut self.connections().tls {
+            Some(config) => config.clone(),
+            none => none.insert(Arc::new(tls(&remote.trust)?)).clone(),
+        });
         let stream = connector.connect(name, stream).await.map_err(|error| {
             Problem::of(
                 &codes::CALL_UNTRUSTED,
@@ -240,39 +321,18 @@ impl Client {
                 ),
             )
         })?;
-        self.over(stream, request).await
+        self.over(stream).await
     }
 
-    async fn over(
-        &self,
-        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-        request: Request<Full<Bytes>>,
-    ) -> Result<(Parts, Bytes), Problem> {
-        let broken = |error: &dyn std::fmt::Display| {
-            Problem::of(
-                &codes::CALL_UNREACHABLE,
-                format!("{} closed the connection: {error}; check its log", self.place()),
-            )
-        };
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| broken(&error))?;
-        let exchange = async {
-            let response = sender.send_request(request).await.map_err(|error| broken(&error))?;
-            let (head, body) = response.into_parts();
-            let body = Limited::<Incoming>::new(body, REPLY_BYTES_MAX);
-            let bytes = body.collect().await.map_err(|error| broken(&error))?.to_bytes();
-            Ok((head, bytes))
-        };
-        // The connection has to be driven beside the exchange and is dropped with it.
-        let driver = async {
-            let _ = connection.await;
-            std::future::pending::<()>().await
-        };
-        tokio::select! {
-            biased;
-            result = exchange => result,
-            () = driver => unreachable!("the driver never ends"),
-        }
+    async fn over(&self, stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Result<Connection, Problem> {
+        let (sender, driver) = http1::handshake(TokioIo::new(stream)).await.map_err(|error| self.broken(&error))?;
+        // It ends when the sender and its request are dropped.
+        tokio::spawn(driver);
+        Ok(sender)
+    }
+
+    fn broken(&self, error: &dyn std::fmt::Display) -> Problem {
+        Problem::of(&codes::CALL_UNREACHABLE, format!("{} closed the connection: {error}; check its log", self.place()))
     }
 
     fn refused(&self, status: StatusCode, bytes: &[u8]) -> Problem {
@@ -495,6 +555,7 @@ mod tests {
     async fn a_member_that_starts_is_waited_for() {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("hsraft.sock");
+        #[expect(clippy::disallowed_methods, reason = "the command line has no world")]
         let lock = std::fs::File::create(folder.path().join("LOCK.hsraft")).unwrap();
         lock.try_lock().unwrap();
         let opened = async {

@@ -17,7 +17,6 @@ use std::{
 use crate::{BoxFuture, BoxStream, Clock, DatagramSocket, Disk, Entropy, Listener, Net, SyncMode, World};
 use permission::{Access, explain, explain_port};
 
-mod dial;
 #[cfg(target_os = "linux")]
 mod wildcard_udp;
 pub use permission;

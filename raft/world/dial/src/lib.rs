@@ -1,4 +1,5 @@
 //! Connections to names with several addresses: the next one is tried while the one before has not answered (RFC 8305).
+#![expect(clippy::disallowed_methods, reason = "this is the real network, for `world` and for the command line")]
 
 use std::{io, net::SocketAddr, time::Duration};
 
@@ -9,7 +10,12 @@ const NEXT_AFTER: Duration = Duration::from_millis(250);
 
 /// Connects to `host:port`.
 pub async fn connect(host_port: &str) -> io::Result<TcpStream> {
-    race(alternating(tokio::net::lookup_host(host_port).await?.collect())).await
+    race(resolve(host_port).await?).await
+}
+
+/// The addresses of `host:port`, in the order in which to try them.
+pub async fn resolve(host_port: &str) -> io::Result<Vec<SocketAddr>> {
+    Ok(alternating(tokio::net::lookup_host(host_port).await?.collect()))
 }
 
 /// The families take turns, so that one that leads nowhere costs little.
@@ -27,7 +33,8 @@ fn alternating(found: Vec<SocketAddr>) -> Vec<SocketAddr> {
     }
 }
 
-async fn race(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+/// The first connection that succeeds.
+pub async fn race(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut waiting = addresses.into_iter();
     let (mut attempts, mut failed) = (JoinSet::new(), None);
     loop {
