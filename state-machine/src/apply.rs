@@ -9,6 +9,7 @@ mod audit;
 mod callers;
 mod certificates;
 mod cluster;
+mod drills;
 mod edits;
 mod elapse;
 mod feature_levels;
@@ -38,6 +39,7 @@ mod users;
 mod webhooks;
 
 pub use self::policy::policy_edition_at;
+pub use drills::DrillWriter;
 pub use feature_levels::{BASE_LEVEL, FEATURE_LEVEL, Feature};
 pub use reset_clock::ValidAgain;
 
@@ -151,6 +153,8 @@ impl State {
             Command::FailCertificate { name, error, retry_at } => self.fail_certificate(&name, error, retry_at),
             Command::SetDerpRegions { regions } => self.set_derp_regions(regions),
             Command::RegionHealth { region, responds } => self.set_region_health(region, responds),
+            Command::DrillWrite { drill, writer, serial } => self.drill_write(drill, writer, serial),
+            Command::RecordDrill { drill, verdict } => self.record_drill(&drill, &verdict),
             Command::RelayHealth { member, responds } => self.set_relay_health(member, responds),
 
             Command::CreateUser { name, display_name, email, profile_pic_url } => {

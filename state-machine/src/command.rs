@@ -209,6 +209,17 @@ pub enum Command {
         member: MemberId,
         responds: bool,
     },
+    /// A test write of a drill.
+    DrillWrite {
+        drill: String,
+        writer: u32,
+        serial: u32,
+    },
+    /// Replaces the test writes of a drill by one entry in the audit log.
+    RecordDrill {
+        drill: String,
+        verdict: String,
+    },
 
     // users
     CreateUser {

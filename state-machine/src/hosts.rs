@@ -174,7 +174,12 @@ impl State {
     /// After a change that may concern these pairs of service and node. Viewers are placed only when all pairs are
     /// known, so that none is moved for a state that never existed.
     pub(crate) fn review_hosts(&mut self, pairs: impl IntoIterator<Item = (String, NodeId)>) {
-        let changed = pairs.into_iter().filter(|(service, node)| self.indexes.host(&self.tables, service, *node));
+        let changed = pairs.into_iter().filter(|(service, node)| {
+            // A last host that is offline is in no index, but can still lose its approval.
+            let is_kept =
+                !self.is_online(*node) && self.placements().get(service).is_some_and(|it| it.is_serving(*node));
+            self.indexes.host(&self.tables, service, *node) || is_kept
+        });
         let services: BTreeSet<String> = changed.map(|(service, _)| service).collect();
         if !mutants::is_active("placement-not-updated") {
             services.iter().for_each(|service| self.place(service));

@@ -61,7 +61,7 @@ mod upgrade_losses;
 mod version;
 pub mod wording;
 
-pub use apply::{ApplyContext, BASE_LEVEL, FEATURE_LEVEL, Feature, ValidAgain, policy_edition_at};
+pub use apply::{ApplyContext, BASE_LEVEL, DrillWriter, FEATURE_LEVEL, Feature, ValidAgain, policy_edition_at};
 pub use codec::DecodeError;
 pub use command::{
     ApiRequest, ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange, Proposer,

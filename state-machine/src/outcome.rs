@@ -204,6 +204,7 @@ pub enum ObjectKind {
     TextRecord,
     Service,
     Attribute,
+    Drill,
 }
 
 impl fmt::Display for ObjectKind {
@@ -226,6 +227,7 @@ impl fmt::Display for ObjectKind {
             ObjectKind::Certificate => "certificate",
             ObjectKind::SignIn => "sign-in",
             ObjectKind::Webhook => "webhook",
+            ObjectKind::Drill => "drill",
             ObjectKind::TextRecord => "TXT record",
             ObjectKind::Service => "service",
             ObjectKind::Attribute => "attribute",

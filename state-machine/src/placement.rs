@@ -85,7 +85,8 @@ impl State {
         self.put_placement(service, vec![Cohort { from: Revision(0), hosts }]);
     }
 
-    /// The eligible hosts that respond, or else all eligible ones; each with its region. Current hosts come first.
+    /// The eligible hosts that respond, or else all eligible ones, or else the last ones; each with its region. Current
+    /// hosts come first.
     pub(crate) fn hosts_to_serve(&self, service: &str) -> BTreeMap<NodeId, u32> {
         let eligible = |unresponsive: bool| {
             let key = |node| (service.to_owned(), unresponsive, NodeId(node));
@@ -103,7 +104,26 @@ impl State {
             }
             hosts.insert(node, region);
         }
+        if hosts.is_empty() { self.offline_last_hosts(service) } else { hosts }
+    }
+
+    /// Offline means without a map stream; such a host may well answer its clients.
+    fn offline_last_hosts(&self, service: &str) -> BTreeMap<NodeId, u32> {
+        let placement = self.placements().get(service).filter(|_| self.has(Feature::LastHostStays));
+        let mut hosts: BTreeMap<_, _> =
+            placement.into_iter().flat_map(|it| &it.cohorts).flat_map(|cohort| cohort.hosts.clone()).collect();
+        hosts.retain(|id, _| {
+            let is_advertised =
+                self.node(*id).and_then(|node| node.offered.services.get(service)).is_some_and(|it| it.active);
+            is_advertised
+                && self.service_host(service, *id).is_some_and(|it| it.configured && it.status == HostStatus::Offline)
+        });
         hosts
+    }
+
+    /// Whether a host that is online serves it.
+    pub fn is_service_available(&self, service: &str) -> bool {
+        self.placements().get(service).is_some_and(|it| it.serving().into_iter().any(|host| self.is_online(host)))
     }
 
     /// Whether a node other than these hosts has been online since a revision in `from..end`.

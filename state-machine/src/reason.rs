@@ -183,6 +183,7 @@ reasons! {
     service_name_reserved(label) => "every resolver answers {label} itself; choose another name";
     service_too_large(size, what, max) => "it has {size} {what}, at most {max} are allowed";
 
+    too_many_test_writes() => "too many test writes are stored; run it with fewer writes or repeats";
     too_many_settings(most) => "a file has at most {most} settings";
     prefix_missing() => "a tailnet needs prefixes.v4, prefixes.v6 or both";
     prefix_v4_outside(prefix, whole) => "prefixes.v4 {prefix} is outside {whole}, which is all that clients accept";

@@ -48,6 +48,7 @@ macro_rules! every_table {
             28 "placements" placements;
             29 "freed_addresses" freed_addresses;
             30 "settings_history" settings_history;
+            31 "drill_writers" drill_writers;
         }
     };
 }
@@ -331,5 +332,6 @@ rows_without_ids! {
     Arc<ManagedCertificate>: String;
     NodeId: IpNet;
     crate::freed_addresses::FreedAddress: IpNet;
+    Arc<crate::DrillWriter>: String;
     Arc<crate::state::StoredAnswer>: RequestId;
 }

@@ -66,6 +66,7 @@ pub(crate) struct Tables {
     pub placements: OrdMap<String, Arc<ServicePlacement>>,
     pub freed_addresses: OrdMap<IpNet, FreedAddress>,
     pub settings_history: OrdMap<u64, Arc<crate::SettingsVersion>>,
+    pub drill_writers: OrdMap<String, Arc<crate::DrillWriter>>,
 }
 
 /// The position in the log, and the time.

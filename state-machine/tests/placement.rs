@@ -191,6 +191,7 @@ fn a_viewer_moves_only_if_its_own_host_stops_serving() {
                 _ => None,
             };
             let settling = settling.filter(|node| online_since.get(node).is_some_and(|at| tailnet.now < at + 10_000));
+            let served = tailnet.state.placements().get(SERVICE).map(|it| it.serving()).unwrap_or_default();
             _ = tailnet.try_apply(command);
             let connected = tailnet.state.presences().iter().filter(|(_, presence)| presence.online);
             online_since = connected.map(|(id, _)| (*id, *online_since.get(id).unwrap_or(&tailnet.now))).collect();
@@ -198,7 +199,15 @@ fn a_viewer_moves_only_if_its_own_host_stops_serving() {
             let (after, able) = (tailnet.routes(), tailnet.able_hosts());
             for viewer in tailnet.state.online().filter(|viewer| !able.contains(viewer)) {
                 let host = after.get(&viewer);
-                assert!(host.map_or(able.is_empty(), |host| able.contains(host)), "{context}: {viewer} has {host:?}");
+                let is_last = |host: &NodeId| {
+                    able.is_empty()
+                        && served.contains(host)
+                        && tailnet.state.service_host(SERVICE, *host).unwrap().status == HostStatus::Offline
+                };
+                assert!(
+                    host.map_or(able.is_empty(), |host| able.contains(host) || is_last(host)),
+                    "{context}: {viewer} has {host:?}"
+                );
                 match before.get(&viewer).filter(|_| settling != Some(viewer)) {
                     Some(old) if able.contains(old) => {
                         assert_eq!(host, Some(old), "{context}: {viewer} was moved");
@@ -311,4 +320,24 @@ fn a_subset_has_no_services_and_no_attributes() {
     assert!(subset.is_subset() && !tailnet.state.is_subset());
     assert!(subset.services().is_empty() && subset.placements().is_empty() && subset.hosts().is_empty());
     assert!(subset.nodes().values().all(|node| node.attributes.is_empty()));
+}
+
+#[test]
+fn a_service_keeps_its_last_host_when_that_has_lost_its_member() {
+    for ends in [set_policy(APPROVES_NOBODY), define(&["tcp:81"]), Command::DeleteNode { node: NodeId(1) }] {
+        let mut tailnet = Tailnet::new(2);
+        tailnet.serve(1);
+        tailnet.apply(Command::ForgetSessions { member: tailnet.member() });
+        for (secs, is_online) in [(179, true), (2, false)] {
+            tailnet.now += secs * 1000;
+            tailnet.apply(Command::Elapse);
+            assert_eq!(
+                [tailnet.state.is_online(NodeId(1)), tailnet.state.is_service_available(SERVICE)],
+                [is_online; 2]
+            );
+            assert_eq!(tailnet.state.host_for(SERVICE, NodeId(2)), Some(NodeId(1)));
+        }
+        tailnet.apply(ends);
+        assert_eq!(tailnet.state.host_for(SERVICE, NodeId(2)), None);
+    }
 }

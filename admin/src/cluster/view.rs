@@ -515,7 +515,7 @@ pub fn status(state: &State, raft_view: &RaftView) -> ClusterStatus {
         nodes: state.nodes().len() as u64,
         nodes_online: state.online().count() as u64,
         services: state.services().len() as u64,
-        services_available: state.placements().values().filter(|it| !it.serving().is_empty()).count() as u64,
+        services_available: state.placements().keys().filter(|name| state.is_service_available(name)).count() as u64,
         members,
         links: super::links::links(state, raft_view),
     }

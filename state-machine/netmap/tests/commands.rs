@@ -31,6 +31,7 @@ const EXEMPT: &[(&str, &[&str])] = &[
         "concerns callers of the API",
         &["create_api_key", "update_api_key", "expire_api_key", "delete_api_key", "touch_api_key", "learn_api_key"],
     ),
+    ("concerns drills", &["drill_write", "record_drill"]),
     ("concerns webhooks", &["create_webhook", "delete_webhook", "webhook_told"]),
     ("is answered in a request of its own", &["begin_ssh_check", "approve_ssh_check", "reject_ssh_check"]),
     ("concerns public DNS", &["set_text_record", "acknowledge_text_record", "forget_text_record"]),

@@ -117,8 +117,11 @@ fn a_drained_host_hands_its_viewers_over_in_one_frame() {
     assert_eq!(streams.update(&fixture.tailnet).into_keys().collect::<Vec<_>>(), moving);
 
     fixture.hosts.iter().for_each(|host| fixture.tailnet.disconnect(*host));
+    streams.update(&fixture.tailnet);
+    let last = fixture.host_of(&streams, moving[0]).expect("the last host stays");
+    fixture.tailnet.offer(last, &[("svc:shop", false)]);
     let frames = streams.update(&fixture.tailnet);
-    assert_eq!(fields(&frames[&moving[0]]), ["PeersChanged", "PeersChangedPatch"], "the name stays");
+    assert_eq!(fields(&frames[&moving[0]]), ["PeersChanged"], "the name stays");
     assert_eq!(fixture.host_of(&streams, moving[0]), None);
 }
 

@@ -125,6 +125,8 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::RouterHealth { .. }
         | Command::RegionHealth { .. }
         | Command::RelayHealth { .. }
+        | Command::DrillWrite { .. }
+        | Command::RecordDrill { .. }
         | Command::ResetClock
         | Command::ForgetSessions { .. }
         | Command::MemberSilence { .. }

@@ -37,6 +37,7 @@ impl State {
                 | Command::RouterHealth { .. }
                 | Command::RegionHealth { .. }
                 | Command::RelayHealth { .. }
+                | Command::DrillWrite { .. }
                 | Command::ForgetSessions { .. }
                 | Command::MemberSilence { .. }
                 | Command::BeginLogin { .. }
@@ -75,6 +76,9 @@ impl State {
         if let Command::RebalanceService { name } = &entry.command {
             let [old, new] = [before, &self.tables].map(|tables| tables.placements.get(name).map(|row| row.facts()));
             push(&mut changes, "service", name.clone(), old.as_ref(), new.as_ref());
+        }
+        if let Command::RecordDrill { drill, verdict } = &entry.command {
+            push(&mut changes, "drill", drill.clone(), None, Some(&vec![("verdict", Json::Text(verdict.clone()))]));
         }
         if changes.is_empty() {
             return;

@@ -143,6 +143,12 @@ pub enum Feature {
     FourthPolicyEdition,
     /// A disabled key expiry outlasts the node's next login.
     LastingDisabledExpiry,
+    /// The grace period for the nodes of a lost member begins when their clients can have noticed.
+    GraceAfterClientTimeout,
+    /// A service whose hosts are all offline stays with those that served it last.
+    LastHostStays,
+    /// Drills have test writes of their own, and an entry in the audit log.
+    DrillWrites,
 }
 
 impl Feature {
@@ -205,7 +211,10 @@ impl Feature {
             | Feature::SettingsHistory
             | Feature::DerpOverrides
             | Feature::FourthPolicyEdition
-            | Feature::LastingDisabledExpiry => 8,
+            | Feature::LastingDisabledExpiry
+            | Feature::GraceAfterClientTimeout
+            | Feature::LastHostStays
+            | Feature::DrillWrites => 8,
         }
     }
 }
@@ -232,6 +241,7 @@ impl Command {
             | Command::RollBackPolicy { .. } => Feature::CallersInLog.level(),
             Command::PruneSpentKeys => Feature::SpentKeyRemoval.level(),
             Command::ResetClock => Feature::ClockReset.level(),
+            Command::DrillWrite { .. } | Command::RecordDrill { .. } => Feature::DrillWrites.level(),
             Command::RelayHealth { .. } => Feature::MemberRelayProbes.level(),
             Command::RecordFileSettings { .. } => Feature::FileSettings.level(),
             Command::PutService { .. }

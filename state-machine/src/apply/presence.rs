@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::{
+    Feature,
     command::PresenceChange,
     model::*,
     mutants,
@@ -67,11 +68,18 @@ impl State {
     pub(super) fn forget_sessions(&mut self, member: MemberId) -> u64 {
         let range = (member, NodeId(0))..=(member, NodeId(u64::MAX));
         let nodes: Vec<_> = self.indexes.sessions.range(range).map(|((_, node), ())| *node).collect();
-        let grace = self.settings().member_loss_grace_secs;
+        let grace = self.member_loss_grace().as_secs();
         for node in &nodes {
             self.session_ended(*node, grace);
         }
         nodes.len() as u64
+    }
+
+    /// How long the nodes of a lost member stay online.
+    pub fn member_loss_grace(&self) -> Duration {
+        let unnoticed =
+            if self.has(Feature::GraceAfterClientTimeout) { Presence::CLIENT_TIMEOUT } else { Duration::ZERO };
+        unnoticed.saturating_add(Duration::from_secs(self.settings().member_loss_grace_secs))
     }
 
     fn session_ended(&mut self, node: NodeId, grace_secs: u64) {

@@ -3,7 +3,7 @@
 //! What expired only because of that becomes valid again. What somebody revoked meanwhile must not, although a revocation
 //! is stored as an expiry too: it is recognized by its time, at which the audit log has an entry.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
 use imbl::OrdMap;
 
@@ -118,7 +118,7 @@ impl State {
 
     /// Whatever is in progress ends: it is cheap to begin again, and an approval must not last for longer.
     fn correct_deadlines(&mut self, times: &Correction) {
-        let grace = times.to.after(Duration::from_secs(self.settings().member_loss_grace_secs));
+        let grace = times.to.after(self.member_loss_grace());
         let (tables, now) = (&mut self.tables, times.to);
         tables.logins.clear();
         tables.sign_ins.clear();

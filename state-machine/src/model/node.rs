@@ -224,6 +224,11 @@ pub struct Presence {
     pub online_at: Option<Timestamp>,
 }
 
+impl Presence {
+    /// A Go client gives up a silent map stream after this time (`controlclient/direct.go`, `watchdogTimeout`).
+    pub const CLIENT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
+}
+
 /// One open map stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {

@@ -81,6 +81,10 @@ impl Generator {
                     self.now = self.now.saturating_sub(self.rng.pick(&[30_000, 600_000, 7_200_000]));
                     Command::ResetClock
                 }
+                1 if state.revision().0 % 3 == 1 => {
+                    Command::DrillWrite { drill: "d".into(), writer: 0, serial: self.rng.below(5) as u32 }
+                }
+                1 if state.revision().0 % 3 == 2 => Command::RecordDrill { drill: "d".into(), verdict: "PASS".into() },
                 1 => Command::RelayHealth { member: self.member(state), responds: self.rng.often(40) },
                 2 => Command::EditNodeTags { node: self.node(state), add: self.tags(), remove: self.tags() },
                 3 => {

@@ -34,7 +34,7 @@ pub(super) fn unserved(state: &State, service: &Service) -> Vec<String> {
 }
 
 pub(super) fn is_served(state: &State, service: &str) -> bool {
-    state.placements().get(service).is_some_and(|placement| !placement.serving().is_empty())
+    state.is_service_available(service)
 }
 
 /// `None` if the host listens for such packets; its filter does not depend on that.

@@ -113,7 +113,7 @@ impl ClusterMetrics {
         for name in state.services().keys() {
             // When all hosts fail their probes, they keep their clients for lack of a better one.
             let hosts = state.placements().get(name).map(|placement| placement.serving()).unwrap_or_default();
-            let is_well = |host: &&NodeId| state.presence(**host).is_some_and(|presence| !presence.unresponsive);
+            let is_well = |host: &&NodeId| state.presence(**host).is_some_and(|it| it.online && !it.unresponsive);
             self.service_hosts.with_label_values(&[name]).set(hosts.iter().filter(is_well).count() as f64);
         }
         for (member, link) in state.active_members().filter_map(|member| Some((member, links.get(&member.id)?))) {
