@@ -160,7 +160,8 @@ randomize_client_port: false
 presence:
   # How long a node stays online after its map stream ends. (shared)
   grace: 10s
-  # How long a node stays online after the member it was connected to fails. (shared)
+  # How long a node stays online after its member fails. From feature level 8, this is added to the 120 seconds
+  # that a client needs to notice. (shared)
   member_loss_grace: 60s
 
 cluster:
@@ -220,8 +221,8 @@ cluster:
   # Send the members' addresses to clients, so that they can reconnect without DNS. Drained and unreachable
   # members are omitted. Enable this only if there is no proxy and all members use the same port. (shared)
   dial_plan: false
-  # Gradually disconnect clients while this member has many more than others, so that they reconnect there. See
-  # docs/cluster/load-balancers.md.
+  # Gradually move clients to other members if their home relay is on this one, or if it has many more clients
+  # than others. See docs/cluster/load-balancers.md.
   # rebalance_clients: true
   # cert_dns:
   #   # How DNS challenges for tailscale cert are published: answer (the members are the name servers for

@@ -47,7 +47,7 @@ pub enum DisconnectReason {
     TooManyConnections,
     /// Its key is no longer admitted.
     NotAdmitted,
-    /// The relay is shutting down.
+    /// The relay is shutting down, or the client should use another.
     Drained,
 }
 
@@ -406,6 +406,7 @@ impl Connection {
     }
 
     fn note_home(&mut self, home: bool) {
+        self.outbox.is_home.store(home, std::sync::atomic::Ordering::Relaxed);
         let settled = self.since.elapsed() >= SETTLED_AFTER;
         if self.home.note(home) && settled {
             let metrics = &self.around.metrics;

@@ -181,6 +181,10 @@ impl<H: Clone> Hub<H> {
         self.clients.keys()
     }
 
+    pub fn connections_of(&self, key: &NodeKey) -> &[HubConnection<H>] {
+        self.clients.get(key).map_or(&[], |client| &client.connections)
+    }
+
     /// All connections.
     pub fn connections(&self) -> impl Iterator<Item = &HubConnection<H>> {
         self.clients.values().flat_map(|client| &client.connections)

@@ -1,6 +1,6 @@
-//! Packets between the relays of one region.
+//! Packets between the relays of one cluster.
 //!
-//! The clients of a region may be spread over its relays. A packet for a key that is not connected here is offered to
+//! A client may send to another relay than its peer uses. A packet for a key that is not connected here is offered to
 //! the others, which deliver it or drop it: it is never forwarded twice. The caller carries the packets.
 
 use bytes::Bytes;

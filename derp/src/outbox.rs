@@ -19,6 +19,8 @@ use crate::{connection::DisconnectReason, frame::Frame, options::QueueLimits};
 pub struct Outbox {
     inside: Mutex<OutboxInner>,
     task: AtomicWaker,
+    /// Whether the client calls this connection its home.
+    pub is_home: std::sync::atomic::AtomicBool,
 }
 
 struct OutboxInner {
@@ -69,6 +71,7 @@ impl Outbox {
                 ended: None,
             }),
             task: AtomicWaker::new(),
+            is_home: false.into(),
         }
     }
 

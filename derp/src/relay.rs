@@ -129,15 +129,32 @@ impl Relay {
         self.reception.around.router.undelivered.subscribe()
     }
 
-    /// Delivers a packet that another relay forwarded, if its receiver is connected here.
-    pub fn deliver(&self, forwarded: &ForwardedPacket) {
+    /// Delivers a packet that another relay forwarded. False if its receiver is not connected here.
+    pub fn deliver(&self, forwarded: &ForwardedPacket) -> bool {
         let (from, packet) = (forwarded.source(), forwarded.packet());
-        if let Route::To(outbox) = self.reception.around.router.route(&from, &forwarded.destination()) {
-            let kind = if is_disco(packet) { PacketKind::Disco } else { PacketKind::Other };
-            push(&outbox, &from, packet, kind, self.metrics());
-            outbox.wake();
-            self.metrics().packets_forwarded_in.inc();
-        }
+        let Route::To(outbox) = self.reception.around.router.route(&from, &forwarded.destination()) else {
+            return false;
+        };
+        let kind = if is_disco(packet) { PacketKind::Disco } else { PacketKind::Other };
+        push(&outbox, &from, packet, kind, self.metrics());
+        outbox.wake();
+        self.metrics().packets_forwarded_in.inc();
+        true
+    }
+
+    /// Whether a client calls this relay its home.
+    pub fn is_home_of(&self, key: &NodeKey) -> bool {
+        !self.reception.around.router.home_outboxes(key).is_empty()
+    }
+
+    /// Makes such a client dial its home region again.
+    pub fn close_home_connections(&self, key: &NodeKey) {
+        self.reception
+            .around
+            .router
+            .home_outboxes(key)
+            .iter()
+            .for_each(|outbox| outbox.close(DisconnectReason::Drained));
     }
 
     /// The relay's public key.

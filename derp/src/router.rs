@@ -33,7 +33,7 @@ impl PacketRouter {
         }
     }
 
-    /// Offers a packet for a key that is not connected here to the other relays of the region.
+    /// Offers a packet for a key that is not connected here to the other relays.
     pub(crate) fn forward(&self, from: &NodeKey, to: &NodeKey, packet: &[u8]) {
         if self.undelivered.receiver_count() > 0 {
             let _ = self.undelivered.send(ForwardedPacket::new(from, to, packet));
@@ -78,6 +78,11 @@ impl PacketRouter {
     /// Who is connected.
     pub(crate) fn keys(&self) -> Vec<NodeKey> {
         self.lock().keys().copied().collect()
+    }
+
+    pub(crate) fn home_outboxes(&self, key: &NodeKey) -> Vec<Arc<Outbox>> {
+        let is_home = |outbox: &&Arc<Outbox>| outbox.is_home.load(std::sync::atomic::Ordering::Relaxed);
+        self.lock().connections_of(key).iter().map(|connection| &connection.handle).filter(is_home).cloned().collect()
     }
 
     /// All connections.

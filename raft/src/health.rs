@@ -77,6 +77,7 @@ pub struct Inner {
     pub client_port_closed: Option<String>,
     failing_services: BTreeMap<String, String>,
     unapplied_edits: Vec<String>,
+    pub maps_delivered: Option<(u64, u64)>,
     duplicated_nodes: Vec<NodeId>,
     pub staleness: staleness::Staleness,
     pub write_check: WriteCheck,
@@ -185,6 +186,10 @@ impl HealthTracker {
 
     pub fn report_unapplied_edits(&self, lines: Vec<String>) {
         self.inner().unapplied_edits = lines;
+    }
+
+    pub fn maps_delivered(&self) -> Option<(u64, u64)> {
+        self.inner().maps_delivered
     }
 
     pub fn unapplied_edits(&self) -> Vec<String> {

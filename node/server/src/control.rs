@@ -21,13 +21,15 @@
 //! | [`misc`] | the rest of `/machine/…` |
 //! | [`atlas`], [`rounds`] | recompute the atlas, and pass it on to the map streams that it concerns |
 //! | [`presence`], [`member_loss`], [`elapse`] | report which nodes are connected, and what has expired |
-//! | [`rebalance`], [`draining`] | move clients to other members |
+//! | [`placement`], [`draining`] | move clients to other members |
+//! | [`delivery`] | reports up to which revision clients have their maps |
 //! | [`router_probes`], [`duplicated_nodes`] | find failed routers and cloned machines |
 
 pub mod atlas;
 pub mod body;
 mod c2n;
 pub mod connection;
+pub(crate) mod delivery;
 pub(crate) mod draining;
 pub(crate) mod duplicated_nodes;
 pub(crate) mod elapse;
@@ -40,8 +42,8 @@ pub(crate) mod member_loss;
 mod misc;
 pub mod noise;
 pub mod offered_services;
+pub(crate) mod placement;
 pub(crate) mod presence;
-pub(crate) mod rebalance;
 pub mod redial;
 mod refused_keys;
 pub mod register;

@@ -117,6 +117,7 @@ impl Server {
         let control = parts.start_control(noise_private);
         let relay_addr = relay.as_ref().and_then(relay::PreparedRelay::local_addr);
         let relay = parts.start_relay(relay)?;
+        parts.start_placement(&control, relay.clone());
         let files = parts.follow_certificate(certificate.clone(), relay.clone());
         let tls = match (&relay, &certificate) {
             // On a shared port the relay's side of TLS spares its clients a round trip.

@@ -178,6 +178,11 @@ impl Cluster {
         self.core.health.inner().relay_key = key;
     }
 
+    /// Tells the other members that all but so many of its clients have the map of a revision.
+    pub fn report_maps_delivered(&self, revision: u64, exceptions: u64) {
+        self.core.health.inner().maps_delivered = Some((revision, exceptions));
+    }
+
     /// The newest entries of this member's log, oldest first: entries that members share must be equal.
     pub fn newest_entries(&self, count: u64) -> std::io::Result<Vec<LogEntryInfo>> {
         let log = self.core.log.upgrade().ok_or_else(|| std::io::Error::other("this member has stopped"))?;

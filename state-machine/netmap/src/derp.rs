@@ -9,7 +9,7 @@ use std::{
 };
 
 use imbl::OrdMap;
-use state_machine::{DerpNode, DerpRegion, Feature, Member, MemberId, MemberState, Node, RelayInfo, State};
+use state_machine::{DerpNode, DerpRegion, Feature, Member, MemberId, MemberState, Node, RelayInfo, State, mutants};
 
 /// The members and the external relays: all that DERP maps and dial plans read of a state.
 #[derive(PartialEq, Eq)]
@@ -37,14 +37,13 @@ pub(crate) fn uses_backups(node: &Node) -> bool {
 
 /// The DERP map. A member's own region and relay name take precedence over external ones.
 ///
-/// A member that is silent, or whose relay is down, is taken out of its region:
+/// A member that is silent or drained, or whose relay is down, is taken out of its region:
 /// a client may notice a dead relay only when it receives a map. The region
 /// stays while its backup serves, because Go's netcheck keeps a home that it heard from within 8 seconds, even one that
 /// is not in the map. The last region of the cluster always stays. An external region that is down is left out, unless
 /// no region would remain.
 pub(crate) fn map(topology: &Topology, with_backups: bool) -> tailcfg::DerpMap {
-    let mut own: BTreeMap<u32, tailcfg::DerpRegion> =
-        regions_of(topology, with_backups, |member| !member.silent && !member.relay_down);
+    let mut own: BTreeMap<u32, tailcfg::DerpRegion> = regions_of(topology, with_backups, accepts_clients);
     if own.is_empty() {
         own = regions_of(topology, with_backups, |_| true);
     }
@@ -65,11 +64,28 @@ pub(crate) fn map(topology: &Topology, with_backups: bool) -> tailcfg::DerpMap {
     tailcfg::DerpMap { home_params, regions, omit_default_regions: true }
 }
 
-/// The members that serve a region together with this one.
+/// The members to which this one forwards packets. A client with an old map can send to any relay.
 pub fn relay_partners(state: &State, member: MemberId) -> BTreeSet<MemberId> {
     let topology = &Topology::of(state);
-    let pairs = relays(topology).filter_map(|(owner, _)| Some([owner.id, backup_of(topology, owner)?.0.id]));
-    pairs.filter(|pair| pair.contains(&member)).flatten().filter(|other| *other != member).collect()
+    let most = if mutants::is_active("relay-forwards-to-two") { 2 } else { usize::MAX };
+    relays(topology)
+        .map(|(other, _)| other.id)
+        .filter(|other| *other != member && topology.has_backups)
+        .take(most)
+        .collect()
+}
+
+/// For each region of the cluster, the member that its clients dial first.
+pub(crate) fn region_hosts(topology: &Topology) -> impl Iterator<Item = (u32, MemberId)> {
+    relays(topology).map(|(owner, _)| {
+        let backup = backup_of(topology, owner).filter(|_| !accepts_clients(owner));
+        (owner.region_id, backup.map_or(owner.id, |(backup, _)| backup.id))
+    })
+}
+
+/// A drained member closes its client port.
+fn accepts_clients(member: &Member) -> bool {
+    (!member.silent && !member.relay_down || mutants::is_active("silent-relay-stays")) && !member.draining
 }
 
 fn relays(topology: &Topology) -> impl Iterator<Item = (&Member, &RelayInfo)> {
@@ -78,10 +94,10 @@ fn relays(topology: &Topology) -> impl Iterator<Item = (&Member, &RelayInfo)> {
     members.filter_map(|member| Some((&**member, member.relay.as_ref()?)))
 }
 
-/// The next member with a relay, in a ring. Programs below feature level 6 forward no packets.
+/// The next member with a relay, in a ring; drained ones come last. Programs below feature level 6 forward no packets.
 fn backup_of<'a>(topology: &'a Topology, owner: &Member) -> Option<(&'a Member, &'a RelayInfo)> {
     let others = relays(topology).filter(|(other, _)| other.id != owner.id && topology.has_backups);
-    others.min_by_key(|(other, _)| (other.id < owner.id, other.id))
+    others.min_by_key(|(other, _)| (other.draining, other.id < owner.id, other.id))
 }
 
 fn regions_of(

@@ -54,8 +54,7 @@ pub(crate) struct SharedFields {
     pub dns: Arc<SharedDns>,
     /// A JSON string; absent while the tailnet has no name.
     pub domain: Option<SharedBytes>,
-    /// At least one. The plan of a viewer is found by [`dial_plan::dial_plan_of`].
-    pub dial_plans: Vec<SharedBytes>,
+    pub dial_plans: Arc<dial_plan::DialPlans>,
 }
 
 impl FieldInputs {
@@ -110,7 +109,7 @@ impl SharedFields {
             derp_map_without_backups: to_bytes(&derp::map(&topology, false)),
             dns: keep(Arc::new(SharedDns::of(settings)), earlier.map(|earlier| &earlier.dns)),
             domain: domain(settings).map(|domain| to_bytes(&tailcfg::strip_escaped(domain))),
-            dial_plans: dial_plan::pages(settings, &topology),
+            dial_plans: Arc::new(dial_plan::DialPlans::new(settings, &topology)),
             settings: settings.clone(),
             topology,
         })

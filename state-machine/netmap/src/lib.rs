@@ -71,7 +71,7 @@ pub use atlas::Atlas;
 pub use client_map::ClientMap;
 pub use delta::{Delta, deleted_node_frame, delta, may_concern, unknown_node_map};
 pub use derp::relay_partners;
-pub use dial_plan::first_dialled_member;
+pub use dial_plan::DialPlans;
 pub use frame::{Effort, FramePart, MapFrame, SharedChunk};
 pub use map::{full_map, full_map_frame};
 pub use profiles::{TAGGED_DEVICES, profile};

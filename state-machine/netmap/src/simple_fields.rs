@@ -103,7 +103,7 @@ impl Field for SshPolicyField {
 
 /// `ControlDialPlan`.
 #[derive(PartialEq)]
-pub(crate) struct DialPlanField(Vec<SharedBytes>);
+pub(crate) struct DialPlanField(Arc<dial_plan::DialPlans>);
 
 impl Field for DialPlanField {
     type Value<'a> = &'a [u8];
@@ -113,7 +113,7 @@ impl Field for DialPlanField {
     }
 
     fn value(&self, viewer: &RenderedNode) -> &[u8] {
-        dial_plan::dial_plan_of(&self.0, viewer.row.id)
+        self.0.json(&viewer.row)
     }
 
     fn write(json: &[u8], frame: &mut FrameBuilder) {

@@ -278,6 +278,15 @@ fn the_dial_plan_names_the_members_that_are_well() {
     let on = settings(&fixture, true);
     fixture.tailnet.must(Command::ApplySettings { settings: on });
     let (ann, bob) = fixture.received();
+    assert_eq!(
+        candidates(&ann),
+        ["192.0.2.3 0.0", "192.0.2.2 0.3", "192.0.2.1 1.3"],
+        "the home relay's member is last"
+    );
+    assert_eq!(candidates(&bob), ["192.0.2.2 0.0", "192.0.2.3 0.3", "192.0.2.1 1.3"]);
+    let use_external_relay = |tailnet: &mut Tailnet, node| tailnet.report(node, |report| report.home_derp = Some(910));
+    [fixture.ann, fixture.bob].into_iter().for_each(|node| use_external_relay(&mut fixture.tailnet, node));
+    let (ann, bob) = fixture.received();
     assert_eq!((fixture.ann, fixture.bob), (NodeId(1), NodeId(2)));
     assert_eq!(candidates(&ann), ["192.0.2.2 0.0", "192.0.2.3 0.3", "192.0.2.1 0.6"]);
     assert_eq!(candidates(&bob), ["192.0.2.3 0.0", "192.0.2.1 0.3", "192.0.2.2 0.6"], "nodes spread over the members");
@@ -288,12 +297,14 @@ fn the_dial_plan_names_the_members_that_are_well() {
     let user = fixture.tailnet.user("eve");
     let key = fixture.tailnet.key(Some(user), &[], false);
     let fourth = ["three", "four"].map(|name| fixture.tailnet.join(&key, name))[1];
+    use_external_relay(&mut fixture.tailnet, fourth);
     fixture.received();
     let whole: Value =
         serde_json::from_slice(&full_map(&fixture.atlas, fourth, &fixture.tailnet.moment()).unwrap()).unwrap();
     let other_second = ["192.0.2.2 0.0", "192.0.2.1 0.3", "192.0.2.3 0.6"];
     assert_eq!(candidates(&whole), other_second, "the nodes of a failed member spread over the others");
-    assert_eq!(netmap::first_dialled_member(&fixture.tailnet.state, fourth), Some(members[1]));
+    let state = &fixture.tailnet.state;
+    assert_eq!(netmap::DialPlans::of(state).first_member(state.node(fourth).unwrap()), Some(members[1]));
 
     let (second, third) = (members[1], members[2]);
     fixture.tailnet.must(Command::MemberSilence { member: third, silent: true });
@@ -503,7 +514,10 @@ fn each_region_has_the_next_member_as_its_backup() {
         map["DERPMap"]["Regions"].as_object().unwrap().values().map(numbers).collect()
     };
     assert_eq!(regions(&tailnet), ["12", "23", "34", "41"]);
-    assert_eq!(netmap::relay_partners(&tailnet.state, MemberId(1)), [second, fourth].into());
+    assert_eq!(netmap::relay_partners(&tailnet.state, MemberId(1)), [second, third, fourth].into());
+    tailnet.must(Command::SetMemberDraining { id: second, draining: true });
+    assert_eq!(regions(&tailnet), ["13", "3", "34", "41"], "its port is closed, so it is no backup either");
+    tailnet.must(Command::SetMemberDraining { id: second, draining: false });
     tailnet.must(Command::MemberSilence { member: second, silent: true });
     assert_eq!(regions(&tailnet), ["12", "3", "34", "41"], "only its own region changes");
     tailnet.must(Command::MemberSilence { member: third, silent: true });

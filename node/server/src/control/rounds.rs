@@ -99,6 +99,12 @@ impl Rounds {
         Subscription { rounds: self.clone(), key: (node, session), follower }
     }
 
+    /// The revision that a stream has been sent; none before its first map.
+    pub fn revision_of(&self, node: NodeId, session: SessionId) -> Option<state_machine::Revision> {
+        let follower = lock(&self.0.streams).get(&(node, session))?.clone();
+        Some(lock(&follower.position).known.revision())
+    }
+
     /// Returns how many streams it has woken.
     async fn run(&self, sent: &Atlas, latest: &Atlas, first_maps: &FirstMaps) -> usize {
         *lock(&self.0.latest) = latest.clone();

@@ -92,6 +92,19 @@ impl OpenStreams {
         movable.into_iter().map(|((node, _), stream)| (*node, stream.leaving.clone())).collect()
     }
 
+    /// Ends the streams of a node, without taking that for a failure of the node.
+    pub fn send_away(&self, node: NodeId) {
+        for stream in self.table().of(node).filter(|stream| stream.link.can_move()) {
+            stream.link.mark_sent_away();
+            stream.leaving.cancel();
+        }
+    }
+
+    /// All streams, each with whether its client has left a ping unanswered for so long.
+    pub fn with_silence(&self, span: Duration) -> Vec<(NodeId, SessionId, bool)> {
+        self.table().streams.iter().map(|((node, id), stream)| (*node, *id, stream.link.is_silent_for(span))).collect()
+    }
+
     /// The nodes that run on several machines.
     pub fn duplicated(&self) -> BTreeSet<NodeId> {
         self.table().duplicated.iter().map(|(node, _)| *node).collect()

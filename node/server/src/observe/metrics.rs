@@ -209,7 +209,7 @@ impl Metrics {
             )?,
             clients_rebalanced: counter(
                 "hsraft_clients_rebalanced_total",
-                "Number of clients that this member disconnected because other members have fewer.",
+                "Number of clients that this member disconnected because it has their home relay, or because other members have fewer.",
             )?,
             sessions_ended: counters(
                 "headscale_mapresponse_ended_total",

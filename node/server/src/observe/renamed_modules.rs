@@ -31,7 +31,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("node::tasks::extra_records", "node::settings::extra_records"),
     ("node::tasks::member_loss", "node::control::member_loss"),
     ("node::tasks::policy_drift", "node::settings"),
-    ("node::tasks::rebalance", "node::control::rebalance"),
+    ("node::tasks::rebalance", "node::control::placement"),
     ("node::tasks::relay_probes", "node::relay::probes"),
     ("node::tasks::restart", "node::server::restart"),
     ("node::tasks::router_probes", "node::control::router_probes"),

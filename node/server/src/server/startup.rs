@@ -14,8 +14,8 @@ use super::{Addresses, StartError};
 use crate::{
     certificates::{cert_dns, client_certificate, tls::ServedCertificate},
     control::{
-        Control, ControlDependencies, atlas, draining, duplicated_nodes, first_maps::FirstMaps, presence::Presence,
-        rebalance, reports::Reports, rounds::Rounds, router_probes,
+        Control, ControlDependencies, atlas, draining, duplicated_nodes, first_maps::FirstMaps, placement,
+        presence::Presence, reports::Reports, rounds::Rounds, router_probes,
     },
     listen::{self, ClientServices, monitoring::MonitoringService},
     login::{self, provider::Provider},
@@ -107,13 +107,17 @@ impl ServerParts {
         self.run("isolation", crate::control::isolation::run(control.clone()));
         self.run("duplicated nodes", duplicated_nodes::run(control.clone()));
         self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
-        if self.options.rebalance_clients {
-            self.run("rebalancing", rebalance::run(control.clone()));
-        }
+        self.run("map delivery", crate::control::delivery::run(control.clone()));
         if has_probes {
             self.run("router probes", router_probes::run(control.clone(), self.options.router_probes));
         }
         control
+    }
+
+    pub(super) fn start_placement(&self, control: &Arc<Control>, relay: Option<derp::Relay>) {
+        if self.options.rebalance_clients {
+            self.run("rebalancing", placement::run(control.clone(), relay));
+        }
     }
 
     pub(super) fn start_relay(

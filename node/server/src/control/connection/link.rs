@@ -127,6 +127,10 @@ impl ClientLink {
         Some(last.max(overdue)?.saturating_sub(state.shortest_round_trip))
     }
 
+    pub fn is_silent_for(&self, span: Duration) -> bool {
+        self.state().pinged_at.is_some_and(|at| at.elapsed() >= span)
+    }
+
     /// Makes the client dial anew for its next request, if it can.
     pub fn retire(&self) {
         if self.can_move() {

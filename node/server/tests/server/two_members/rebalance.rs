@@ -42,7 +42,8 @@ async fn clients_whose_dial_plan_begins_with_the_empty_member_are_moved_there() 
     for _ in 0..3 {
         let (number, _, rest) = within(select_all(clients)).await;
         assert_eq!(
-            netmap::first_dialled_member(&cluster.latest(), NodeId(number.into())),
+            netmap::DialPlans::of(&cluster.latest())
+                .first_member(cluster.latest().node(NodeId(number.into())).unwrap()),
             Some(second.server.cluster().me())
         );
         moved.push(number);

@@ -4,16 +4,10 @@
 //! clients go is up to their dial plan, DNS or the load balancer. If they do not reach the members that lack clients,
 //! further attempts become rare.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
-use state_machine::{MemberId, NodeId, State};
-use tokio::time::{Instant, sleep};
-
-use crate::control::{Control, serves_others};
+use state_machine::{MemberId, State};
+use tokio::time::Instant;
 
 /// A member may have so many per cent more than the average.
 const TOLERANCE_PERCENT: usize = 5;
@@ -27,43 +21,14 @@ const PAUSE_MIN: Duration = Duration::from_secs(600);
 const PAUSE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The number of map streams at each member that takes clients.
-type Loads = BTreeMap<MemberId, usize>;
+pub type Loads = BTreeMap<MemberId, usize>;
 
-pub async fn run(control: Arc<Control>) {
-    let (cluster, limits) = (&control.cluster, &control.limits);
-    let (mut rebalancer, first_maps_wait) = (Rebalancer::default(), control.first_maps.is_waited_for());
-    loop {
-        sleep(limits.rebalance_every).await;
-        let is_crowded = control.metrics.sessions.get() >= limits.imbalance_min as i64;
-        if !is_crowded || !cluster.quorum().can_commit() || *first_maps_wait.borrow() {
-            continue;
-        }
-        let state = cluster.latest();
-        let Some((count, targets)) =
-            rebalancer.plan(cluster.me(), &loads(&state), limits.imbalance_min, Instant::now())
-        else {
-            continue;
-        };
-        let may_move = |node: NodeId| {
-            !rebalancer.moved.contains(&node)
-                && !serves_others(&state, node)
-                && netmap::first_dialled_member(&state, node).is_none_or(|first| targets.contains(&first))
-        };
-        // The newest streams are those that came from a member that failed.
-        let leaving: Vec<_> =
-            control.streams.movable().into_iter().filter(|(node, _)| may_move(*node)).take(count).collect();
-        if rebalancer.moved.is_empty() && !leaving.is_empty() {
-            tracing::info!("this member has more clients than others; moving some of them gradually");
-        }
-        for (node, stream) in leaving {
-            stream.cancel();
-            rebalancer.note_moved(node);
-            control.metrics.clients_rebalanced.inc();
-        }
-    }
+/// How many of so many streams may end in one round.
+pub fn batch(streams: usize) -> usize {
+    BATCH_MIN.max(streams / BATCHES_MAX)
 }
 
-fn loads(state: &State) -> Loads {
+pub fn loads(state: &State) -> Loads {
     let serving = state.active_members().filter(|member| !member.silent && !member.draining && !member.relay_down);
     let mut loads: Loads = serving.map(|member| (member.id, 0)).collect();
     for session in state.presences().values().filter_map(|presence| presence.session) {
@@ -73,10 +38,8 @@ fn loads(state: &State) -> Loads {
 }
 
 #[derive(Default)]
-struct Rebalancer {
+pub struct Rebalancer {
     members: Vec<MemberId>,
-    /// Each client is moved once, until the members are balanced or change.
-    moved: BTreeSet<NodeId>,
     trial: Option<Trial>,
     /// The last pause, and its end.
     pause: Option<(Duration, Instant)>,
@@ -90,7 +53,7 @@ struct Trial {
 
 impl Rebalancer {
     /// How many clients should leave now, and the members that lack clients.
-    fn plan(
+    pub fn plan(
         &mut self,
         me: MemberId,
         loads: &Loads,
@@ -111,7 +74,6 @@ impl Rebalancer {
             let pause = self.pause.map_or(PAUSE_MIN, |(last, _)| (last * 2).min(PAUSE_MAX));
             self.pause = (arrived * 4 < trial.moved).then_some((pause, now + pause));
             if self.pause.is_some() {
-                self.moved.clear();
                 tracing::info!(
                     "moved clients do not reach the members that have fewer; trying again in {} minutes. Check DNS or \
                      the load balancer, or set cluster.rebalance_clients to false",
@@ -125,11 +87,10 @@ impl Rebalancer {
         let lacking: Loads = loads.iter().filter(|(_, load)| **load < average).map(|(id, load)| (*id, *load)).collect();
         let targets = lacking.keys().copied().collect();
         self.trial.get_or_insert(Trial { loads: lacking, moved: 0 });
-        Some((excess.min(BATCH_MIN.max(own / BATCHES_MAX)), targets))
+        Some((excess.min(batch(own)), targets))
     }
 
-    fn note_moved(&mut self, node: NodeId) {
-        self.moved.insert(node);
+    pub fn note_moved(&mut self) {
         self.trial.iter_mut().for_each(|trial| trial.moved += 1);
     }
 }
@@ -149,7 +110,7 @@ mod tests {
                 let plan =
                     rebalancer.plan(MemberId(member as u64), &loads, 100, begun + Duration::from_secs(10 * step));
                 for _ in 0..plan.map_or(0, |(count, _)| count) {
-                    rebalancer.note_moved(NodeId(moved as u64));
+                    rebalancer.note_moved();
                     counts[member] -= 1;
                     counts[goes_to(member, moved)] += 1;
                     moved += 1;

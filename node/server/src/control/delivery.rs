@@ -1,0 +1,26 @@
+//! Tells the other members up to which revision this member's clients have their maps. It sends clients nothing.
+
+use std::{sync::Arc, time::Duration};
+
+use crate::control::Control;
+
+/// A frame takes a ping along. A client that has not answered that by then has probably not received the frame.
+const ANSWER_WITHIN: Duration = Duration::from_millis(700);
+const CHECK_AFTER: Duration = Duration::from_secs(1);
+
+pub async fn run(control: Arc<Control>) {
+    let mut complete = None;
+    loop {
+        let revision = control.rounds.latest().revision();
+        tokio::time::sleep(CHECK_AFTER).await;
+        if complete == Some(revision) {
+            continue;
+        }
+        let streams = control.streams.with_silence(ANSWER_WITHIN).into_iter();
+        let behind = streams
+            .filter(|(node, id, is_silent)| *is_silent || control.rounds.revision_of(*node, *id) < Some(revision))
+            .count();
+        control.cluster.report_maps_delivered(revision.0, behind as u64);
+        complete = (behind == 0).then_some(revision);
+    }
+}
