@@ -19,6 +19,13 @@ argument_specs:
       tailscale_client_metrics:
         type: bool
         description: Serve the client's metrics to the tailnet, on port 5252.
+      tailscale_client_watchdog:
+        type: bool
+        description: Run a service that resets tailscaled's connections to a member that has stopped answering.
+      tailscale_client_watchdog_addresses:
+        type: list
+        elements: str
+        description: Addresses of members that are not in the DNS records of the login server.
       tailscale_client_package:
         description: The name of the package in the repository, or a .deb or .rpm on the control host.
       tailscale_client_repository:

@@ -71,6 +71,9 @@
   changed_when: tailscale_client_after.stdout != tailscale_client_before.stdout
   check_mode: false
 
+- name: Set up the watchdog
+  ansible.builtin.import_tasks: watchdog.yml
+
 - name: Wait until the node is online
   ansible.builtin.command: tailscale status --json
   register: tailscale_client_status
