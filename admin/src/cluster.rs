@@ -4,6 +4,7 @@ mod audit;
 mod backup;
 pub mod certificates;
 mod clock;
+mod delivery;
 mod diagnosis;
 mod discovery;
 pub mod drills;
@@ -33,12 +34,13 @@ use crate::{
 
 pub(crate) const ROUTES: &[Route] = routes! {
     GET "/api/v1/health" => health::database, ANY_KEY, "Health", "Check whether this member can read the current state";
-    GET "/api/v1/cluster/members" => members::list, read(Cluster), "ListMembers", "List members and their state";
+    GET "/api/v1/cluster/members" => members::list, read(Cluster).or_drill_token(), "ListMembers", "List members and their state";
     DELETE "/api/v1/cluster/members/{member}" => members::remove, write(Cluster), "RemoveMember", "Remove a member permanently";
     POST "/api/v1/cluster/members/{member}/role" => members::set_role, write(Cluster), "SetMemberRole", "Promote a member to voter or demote it to learner";
     POST "/api/v1/cluster/members/{member}/draining" => members::set_draining, write(Cluster), "SetMemberDraining", "Drain a member or return it to service";
     POST "/api/v1/cluster/transfer-leader" => members::transfer_leader, write(Cluster), "TransferLeader", "Transfer leadership to a given member or to the most up-to-date one";
-    GET "/api/v1/cluster/status" => members::status, read(Cluster), "ClusterStatus", "Show cluster health; works without a quorum";
+    GET "/api/v1/cluster/status" => members::status, read(Cluster).or_drill_token(), "ClusterStatus", "Show cluster health; works without a quorum";
+    GET "/api/v1/cluster/delivery" => delivery::show, read(Cluster), "DeliveryStatus", "Count the online nodes that have not received a change yet";
     POST "/api/v1/cluster/connect" => members::connect, write(Cluster), "ConnectMember", "Tell this member the new address of another one; without a quorum, only on its Unix socket";
     GET "/api/v1/cluster/clock" => clock::status, write(Cluster), "ClockStatus", "Compare cluster time with the clocks, and list what a reset would make valid again";
     POST "/api/v1/cluster/clock/reset" => clock::reset, write(Cluster), "ResetClock", "Set cluster time back to the clocks if it is ahead, and return the status before that";
@@ -70,10 +72,13 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/cluster/verify" => verify::compare, write(Cluster), "CompareStates", "Compare the states of all members";
     GET "/api/v1/cluster/scrub" => verify::scrub, read(Cluster), "ScrubStatus", "Show the progress of disk verification on this member";
     POST "/api/v1/cluster/scrub" => verify::begin_scrub, write(Cluster), "BeginScrub", "Verify the disk of this member";
-    GET "/api/v1/cluster/drill" => drills::look, read(Cluster), "DrillStatus", "Show the drill running on this member";
+    GET "/api/v1/cluster/drill" => drills::look, read(Cluster).or_drill_token(), "DrillStatus", "Show the drill running on this member";
     POST "/api/v1/cluster/drill" => drills::begin, write(Cluster).during_drills(), "BeginDrill", "Start a drill on this member";
     DELETE "/api/v1/cluster/drill" => drills::stop, write(Cluster).during_drills(), "StopDrill", "Stop any drill on this member";
     DELETE "/api/v1/cluster/drill/{drill}" => drills::end, write(Cluster).during_drills(), "EndDrill", "End the drill with the given id";
     POST "/api/v1/cluster/drill/{drill}/faults" => drills::inject, write(Cluster).during_drills(), "InjectFault", "Inject a fault for a limited time";
     DELETE "/api/v1/cluster/drill/{drill}/faults" => drills::heal, write(Cluster).during_drills(), "HealFaults", "Heal all faults of a drill";
+    POST "/api/v1/cluster/drill/{drill}/writes" => drills::writes::add, write(Cluster).only_proposes().or_drill_token(), "AddDrillWrite", "Make a test write, which changes nothing in the tailnet";
+    GET "/api/v1/cluster/drill/{drill}/writes" => drills::writes::list, read(Cluster).or_drill_token(), "ListDrillWrites", "List the test writes of a drill with a linearizable read";
+    POST "/api/v1/cluster/drill/{drill}/result" => drills::writes::record, write(Cluster).only_proposes().or_drill_token(), "RecordDrill", "Record a drill in the audit log, and delete its test writes";
 };

@@ -154,6 +154,7 @@ fn inspect(file: &Path, names: bool, output: &Output, world: &World) -> Result<(
     });
     if names {
         facts["user_names"] = state.users().values().map(|user| user.name.as_str()).collect();
+        facts["drill_writes"] = json!(api::cluster::DrillWrites::of(state));
     }
     output.show_native(&facts, || {
         let lines = facts.as_object().expect("made a line ago").iter();

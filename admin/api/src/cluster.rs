@@ -16,6 +16,68 @@ pub use status::{
     Cause, ClusterStatus, ClusterSummary, ClusterVerdict, Finding, LinkState, MemberInfo, MemberLink, MemberList,
 };
 
+/// Whether the online nodes have received the changes up to a revision.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Delivery {
+    pub revision: u64,
+    pub online: u64,
+    /// The online nodes that are not known to have received them. Members need a few seconds to confirm.
+    pub pending: u64,
+    /// Those of the pending nodes whose member has failed.
+    pub delayed: u64,
+    /// The names of the first ten of those.
+    pub delayed_names: Vec<String>,
+    /// In how many seconds the delayed nodes will have reconnected; 0 if they are overdue.
+    pub within_secs: u64,
+}
+
+impl Delivery {
+    /// None if no node is delayed.
+    pub fn warning(&self, what: &str) -> Option<String> {
+        let Delivery { online, delayed, delayed_names, .. } = self;
+        let names = delayed_names.join(", ") + if *delayed > delayed_names.len() as u64 { ", …" } else { "" };
+        let when = match self.within_secs {
+            0 => "they are overdue, so check whether they are running".to_owned(),
+            secs => format!("they will within {secs} s"),
+        };
+        (*delayed > 0).then(|| format!("{delayed} of {online} online nodes have not received {what}, because their member failed ({names}); {when}"))
+    }
+}
+
+/// The test writes of a drill.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DrillWrites {
+    pub ranges: Vec<DrillWriteRange>,
+    /// Below feature level 8, test writes that are older than this are no longer listed.
+    pub kept_for_secs: Option<u64>,
+}
+
+/// Consecutive serial numbers of one writer.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DrillWriteRange {
+    /// A hash of the drill's id.
+    pub drill: u32,
+    pub writer: u32,
+    pub first: u32,
+    pub last: u32,
+}
+
+impl DrillWrites {
+    pub fn of(state: &state_machine::State) -> DrillWrites {
+        DrillWrites {
+            ranges: state
+                .drill_writes()
+                .map(|[drill, writer, first, last]| DrillWriteRange { drill, writer, first, last })
+                .collect(),
+            kept_for_secs: (!state.has(state_machine::Feature::DrillWrites))
+                .then(|| state.answers_kept_for().as_secs()),
+        }
+    }
+}
+
 /// `9.5 Mbit/s`.
 pub fn bit_rate(bits_per_second: u64) -> String {
     match bits_per_second as f64 / 1e6 {
@@ -410,6 +472,8 @@ pub struct DrillStatus {
     /// With `hash=true`, the revision of the state and its hash.
     pub revision: u64,
     pub state_hash: Option<String>,
+    /// With `token=true`.
+    pub token: Option<String>,
 }
 
 /// An injected fault.

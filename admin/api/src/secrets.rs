@@ -91,6 +91,8 @@ pub const TAILSCALE_OAUTH_CLIENT: &str = "tskey-client-";
 pub const OAUTH_TOKEN: &str = "hskey-oauthtok-";
 /// What a session of the console starts with.
 pub const CONSOLE_SESSION: &str = "hscs-";
+/// What the token of a drill starts with.
+pub const DRILL_TOKEN: &str = "hsdrill-";
 /// What the secret of a webhook starts with.
 pub const WEBHOOK: &str = "hswhsec-";
 /// What a private key for Noise, DERP or WireGuard starts with.
@@ -106,6 +108,7 @@ pub const PREFIXES: &[(&str, SecretShape)] = &[
     (key_format::LOGIN, SecretShape::Word),
     (OAUTH_TOKEN, SecretShape::Word),
     (CONSOLE_SESSION, SecretShape::Word),
+    (DRILL_TOKEN, SecretShape::Word),
     (WEBHOOK, SecretShape::Word),
     (PRIVATE_KEY, SecretShape::Word),
     // Join tokens and recovery keys. The crate `raft` makes them and cannot depend on this one; a test compares.

@@ -138,6 +138,8 @@ pub struct ReportArgs {
 
 /// With fewer acknowledged writes a second the measurements mean nothing.
 const MIN_WRITES_PER_SECOND: f64 = 50.0;
+/// Each has a connection, and a process usually has 1,024 files.
+const WRITERS_PER_MEMBER_MAX: usize = 128;
 /// How long the cluster may take to be healthy after a fault.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 /// The exit code of a run that was aborted or void.
@@ -223,7 +225,9 @@ fn settings(args: &RunArgs, drill: &Drill, stage: Option<&DrillCluster>) -> Sett
         FaultAction::VanishHost => Duration::from_secs(130),
         _ => Duration::from_secs(1),
     };
-    let in_lab = stage.is_some_and(|stage| stage.lab.is_some());
+    let (round_trip, members) = stage.map_or((Duration::ZERO, 1), |stage| (stage.round_trip, stage.members.len()));
+    // Each writer waits for its answer, which takes some syncs and up to six round trips through a follower.
+    let writers = (args.writes as f64 * (round_trip * 6 + Duration::from_millis(150)).as_secs_f64()) as usize;
     let key = match (&args.recovery_key_file, stage.and_then(DrillCluster::lab_key)) {
         (Some(file), _) => restore::BackupKey::Recovery(file.clone()),
         (None, Some(file)) => restore::BackupKey::Sealing(file),
@@ -235,12 +239,13 @@ fn settings(args: &RunArgs, drill: &Drill, stage: Option<&DrillCluster>) -> Sett
         steady: args.steady,
         calm,
         load: Load {
-            writers_per_member: 2,
+            writers_per_member: writers.div_ceil(members).clamp(2, WRITERS_PER_MEMBER_MAX),
             writes_per_second: args.writes,
             reads_per_second: 10,
-            registrations_per_second: if in_lab { 2 } else { 0 },
+            registrations_per_second: 0,
             failover: true,
         },
+        round_trip,
         slow_by: args.slow_by,
         time_limit: RECOVERY_TIMEOUT,
         key,
@@ -253,12 +258,11 @@ const ABORT_IF: [&str; 3] = [
     "write recovery takes more than three times the goal",
 ];
 
-async fn conditions(stage: &DrillCluster, drill: &Drill, args: &RunArgs) -> (Option<ClusterStatus>, Vec<Condition>) {
+async fn conditions(stage: &DrillCluster, args: &RunArgs) -> (Option<ClusterStatus>, Vec<Condition>) {
     let status = stage.status().await;
     let before = PreflightInput {
         status: status.as_ref(),
         looks: stage.looks().await,
-        breaks: drill.breaks(),
         check_backup: !args.no_backup_check && stage.lab.is_none(),
         despite_freeze: args.despite_freeze,
         now: files::now(),
@@ -273,12 +277,9 @@ fn plan_page(drill: &Drill, settings: &Settings, leader: Option<&str>, condition
          canary writes per second\nBlast radius   {}\nHealed by      {}\nAborts if      {}\n",
         drill.name,
         drill.risk,
-        drill.hypothesis,
+        drill.hypothesis_at(settings.round_trip),
         drill.does,
-        match leader {
-            Some(leader) => format!("{leader}, the current leader; selected again for each repeat"),
-            None => "members of a lab cluster that the drill creates and removes".into(),
-        },
+        drill.target(leader.unwrap_or("unknown")),
         match settings.repeats {
             1 => "once".to_owned(),
             many => format!("{many} times"),
@@ -293,6 +294,12 @@ fn plan_page(drill: &Drill, settings: &Settings, leader: Option<&str>, condition
     .replace("Low risk", "low risk")
     .replace("High risk", "high risk")
     .replace("Lab risk", "lab clusters only");
+    for goal in drill.goals_at(settings.round_trip).iter().filter(|goal| !drill.goals.contains(goal)) {
+        let limits = Vec::from_iter(
+            goal.limits.each().map(|(stat, ms)| format!("{} ({})", report::quantity(ms, "ms"), stat.name())),
+        );
+        page += &format!("Goal           {} {}\n", report::figure_label(goal.figure), limits.join(", "));
+    }
     if !conditions.is_empty() {
         page.push('\n');
     }
@@ -311,7 +318,7 @@ async fn plan(args: RunArgs, global: &GlobalOptions, output: Output) -> Result<i
     let (lab, global) = args.place.open(global)?;
     let ctx = CommandContext::open(&global, output)?;
     let mut stage = DrillCluster::open(&new_id(drill), &ctx, &global, lab).await?;
-    let (status, conditions) = conditions(&stage, drill, &args).await;
+    let (status, conditions) = conditions(&stage, &args).await;
     let leader = status.and_then(|status| status.leader);
     let may_begin = conditions.iter().all(|condition| condition.holds);
     let settings = settings(&args, drill, Some(&stage));
@@ -334,6 +341,7 @@ async fn run_drill(args: RunArgs, global: &GlobalOptions, output: Output) -> Res
     let id = new_id(drill);
     let records = args.place.records();
     let started = files::now();
+    let mut cluster = None;
     let (settings, preflight, status, measured) = match drill.stage {
         catalogue::DrillScope::OwnLaboratory => {
             let settings = settings(&args, drill, None);
@@ -348,7 +356,7 @@ async fn run_drill(args: RunArgs, global: &GlobalOptions, output: Output) -> Res
             let ctx = CommandContext::open(&global, output.clone())?;
             let mut stage = DrillCluster::open(&id, &ctx, &global, lab).await?;
             let went = run_on_cluster(&args, drill, &mut stage, &ctx).await;
-            stage.end().await;
+            cluster.insert(stage).end().await;
             match went? {
                 Some(done) => done,
                 None => return Ok(exit::OK),
@@ -356,6 +364,12 @@ async fn run_drill(args: RunArgs, global: &GlobalOptions, output: Output) -> Res
         }
     };
     let mut report = make_report(&args, drill, &id, started, &settings, preflight, status, &measured);
+    if let Some(cluster) = cluster
+        && !cluster.record(report.verdict).await
+    {
+        report.measured.integrity.canaries_left_behind = measured.found.acknowledged as usize;
+    }
+    report.findings = report::findings(&report.measured, measured.aborted.as_deref(), report.verdict != Verdict::Void);
     report.comparison = records.latest(drill.name).map(|before| report::compare(&report.measured.figures, &before));
     records.keep_history(&mut report, &measured.ops)?;
     let page = records.keep(&report)?;
@@ -401,7 +415,7 @@ async fn run_on_cluster(
             "this drill requires the recovery key: pass --recovery-key-file FILE",
         ));
     }
-    let (status, conditions) = conditions(stage, drill, args).await;
+    let (status, conditions) = conditions(stage, args).await;
     let leader = status.as_ref().and_then(|status| status.leader.clone());
     ctx.output.notice(&plan_page(drill, &settings, leader.as_deref(), &conditions));
     if let Some(bad) = conditions.iter().find(|condition| !condition.holds) {
@@ -413,7 +427,7 @@ async fn run_on_cluster(
         return Ok(None);
     }
     stage.begin(args.despite_freeze).await?;
-    let measured = run::run(stage, drill, &settings, &ctx.output).await?;
+    let measured = run::run(stage, drill, &settings, &ctx.output).await;
     Ok(Some((settings, conditions, status, measured)))
 }
 
@@ -437,8 +451,7 @@ fn make_report(
     status: Option<ClusterStatus>,
     measured: &RunResult,
 ) -> Report {
-    let (measures, outcome) = evaluate(drill, measured);
-    let findings = report::findings(&measures, measured.aborted.as_deref(), outcome.floor);
+    let (measures, outcome) = evaluate(drill, settings, measured);
     let who = |name: &str| std::env::var(name).ok().filter(|text| !text.is_empty());
     let ms = |us: u64| us as f64 / 1000.0;
     Report {
@@ -453,7 +466,7 @@ fn make_report(
         ended: files::now().to_string(),
         versions: versions(status.as_ref()),
         topology: topology(status.as_ref()),
-        hypothesis: drill.hypothesis.into(),
+        hypothesis: drill.hypothesis_at(settings.round_trip),
         preflight,
         steady_state: report::SteadyState {
             window_s: settings.steady.as_secs_f64(),
@@ -477,13 +490,13 @@ fn make_report(
         comparison: None,
         verdict: criteria::verdict(outcome),
         aborted: measured.aborted.clone(),
-        findings,
+        findings: Vec::new(),
     }
 }
 
 /// Holds what was measured against the goals of the drill.
-fn evaluate(drill: &Drill, measured: &RunResult) -> (report::Measures, Outcome) {
-    let goals = resilience::check(drill.goals, &measured.figures);
+fn evaluate(drill: &Drill, settings: &Settings, measured: &RunResult) -> (report::Measures, Outcome) {
+    let goals = resilience::check(&drill.goals_at(settings.round_trip), &measured.figures);
     let own_lab = drill.stage == catalogue::DrillScope::OwnLaboratory;
     let (states, at_revision) = match measured.hashes.first() {
         Some((_, revision, hash))
@@ -494,7 +507,8 @@ fn evaluate(drill: &Drill, measured: &RunResult) -> (report::Measures, Outcome) 
         }
         _ => (None, 0),
     };
-    let floor = own_lab || measured.rate >= MIN_WRITES_PER_SECOND;
+    // Of the baseline: a rate that falls later is an effect of the fault.
+    let floor = own_lab || measured.steady_rate >= MIN_WRITES_PER_SECOND;
     let outcome = Outcome {
         lost: if measured.loss_allowed { 0 } else { measured.found.missing.len() as u64 },
         stale: measured.stale,
@@ -518,11 +532,7 @@ fn evaluate(drill: &Drill, measured: &RunResult) -> (report::Measures, Outcome) 
         errors: measured.errors.clone(),
         elections: measured.elections,
         terms: measured.terms,
-        integrity: report::Integrity {
-            state_hash_equal: states,
-            at_revision,
-            canaries_left_behind: measured.left_behind,
-        },
+        integrity: report::Integrity { state_hash_equal: states, at_revision, canaries_left_behind: 0 },
         canary: report::Canary {
             writes_per_s: measured.rate,
             floor_per_s: if own_lab { 0.0 } else { MIN_WRITES_PER_SECOND },

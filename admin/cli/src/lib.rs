@@ -17,6 +17,7 @@ pub mod clock;
 pub mod cluster;
 pub mod context;
 mod debug;
+mod delivery;
 pub mod drill;
 pub mod duration;
 mod federated_identities;
@@ -105,6 +106,9 @@ pub struct GlobalOptions {
     /// How long to wait for a response, such as 30s
     #[arg(long, global = true, value_parser = duration::parse, value_name = "DURATION", help_heading = "Connection")]
     pub timeout: Option<Duration>,
+    /// `--wait` of a command that can revoke access; none for other commands.
+    #[arg(skip)]
+    pub wait_for_nodes: Option<bool>,
 }
 
 /// The top-level subcommands.
@@ -333,7 +337,7 @@ pub struct ConfigtestArgs {
 
 /// The whole grammar, also for completion and manual pages.
 pub fn command() -> clap::Command {
-    help_groups::apply(Cli::command())
+    help_groups::apply(delivery::add_flags(Cli::command()))
 }
 
 /// Parses a command line that starts with the program's name. `Err` is the exit code after help (0) or a usage error
@@ -342,8 +346,8 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, i32> {
     let words: Vec<OsString> = words.into_iter().collect();
     let is_headscale = called_as_headscale(words.first());
     let words = old_syntax::accept_old_syntax(words);
-    match command().try_get_matches_from(words).and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => Ok(cli),
+    match command().try_get_matches_from(words).and_then(|it| Ok((Cli::from_arg_matches(&it)?, delivery::flag(&it)))) {
+        Ok((cli, wait_for_nodes)) => Ok(Cli { global: GlobalOptions { wait_for_nodes, ..cli.global }, ..cli }),
         Err(error) => {
             print_help_or_error(&error, Language::from_environment());
             Err(exit_as(is_headscale, error.exit_code()))
@@ -416,7 +420,13 @@ async fn dispatch(command: CliCommand, global: &GlobalOptions, output: Output) -
             return policy::preview(&policy::read(&scenario)?, &output);
         }
         CliCommand::Audit(audit::AuditCommand::Verify { file: Some(file) }) => audit::verify_file(&file, &output),
-        command => return call_member(command, &CommandContext::open(global, output)?).await,
+        command => {
+            let ctx = CommandContext::open(global, output)?;
+            match (call_member(command, &ctx).await?, global.wait_for_nodes) {
+                (exit::OK, Some(waits)) if ctx.client.has_written() => delivery::report(&ctx, waits).await,
+                (code, _) => return Ok(code),
+            }
+        }
     };
     done.map(|()| exit::OK)
 }

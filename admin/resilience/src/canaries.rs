@@ -135,7 +135,7 @@ impl Canaries {
                     number,
                     failover: load.failover,
                 };
-                canaries.add(|log, stop| canary.work(every, log, stop));
+                canaries.add(|log, stop| canary.work(every, clients, log, stop));
             }
         }
         canaries
@@ -167,11 +167,12 @@ struct Canary<M> {
 }
 
 impl<M: TestMember> Canary<M> {
-    async fn work(mut self, every: Duration, log: OperationLog, mut stop: watch::Receiver<bool>) {
+    async fn work(mut self, every: Duration, clients: usize, log: OperationLog, mut stop: watch::Receiver<bool>) {
         // Spread over the interval, so that they do not start at the same moment.
-        sleep(every.mul_f64(self.number as f64 / 16.0 % 1.0)).await;
+        sleep(every.mul_f64(self.number as f64 / clients as f64)).await;
         let mut pace = interval(every);
-        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // They stay spread after an outage that has held them all up.
+        pace.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let home = self.number % self.members.len();
         let (mut at, mut left_home) = (home, None::<Instant>);
         for serial in 0_u64.. {

@@ -91,6 +91,11 @@ impl Limits {
         Limits { source, p50: None, p99: None, max: Some(max) }
     }
 
+    pub fn plus(self, more: u64) -> Limits {
+        let [p50, p99, max] = [self.p50, self.p99, self.max].map(|limit| Some(limit? + more));
+        Limits { p50, p99, max, ..self }
+    }
+
     /// Every limit there is.
     pub fn each(self) -> impl Iterator<Item = (Statistic, u64)> {
         let all = [(Statistic::P50, self.p50), (Statistic::P99, self.p99), (Statistic::Max, self.max)];

@@ -20,6 +20,7 @@ use super::{ANY_KEY, Permission, permission::Confirmation};
 use crate::{
     Api,
     auth::{self, AuthError, Caller},
+    cluster::drills,
     idempotency,
     keys::oauth,
     refused_keys::KeyKind,
@@ -55,6 +56,11 @@ pub async fn admit(
     from: Option<IpAddr>,
     need: Permission,
 ) -> Result<Caller, AuthError> {
+    if need.drill_token
+        && let Some(caller) = drills::token::caller(api, credential, from)
+    {
+        return Ok(Caller { need, ..caller });
+    }
     let caller = match interface == Interface::RestV2 && credential.starts_with(oauth::TOKEN) {
         true => oauth::prove(api, credential, from).await?,
         false => auth::authenticate(api, KeyKind::ApiKey, credential, from, interface.root()).await?.1,

@@ -24,6 +24,8 @@ pub struct Permission {
     pub delegated: bool,
     /// Also open to users, for their own objects.
     pub own: bool,
+    /// Also open to the token of a drill that runs on a member.
+    pub drill_token: bool,
     pub confirmation: Confirmation,
 }
 
@@ -43,6 +45,7 @@ pub const ANY_KEY: Permission = Permission {
     writes: false,
     delegated: false,
     own: false,
+    drill_token: false,
     confirmation: Confirmation::InHandler,
 };
 
@@ -77,7 +80,11 @@ impl Permission {
     }
 
     pub const fn during_drills(self) -> Permission {
-        Permission { confirmation: Confirmation::FirstOutsideDrills, ..self }
+        Permission { confirmation: Confirmation::FirstOutsideDrills, ..self.or_drill_token() }
+    }
+
+    pub const fn or_drill_token(self) -> Permission {
+        Permission { drill_token: true, ..self }
     }
 
     /// Whether a caller may use the route at all.

@@ -3,6 +3,9 @@
 //! Only where `cluster.drills` is set, only for the local socket or an API key of role admin, only within a session that
 //! the driver keeps renewing. The member ends faults and sessions by itself when their time is over.
 
+pub(crate) mod token;
+pub(crate) mod writes;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use api::{
@@ -28,10 +31,15 @@ use crate::{
 pub(crate) struct DrillQuery {
     /// Compute the hash of the state.
     hash: bool,
+    /// Return a token for the routes of drills on all members. Only on the Unix socket.
+    token: bool,
 }
 
 /// `GET /cluster/drill`.
-pub(crate) async fn look(Shared(api): Shared<Api>, query: Query<DrillQuery>) -> Reply<DrillStatus> {
+pub(crate) async fn look(Shared(api): Shared<Api>, query: Query<DrillQuery>) -> Result<Reply<DrillStatus>, ApiError> {
+    if query.token && !api.options.trusted {
+        return Err(ApiError::forbidden("only the Unix socket gives out a token; use your API key at every member"));
+    }
     let (view, raft_view, state) = (api.backend.drills().look(), api.backend.raft_view(), api.backend.latest());
     let name = |id: MemberId| state.member(id).map_or_else(|| format!("member {id}"), |member| member.name.clone());
     let millis = |span: Duration| span.as_millis() as u64;
@@ -43,7 +51,7 @@ pub(crate) async fn look(Shared(api): Shared<Api>, query: Query<DrillQuery>) -> 
         true => hash(state.clone()).await,
         false => None,
     };
-    Reply(DrillStatus {
+    Ok(Reply(DrillStatus {
         allowed: view.allowed,
         member: name(raft_view.me),
         leader: raft_view.leader.map(name),
@@ -60,7 +68,8 @@ pub(crate) async fn look(Shared(api): Shared<Api>, query: Query<DrillQuery>) -> 
         frozen_until: frozen_until(&api),
         revision: state.revision().0,
         state_hash,
-    })
+        token: query.token.then(|| token::issue(&api)),
+    }))
 }
 
 /// Away from the tasks that serve clients: a large state takes a while.
@@ -91,18 +100,22 @@ pub(crate) struct BeginDrillRequest {
 /// Longer names say nothing more.
 const ID_LEN_MAX: usize = 64;
 
+fn check_id(id: &str) -> Result<(), ApiError> {
+    match (1..=ID_LEN_MAX).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+        true => Ok(()),
+        false => {
+            Err(ApiError::invalid(format!("a drill id must consist of 1 to {ID_LEN_MAX} letters, digits and hyphens")))
+        }
+    }
+}
+
 /// `POST /cluster/drill`: opens the session, or renews it.
 pub(crate) async fn begin(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Json(request): Json<BeginDrillRequest>,
 ) -> Result<Reply<Empty>, ApiError> {
-    let fits = |id: &str| id.len() <= ID_LEN_MAX && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    if request.id.is_empty() || !fits(&request.id) {
-        return Err(ApiError::invalid(format!(
-            "a drill id must consist of 1 to {ID_LEN_MAX} letters, digits and hyphens"
-        )));
-    }
+    check_id(&request.id)?;
     let drills = api.backend.drills();
     let goes_on = drills.look().session.is_some_and(|(id, ..)| id == request.id);
     if let Some(until) = frozen_until(&api).filter(|_| !request.despite_freeze && !goes_on) {

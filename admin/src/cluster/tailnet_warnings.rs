@@ -24,6 +24,11 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     });
     duplicated
         .chain(regions)
+        .chain(
+            super::delivery::of(state, raft_view, state.revision().0)
+                .warning("recent changes")
+                .filter(|_| raft_view.leader.is_some()),
+        )
         .chain(no_relay(state))
         .chain(unserved_services(state))
         .chain(apps(state))
@@ -50,7 +55,7 @@ fn upkeep(state: &State) -> impl Iterator<Item = String> {
 }
 
 pub(crate) fn unserved_services(state: &State) -> Vec<String> {
-    let is_served = |name: &String| state.placements().get(name).is_some_and(|it| !it.serving().is_empty());
+    let is_served = |name: &String| state.is_service_available(name);
     let unserved = state.services().keys().filter(|name| !is_served(name));
     first_few(unserved.map(|name| format!("no host serves {name}; see: hsraft services show {name}")))
 }

@@ -1,5 +1,7 @@
 //! The drills: the fault of each, its hypothesis, and how it is healed.
 
+use std::time::Duration;
+
 use serde::Serialize;
 
 use resilience::{Goal, Limits, limits};
@@ -303,26 +305,54 @@ pub fn find(name: &str) -> Option<&'static Drill> {
     DRILLS.iter().find(|drill| drill.name == name)
 }
 
+/// How many round trips each goal allows beyond its value for a LAN.
+const ROUND_TRIPS: [(&str, u64); 5] = [
+    // The election timeout grows with the distance; then come the election and a forwarded write.
+    ("write_rto", 18),
+    ("write_stall", 8),
+    ("added_p99", 3),
+    ("connect", 8),
+    ("clients_back", 10),
+];
+
 impl Drill {
-    /// The goal for the recovery of writes, in milliseconds; the drill aborts after three times that.
-    pub fn outage_goal_ms(&self) -> Option<u64> {
-        let limits = self.goals.iter().filter(|goal| goal.figure == "write_rto").flat_map(|goal| goal.limits.each());
-        limits.map(|(_, limit)| limit).max()
+    pub fn goals_at(&self, round_trip: Duration) -> Vec<Goal> {
+        let trips = |figure| ROUND_TRIPS.iter().find(|(name, _)| *name == figure).map_or(0, |(_, trips)| *trips);
+        self.goals
+            .iter()
+            .map(|it| goal(it.figure, it.limits.plus(trips(it.figure) * round_trip.as_millis() as u64)))
+            .collect()
     }
 
-    /// Whether faults are injected through the members' API.
-    pub fn breaks(&self) -> bool {
-        matches!(
-            self.act,
-            FaultAction::KillLeader
-                | FaultAction::KillFollower
-                | FaultAction::CutLeader
-                | FaultAction::IsolateMember
-                | FaultAction::VanishHost
-                | FaultAction::SlowDisk
-                | FaultAction::FullDisk
-                | FaultAction::ReplaceMember
-        )
+    pub fn hypothesis_at(&self, round_trip: Duration) -> String {
+        match self.goals_at(round_trip) == self.goals {
+            true => self.hypothesis.into(),
+            false => format!(
+                "{} These times are for a LAN; the goals allow for the measured round trip of {} ms.",
+                self.hypothesis,
+                round_trip.as_millis()
+            ),
+        }
+    }
+
+    /// The goal for the recovery of writes, in milliseconds; the drill aborts after three times that.
+    pub fn outage_goal_ms(&self, round_trip: Duration) -> Option<u64> {
+        let goals = self.goals_at(round_trip).into_iter().filter(|goal| goal.figure == "write_rto");
+        goals.flat_map(|goal| goal.limits.each()).map(|(_, limit)| limit).max()
+    }
+
+    pub fn target(&self, leader: &str) -> String {
+        use FaultAction::*;
+        match self.act {
+            KillLeader | Transfer | CutLeader | SlowDisk | FullDisk => {
+                format!("{leader}, the current leader; selected again for each repeat")
+            }
+            KillFollower | ReplaceMember => "a follower; selected again for each repeat".into(),
+            IsolateMember | VanishHost => "the member with the most clients".into(),
+            RenewCertificates | RotateAuthority => "all members".into(),
+            DeadRecord | RestoreBackup => "no member".into(),
+            LoseQuorum | LoseEverything => "members of a lab cluster that the drill creates and removes".into(),
+        }
     }
 }
 
@@ -340,8 +370,11 @@ mod tests {
             assert!(!drill.goals.is_empty(), "{}", drill.name);
             assert!(find(drill.name).is_some());
         }
-        assert_eq!(find("leader-kill").unwrap().outage_goal_ms(), Some(2_000));
-        assert_eq!(find("follower-stop").unwrap().outage_goal_ms(), None);
+        assert_eq!(
+            [0, 70].map(|ms| find("leader-kill").unwrap().outage_goal_ms(Duration::from_millis(ms))),
+            [Some(2_000), Some(3_260)]
+        );
+        assert_eq!(find("follower-stop").unwrap().outage_goal_ms(Duration::ZERO), None);
         assert!(find("leader-kil").is_none());
     }
 }

@@ -46,7 +46,7 @@ pub async fn rotate(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     }
     let old: Vec<String> = before.authorities.iter().map(|one| one.fingerprint.clone()).collect();
     let since = run.log.now();
-    run.watch.note("injected", format!("#{repeat} rotating the cluster CA"));
+    run.announce(format!("#{repeat} rotating the cluster CA"));
     (0..run.names.len()).for_each(|target| run.target(target));
     run.stage.api.post::<CertificateStatus>("/api/v1/cluster/certificates/rotate", json!({})).await?;
     let members = run.names.len();

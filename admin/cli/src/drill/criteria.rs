@@ -112,10 +112,8 @@ pub struct Condition {
 #[derive(Debug, Default)]
 pub struct PreflightInput<'a> {
     pub status: Option<&'a ClusterStatus>,
-    /// What each member says, by name; none: it does not answer.
-    pub looks: Vec<(String, Option<DrillStatus>)>,
-    /// Whether a fault is injected, rather than an ordinary operation.
-    pub breaks: bool,
+    /// What each member says, by name, or why it does not.
+    pub looks: Vec<(String, Result<DrillStatus, String>)>,
     pub check_backup: bool,
     pub despite_freeze: bool,
     pub now: Timestamp,
@@ -137,19 +135,17 @@ pub fn preflight(before: &PreflightInput<'_>) -> Vec<Condition> {
     let thin = spare.is_none_or(|spare| spare < 1).then(|| "one more failure would stop the cluster".to_owned());
     add("failure tolerance", thin, &format!("{} can fail", counted(spare.unwrap_or_default(), "more member")));
 
-    let silent: Vec<&str> = names(&before.looks, |look| look.is_none());
+    let silent = before.looks.iter().find_map(|(name, look)| Some(format!("{name}: {}", look.as_ref().err()?)));
+    add("reachable", silent, "every member responds");
+    let shut = names(&before.looks, |look| look.as_ref().is_ok_and(|look| !look.allowed));
     add(
-        "reachable",
-        describe("does not respond at its client_url", &silent),
-        "every member responds at its client_url",
+        "drills enabled",
+        describe("does not allow drills (set cluster.drills: true and restart it)", &shut),
+        "every member allows drills",
     );
-    let shut = names(&before.looks, |look| look.as_ref().is_some_and(|look| !look.allowed));
-    let shut =
-        describe("does not allow drills (set cluster.drills: true and restart it)", &shut).filter(|_| before.breaks);
-    add("door", shut, "every member allows drills");
-    let busy = names(&before.looks, |look| look.as_ref().is_some_and(|look| look.drill.is_some()));
+    let busy = names(&before.looks, |look| look.as_ref().is_ok_and(|look| look.drill.is_some()));
     add("no other drill", describe("is already running a drill", &busy), "no drill is running");
-    let frozen = names(&before.looks, |look| look.as_ref().is_some_and(|look| look.frozen_until.is_some()));
+    let frozen = names(&before.looks, |look| look.as_ref().is_ok_and(|look| look.frozen_until.is_some()));
     let frozen = describe("is in a freeze window (cluster.drills_freeze)", &frozen).filter(|_| !before.despite_freeze);
     add("no freeze window", frozen, "no freeze window is active");
 
@@ -166,7 +162,10 @@ pub fn preflight(before: &PreflightInput<'_>) -> Vec<Condition> {
     all
 }
 
-fn names(looks: &[(String, Option<DrillStatus>)], is: impl Fn(&Option<DrillStatus>) -> bool) -> Vec<&str> {
+fn names(
+    looks: &[(String, Result<DrillStatus, String>)],
+    is: impl Fn(&Result<DrillStatus, String>) -> bool,
+) -> Vec<&str> {
     looks.iter().filter(|(_, look)| is(look)).map(|(name, _)| name.as_str()).collect()
 }
 
@@ -223,6 +222,7 @@ mod tests {
         let now = Timestamp(10_000_000);
         let well = |backup: u64| ClusterStatus {
             verdict: Health::Healthy,
+
             summary: ClusterSummary {
                 can_lose: Some(1),
                 backup_at: Some(Timestamp(backup)),
@@ -233,10 +233,10 @@ mod tests {
         let look = |change: fn(&mut DrillStatus)| {
             let mut look = DrillStatus { allowed: true, ..DrillStatus::default() };
             change(&mut look);
-            vec![("hs1".to_owned(), Some(look))]
+            vec![("hs1".to_owned(), Ok(look))]
         };
         let judged = |status: Option<&ClusterStatus>, looks, check_backup| {
-            let before = PreflightInput { status, looks, breaks: true, check_backup, despite_freeze: false, now };
+            let before = PreflightInput { status, looks, check_backup, despite_freeze: false, now };
             let bad = preflight(&before).into_iter().filter(|condition| !condition.holds);
             bad.map(|condition| condition.name).collect::<Vec<_>>().join(" ")
         };
@@ -249,16 +249,16 @@ mod tests {
         let before = PreflightInput {
             status: Some(&well(1)),
             looks: look(|_| ()),
-            breaks: true,
+
             check_backup: true,
             despite_freeze: false,
             now: late,
         };
         assert!(preflight(&before).iter().any(|c| c.name == "backup" && !c.holds && c.text.contains("16 minutes")));
-        assert_eq!(judged(Some(&fine), look(|look| look.allowed = false), true), "door");
+        assert_eq!(judged(Some(&fine), look(|look| look.allowed = false), true), "drills enabled");
         assert_eq!(judged(Some(&fine), look(|look| look.drill = Some("x".into())), true), "no other drill");
         assert_eq!(judged(Some(&fine), look(|look| look.frozen_until = Some("t".into())), true), "no freeze window");
-        assert_eq!(judged(Some(&fine), vec![("hs2".into(), None)], true), "reachable");
+        assert_eq!(judged(Some(&fine), vec![("hs2".into(), Err("refused".into()))], true), "reachable");
         let alone = ClusterStatus {
             summary: ClusterSummary { can_lose: Some(0), ..ClusterSummary::default() },
             ..fine.clone()

@@ -3,16 +3,13 @@
 
 use std::time::Duration;
 
-use api::{
-    client::{Client, RemoteMember, Target, Trust},
-    types::OneUser,
-};
+use api::client::{Client, RemoteMember, Target, Trust};
 use futures::{StreamExt, stream::FuturesUnordered};
 use resilience::Through;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
-    canary::prefix,
+    canary,
     run::{Abort, Run},
     target::TIMEOUT,
 };
@@ -22,10 +19,10 @@ const NEXT_AFTER: Duration = Duration::from_millis(300);
 /// TEST-NET-1 (RFC 5737): an address no host has, so that packets to it vanish.
 const NOBODY: &str = "192.0.2.1";
 /// Connections a repeat.
-const TRIES: u64 = 10;
+const TRIES: u32 = 10;
 
 pub async fn race(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
-    run.watch.note("injected", format!("#{repeat} {TRIES} clients whose first address is dead"));
+    run.announce(format!("#{repeat} {TRIES} clients whose first address is dead"));
     for attempt in 0..TRIES {
         let begun = run.log.now();
         let first = attempt as usize % run.stage.members.len();
@@ -37,14 +34,14 @@ pub async fn race(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
         let nobody = (usize::MAX, Client::new(Target::Remote(target), TIMEOUT));
         let others = (0..run.stage.members.len()).map(|offset| {
             let index = (first + offset) % run.stage.members.len();
-            (index, run.stage.members[index].canary.clone())
+            (index, run.stage.members[index].canary.unconnected())
         });
         let mut racing: FuturesUnordered<_> = std::iter::once(nobody)
             .chain(others)
             .enumerate()
             .map(|(place, (index, client))| async move {
                 tokio::time::sleep(NEXT_AFTER * place as u32).await;
-                client.get::<Value>("/version").await.map(|_| index)
+                client.get::<Value>("/api/v1/cluster/drill").await.map(|_| index)
             })
             .collect();
         let mut winner = None;
@@ -58,8 +55,7 @@ pub async fn race(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
         let Some(winner) = winner.filter(|index| *index < run.stage.members.len()) else {
             return Err(Abort("no member responded to a client with one dead address".into()));
         };
-        let name = format!("{}dns-{repeat}-{attempt}", prefix(&run.stage.id));
-        run.stage.members[winner].canary.post::<OneUser>("/api/v1/user", json!({ "name": name })).await?;
+        canary::write(&run.stage.members[winner].canary, &run.stage.id, u32::MAX, repeat * TRIES + attempt).await?;
         let took = (run.log.now() - begun) / 1000;
         run.value("connect", "ms", took);
         run.check(Through::Any, None)?;

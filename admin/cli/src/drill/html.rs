@@ -89,7 +89,7 @@ fn cards(report: &Report) -> String {
     }
     card(missing.to_string(), format!("of {acked} acknowledged writes lost, goal 0"), rpo.kept());
     let rate = &report.measured.canary;
-    let enough = rate.writes_per_s >= rate.floor_per_s;
+    let enough = report.verdict != Verdict::Void;
     card(format!("{:.0}/s", rate.writes_per_s), format!("canary writes, minimum {:.0}/s", rate.floor_per_s), enough);
     cards + "</div>"
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::{
+    client::{Client, Target},
     cluster::{MemberList, NewJoinToken},
     files,
     problem::Problem,
@@ -34,8 +35,11 @@ pub async fn replace(run: &mut Run<'_>, target: usize, repeat: u32) -> Result<()
         .map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{}: {error}", place.data.display())))?;
     run.rest(SILENT, Through::Except(target)).await?;
 
-    let token: NewJoinToken =
-        run.stage.client_except(target).post("/api/v1/cluster/tokens", json!({ "name": name, "ttlSecs": 600 })).await?;
+    let other =
+        run.stage.place((target + 1) % run.names.len()).ok_or_else(|| Abort("the lab has no other member".into()))?;
+    let token: NewJoinToken = Client::new(Target::Socket(other.socket), super::target::TIMEOUT)
+        .post("/api/v1/cluster/tokens", json!({ "name": name, "ttlSecs": 600 }))
+        .await?;
     let address = token.addresses.iter().find(|address| **address != run.stage.members[target].peer_address);
     let address = address.cloned().ok_or_else(|| Abort("there is no running member to join through".into()))?;
     let joining = run.log.now();

@@ -236,7 +236,7 @@ pub fn findings(measured: &Measures, aborted: Option<&str>, floor: bool) -> Vec<
         add(
             "minor",
             format!(
-                "{} canary users were not deleted; their names start with drill- in hsraft users list",
+                "the drill is not in the audit log, because no member accepted its result; a later drill deletes its {} test writes",
                 measured.integrity.canaries_left_behind
             ),
         );
@@ -304,6 +304,44 @@ pub fn goal_rows(report: &Report) -> Vec<[String; 4]> {
     report.measured.goals.iter().map(one).chain(own).collect()
 }
 
+/// RTO, from the first time that the drill has a goal for, and RPO.
+fn objectives(report: &Report) -> Vec<Vec<String>> {
+    let (goals, rows) = (&report.measured.goals, goal_rows(report));
+    let is_recovery = |it: &GoalResult| it.unit == "ms" && it.figure != "added_p99";
+    let rpo = goals.iter().position(|it| it.figure == "lost_span").unwrap_or(goals.len());
+    let row = |(name, index): (&str, Option<usize>)| {
+        let [what, rest @ ..] = rows.get(index?)?.clone();
+        Some([format!("{name}: {what}")].into_iter().chain(rest).collect())
+    };
+    [("RTO", goals.iter().position(is_recovery)), ("RPO", Some(rpo))].into_iter().filter_map(row).collect()
+}
+
+/// Acknowledged writes over time, as text. A column shows its worst half second.
+fn text_chart(report: &Report) -> String {
+    const COLUMNS_MAX: usize = 100;
+    const BARS: [char; 8] = ['_', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+    // The last half second is not a whole one.
+    let Some((_, counts)) = report.measured.writes_each_half_second.split_last() else { return String::new() };
+    let (step, top) = (counts.len().div_ceil(COLUMNS_MAX).max(1), counts.iter().copied().fold(1, u64::max));
+    let bars = String::from_iter(
+        counts.chunks(step).filter_map(|it| Some(BARS[(it.iter().min()? * 7).div_ceil(top) as usize])),
+    );
+    let mark = |column: usize| {
+        let has =
+            |kind: &str| report.timeline.iter().any(|it| it.kind == kind && (it.t * 2.0) as usize / step == column);
+        [("injected", 'F'), ("recovered", 'R'), ("leader", 'L')]
+            .into_iter()
+            .find(|(kind, _)| has(kind))
+            .map_or(' ', |(_, mark)| mark)
+    };
+    let marks = String::from_iter((0..counts.len().div_ceil(step)).map(mark));
+    format!(
+        "\n## Timeline\n\n```text\n{bars}\n{}\n```\n\nAcknowledged writes, {} s per column. F: fault, L: new leader, R: recovered.\n",
+        marks.trim_end(),
+        step as f64 / 2.0
+    )
+}
+
 /// A part of the report, for every form in which people read it.
 pub struct Section {
     pub title: String,
@@ -330,6 +368,7 @@ pub fn sections(report: &Report) -> Vec<Section> {
         states(report)
     );
     let goals = goal_rows(report).into_iter().map(Vec::from).collect();
+    add("Recovery objectives", &["Objective", "Goal", "Measured", ""], objectives(report), String::new());
     add("Goals", &["What", "Goal", "Measured", ""], goals, remark);
     let finding = |one: &Finding| vec![one.id.clone(), one.severity.clone(), one.text.clone()];
     add("Findings", &["", "Severity", "What"], report.findings.iter().map(finding).collect(), String::new());
@@ -381,6 +420,7 @@ pub fn markdown(report: &Report) -> String {
     let Report { name, verdict, hypothesis, .. } = report;
     let (headline, subtitle) = (headline(report), subtitle(report));
     let mut text = format!("# Drill {name}: {verdict}\n\n**{verdict}**: {headline}\n\n{subtitle}\n\n> {hypothesis}\n");
+    text += &text_chart(report);
     for Section { title, head, rows, remark } in sections(report) {
         text += &format!("\n## {title}\n\n| {} |\n|{}\n", head.join(" | "), "---|".repeat(head.len()));
         for row in rows {

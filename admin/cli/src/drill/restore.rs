@@ -9,6 +9,7 @@ use resilience::{OperationKind, Through};
 use state_machine::codes;
 
 use super::{
+    canary,
     run::{Abort, Run},
     subprocess::{Scratch, path_text, run_hsraft},
 };
@@ -33,13 +34,7 @@ pub async fn restore(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     };
     let scratch = Scratch::new(&run.stage.id, "restore")?;
     let since = run.log.now();
-    // What is acknowledged before the backup begins must be in it.
-    let acknowledged: BTreeSet<String> = {
-        let ops = run.log.operations();
-        let written = ops.iter().filter(|op| op.kind == OperationKind::Write && op.ok && op.answered < since);
-        written.map(|op| op.serial.clone()).collect()
-    };
-    run.watch.note("injected", format!("#{repeat} saving a backup and restoring it into a temporary directory"));
+    run.announce(format!("#{repeat} saving a backup and restoring it into a temporary directory"));
     let saved: SavedBackup = run.stage.api.get("/api/v1/cluster/backup").await?;
     let bytes = BASE64_STANDARD
         .decode(&saved.data)
@@ -51,8 +46,15 @@ pub async fn restore(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     let facts: serde_json::Value = serde_json::from_str(&facts).map_err(|error| {
         Problem::of(&codes::ANSWER_UNREADABLE, format!("cannot read the contents of the backup: {error}"))
     })?;
-    let has: BTreeSet<&str> =
-        facts["user_names"].as_array().into_iter().flatten().filter_map(|name| name.as_str()).collect();
+    let writes = serde_json::from_value(facts["drill_writes"].clone()).unwrap_or_default();
+    let (has, from) = (canary::names(&writes, &run.stage.id), canary::listed_from(&writes, run.log.now()));
+    // What is acknowledged before the backup begins must be in it.
+    let acknowledged: BTreeSet<String> = {
+        let ops = run.log.operations();
+        let written =
+            ops.iter().filter(|op| op.kind == OperationKind::Write && op.ok && op.begun >= from && op.answered < since);
+        written.map(|op| op.serial.clone()).collect()
+    };
     let missing = acknowledged.iter().filter(|name| !has.contains(name.as_str())).count() as u64;
 
     let folder = scratch.path("data");

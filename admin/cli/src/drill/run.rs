@@ -9,7 +9,7 @@ use state_machine::counted;
 use tokio::time::Instant;
 
 use super::{
-    canary::{self, Created},
+    canary,
     catalogue::{Drill, FaultAction},
     criteria::{self, Progress},
     target::DrillCluster,
@@ -28,6 +28,7 @@ pub struct Settings {
     /// Between healing and the next fault.
     pub calm: Duration,
     pub load: Load,
+    pub round_trip: Duration,
     pub slow_by: Duration,
     pub time_limit: Duration,
     /// What opens a backup; backup-restore only.
@@ -57,8 +58,6 @@ pub struct RunResult {
     pub members: usize,
     /// Whether the goals allow the newest writes to be lost, and no others are.
     pub loss_allowed: bool,
-    /// Canary users that could not be deleted.
-    pub left_behind: usize,
     /// Members that were broken.
     pub targets: Vec<String>,
 }
@@ -93,19 +92,16 @@ impl From<Problem> for Abort {
 const LOOK: Duration = Duration::from_millis(25);
 /// A hand-over and what follows from it is over by then.
 const TRANSFER_WINDOW_US: u64 = 2_000_000;
+/// Until every test client has a connection and its first answer.
+const WARM_UP_ROUND_TRIPS: u32 = 15;
 /// Three times R4's goal.
 const CLIENTS_BACK_US: u64 = 30_000_000;
 /// R7: the old leader refuses 0.6 s after its lease at the latest; a lease lasts as long as an election, 0.3 s.
 const OLD_LEADER_US: u64 = 900_000;
 
-/// Runs a drill whose session is open. Always heals; returns `Err` only if the canaries could not be started.
-pub async fn run(
-    stage: &mut DrillCluster,
-    drill: &Drill,
-    settings: &Settings,
-    output: &Output,
-) -> Result<RunResult, Problem> {
-    let (canaries, created) = canary::start(stage, settings.load);
+/// Runs a drill whose session is open. Always heals.
+pub async fn run(stage: &DrillCluster, drill: &Drill, settings: &Settings, output: &Output) -> RunResult {
+    let canaries = canary::start(stage, settings.load);
     let log = canaries.log.clone();
     let watch = Watch::start(stage, &log);
     let names = stage.members.iter().map(|member| member.name.clone()).collect();
@@ -161,33 +157,36 @@ pub async fn run(
         let failed = ops.iter().filter(|op| op.kind == kind && !op.ok).count() as u64;
         measured.errors.insert(name.into(), failed);
     }
-    count(stage, &created, &ops, &mut measured, output).await?;
+    count(stage, &run.log, &ops, &mut measured, output).await;
     measured.ops = ops;
-    Ok(measured)
+    measured
 }
 
-/// Looks for every acknowledged serial, compares the members' states, and deletes what the canaries created.
-async fn count(
-    stage: &DrillCluster,
-    created: &Created,
-    ops: &[Operation],
-    measured: &mut RunResult,
-    output: &Output,
-) -> Result<(), Problem> {
+/// Looks for every acknowledged serial, and compares the members' states.
+async fn count(stage: &DrillCluster, log: &OperationLog, ops: &[Operation], measured: &mut RunResult, output: &Output) {
     output.notice("canary writes stopped; comparing the data on the members");
-    let mut have = Vec::new();
-    let mut all = Vec::new();
+    let (mut have, mut from) = (Vec::new(), 0);
     for member in stage.members.iter() {
-        let users = canary::users(member, &stage.id).await?;
-        have.push((member.name.clone(), users.iter().map(|(_, name)| name.clone()).collect()));
-        all = users;
+        match member.canary.get(&canary::path(&stage.id)).await {
+            Ok(writes) => {
+                from = from.max(canary::listed_from(&writes, log.now()));
+                have.push((member.name.clone(), canary::names(&writes, &stage.id)));
+            }
+            Err(problem) => {
+                _ = measured.aborted.get_or_insert(format!("cannot check the writes on {}: {problem}", member.name))
+            }
+        }
     }
-    measured.found = resilience::compare(ops, &have);
+    if from > 0 {
+        let (t, ev) =
+            (from as f64 / 1e6, "earlier writes were not checked: below feature level 8, they are kept only briefly");
+        output.warn(&[format!("at {t:.0} s, {ev}")]);
+        measured.events.push(Event { t, kind: "unchecked".into(), ev: ev.into() });
+    }
+    measured.found = resilience::compare(&Vec::from_iter(ops.iter().filter(|op| op.begun >= from).cloned()), &have);
     let doors: Vec<Client> = stage.members.iter().map(|member| member.canary.clone()).collect();
     measured.members = doors.len();
     measured.hashes = hashes(&doors).await;
-    measured.left_behind = canary::clean(stage, created, all).await;
-    Ok(())
 }
 
 /// Every member's state at one revision, once nothing moves; as they are when something always does.
@@ -213,6 +212,7 @@ pub async fn hashes(doors: &[Client]) -> Vec<(String, u64, String)> {
 impl Run<'_> {
     async fn all(&mut self, measured: &mut RunResult) -> Result<(), Abort> {
         self.output.notice(&format!("measuring the baseline: {} s without a fault", self.settings.steady.as_secs()));
+        self.rest(self.settings.round_trip * WARM_UP_ROUND_TRIPS, Through::Any).await?;
         let from = self.log.now();
         self.rest(self.settings.steady, Through::Any).await?;
         let to = self.log.now();
@@ -224,7 +224,13 @@ impl Run<'_> {
             measured.steady_p99_us = percentile(&took, 99).unwrap_or_default();
         }
         self.steady_p99 = measured.steady_p99_us;
-        self.watch.note("steady", format!("baseline: {:.0} writes/s", measured.steady_rate));
+        let text = format!("baseline: {:.0} writes/s", measured.steady_rate);
+        self.output.notice(&text);
+        self.watch.note("steady", text);
+        if measured.steady_rate < super::MIN_WRITES_PER_SECOND {
+            self.output.notice("the baseline has too few writes, so no fault is injected");
+            return Ok(());
+        }
         for repeat in 1..=self.settings.repeats {
             self.once(repeat).await?;
             if repeat < self.settings.repeats {
@@ -306,11 +312,11 @@ impl Run<'_> {
     async fn transfer(&mut self, leader: usize, repeat: u32) -> Result<(), Abort> {
         let since = self.log.now();
         self.target(leader);
-        self.watch.note("injected", format!("#{repeat}: {} transfers leadership", self.names[leader]));
+        self.announce(format!("#{repeat}: {} transfers leadership", self.names[leader]));
         self.stage.api.post::<serde_json::Value>("/api/v1/cluster/transfer-leader", json!({})).await?;
         self.recovered(since, Through::Any).await?;
         self.rest(Duration::from_micros(TRANSFER_WINDOW_US), Through::Any).await?;
-        self.outcome(since, since + TRANSFER_WINDOW_US, Through::Any);
+        self.outcome(since, self.log.now(), Through::Any);
         Ok(())
     }
 
@@ -387,10 +393,13 @@ impl Run<'_> {
     pub fn injected(&mut self, target: usize, repeat: u32, what: &str) -> u64 {
         let since = self.log.now();
         self.target(target);
-        let text = format!("#{repeat} {}: {what}", self.names[target]);
-        self.output.notice(&text);
-        self.watch.note("injected", text);
+        self.announce(format!("#{repeat} {}: {what}", self.names[target]));
         since
+    }
+
+    pub fn announce(&self, fault: String) {
+        self.output.notice(&fault);
+        self.watch.note("injected", fault);
     }
 
     pub fn target(&mut self, target: usize) {
@@ -428,11 +437,7 @@ impl Run<'_> {
             let back =
                 |kind, gap| resilience::recovered_at(&ops, kind, through, since, gap).map(|at| (at - since) / 1000);
             let wide = 4_000_000;
-            let back = [
-                ("write_rto", back(OperationKind::Write, gap)),
-                ("read_rto", back(OperationKind::Read, wide)),
-                ("register_rto", back(OperationKind::Register, wide)),
-            ];
+            let back = [("write_rto", back(OperationKind::Write, gap)), ("read_rto", back(OperationKind::Read, wide))];
             let stall = resilience::longest_gap(&ops, OperationKind::Write, Through::Any, since, to) / 1000;
             (back, stall, resilience::failures(&ops, OperationKind::Write, through, since, to).0)
         };
@@ -495,7 +500,7 @@ impl Run<'_> {
             writes,
             watched: now,
             outage: outage_since.map(|since| now.saturating_sub(since)),
-            goal: self.drill.outage_goal_ms().map(|ms| ms * 1000),
+            goal: self.drill.outage_goal_ms(self.settings.round_trip).map(|ms| ms * 1000),
         };
         match criteria::abort(&facts) {
             Some(why) => Err(Abort(why)),

@@ -3,17 +3,16 @@
 use std::{sync::Arc, time::Duration};
 
 use api::{
-    client::{Client, RemoteMember, Target, Trust, escape},
-    cluster::{ClusterStatus, DrillStatus, MemberInfo, MemberList},
-    files, key_format,
+    client::{Client, RemoteMember, Target, Trust},
+    cluster::{ClusterStatus, DrillStatus, MemberInfo},
     problem::Problem,
-    types::OneApiKey,
 };
 use serde_json::{Value, json};
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 
 use state_machine::codes;
 
+use super::criteria::Verdict;
 use crate::{
     GlobalOptions,
     context::CommandContext,
@@ -27,14 +26,15 @@ use crate::{
 /// Interval and duration of session renewals: a member heals its faults when a renewal is overdue.
 const RENEW_EVERY: Duration = Duration::from_secs(2);
 const SESSION: Duration = Duration::from_secs(10);
-/// Timeout of a test client's operation.
+/// Timeout of a test client's operation on a LAN, and the round trips that are added to it.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT_ROUND_TRIPS: u32 = 20;
+/// A busy LAN has up to this.
+const LAN_ROUND_TRIP: Duration = Duration::from_millis(5);
 /// Timeout of other API calls.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// A member without a quorum closes its client port, and with it the API, for moments.
 const PORT_REOPENS_WITHIN: Duration = Duration::from_secs(3);
-/// Lifetime of the API key that a drill creates.
-const KEY_LIFE: Duration = Duration::from_secs(4 * 3600);
 /// A member of a lab cluster that the drill killed is started by another process if the drill is gone for this long.
 const RESTART_FALLBACK: Duration = Duration::from_secs(60);
 
@@ -66,46 +66,77 @@ pub struct DrillCluster {
     pub api: Client,
     pub members: Arc<Vec<DrillMember>>,
     pub lab: Option<LocalLab>,
-    key: String,
+    /// The longest between two members, or from here to a member; zero on a LAN.
+    pub round_trip: Duration,
     begun: Option<(watch::Sender<bool>, JoinHandle<()>)>,
 }
 
 impl DrillCluster {
-    /// Finds all members and makes an API key for the time of the drill.
+    /// Finds all members, and measures their distance. Changes nothing.
     pub async fn open(
         id: &str,
         ctx: &CommandContext,
         global: &GlobalOptions,
         lab: Option<LocalLab>,
     ) -> Result<DrillCluster, Problem> {
-        let members: MemberList = ctx.client.get("/api/v1/cluster/members").await?;
-        let unreachable: Vec<&str> =
-            members.members.iter().filter(|one| one.client_url.is_empty()).map(|one| one.name.as_str()).collect();
-        if !unreachable.is_empty() {
-            let text = format!(
-                "{} has no cluster.client_url, which a drill needs to connect to each member directly; set it and \
-                 restart the member",
-                unreachable.join(", ")
-            );
-            return Err(Problem::of(&codes::DRILL_SETUP, text));
-        }
-        let request = json!({ "expiration": files::now().after(KEY_LIFE).to_string(), "role": "admin" });
-        let key = ctx.client.post::<OneApiKey>("/api/v1/apikey", request).await?.api_key;
-        let trust = match &global.ca_file {
-            _ if global.insecure => Trust::AnyCertificate,
-            Some(file) => Trust::File(file.clone()),
-            None => Trust::System,
+        let status: ClusterStatus = ctx.client.get("/api/v1/cluster/status").await?;
+        let (api_key, trust) = match ctx.client.target() {
+            Target::Remote(remote) => (remote.api_key.clone(), remote.trust.clone()),
+            Target::Socket(_) => {
+                let own: DrillStatus = ctx.client.get("/api/v1/cluster/drill?token=true").await?;
+                let trust = match &global.ca_file {
+                    _ if global.insecure => Trust::AnyCertificate,
+                    Some(file) => Trust::File(file.clone()),
+                    None => Trust::System,
+                };
+                (own.token.unwrap_or_default(), trust)
+            }
         };
-        let targets: Result<Vec<DrillMember>, Problem> =
-            members.members.iter().map(|member| target_member(member, &key, &trust)).collect();
-        Ok(DrillCluster { id: id.into(), api: ctx.client.clone(), members: Arc::new(targets?), lab, key, begun: None })
+        let between_members =
+            Duration::from_micros(status.links.iter().filter_map(|link| link.round_trip_us).max().unwrap_or_default());
+        let mut members = Vec::new();
+        for member in &status.members {
+            let (url, addresses) = address_of(member, &status.server_url)?;
+            let target = match ctx.client.target() {
+                // Some NAT gateways do not let a machine reach its own public address.
+                Target::Socket(_) if member.me && member.client_url.is_empty() => ctx.client.target().clone(),
+                _ => Target::Remote(RemoteMember { url: url.clone(), api_key: api_key.clone(), trust: trust.clone() }),
+            };
+            let [client, canary] = [CONNECT_TIMEOUT, TIMEOUT + between_members * TIMEOUT_ROUND_TRIPS]
+                .map(|timeout| Client::new(target.clone(), timeout).at(addresses.clone()).keeping_connections());
+            let MemberInfo { id, name, peer_address, .. } = member.clone();
+            members.push(DrillMember { id, name, url, client, canary, peer_address });
+        }
+        let from_here = futures::future::join_all(members.iter().map(DrillMember::round_trip)).await;
+        let round_trip = from_here
+            .into_iter()
+            .flatten()
+            .chain([between_members])
+            .max()
+            .filter(|it| *it > LAN_ROUND_TRIP)
+            .unwrap_or_default();
+        Ok(DrillCluster {
+            id: id.into(),
+            api: ctx.client.clone(),
+            members: members.into(),
+            lab,
+            round_trip,
+            begun: None,
+        })
     }
 
     /// The drill status of each member.
-    pub async fn looks(&self) -> Vec<(String, Option<DrillStatus>)> {
+    pub async fn looks(&self) -> Vec<(String, Result<DrillStatus, String>)> {
         let one = |member: &DrillMember| {
             let member = member.clone();
-            async move { (member.name.clone(), member.look(false).await.ok()) }
+            async move {
+                let look = member.look(false).await.map_err(|problem| problem.to_string());
+                let is_own = |look: DrillStatus| match look.member == member.name {
+                    true => Ok(look),
+                    false => Err(format!("{} responds at its address; set cluster.client_url", look.member)),
+                };
+                (member.name.clone(), look.and_then(is_own))
+            }
         };
         futures::future::join_all(self.members.iter().map(one)).await
     }
@@ -180,7 +211,7 @@ impl DrillCluster {
         }
     }
 
-    /// Ends the session on all members, and deletes the drill's API key.
+    /// Ends the session on all members.
     pub async fn end(&mut self) {
         if let Some((stop, task)) = self.begun.take() {
             stop.send_replace(true);
@@ -188,10 +219,17 @@ impl DrillCluster {
         }
         let path = format!("/api/v1/cluster/drill/{}", self.id);
         futures::future::join_all(self.members.iter().map(|member| member.client.delete::<Value>(&path))).await;
-        let prefix = key_format::public_prefix(key_format::API, &self.key);
-        if let Err(problem) = self.api.delete::<Value>(&format!("/api/v1/apikey/{}", escape(prefix))).await {
-            tracing::warn!(%problem, "the drill's API key was not deleted; it will expire automatically");
+    }
+
+    /// Writes the drill's entry in the audit log, which also deletes its test writes. False if no member could.
+    pub async fn record(&self, verdict: Verdict) -> bool {
+        let path = format!("/api/v1/cluster/drill/{}/result", self.id);
+        for client in [&self.api].into_iter().chain(self.members.iter().map(|member| &member.canary)) {
+            if client.post::<Value>(&path, json!({ "verdict": verdict })).await.is_ok() {
+                return true;
+            }
         }
+        false
     }
 
     /// Folders and ports of a member of the lab cluster.
@@ -243,24 +281,36 @@ impl DrillCluster {
 /// Members under load are a few entries behind at any moment.
 const LAG: u64 = 100;
 
-fn target_member(member: &MemberInfo, key: &str, trust: &Trust) -> Result<DrillMember, Problem> {
-    let url = url::Url::parse(&member.client_url).map_err(|error| {
+/// A member's own URL, or else the server URL with the addresses of the dial plan, which need no further certificate.
+fn address_of(member: &MemberInfo, server_url: &str) -> Result<(url::Url, Vec<std::net::IpAddr>), Problem> {
+    let problem = |why: String| {
         let text =
-            format!("cluster.client_url of {} is not a valid URL: {:?} ({error})", member.name, member.client_url);
+            format!("a drill cannot connect to {}: {why}; set its cluster.client_url and restart it", member.name);
         Problem::of(&codes::DRILL_SETUP, text)
-    })?;
-    let remote = RemoteMember { url: url.clone(), api_key: key.into(), trust: trust.clone() };
-    Ok(DrillMember {
-        id: member.id,
-        name: member.name.clone(),
-        url,
-        client: Client::new(Target::Remote(remote.clone()), CONNECT_TIMEOUT),
-        canary: Client::new(Target::Remote(remote), TIMEOUT),
-        peer_address: member.peer_address.clone(),
-    })
+    };
+    let (url, addresses) = match member.client_url.as_str() {
+        "" if member.addresses.is_empty() => {
+            let peer = member.peer_address.parse::<std::net::SocketAddr>();
+            (server_url, vec![peer.map_err(|_| problem("its address for clients is unknown".into()))?.ip()])
+        }
+        "" => (server_url, member.addresses.clone()),
+        own => (own, Vec::new()),
+    };
+    Ok((url.parse().map_err(|error| problem(format!("{url:?} is not a valid URL ({error})")))?, addresses))
 }
 
 impl DrillMember {
+    /// The shortest of a few calls; the first includes the handshakes.
+    async fn round_trip(&self) -> Option<Duration> {
+        let mut shortest = Duration::MAX;
+        for _ in 0..4 {
+            let begun = Instant::now();
+            self.look(false).await.ok()?;
+            shortest = shortest.min(begun.elapsed());
+        }
+        Some(shortest)
+    }
+
     pub async fn look(&self, hash: bool) -> Result<DrillStatus, Problem> {
         self.client.get(&format!("/api/v1/cluster/drill?hash={hash}")).await
     }

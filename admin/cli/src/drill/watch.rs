@@ -59,9 +59,11 @@ impl Watch {
         let mut tasks = JoinSet::new();
         for index in 0..stage.members.len() {
             let (member, log, sight) = (stage.members[index].clone(), log.clone(), sight.clone());
+            // A new connection takes three round trips.
+            let patience = LOOK + stage.round_trip * 3;
             tasks.spawn(async move {
                 loop {
-                    let look = tokio::time::timeout(LOOK, member.look(false)).await;
+                    let look = tokio::time::timeout(patience, member.look(false)).await;
                     let now = log.now();
                     {
                         let mut sight = sight.lock().expect("watchers do not panic");

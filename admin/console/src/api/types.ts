@@ -575,6 +575,10 @@ export interface DrillStatus {
   revision: number;
   stateHash: string | null;
   term: number;
+  /**
+   * With `token=true`.
+   */
+  token: string | null;
 }
 
 /**

@@ -188,6 +188,12 @@ export const en = {
     menu: (name: string) => `Actions for ${name}`,
   },
 
+  delivery: {
+    delayed: (count: number, online: number) =>
+      `${count} of ${online} online machines have not received this change, because their member failed.`,
+    within: (secs: number) => `They will have it within ${secs} seconds.`,
+    overdue: 'They are overdue. Check whether they are running.',
+  },
   actions: {
     tags: 'Tags…',
     tagsTitle: (count: string) => `Tags of ${count}`,
@@ -946,7 +952,7 @@ export const en = {
     cutText: 'The leader is cut off from the other members for ten seconds.',
     run: 'Run…',
     runTitle: (name: string) => `${name}?`,
-    runText: 'Machines stay connected. Changes are delayed for a moment. A test user is created and deleted again.',
+    runText: 'Machines stay connected. Changes are delayed for a moment. The drill leaves one entry in the audit log.',
     notFromHere:
       'This browser cannot reach the leader at its own address (cluster.client_url). Run this command on any member instead:',
     before: 'measuring the baseline',
@@ -1044,6 +1050,7 @@ export const en = {
       service: 'Service',
       attribute: 'Machine attribute',
       webhook: 'Webhook',
+      drill: 'Drill',
       'relay region': 'Relay region',
       settings: 'Settings',
       cluster: 'Cluster',

@@ -215,6 +215,11 @@ export const zh: Messages = {
     menu: (name) => `${name} 的操作`,
   },
 
+  delivery: {
+    delayed: (count, online) => `${online} 台在线设备中有 ${count} 台因所连成员故障，尚未收到此更改。`,
+    within: (secs) => `它们将在 ${secs} 秒内收到。`,
+    overdue: '已超过预计时间，请检查这些设备是否在运行。',
+  },
   actions: {
     tags: '标签…',
     tagsTitle: (count) => `${count}的标签`,
@@ -948,7 +953,7 @@ export const zh: Messages = {
     cutText: '十秒内无法与其他成员通信。',
     run: '开始…',
     runTitle: (name) => `开始演练：${name}？`,
-    runText: '设备保持连接，所有人的更改操作会短暂等待。期间会创建一个测试用户，结束后删除。',
+    runText: '设备保持连接，所有人的更改操作会短暂等待。演练只在审计日志中留下一条记录。',
     notFromHere: '此浏览器无法直接访问 Leader 的地址（cluster.client_url）。可在任一成员上执行：',
     before: '测量基线',
     during: '故障中',
@@ -1052,6 +1057,7 @@ export const zh: Messages = {
       'create webhook': '创建 Webhook',
       'delete webhook': '删除 Webhook',
       'finish sign in': '用户登录',
+      'record drill': '记录演练',
       'approve ssh check': '允许 SSH 连接',
       'reject ssh check': '拒绝 SSH 连接',
       'set user role': '更改用户角色',
@@ -1080,6 +1086,7 @@ export const zh: Messages = {
       service: '服务',
       attribute: '设备属性',
       webhook: 'Webhook',
+      drill: '演练',
       'relay region': '中继区域',
       settings: '设置',
       cluster: '集群',

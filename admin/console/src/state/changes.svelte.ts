@@ -1,5 +1,6 @@
 import { newChangeKey, type ApiRequest } from '../api/client';
 import { Problem, asProblem } from '../api/problem';
+import type { Delivery } from '../api/types';
 import { cluster } from './cluster.svelte';
 import { client } from './session.svelte';
 import { lang } from '../i18n/index.svelte';
@@ -21,6 +22,9 @@ const PATIENCE = 30_000;
 const REMEMBERED = 8 * 60_000;
 const NOTICE_LIFE = 9_000;
 const NOTICES_MAX = 4;
+const DELIVERY_EVERY = 2_000;
+/** The changes that can revoke access. */
+const REACHES_NODES = /\/(nodes?|device|users?|policy|acl|service)(\/|\?|$)/;
 
 /** Everything people change goes through here, once. */
 class Changes {
@@ -28,6 +32,7 @@ class Changes {
   slow = $state(0);
   #unanswered = new Map<string, { key: string; at: number }>();
   #count = 0;
+  #followsDelivery = false;
 
   /** Why nothing can be changed now; empty: it can. */
   get barred(): string {
@@ -52,6 +57,7 @@ class Changes {
       const response = await client.send<T>({ patience: PATIENCE, ...request, changeKey });
       this.#unanswered.delete(identity);
       cluster.changed();
+      if (REACHES_NODES.test(request.path)) void this.#followDelivery();
       return response.data;
     } catch (error) {
       const problem = asProblem(error);
@@ -93,6 +99,32 @@ class Changes {
     } catch (error) {
       this.fail(error);
     }
+  }
+
+  /** One notice counts down while machines wait on a member that has failed. */
+  async #followDelivery(): Promise<void> {
+    // Without the right to read the cluster there is no status.
+    if (this.#followsDelivery || !cluster.status) return;
+    this.#followsDelivery = true;
+    let id = 0;
+    for (;;) {
+      const delivery = await client.get<Delivery>('/api/v1/cluster/delivery').catch(() => undefined);
+      if (!delivery?.delayed) break;
+      const { t } = lang;
+      const when = delivery.withinSecs > 0 ? t.delivery.within(delivery.withinSecs) : t.delivery.overdue;
+      const content = {
+        text: t.delivery.delayed(delivery.delayed, delivery.online),
+        details: [when, delivery.delayedNames.join(', ')],
+      };
+      if (id === 0) this.tell({ ...content, isProblem: true });
+      id ||= this.#count;
+      const shown = this.notices.find((notice) => notice.id === id);
+      if (!shown) break;
+      Object.assign(shown, content);
+      await new Promise((resolve) => setTimeout(resolve, DELIVERY_EVERY));
+    }
+    this.dismiss(id);
+    this.#followsDelivery = false;
   }
 
   /** Whoever is about to press a button in it keeps it. */

@@ -1,6 +1,6 @@
 import { newChangeKey } from '../api/client';
 import { asProblem } from '../api/problem';
-import type { DrillStatus, OneUserWithWarnings, TimedStatus } from '../api/types';
+import type { DrillStatus, TimedStatus } from '../api/types';
 import { clock } from './clock.svelte';
 import { cluster } from './cluster.svelte';
 import { client } from './session.svelte';
@@ -37,7 +37,7 @@ const KEPT = 20;
 
 /**
  * Breaks something on purpose while changes and readings go through this page's own way to the cluster, and measures
- * what waits. The changes rename a test user to the name it has: they go through the log and leave nothing in it.
+ * what waits. The changes are test writes, which are no part of the tailnet.
  */
 class Drill {
   phase = $state<'idle' | 'before' | 'during' | 'after'>('idle');
@@ -78,39 +78,36 @@ class Drill {
     this.#written = 0;
     this.phase = 'before';
     this.#mark('began');
-    const path = '/api/v1/user';
-    const made = await client
-      .send<OneUserWithWarnings>({
-        path,
+    const path = `/api/v1/cluster/drill/${id}`;
+    let serial = 0;
+    const write = () =>
+      client.send({
+        path: `${path}/writes`,
         method: 'POST',
-        json: { name: `drill-${id}` },
+        json: { serial: serial++ },
         changeKey: newChangeKey(),
-      })
-      .catch((error: unknown) => {
-        [this.phase, this.record] = ['idle', null];
-        throw error;
+        slowAfter: 500,
       });
-    const { user } = made.data;
-    const rename = `${path}/${user.id}/rename/${user.name}`;
-    const writing = this.#repeat(
-      (gap, isGood) => {
-        const now = this.record!;
-        if (isGood) now.writes += 1;
-        else now.failed += 1;
-        if (this.phase === 'before') {
-          now.usualGap = Math.max(now.usualGap, gap);
-        } else {
-          if (gap > now.gap) [now.gap, this.#gapEnd] = [gap, this.#since()];
-          if (isGood) this.#written = performance.now();
-        }
-      },
-      () => client.send({ path: rename, method: 'POST', json: {}, changeKey: newChangeKey(), slowAfter: 500 }),
-    );
+    await write().catch((error: unknown) => {
+      [this.phase, this.record] = ['idle', null];
+      throw error;
+    });
+    const writing = this.#repeat((gap, isGood) => {
+      const now = this.record!;
+      if (isGood) now.writes += 1;
+      else now.failed += 1;
+      if (this.phase === 'before') {
+        now.usualGap = Math.max(now.usualGap, gap);
+      } else {
+        if (gap > now.gap) [now.gap, this.#gapEnd] = [gap, this.#since()];
+        if (isGood) this.#written = performance.now();
+      }
+    }, write);
     const reading = this.#repeat(
       (gap) => {
         if (this.phase !== 'before') this.record!.readGap = Math.max(this.record!.readGap, gap);
       },
-      () => client.get('/api/v1/user?limit=1&consistency=linearizable', { slowAfter: 500 }),
+      () => client.get(`${path}/writes`, { slowAfter: 500 }),
     );
     const end = this.#watchLeaders();
     try {
@@ -131,7 +128,12 @@ class Drill {
       end();
       await Promise.all([writing, reading]);
       await client
-        .send({ path: `${path}/${user.id}`, method: 'DELETE', changeKey: newChangeKey() })
+        .send({
+          path: `${path}/result`,
+          method: 'POST',
+          json: { verdict: this.record.isDone ? 'FINISHED' : 'ABORTED' },
+          changeKey: newChangeKey(),
+        })
         .catch(() => undefined);
       this.records = [$state.snapshot(this.record), ...this.records].slice(0, KEPT);
       remember('drills', JSON.stringify(this.records));
