@@ -16,6 +16,7 @@ from machine import Machine, printed_line
 from network import SERVER_NAME
 from system import ScenarioError, attempt, end, run, start, wait_until
 
+WATCHDOG = Path(__file__).resolve().parents[2] / "deploy/ansible/roles/tailscale_client/files/hsraft-watchdog.sh"
 LOGIN_SECS = 60
 # Numbers below are the members'.
 FIRST_HOST_NUMBER = 10
@@ -87,6 +88,18 @@ class Client:
             yield
         finally:
             self._daemon.send_signal(signal.SIGCONT)
+
+    @contextmanager
+    def watchdog(self) -> Iterator[Path]:
+        """Runs the Ansible role's watchdog, and gives its log."""
+        log = self._log.with_suffix(".watchdog")
+        with_own_etc = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc && exec "$@"', self._folder / "etc")
+        (self._folder / "etc/host.conf").write_text("multi on\n")
+        process = start(*self._in_namespace, *with_own_etc, WATCHDOG, f"https://{SERVER_NAME}", log=log)
+        try:
+            yield log
+        finally:
+            end(process)
 
     def resolve_to(self, members: Sequence[Machine]) -> None:
         """Fixes the order of the server's addresses, as the client's DNS cache does for ten minutes.

@@ -85,6 +85,22 @@ class Probe:
                 time.sleep(every_secs)
         return min(moments, default=math.inf)
 
+    def longest_gap(self, for_secs: float) -> float:
+        """The longest time without an answer to two attempts a second; infinity if it has not ended."""
+        moments = [time.monotonic()]
+
+        def attempt() -> None:
+            if self.ask() is not None:
+                moments.append(time.monotonic())
+
+        with ThreadPoolExecutor(max_workers=4) as pool:
+            while time.monotonic() < moments[0] + for_secs:
+                pool.submit(attempt)
+                time.sleep(0.5)
+        if time.monotonic() - moments[-1] > 3:
+            return math.inf
+        return max(later - earlier for earlier, later in itertools.pairwise(moments))
+
     def first_blocked(self, witness: "Probe", within_secs: float) -> float:
         """The moment from which connections fail, or infinity.
 

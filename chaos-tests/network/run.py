@@ -27,9 +27,11 @@ from scenarios import (
     bad_address,
     client_cost,
     create,
+    drills,
     failover,
     finalize,
     health,
+    host_failure,
     learned_address,
     lost_member,
     lost_quorum,
@@ -49,6 +51,8 @@ from system import ScenarioError
 
 # The longest come first, so that parallel jobs end at about the same time.
 SCENARIOS: dict[str, Callable[[Context], None]] = {
+    **drills.SCENARIOS,
+    **host_failure.SCENARIOS,
     **wrong_member.SCENARIOS,
     **shared_failures.SCENARIOS,
     **in_all_variants("vanished-host", lost_member.vanish),

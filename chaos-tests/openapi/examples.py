@@ -226,6 +226,10 @@ def drills(api: Client) -> None:
     api.call("HealFaults", "example")
     api.call("EndDrill", "example")
     api.call("StopDrill")
+    api.call("AddDrillWrite", "example", body={"writer": 1, "serial": 1})
+    api.call("ListDrillWrites", "example")
+    api.call("RecordDrill", "example", body={"verdict": "PASS"})
+    api.call("DeliveryStatus")
 
 
 def cluster(api: Client) -> None:

@@ -25,6 +25,7 @@ pub mod planned_restarts;
 pub mod policy_is_obeyed;
 pub mod presence_settles;
 pub mod reads_are_current;
+pub mod relayed_traffic_flows;
 pub mod relays_are_distinct;
 pub mod revocations_arrive;
 pub mod rollback_is_noticed;
@@ -112,6 +113,7 @@ pub fn checkers() -> Vec<Box<dyn Checker>> {
         Box::new(planned_restarts::PlannedRestarts),
         Box::new(ca_rotation_completes::CaRotationCompletes),
         Box::new(relays_are_distinct::RelaysAreDistinct),
+        Box::new(relayed_traffic_flows::RelayedTrafficFlows::default()),
         Box::new(backups_restore::BackupsRestore),
         Box::new(presence_settles::PresenceSettles::default()),
         Box::new(mirrors_equal_full_map::MirrorsEqualFullMap),

@@ -2,6 +2,7 @@
 
 pub mod device;
 pub mod operator;
+pub mod relay_traffic;
 pub mod services;
 
 use std::{
@@ -25,6 +26,7 @@ use crate::{
 pub struct SimulationContext {
     /// Members that run, by number.
     pub up: RefCell<BTreeMap<u64, RunningMember>>,
+    pub relay_traffic: bool,
     pub history: RefCell<History>,
     pub objects: RefCell<SharedObjects>,
     pub devices: RefCell<BTreeMap<u64, device::DeviceState>>,

@@ -7,6 +7,7 @@ mod ageing;
 mod handover;
 mod lists;
 mod load;
+mod placement;
 mod product;
 mod proposals;
 mod relay;
@@ -56,6 +57,8 @@ enum Benchmark {
     Handover(handover::Arguments),
     /// Memory, backup size and audit log after a year of CI jobs and DNS edits. Needs libfaketime.
     Ageing(ageing::Arguments),
+    /// How often idle clients are moved in an hour. Not part of `all`.
+    Placement(placement::Arguments),
 }
 
 fn main() -> Result<()> {
@@ -81,6 +84,7 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
         Benchmark::Product(arguments) => runtime.block_on(product::run(arguments)),
         Benchmark::Lists(arguments) => runtime.block_on(lists::run(arguments)),
         Benchmark::Ageing(arguments) => one_thread()?.block_on(ageing::run(arguments)),
+        Benchmark::Placement(arguments) => one_thread()?.block_on(placement::run(arguments)),
         Benchmark::Kills(arguments) => runtime.block_on(product::kills(arguments)),
         Benchmark::Handover(arguments) => runtime.block_on(handover::run(arguments)),
     }

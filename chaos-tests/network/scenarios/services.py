@@ -91,7 +91,7 @@ def _two_hosts(tailnet: Tailnet) -> Iterator[Hosts]:
             host = tailnet.add_client(number, member)
             cleanup.enter_context(answering(host, PORT))
             tailnet.write("POST", f"/node/{tailnet.node(host)['id']}/tags", {"tags": ["tag:web"]})
-            _serve(host)
+            serve(host)
             hosts.append(host)
             _await_serving(tailnet, len(hosts))
             probe.expect(hosts[0])
@@ -102,7 +102,7 @@ def _two_hosts(tailnet: Tailnet) -> Iterator[Hosts]:
         yield Hosts(hosts[0], hosts[1], probe)
 
 
-def _serve(host: Client) -> None:
+def serve(host: Client) -> None:
     wait_until(f"{host.name} is tagged", lambda: None if host.status()["Self"].get("Tags") else "it is not", 30)
     host.tailscale("serve", f"--service={SERVICE}", f"--tcp={PORT}", f"tcp://127.0.0.1:{PORT}")
 

@@ -12,7 +12,7 @@ from typing import Any
 import cluster
 from admin_api import ApiError
 from client import Client, new_login_line
-from machine import Machine
+from machine import SERVICE_ENVIRONMENT, Machine
 from network import Links
 from scenarios.context import Context
 from system import ScenarioError, wait_until
@@ -37,9 +37,13 @@ VARIANTS = {
 
 
 class Tailnet:
-    def __init__(self, context: Context, variant: Variant, size: int = 3) -> None:
+    def __init__(self, context: Context, variant: Variant, size: int = 3, placement: bool = False) -> None:
+        """Without `placement`, streams stay where the scenario puts them."""
         self.context = context
         self.network = context.lab.network
+        for machine in [] if placement else context.lab.machines(size):
+            with machine.file(SERVICE_ENVIRONMENT).open("a") as environment:
+                environment.write("HSRAFT_CLUSTER_REBALANCE_CLIENTS=false\n")
         self.members = cluster.form(context.lab, size)
         cluster.settle(context.lab, self.members, variant.links)
         self.victim, *self.others = self.members

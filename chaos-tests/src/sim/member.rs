@@ -18,6 +18,7 @@ use crate::{
         SimulationContext,
         device::SimulatedClient,
         operator::{self, Operator},
+        relay_traffic,
     },
 };
 
@@ -388,6 +389,13 @@ pub async fn run_device(
         let device = devices.get_mut(&machine.number).expect("every device is entered before it runs");
         device.identity.get_or_insert_with(|| Identity::new(&world.entropy, &machine.name)).clone()
     };
-    let daemon = SimulatedClient { number: machine.number, records, identity, world, shared, chatty };
-    daemon.run().await.map_err(|error| error.to_string().into())
+    let (number, relays) = (machine.number, shared.relay_traffic);
+    let node_key = if relays { relay_traffic::key_of(number).public() } else { identity.node_key };
+    let identity = Identity { node_key, ..identity };
+    let daemon = SimulatedClient { number, records, identity, world: world.clone(), shared: shared.clone(), chatty };
+    let ended = tokio::select! { biased;
+        ended = daemon.run() => ended,
+        ended = relay_traffic::run(number, &world, &shared), if relays => ended,
+    };
+    ended.map_err(|error| error.to_string().into())
 }

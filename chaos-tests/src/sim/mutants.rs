@@ -55,6 +55,8 @@ pub const ALL: &[Mutant] = &[
     mutant("lone-leader-sends-heartbeats", "partial-partition-without-successor", "a leader without a quorum keeps its last follower from voting"),
     mutant("private-address-advertised", "member-isolated", "a member behind NAT joins with the address of its interface"),
     mutant("relay-without-address", "member-isolated", "a relay behind NAT is in the DERP map under the name that all members share"),
+    mutant("relay-forwards-to-two", "relay-host-vanishes", "a relay forwards packets to only two other members"),
+    mutant("silent-relay-stays", "relay-host-vanishes", "the relay of a member that has failed stays in the DERP map"),
     mutant("newer-ca-not-noticed", "removed-while-isolated-before-ca-rotation", "a member that missed a CA rotation waits for ever"),
     mutant("host-clock-trusted", "wrong-clock", "a member uses its host's clock, whatever the others say"),
     mutant("future-certificate-kept", "all-clocks-ahead", "a certificate that is not valid yet is not renewed"),

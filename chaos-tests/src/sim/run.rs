@@ -156,6 +156,7 @@ impl Simulation<'_> {
         let backups = plan.backups().then(|| Arc::new(SimObjectStore::new(derive_seed(plan.seed, 6))));
         let shared = Rc::new(SimulationContext {
             backups,
+            relay_traffic: plan.script.as_ref().is_some_and(|script| script.relay_traffic),
             snapshot_every: plan.snapshot_every(),
             ..SimulationContext::default()
         });

@@ -73,6 +73,10 @@ pub fn all() -> Vec<Script> {
             .maintain(10_000, RotateCa),
         Script::across_clouds("host-vanishes", 3, 70, 6_000)
             .once(5_000, BusiestWithGoDevices, power_loss(140_000)),
+        Script { relay_traffic: true, ..Script::across_clouds("relay-host-vanishes", 5, 70, 42_000) }
+            .once(1_000, Member(2), Drain { draining: true })
+            .once(8_000, Member(3), power_loss(32_000))
+            .once(41_000, Member(2), Drain { draining: false }),
         Script::across_clouds("member-isolated", 3, 70, 6_000)
             .once(5_000, BusiestWithGoDevices, isolate(70_000)),
         Script::across_clouds("far-leader-killed", 3, 250, 6_000)
@@ -134,6 +138,7 @@ pub struct Script {
     pub wide_area: Option<Conditions>,
     pub backups: bool,
     pub restarts: bool,
+    pub relay_traffic: bool,
     /// The fault phase. Across clouds, it goes on until the last fault has ended.
     pub lasting: Duration,
     pub faults: Vec<ScheduledFault>,
@@ -156,6 +161,7 @@ impl Script {
             wide_area: None,
             backups: false,
             restarts: false,
+            relay_traffic: false,
             lasting: ms(lasting_ms),
             faults: Vec::new(),
             partial_failures: Vec::new(),

@@ -2,7 +2,13 @@
 //!
 //! Odd ones behave as `tailscaled` does, even ones as the crate `tailscale`; their timers are the true ones.
 
-use std::{collections::VecDeque, net::SocketAddr, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    net::SocketAddr,
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, anyhow, bail};
 use netmap::client_map::ClientMap;
@@ -51,6 +57,8 @@ pub struct DeviceState {
     pub received: VecDeque<(u64, String)>,
     /// It is a host, and does not advertise its services at the moment.
     pub drained: bool,
+    /// While it uses the relays: how many packets it has received from each device.
+    pub relayed: Option<BTreeMap<u64, u64>>,
 }
 
 impl DeviceState {
@@ -65,6 +73,7 @@ impl DeviceState {
     /// The map in memory is lost with the power; the identity stays on its disk.
     pub fn switch_off(&mut self) {
         self.off = true;
+        self.relayed = None;
         self.power_losses += 1;
         self.connected = None;
         self.mirror = ClientMap::default();

@@ -6,8 +6,20 @@ use chaos_tests::lab_cluster::LabCluster;
 use serde_json::Value;
 use tokio::time::Instant;
 
-/// Runs a drill to its end; its exit code and report.
+/// A run whose baseline was slowed down by other tests injects no fault, so it is started again.
 async fn drill(fleet: &LabCluster, words: &[&str]) -> (i32, Value) {
+    for _ in 0..5 {
+        let (code, report) = run_once(fleet, &[words, &["--writes", "200"]].concat()).await;
+        if report["verdict"] != "VOID" {
+            return (code, report);
+        }
+        nothing_was_lost(&report);
+    }
+    panic!("{words:?}: the baseline was too slow five times");
+}
+
+/// Runs a drill to its end; its exit code and report.
+async fn run_once(fleet: &LabCluster, words: &[&str]) -> (i32, Value) {
     let (dir, mut all) = (fleet.dir(), vec!["drill", "run"]);
     all.extend(words);
     all.extend(["--lab", &dir, "--steady", "2s", "--yes", "-o", "json"]);
@@ -50,9 +62,10 @@ async fn drills_break_heal_and_judge() {
     nothing_was_lost(&report);
 
     // Too few test writes: the figures mean nothing, and the verdict is VOID.
-    let (code, report) = drill(&fleet, &["leader-transfer", "--writes", "20"]).await;
+    let (code, report) = run_once(&fleet, &["leader-transfer", "--writes", "20"]).await;
     nothing_was_lost(&report);
     assert_eq!((code, report["verdict"].as_str()), (20, Some("VOID")), "{report:#}");
+    assert!(!happened(&report, "injected"), "{report:#}");
 
     // A second member goes down while the first is: it is broken off, and both are brought back.
     let words = ["follower-stop", "--hold", "60s"];

@@ -1,0 +1,98 @@
+"""Every drill for production, on what `init` and `join` create."""
+
+import json
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
+from typing import Any
+
+import cluster
+from client import Client
+from machine import Machine
+from network import Links
+from scenarios.context import Context
+from scenarios.tailnet import Tailnet, Variant
+from system import ScenarioError, in_parallel, wait_until
+
+PEER_PORT = 7443
+# Four seconds miss the goals of the other drills.
+OUTAGE_SECS = {"slow-disk": 8, "disk-full": 7, "backup-restore": 20}
+
+
+def run(round_trip_ms: int, context: Context) -> None:
+    tailnet, _ = _prepare(round_trip_ms, context)
+    driver = tailnet.others[0]
+    for name in _names(driver):
+        cluster.wait_until_healthy(tailnet.members)
+        before = _audit_entries(driver)
+        report = _drill(context, driver, name)
+        context.results.count(f"{name} does not pass", report["verdict"] != "PASS", 0)
+        # The audit log also records a new CA.
+        context.results.count(
+            f"{name}: audit entries", _audit_entries(driver) - before, None if name == "ca-rotate" else 1
+        )
+
+
+def prolong(context: Context) -> None:
+    """Once its fault has begun, the recovery that a drill measures is held up for longer than its goal."""
+    tailnet, client = _prepare(70, context)
+    driver = tailnet.others[0]
+    log = driver.file("/root/drill.log")
+    for name in _names(driver):
+        cluster.wait_until_healthy(tailnet.members)
+        log.write_text("")
+        with ThreadPoolExecutor() as background, ExitStack() as obstacle:
+            running = background.submit(_drill, context, driver, name)
+            wait_until("the fault begins", lambda: None if "\n#1" in log.read_text() else "it has not", 60, 0.01)
+            if name in ("isolated-member", "vanished-host"):
+                obstacle.enter_context(client.frozen())
+                running.result()
+            else:
+                ports = [
+                    tailnet.network.inbound_closed(it.host, PEER_PORT, drops_replies=True) for it in tailnet.members
+                ]
+                in_parallel(obstacle.enter_context, ports)
+                time.sleep(OUTAGE_SECS.get(name, 4))
+        context.results.count(
+            f"{name} neither fails nor aborts", running.result()["verdict"] not in ("FAIL", "ABORTED"), 0
+        )
+
+
+def _prepare(round_trip_ms: int, context: Context) -> tuple[Tailnet, Client]:
+    tailnet = Tailnet(context, Variant(Links(round_trip_ms=round_trip_ms, uplink_mbit=10), True), placement=True)
+    for member in tailnet.members:
+        member.configure("cluster", "  drills: true\n")
+        member.run("hsraft restart")
+    tailnet.others[0].run("hsraft recovery-key create --force >recovery-key")
+    client = context.start_client(1, tailnet.victim)
+    client.log_in(tailnet.victim)
+    return tailnet, client
+
+
+def _names(member: Machine) -> list[str]:
+    return [it["name"] for it in json.loads(member.run("hsraft drill list -o json")) if it["stage"] == "cluster"]
+
+
+def _audit_entries(member: Machine) -> int:
+    return int(member.run("hsraft audit export 2>/dev/null | wc -l"))
+
+
+def _drill(context: Context, member: Machine, name: str) -> Any:
+    flags = "--recovery-key-file recovery-key" * (name == "backup-restore")
+    printed = member.attempt(f"hsraft drill run {name} --no-backup-check --yes -o json {flags} 2>drill.log", 400).stdout
+    if '"verdict"' not in printed:
+        raise ScenarioError(f"{name} has no report:\n{printed}{member.run('cat drill.log')}")
+    (context.logs / f"{name}.json").write_text(printed)
+    report = json.loads(printed)
+    goals = ", ".join(f"{it['figure']} {it['value']} of {it['goal']}" for it in report["measured"]["goals"])
+    context.results.say(f"{name}: {report['verdict']}; {report.get('aborted', goals)}")
+    return report
+
+
+SCENARIOS: dict[str, Callable[[Context], None]] = {
+    "drills:70ms": partial(run, 70),
+    "drills:200ms": partial(run, 200),
+    "prolonged-drills": prolong,
+}
