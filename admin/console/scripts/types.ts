@@ -17,6 +17,7 @@ const ROOTS = [
   'AuditPage',
   'CertificateStatus',
   'DnsConfiguration',
+  'Delivery',
   'DrillStatus',
   'EmptyWithWarnings',
   'ExtraRecords',

@@ -525,6 +525,30 @@ export interface Count {
 }
 
 /**
+ * Whether the online nodes have received the changes up to a revision.
+ */
+export interface Delivery {
+  /**
+   * Those of the pending nodes whose member has failed.
+   */
+  delayed: number;
+  /**
+   * The names of the first ten of those.
+   */
+  delayedNames: string[];
+  online: number;
+  /**
+   * The online nodes that are not known to have received them. Members need a few seconds to confirm.
+   */
+  pending: number;
+  revision: number;
+  /**
+   * In how many seconds the delayed nodes will have reconnected; 0 if they are overdue.
+   */
+  withinSecs: number;
+}
+
+/**
  * The complete DNS configuration.
  */
 export interface DnsConfiguration {
