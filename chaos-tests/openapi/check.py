@@ -1,5 +1,6 @@
 """Starts a lab cluster, and has schemathesis compare its replies with its OpenAPI document. See run.sh."""
 
+import os
 import re
 import subprocess
 import sys
@@ -39,7 +40,8 @@ def generate_requests(key: str, folder: str, options: list[str]) -> int:
     configuration = Path(__file__).with_name("schemathesis.toml").resolve()
     command = [sys.executable, "-m", "schemathesis.cli", "--config-file", str(configuration), "run", "--no-color"]
     command += [f"{URL}/api/v1/openapi.json", "--header", f"Authorization: Bearer {key}", *options]
-    return subprocess.run(command, cwd=folder).returncode
+    environment = {**os.environ, "SCHEMATHESIS_HOOKS": str(configuration.with_name("hooks.py"))}
+    return subprocess.run(command, cwd=folder, env=environment).returncode
 
 
 if __name__ == "__main__":

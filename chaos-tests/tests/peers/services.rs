@@ -74,6 +74,8 @@ async fn drain_and_kill_hosts(mut tailnet: Tailnet, during_drain: impl AsyncFnOn
     until_served_by(&alice, addresses[0], &[second]).await;
     killed.kill().await;
     until_served_by(&alice, addresses[0], &[first]).await;
+    // Before that, it would become the last host, which a service keeps.
+    until_hosts_are(&tailnet, &hosts("serving", "offline")).await;
 
     // The node without an approval gets no traffic even when no other is left, and all of it once it is approved.
     drained.until_it_works(&["serve", "drain", "svc:web"]).await;
