@@ -4,8 +4,6 @@ use std::{sync::Arc, time::Duration};
 
 use crate::control::Control;
 
-/// A frame takes a ping along. A client that has not answered that by then has probably not received the frame.
-const ANSWER_WITHIN: Duration = Duration::from_millis(700);
 const CHECK_AFTER: Duration = Duration::from_secs(1);
 
 pub async fn run(control: Arc<Control>) {
@@ -16,9 +14,9 @@ pub async fn run(control: Arc<Control>) {
         if complete == Some(revision) {
             continue;
         }
-        let streams = control.streams.with_silence(ANSWER_WITHIN).into_iter();
+        let streams = control.streams.with_delivery(revision).into_iter();
         let behind = streams
-            .filter(|(node, id, is_silent)| *is_silent || control.rounds.revision_of(*node, *id) < Some(revision))
+            .filter(|(node, id, may_lack)| *may_lack || control.rounds.revision_of(*node, *id) < Some(revision))
             .count();
         control.cluster.report_maps_delivered(revision.0, behind as u64);
         complete = (behind == 0).then_some(revision);

@@ -10,7 +10,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -40,6 +40,8 @@ pub struct Rounds(Arc<SharedRounds>);
 
 struct SharedRounds {
     latest: Mutex<Atlas>,
+    /// The revision of the last round that may have revoked access.
+    urgent_at: AtomicU64,
     /// No atlas will follow: the member has stopped.
     have_ended: AtomicBool,
     streams: Mutex<BTreeMap<(NodeId, SessionId), Arc<Follower>>>,
@@ -68,7 +70,12 @@ impl Rounds {
     /// Returns the rounds with their task, which ends with `newest`.
     pub fn start(mut newest: watch::Receiver<Atlas>, first_maps: FirstMaps) -> (Rounds, impl Future<Output = ()>) {
         let latest = Mutex::new(newest.borrow_and_update().clone());
-        let rounds = Rounds(Arc::new(SharedRounds { latest, have_ended: false.into(), streams: Mutex::default() }));
+        let rounds = Rounds(Arc::new(SharedRounds {
+            latest,
+            urgent_at: 0.into(),
+            have_ended: false.into(),
+            streams: Mutex::default(),
+        }));
         let (own, mut timing) = (rounds.clone(), RoundTiming::new(newest.clone(), first_maps.is_waited_for()));
         let task = async move {
             while newest.changed().await.is_ok() {
@@ -89,6 +96,10 @@ impl Rounds {
         lock(&self.0.latest).clone()
     }
 
+    pub fn may_have_revoked_after(&self, known: &Atlas) -> bool {
+        self.0.urgent_at.load(Ordering::Acquire) > known.revision().0
+    }
+
     /// For a stream whose client has the map of `known`.
     pub fn subscribe(&self, node: NodeId, session: SessionId, known: Atlas) -> Subscription {
         let position = Mutex::new(Position { known, is_due: true });
@@ -107,6 +118,9 @@ impl Rounds {
 
     /// Returns how many streams it has woken.
     async fn run(&self, sent: &Atlas, latest: &Atlas, first_maps: &FirstMaps) -> usize {
+        if timing::is_urgent(sent.state(), latest.state()) {
+            self.0.urgent_at.store(latest.revision().0, Ordering::Release);
+        }
         *lock(&self.0.latest) = latest.clone();
         // Their sessions check whether they are still the node's stream.
         let (before, after) = (sent.state(), latest.state());

@@ -257,6 +257,9 @@ impl Session {
             Delta::Frame(frame) => {
                 let frame = self.encode(&frame)?;
                 self.control.first_maps.sending_delta(frame.remaining());
+                if self.control.rounds.may_have_revoked_after(&known) {
+                    self.link.confirm_changes_after(known.revision());
+                }
                 self.hand_over(permit, frame, "delta");
                 true
             }

@@ -100,9 +100,9 @@ impl OpenStreams {
         }
     }
 
-    /// All streams, each with whether its client has left a ping unanswered for so long.
-    pub fn with_silence(&self, span: Duration) -> Vec<(NodeId, SessionId, bool)> {
-        self.table().streams.iter().map(|((node, id), stream)| (*node, *id, stream.link.is_silent_for(span))).collect()
+    /// All streams, and whether their clients may lack a frame that was sent to them.
+    pub fn with_delivery(&self, revision: state_machine::Revision) -> Vec<(NodeId, SessionId, bool)> {
+        self.table().streams.iter().map(|((node, id), stream)| (*node, *id, stream.link.may_lack(revision))).collect()
     }
 
     /// The nodes that run on several machines.

@@ -12,6 +12,7 @@ use std::{
 
 use futures::task::AtomicWaker;
 use http::{Request, header};
+use state_machine::Revision;
 use tokio::{
     sync::Notify,
     time::{Instant, Sleep, sleep_until},
@@ -22,6 +23,8 @@ use crate::options::ServerLimits;
 
 /// A client that was heard from so shortly before a frame gets no ping with it.
 pub(super) const HEARD: Duration = Duration::from_secs(10);
+/// A client that has not answered a ping by then has probably not received the frame either.
+const ANSWER_WITHIN: Duration = Duration::from_millis(700);
 /// For the answer; as long as the kernel waits for an acknowledgement (`world::real::KeepAlivePolicy::CLIENTS`).
 const PING_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same where clients are pinged by the clock.
@@ -55,6 +58,8 @@ struct LinkState {
     /// When the ping that is not answered yet was sent.
     pinged_at: Option<Instant>,
     pings_answered: u64,
+    /// The client's revision before the revocations that the unanswered ping confirms, and before those that the next will.
+    unconfirmed: [Option<Revision>; 2],
     /// The last round trip, and when it ended.
     round_trip: Option<(Duration, Instant)>,
     shortest_round_trip: Duration,
@@ -74,6 +79,7 @@ impl ClientLink {
                 wants_ping: false,
                 pinged_at: None,
                 pings_answered: 0,
+                unconfirmed: [None; 2],
                 round_trip: None,
                 shortest_round_trip: Duration::MAX,
             }),
@@ -96,6 +102,20 @@ impl ClientLink {
     pub fn sending_frame(&self) {
         let mut state = self.state();
         state.wants_ping |= state.pinged_at.is_none() && state.heard_at.elapsed() >= HEARD;
+    }
+
+    /// The next frame may revoke access, so it takes a ping along even if the client has just been heard.
+    pub fn confirm_changes_after(&self, known: Revision) {
+        let mut state = self.state();
+        state.wants_ping = true;
+        state.unconfirmed[1].get_or_insert(known);
+    }
+
+    /// Whether a frame with changes up to that revision may not have arrived.
+    pub fn may_lack(&self, revision: Revision) -> bool {
+        let state = self.state();
+        state.unconfirmed.iter().flatten().any(|known| *known < revision)
+            || state.pinged_at.is_some_and(|at| at.elapsed() >= ANSWER_WITHIN)
     }
 
     /// Returns when the client has answered a ping that left after this call, and so has received all before it; never
@@ -125,10 +145,6 @@ impl ClientLink {
         state.wants_ping |= state.pinged_at.is_none();
         self.0.connection.wake();
         Some(last.max(overdue)?.saturating_sub(state.shortest_round_trip))
-    }
-
-    pub fn is_silent_for(&self, span: Duration) -> bool {
-        self.state().pinged_at.is_some_and(|at| at.elapsed() >= span)
     }
 
     /// Makes the client dial anew for its next request, if it can.
@@ -196,6 +212,7 @@ impl<'a> Pinger<'a> {
             return false;
         }
         (state.wants_ping, state.pinged_at) = (false, Some(Instant::now()));
+        state.unconfirmed = [state.unconfirmed[1], None];
         true
     }
 
@@ -208,6 +225,7 @@ impl<'a> Pinger<'a> {
         let Some(pinged_at) = state.pinged_at.take() else { return };
         state.heard_at = Instant::now();
         state.pings_answered += 1;
+        state.unconfirmed[0] = None;
         drop(state);
         self.link.note_round_trip(pinged_at.elapsed());
         self.link.0.answered.notify_waiters();

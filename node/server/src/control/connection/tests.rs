@@ -144,6 +144,21 @@ async fn a_stream_outlives_the_goaway_and_can_be_probed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_revocation_is_unconfirmed_until_the_client_answers() {
+    let mut pair = Pair::open(true).await;
+    let _map = pair.ask("/stream", GO).await.unwrap();
+    let lacks = |link: &ClientLink| [5, 6].map(|revision| link.may_lack(state_machine::Revision(revision)));
+    pair.link.confirm_changes_after(state_machine::Revision(5));
+    assert_eq!(lacks(&pair.link), [false, true]);
+    pair.link.ping().await;
+    assert_eq!(lacks(&pair.link), [false, false]);
+    pair.reading.abort();
+    pair.link.confirm_changes_after(state_machine::Revision(5));
+    assert!(timeout(Duration::from_millis(100), pair.link.ping()).await.is_err());
+    assert_eq!(lacks(&pair.link), [false, true], "although it was heard a moment ago");
+}
+
+#[tokio::test(start_paused = true)]
 async fn every_connection_of_a_client_that_can_redial_is_retired() {
     for (may_redial, request, expected) in [
         (true, Some(("/machine/map", GO)), Some(Duration::ZERO)),

@@ -83,7 +83,7 @@ fn has_lost_a_host(before: &State, after: &State) -> bool {
     })
 }
 
-fn is_urgent(before: &State, after: &State) -> bool {
+pub(super) fn is_urgent(before: &State, after: &State) -> bool {
     // All but what clients report many times a day.
     let is_routine = |old: &Node, new: &Node| {
         let Node { disco_key, endpoints, home_derp, capability_version, health, debug_flags, .. } = new.clone();
