@@ -472,6 +472,8 @@ pub struct DrillStatus {
     /// With `hash=true`, the revision of the state and its hash.
     pub revision: u64,
     pub state_hash: Option<String>,
+    /// Whether the member accepts test writes. Absent up to version 0.2.0.
+    pub test_writes: bool,
     /// With `token=true`.
     pub token: Option<String>,
 }

@@ -242,7 +242,7 @@ fn settings(args: &RunArgs, drill: &Drill, stage: Option<&DrillCluster>) -> Sett
             writers_per_member: writers.div_ceil(members).clamp(2, WRITERS_PER_MEMBER_MAX),
             writes_per_second: args.writes,
             reads_per_second: 10,
-            registrations_per_second: 0,
+            registrations_per_second: if stage.is_some_and(|stage| stage.lab.is_some()) { 2 } else { 0 },
             failover: true,
         },
         round_trip,
@@ -303,8 +303,8 @@ fn plan_page(drill: &Drill, settings: &Settings, leader: Option<&str>, condition
     if !conditions.is_empty() {
         page.push('\n');
     }
-    for Condition { name, holds, text } in conditions {
-        page += &format!("{} {name}: {text}\n", if *holds { "[+]" } else { "[-]" });
+    for condition in conditions {
+        page += &format!("{} {condition}\n", if condition.holds { "[+]" } else { "[-]" });
     }
     page
 }
@@ -419,7 +419,7 @@ async fn run_on_cluster(
     let leader = status.as_ref().and_then(|status| status.leader.clone());
     ctx.output.notice(&plan_page(drill, &settings, leader.as_deref(), &conditions));
     if let Some(bad) = conditions.iter().find(|condition| !condition.holds) {
-        let why = format!("the drill cannot start: {}: {}", bad.name, bad.text);
+        let why = format!("the drill cannot start: {bad}");
         return Err(Problem::of(&codes::DRILL_REFUSED, why).exiting(exit::PREFLIGHT));
     }
     if !ctx.is_confirmed("Start the drill?") {
@@ -514,6 +514,7 @@ fn evaluate(drill: &Drill, settings: &Settings, measured: &RunResult) -> (report
         stale: measured.stale,
         differ: states == Some(false),
         aborted: measured.aborted.is_some(),
+        not_recovered: measured.not_recovered,
         floor,
         goals_met: goals.iter().all(|check| check.met),
     };

@@ -68,6 +68,7 @@ pub(crate) async fn look(Shared(api): Shared<Api>, query: Query<DrillQuery>) -> 
         frozen_until: frozen_until(&api),
         revision: state.revision().0,
         state_hash,
+        test_writes: true,
         token: query.token.then(|| token::issue(&api)),
     }))
 }

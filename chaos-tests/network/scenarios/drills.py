@@ -9,10 +9,12 @@ from functools import partial
 from typing import Any
 
 import cluster
+from bucket import Bucket
 from client import Client
 from machine import Machine
 from network import Links
 from scenarios.context import Context
+from scenarios.slow_links import BUCKET_HOST_NUMBER, configure_backups
 from scenarios.tailnet import Tailnet, Variant
 from system import ScenarioError, in_parallel, wait_until
 
@@ -55,17 +57,16 @@ def prolong(context: Context) -> None:
                 ]
                 in_parallel(obstacle.enter_context, ports)
                 time.sleep(OUTAGE_SECS.get(name, 4))
-        context.results.count(
-            f"{name} neither fails nor aborts", running.result()["verdict"] not in ("FAIL", "ABORTED"), 0
-        )
+        context.results.count(f"{name} does not fail", running.result()["verdict"] != "FAIL", 0)
 
 
 def _prepare(round_trip_ms: int, context: Context) -> tuple[Tailnet, Client]:
     tailnet = Tailnet(context, Variant(Links(round_trip_ms=round_trip_ms, uplink_mbit=10), True), placement=True)
+    tailnet.others[0].run("hsraft recovery-key create --force >recovery-key")
+    store = Bucket(tailnet.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup), context.cleanup)
     for member in tailnet.members:
         member.configure("cluster", "  drills: true\n")
-        member.run("hsraft restart")
-    tailnet.others[0].run("hsraft recovery-key create --force >recovery-key")
+        configure_backups(member, store.endpoint)
     client = context.start_client(1, tailnet.victim)
     client.log_in(tailnet.victim)
     return tailnet, client
@@ -81,13 +82,13 @@ def _audit_entries(member: Machine) -> int:
 
 def _drill(context: Context, member: Machine, name: str) -> Any:
     flags = "--recovery-key-file recovery-key" * (name == "backup-restore")
-    printed = member.attempt(f"hsraft drill run {name} --no-backup-check --yes -o json {flags} 2>drill.log", 400).stdout
+    printed = member.attempt(f"hsraft drill run {name} --yes -o json {flags} 2>drill.log", 400).stdout
     if '"verdict"' not in printed:
         raise ScenarioError(f"{name} has no report:\n{printed}{member.run('cat drill.log')}")
     (context.logs / f"{name}.json").write_text(printed)
     report = json.loads(printed)
     goals = ", ".join(f"{it['figure']} {it['value']} of {it['goal']}" for it in report["measured"]["goals"])
-    context.results.say(f"{name}: {report['verdict']}; {report.get('aborted', goals)}")
+    context.results.say(f"{name}: {report['verdict']}; {goals}; {report.get('aborted', '')}")
     return report
 
 

@@ -104,7 +104,7 @@ def upload_backup(context: Context) -> None:
     # Out of reach until the uplinks are slow.
     network.isolate(host)
     for member in members:
-        _configure_backups(member, store.endpoint)
+        configure_backups(member, store.endpoint)
     cluster.shape(context.lab, members, SLOWEST)
     time.sleep(cluster.ADAPTATION_SECS)
 
@@ -207,7 +207,7 @@ def _grow_state(member: Machine) -> None:
     raise ScenarioError(f"ten policies do not make a backup of {BACKUP_BYTES} bytes")
 
 
-def _configure_backups(member: Machine, endpoint: str) -> None:
+def configure_backups(member: Machine, endpoint: str) -> None:
     """As docs/cluster/backups.md describes."""
     settings = (
         f"  backup_url: s3://{bucket.NAME}/hsraft\n  backup_s3:\n    endpoint: {endpoint}\n    allow_http: true\n"

@@ -54,7 +54,7 @@ async fn drills_break_heal_and_judge() {
 
     let (_, report) = drill(&fleet, &["partition-leader", "--hold", "3s"]).await;
     nothing_was_lost(&report);
-    if report["verdict"] != "ABORTED" {
+    if report["aborted"].is_null() {
         assert_eq!(report["measured"]["figures"]["acknowledged_by_old_leader"]["max"], 0, "{report:#}");
     }
 

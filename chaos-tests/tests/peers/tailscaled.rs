@@ -267,7 +267,7 @@ async fn a_client_of_the_lab_survives_any_member() {
     let isolated = holder("").await;
     let report = json(&["drill", "run", "isolated-member", "--lab", &dir, "--steady", "1s", "--yes"]).await;
     let figures = &report["measured"]["figures"];
-    if report["verdict"] != "ABORTED" {
+    if report["aborted"].is_null() {
         assert_eq!((&figures["clients"]["max"], &figures["clients_left"]["max"]), (&1.into(), &0.into()), "{report:#}");
         holder(&isolated).await;
     }

@@ -3,10 +3,14 @@
 use std::collections::BTreeSet;
 
 use api::{client::Client, cluster::DrillWrites, problem::Problem};
+use futures::TryFutureExt;
 use resilience::{Canaries, Load, OperationKind, TestMember};
 use serde_json::{Value, json};
 
 use super::target::DrillCluster;
+
+/// The writer of test registrations; the others count from zero.
+const REGISTRATIONS: u32 = 1 << 30;
 
 /// One test client at one member.
 struct DrillClient {
@@ -24,7 +28,11 @@ impl TestMember for DrillClient {
                 let found = self.api.get::<DrillWrites>(&format!("{}?writer={writer}", path(&self.drill))).await;
                 found.map(|found| found.ranges.iter().any(|it| (it.first..=it.last).contains(&serial)))
             }
-            OperationKind::Register => return Err("a drill registers no nodes".into()),
+            // Two writes in sequence, like a login and its approval, but without a node.
+            OperationKind::Register => {
+                let step = |step| write(&self.api, &self.drill, REGISTRATIONS, serial * 2 + step);
+                step(0).and_then(|()| step(1)).await.map(|()| true)
+            }
         };
         result.map_err(|problem| problem.to_string())
     }

@@ -7,7 +7,7 @@ use resilience::Through;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::run::{Abort, Run};
+use super::{criteria::Abort, run::Run};
 
 /// Between two looks at what the members show.
 const LOOK: Duration = Duration::from_millis(200);
@@ -29,7 +29,7 @@ pub async fn renew(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
             all.members.iter().any(|member| member.name == name && member.serial == renewed.serial)
         };
         if !until(run, SHOWN_WITHIN, shows).await? {
-            return Err(Abort(format!("{name} does not use its new certificate {}", renewed.serial)));
+            return Err(Abort::Failed(format!("{name} does not use its new certificate {}", renewed.serial)));
         }
         let took = (run.log.now() - asked) / 1000;
         run.watch.note("recovered", format!("{name} uses {} after {took} ms", renewed.serial));
@@ -42,7 +42,7 @@ pub async fn renew(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
 pub async fn rotate(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     let before: CertificateStatus = run.stage.api.get("/api/v1/cluster/certificates").await?;
     if before.rotation.is_some() {
-        return Err(Abort("a CA rotation is already in progress; see: hsraft cert status".into()));
+        return Err(Abort::Failed("a CA rotation is already in progress; see: hsraft cert status".into()));
     }
     let old: Vec<String> = before.authorities.iter().map(|one| one.fingerprint.clone()).collect();
     let since = run.log.now();
@@ -57,7 +57,7 @@ pub async fn rotate(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     if !until(run, run.settings.time_limit, over).await? {
         let now: CertificateStatus = run.stage.api.get("/api/v1/cluster/certificates").await?;
         let waiting = now.rotation.map(|rotation| rotation.waiting_for.join(", ")).unwrap_or_default();
-        return Err(Abort(format!("the new CA has not reached every member; still waiting for: {waiting}")));
+        return Err(Abort::Failed(format!("the new CA has not reached every member; still waiting for: {waiting}")));
     }
     let took = (run.log.now() - since) / 1000;
     run.output.notice(&format!("  every member uses a certificate from the new CA after {took} ms"));

@@ -9,20 +9,17 @@ use resilience::Through;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::{
-    catalogue::FaultAction,
-    run::{Abort, Run},
-};
+use super::{catalogue::FaultAction, criteria::Abort, run::Run};
 
 const CHECK_EVERY: Duration = Duration::from_millis(200);
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
 pub async fn lose_member(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
-    let status = run.stage.status().await.ok_or_else(|| Abort("there is no leader".into()))?;
+    let status = run.stage.status().await.ok_or_else(|| Abort::Failed("there is no leader".into()))?;
     let busiest = status.members.iter().filter(|member| member.nodes > 0).max_by_key(|member| member.nodes);
     let Some((target, clients)) = busiest.and_then(|member| Some((run.stage.index_of(&member.name)?, member.nodes)))
     else {
-        return Err(Abort(
+        return Err(Abort::Failed(
             "no client is connected, so there is nothing to measure; connect one with tailscale up".into(),
         ));
     };

@@ -1,6 +1,9 @@
 //! Preflight checks, abort conditions and verdicts of drills. Pure.
 
-use api::cluster::{ClusterStatus, ClusterVerdict as Health, DrillStatus};
+use api::{
+    cluster::{ClusterStatus, ClusterVerdict as Health, DrillStatus},
+    problem::Problem,
+};
 use serde::{Deserialize, Serialize};
 use state_machine::{Timestamp, counted};
 
@@ -10,7 +13,7 @@ use state_machine::{Timestamp, counted};
 pub enum Verdict {
     Pass,
     Fail,
-    /// Aborted for safety; the goals were not evaluated.
+    /// Stopped for a reason other than its own fault; the goals were not evaluated.
     Aborted,
     /// The canaries were too slow for a meaningful result.
     Void,
@@ -37,15 +40,18 @@ pub struct Outcome {
     /// The members came to different states.
     pub differ: bool,
     pub aborted: bool,
+    /// It was aborted because the cluster did not recover from the drill's own fault.
+    pub not_recovered: bool,
     /// The canaries reached the minimum rate.
     pub floor: bool,
     pub goals_met: bool,
 }
 
-/// Lost writes fail a drill in any case; after that an abort, too little load and missed goals count, in this order.
+/// Lost writes and a failed recovery count first; then an abort, too little load and missed goals, in this order.
 pub fn verdict(outcome: Outcome) -> Verdict {
     match outcome {
         Outcome { lost: 1.., .. } | Outcome { stale: 1.., .. } | Outcome { differ: true, .. } => Verdict::Fail,
+        Outcome { not_recovered: true, .. } => Verdict::Fail,
         Outcome { aborted: true, .. } => Verdict::Aborted,
         Outcome { floor: false, .. } => Verdict::Void,
         Outcome { goals_met: false, .. } => Verdict::Fail,
@@ -76,23 +82,40 @@ pub struct Progress {
     pub goal: Option<u64>,
 }
 
+/// Why a run ends early.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Abort {
+    /// The cluster has not done what was expected. During a fault, that fails the drill.
+    Failed(String),
+    /// The run proves nothing.
+    Inconclusive(String),
+}
+
+impl From<Problem> for Abort {
+    fn from(problem: Problem) -> Abort {
+        Abort::Failed(problem.to_string())
+    }
+}
+
 /// The reason to abort now, if any.
-pub fn abort(facts: &Progress) -> Option<String> {
+pub fn abort(facts: &Progress) -> Option<Abort> {
     let unwell = facts.silent_for.iter().find(|(_, silence)| silence.is_some_and(|silence| silence > UNWELL_US));
     if let Some((name, silence)) = unwell {
         let secs = silence.unwrap_or_default() / 1_000_000;
-        return Some(format!("{name} has not responded for {secs} s, although no fault was injected there"));
+        return Some(Abort::Inconclusive(format!(
+            "{name} has not responded for {secs} s, although no fault was injected there"
+        )));
     }
     let (failed, all) = facts.writes;
     if facts.watched >= ERRORS_OVER_US && all > 0 && failed as f64 > all as f64 * ERROR_SHARE {
-        return Some(format!("{failed} of {all} writes in the last 30 s failed, which is more than 5%"));
+        return Some(Abort::Failed(format!("{failed} of {all} writes in the last 30 s failed, which is more than 5%")));
     }
     match (facts.outage, facts.goal) {
-        (Some(outage), Some(goal)) if outage > goal * RTO_TIMES => Some(format!(
+        (Some(outage), Some(goal)) if outage > goal * RTO_TIMES => Some(Abort::Failed(format!(
             "writes have not recovered after {} ms, three times the goal of {} ms",
             outage / 1000,
             goal / 1000
-        )),
+        ))),
         _ => None,
     }
 }
@@ -106,6 +129,15 @@ pub struct Condition {
     pub name: String,
     pub holds: bool,
     pub text: String,
+}
+
+/// The name of that condition in the JSON of released versions.
+const DRILLS_ENABLED: &str = "door";
+
+impl std::fmt::Display for Condition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", if self.name == DRILLS_ENABLED { "drills enabled" } else { &self.name }, self.text)
+    }
 }
 
 /// What is looked at before anything is broken.
@@ -139,7 +171,7 @@ pub fn preflight(before: &PreflightInput<'_>) -> Vec<Condition> {
     add("reachable", silent, "every member responds");
     let shut = names(&before.looks, |look| look.as_ref().is_ok_and(|look| !look.allowed));
     add(
-        "drills enabled",
+        DRILLS_ENABLED,
         describe("does not allow drills (set cluster.drills: true and restart it)", &shut),
         "every member allows drills",
     );
@@ -188,6 +220,7 @@ mod tests {
             (Outcome { floor: false, goals_met: false, ..fine }, Verdict::Void),
             (Outcome { aborted: true, floor: false, ..fine }, Verdict::Aborted),
             (Outcome { lost: 1, aborted: true, floor: false, ..fine }, Verdict::Fail),
+            (Outcome { aborted: true, not_recovered: true, ..fine }, Verdict::Fail),
             (Outcome { stale: 1, ..fine }, Verdict::Fail),
             (Outcome { differ: true, floor: false, ..fine }, Verdict::Fail),
         ] {
@@ -212,7 +245,8 @@ mod tests {
             (Progress { writes: (6, 100), ..calm.clone() }, "5%"),
             (Progress { outage: Some(3_000_001), ..calm.clone() }, "three times"),
         ] {
-            let why = abort(&facts).unwrap();
+            let why = format!("{:?}", abort(&facts).unwrap());
+            assert_eq!(why.starts_with("Inconclusive"), word == "hs3", "{why}");
             assert!(why.contains(word), "{why}");
         }
     }
@@ -255,7 +289,7 @@ mod tests {
             now: late,
         };
         assert!(preflight(&before).iter().any(|c| c.name == "backup" && !c.holds && c.text.contains("16 minutes")));
-        assert_eq!(judged(Some(&fine), look(|look| look.allowed = false), true), "drills enabled");
+        assert_eq!(judged(Some(&fine), look(|look| look.allowed = false), true), "door");
         assert_eq!(judged(Some(&fine), look(|look| look.drill = Some("x".into())), true), "no other drill");
         assert_eq!(judged(Some(&fine), look(|look| look.frozen_until = Some("t".into())), true), "no freeze window");
         assert_eq!(judged(Some(&fine), vec![("hs2".into(), Err("refused".into()))], true), "reachable");

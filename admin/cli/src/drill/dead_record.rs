@@ -8,11 +8,7 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use resilience::Through;
 use serde_json::Value;
 
-use super::{
-    canary,
-    run::{Abort, Run},
-    target::TIMEOUT,
-};
+use super::{canary, criteria::Abort, run::Run, target::TIMEOUT};
 
 /// dnscache.go, fallbackDelay.
 const NEXT_AFTER: Duration = Duration::from_millis(300);
@@ -28,7 +24,7 @@ pub async fn race(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
         let first = attempt as usize % run.stage.members.len();
         let mut dead = run.stage.members[first].url.clone();
         if dead.set_host(Some(NOBODY)).is_err() {
-            return Err(Abort(format!("{dead} contains no host to replace")));
+            return Err(Abort::Failed(format!("{dead} contains no host to replace")));
         }
         let target = RemoteMember { url: dead, api_key: String::new(), trust: Trust::System };
         let nobody = (usize::MAX, Client::new(Target::Remote(target), TIMEOUT));
@@ -53,7 +49,7 @@ pub async fn race(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
         }
         drop(racing);
         let Some(winner) = winner.filter(|index| *index < run.stage.members.len()) else {
-            return Err(Abort("no member responded to a client with one dead address".into()));
+            return Err(Abort::Failed("no member responded to a client with one dead address".into()));
         };
         canary::write(&run.stage.members[winner].canary, &run.stage.id, u32::MAX, repeat * TRIES + attempt).await?;
         let took = (run.log.now() - begun) / 1000;

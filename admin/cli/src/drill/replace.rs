@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use state_machine::codes;
 
-use super::run::{Abort, Run};
+use super::{criteria::Abort, run::Run};
 use crate::lab::process::{self, StartMode};
 
 /// A lost member must have been silent for a while before another can replace it.
@@ -23,25 +23,29 @@ const SILENT: Duration = Duration::from_secs(12);
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 pub async fn replace(run: &mut Run<'_>, target: usize, repeat: u32) -> Result<(), Abort> {
-    let place =
-        run.stage.place(target).ok_or_else(|| Abort("this drill requires a lab cluster: pass --lab DIR".into()))?;
+    let place = run
+        .stage
+        .place(target)
+        .ok_or_else(|| Abort::Failed("this drill requires a lab cluster: pass --lab DIR".into()))?;
     let name = run.stage.members[target].name.clone();
     process::kill(&place)?;
     let since = run.injected(target, repeat, "process killed and data directory deleted");
     if !process::ended(&place, Duration::from_secs(5)).await {
-        return Err(Abort(format!("{name} was killed but is still running")));
+        return Err(Abort::Failed(format!("{name} was killed but is still running")));
     }
     files::remove_all(&place.data)
         .map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{}: {error}", place.data.display())))?;
     run.rest(SILENT, Through::Except(target)).await?;
 
-    let other =
-        run.stage.place((target + 1) % run.names.len()).ok_or_else(|| Abort("the lab has no other member".into()))?;
+    let other = run
+        .stage
+        .place((target + 1) % run.names.len())
+        .ok_or_else(|| Abort::Failed("the lab has no other member".into()))?;
     let token: NewJoinToken = Client::new(Target::Socket(other.socket), super::target::TIMEOUT)
         .post("/api/v1/cluster/tokens", json!({ "name": name, "ttlSecs": 600 }))
         .await?;
     let address = token.addresses.iter().find(|address| **address != run.stage.members[target].peer_address);
-    let address = address.cloned().ok_or_else(|| Abort("there is no running member to join through".into()))?;
+    let address = address.cloned().ok_or_else(|| Abort::Failed("there is no running member to join through".into()))?;
     let joining = run.log.now();
     run.watch.note("joins", format!("#{repeat} joining an empty {name} through {address}"));
     process::start(&place, StartMode::Replace { address, token: token.token, name: name.clone() })?;
@@ -59,7 +63,7 @@ pub async fn replace(run: &mut Run<'_>, target: usize, repeat: u32) -> Result<()
         }
         run.check(Through::Except(target), None)?;
         if begun.elapsed() > TIMEOUT {
-            return Err(Abort(format!(
+            return Err(Abort::Failed(format!(
                 "the new {name} is not a voter after {} s; check its log: {}",
                 TIMEOUT.as_secs(),
                 place.log.display()
@@ -76,6 +80,6 @@ pub async fn replace(run: &mut Run<'_>, target: usize, repeat: u32) -> Result<()
     run.output.notice(&format!("  the new {name} became a voter after {took} ms"));
     match run.stage.well(run.settings.time_limit).await {
         Some(_) => Ok(()),
-        None => Err(Abort("the cluster is not healthy with its new member".into())),
+        None => Err(Abort::Failed("the cluster is not healthy with its new member".into())),
     }
 }

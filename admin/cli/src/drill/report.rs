@@ -254,7 +254,10 @@ pub fn headline(report: &Report) -> String {
         }
         Verdict::Pass => "all goals were met, nothing was lost".into(),
         Verdict::Fail if !report.measured.rpo.kept() => "acknowledged writes were lost".into(),
-        Verdict::Fail => format!("{missed} of {} goals were missed", report.measured.goals.len()),
+        Verdict::Fail => {
+            let stopped = report.aborted.as_ref().map(|why| format!("; stopped early: {why}")).unwrap_or_default();
+            format!("{missed} of {} goals were missed{stopped}", report.measured.goals.len())
+        }
         Verdict::Aborted => report.aborted.clone().unwrap_or_else(|| "aborted".into()),
         Verdict::Void => "there were too few canary writes for a meaningful result".into(),
     }

@@ -10,7 +10,8 @@ use state_machine::codes;
 
 use super::{
     canary,
-    run::{Abort, Run},
+    criteria::Abort,
+    run::Run,
     subprocess::{Scratch, path_text, run_hsraft},
 };
 
@@ -29,7 +30,7 @@ pub async fn restore(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
         BackupKey::Recovery(file) => ("--recovery-key-file", path_text(file)),
         BackupKey::Sealing(file) => ("--sealing-key-file", path_text(file)),
         BackupKey::None => {
-            return Err(Abort("this drill requires the recovery key: pass --recovery-key-file FILE".into()));
+            return Err(Abort::Failed("this drill requires the recovery key: pass --recovery-key-file FILE".into()));
         }
     };
     let scratch = Scratch::new(&run.stage.id, "restore")?;

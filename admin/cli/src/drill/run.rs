@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use api::{client::Client, cluster::DrillStatus, problem::Problem};
+use api::{client::Client, cluster::DrillStatus};
 use resilience::{Figure, Load, Operation, OperationKind, OperationLog, Through, WriteAudit, percentile};
 use serde_json::json;
 use state_machine::counted;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::{
     canary,
     catalogue::{Drill, FaultAction},
-    criteria::{self, Progress},
+    criteria::{self, Abort, Progress},
     target::DrillCluster,
     watch::{Event, Watch},
 };
@@ -44,6 +44,7 @@ pub struct RunResult {
     pub figures: BTreeMap<String, Figure>,
     pub events: Vec<Event>,
     pub aborted: Option<String>,
+    pub not_recovered: bool,
     pub found: WriteAudit,
     pub stale: u64,
     /// Acknowledged writes a second, outages left out.
@@ -76,16 +77,16 @@ pub struct Run<'a> {
     outages: u64,
     pub names: Vec<String>,
     steady_p99: u64,
+    fault: Option<CurrentFault>,
 }
 
-/// Why a run was aborted.
-#[derive(Debug)]
-pub struct Abort(pub String);
-
-impl From<Problem> for Abort {
-    fn from(problem: Problem) -> Abort {
-        Abort(problem.to_string())
-    }
+/// From its injection until the cluster is healthy again.
+#[derive(Clone, Copy)]
+struct CurrentFault {
+    since: u64,
+    /// Writes that began earlier say nothing about the recovery.
+    takes_effect_at: u64,
+    is_measured: bool,
 }
 
 /// Polling interval of goals and abort conditions.
@@ -117,14 +118,16 @@ pub async fn run(stage: &DrillCluster, drill: &Drill, settings: &Settings, outpu
         outages: 0,
         names,
         steady_p99: 0,
+        fault: None,
     };
     let mut measured = RunResult::default();
     let went = tokio::select! { biased;
         went = run.all(&mut measured) => went,
-        _ = tokio::signal::ctrl_c() => Err(Abort("stopped by the operator".into())),
+        _ = tokio::signal::ctrl_c() => Err(Abort::Inconclusive("stopped by the operator".into())),
     };
-    if let Err(Abort(why)) = went {
-        output.notice(&format!("ABORTED: {why}; healing"));
+    measured.not_recovered = run.fault.is_some() && matches!(went, Err(Abort::Failed(_)));
+    if let Err(Abort::Failed(why) | Abort::Inconclusive(why)) = went {
+        output.notice(&format!("stopping early: {why}; healing"));
         run.watch.note("aborted", why.clone());
         measured.aborted = Some(why);
     }
@@ -133,6 +136,10 @@ pub async fn run(stage: &DrillCluster, drill: &Drill, settings: &Settings, outpu
         let why = "the cluster did not become healthy again; run hsraft status to see why".to_owned();
         run.watch.note("unwell", why.clone());
         measured.aborted.get_or_insert(why);
+    }
+    if let Some(fault) = run.fault.filter(|fault| measured.not_recovered && !fault.is_measured) {
+        tokio::time::sleep(settings.calm).await;
+        run.outcome(fault.since, run.log.now(), Through::Any);
     }
     let end = run.log.now();
     let ours =
@@ -233,6 +240,7 @@ impl Run<'_> {
         }
         for repeat in 1..=self.settings.repeats {
             self.once(repeat).await?;
+            self.fault = None;
             if repeat < self.settings.repeats {
                 self.rest(self.settings.calm, Through::Any).await?;
             }
@@ -241,7 +249,7 @@ impl Run<'_> {
     }
 
     async fn once(&mut self, repeat: u32) -> Result<(), Abort> {
-        let leader = self.stage.leader().await.ok_or_else(|| Abort("there is no leader".into()))?;
+        let leader = self.stage.leader().await.ok_or_else(|| Abort::Failed("there is no leader".into()))?;
         let follower = (leader + repeat as usize) % self.stage.members.len();
         let follower = if follower == leader { (leader + 1) % self.stage.members.len() } else { follower };
         match self.drill.act {
@@ -258,7 +266,7 @@ impl Run<'_> {
             FaultAction::RotateAuthority => super::certificates::rotate(self, repeat).await,
             FaultAction::ReplaceMember => super::replace::replace(self, follower, repeat).await,
             FaultAction::LoseQuorum | FaultAction::LoseEverything => {
-                Err(Abort("this drill creates its own lab cluster".into()))
+                Err(Abort::Failed("this drill creates its own lab cluster".into()))
             }
         }
     }
@@ -365,7 +373,7 @@ impl Run<'_> {
         // when the disk was.
         if !is_felt(there, delay) {
             let p99 = there.map_or("not measured".to_owned(), |p99| format!("{} ms (p99)", p99 / 1000));
-            return Err(Abort(format!(
+            return Err(Abort::Inconclusive(format!(
                 "the disk of {} was not slow: writes through it took {p99}, and each sync should take {} ms longer",
                 self.names[leader],
                 delay.as_millis()
@@ -380,12 +388,20 @@ impl Run<'_> {
         let lasts = self.settings.hold + Duration::from_secs(10);
         self.stage.inject(leader, json!({ "kind": "full-disk", "forMs": lasts.as_millis() as u64 })).await?;
         let since = self.injected(leader, repeat, "disk reported full");
+        // Writes go on until the leader has noticed.
+        let left = loop {
+            if let Some(at) = self.watch.sight().leader_changed_at(since, &self.names[leader]) {
+                break at;
+            }
+            self.check(Through::Except(leader), Some(since))?;
+            tokio::time::sleep(LOOK).await;
+        };
+        self.value("left_lead", "ms", (left - since) / 1000);
+        self.fault = self.fault.map(|fault| CurrentFault { takes_effect_at: left, ..fault });
         self.recovered(since, Through::Except(leader)).await?;
         self.rest(self.settings.hold, Through::Except(leader)).await?;
         let to = self.log.now();
         self.outcome(since, to, Through::Except(leader));
-        let left = self.watch.sight().leader_changed_at(since, &self.names[leader]);
-        self.value_of("left_lead", "ms", left.map(|at| (at - since) / 1000));
         self.heal(leader, repeat).await
     }
 
@@ -397,7 +413,8 @@ impl Run<'_> {
         since
     }
 
-    pub fn announce(&self, fault: String) {
+    pub fn announce(&mut self, fault: String) {
+        self.fault.get_or_insert(CurrentFault { since: self.log.now(), takes_effect_at: 0, is_measured: false });
         self.output.notice(&fault);
         self.watch.note("injected", fault);
     }
@@ -411,8 +428,13 @@ impl Run<'_> {
     /// Waits until writes are back.
     pub async fn recovered(&mut self, since: u64, through: Through) -> Result<(), Abort> {
         loop {
-            let back =
-                resilience::recovered_at(&self.log.operations(), OperationKind::Write, through, since, self.gap());
+            let back = resilience::recovered_at(
+                &self.log.operations(),
+                OperationKind::Write,
+                through,
+                self.in_effect(since),
+                self.gap(),
+            );
             if let Some(back) = back {
                 let ms = (back - since) / 1000;
                 self.output.notice(&format!("  writes recovered after {ms} ms"));
@@ -424,6 +446,10 @@ impl Run<'_> {
         }
     }
 
+    fn in_effect(&self, since: u64) -> u64 {
+        self.fault.map_or(since, |fault| fault.takes_effect_at.max(since))
+    }
+
     /// The longest gap between successful writes that does not count as an outage; slow canaries need more.
     fn gap(&self) -> u64 {
         resilience::GAP_US.max(4_000_000 / self.settings.load.writes_per_second.max(1))
@@ -431,13 +457,18 @@ impl Run<'_> {
 
     /// Figures of one fault, from what was done between two moments.
     pub fn outcome(&mut self, since: u64, to: u64, through: Through) {
-        let gap = self.gap();
+        let (gap, from) = (self.gap(), self.in_effect(since));
+        self.fault = self.fault.map(|fault| CurrentFault { is_measured: true, ..fault });
         let (back, stall, failed) = {
             let ops = self.log.operations();
             let back =
-                |kind, gap| resilience::recovered_at(&ops, kind, through, since, gap).map(|at| (at - since) / 1000);
+                |kind, gap| resilience::recovered_at(&ops, kind, through, from, gap).map(|at| (at - since) / 1000);
             let wide = 4_000_000;
-            let back = [("write_rto", back(OperationKind::Write, gap)), ("read_rto", back(OperationKind::Read, wide))];
+            let back = [
+                ("write_rto", back(OperationKind::Write, gap)),
+                ("read_rto", back(OperationKind::Read, wide)),
+                ("register_rto", back(OperationKind::Register, wide)),
+            ];
             let stall = resilience::longest_gap(&ops, OperationKind::Write, Through::Any, since, to) / 1000;
             (back, stall, resilience::failures(&ops, OperationKind::Write, through, since, to).0)
         };
@@ -469,7 +500,7 @@ impl Run<'_> {
                 self.value("rejoin", "ms", took.as_millis() as u64);
                 Ok(())
             }
-            None => Err(Abort(format!(
+            None => Err(Abort::Failed(format!(
                 "{} is not healthy {} s after the fault was healed",
                 self.names[target],
                 self.settings.time_limit.as_secs()
@@ -502,10 +533,7 @@ impl Run<'_> {
             outage: outage_since.map(|since| now.saturating_sub(since)),
             goal: self.drill.outage_goal_ms(self.settings.round_trip).map(|ms| ms * 1000),
         };
-        match criteria::abort(&facts) {
-            Some(why) => Err(Abort(why)),
-            None => Ok(()),
-        }
+        criteria::abort(&facts).map_or(Ok(()), Err)
     }
 }
 

@@ -38,6 +38,8 @@ const PORT_REOPENS_WITHIN: Duration = Duration::from_secs(3);
 /// A member of a lab cluster that the drill killed is started by another process if the drill is gone for this long.
 const RESTART_FALLBACK: Duration = Duration::from_secs(60);
 
+const TOO_OLD: &str = "runs version 0.2.0 or earlier: finish the upgrade, or run the drill with that version";
+
 /// One member as the driver reaches it.
 #[derive(Clone)]
 pub struct DrillMember {
@@ -92,8 +94,6 @@ impl DrillCluster {
                 (own.token.unwrap_or_default(), trust)
             }
         };
-        let between_members =
-            Duration::from_micros(status.links.iter().filter_map(|link| link.round_trip_us).max().unwrap_or_default());
         let mut members = Vec::new();
         for member in &status.members {
             let (url, addresses) = address_of(member, &status.server_url)?;
@@ -102,19 +102,12 @@ impl DrillCluster {
                 Target::Socket(_) if member.me && member.client_url.is_empty() => ctx.client.target().clone(),
                 _ => Target::Remote(RemoteMember { url: url.clone(), api_key: api_key.clone(), trust: trust.clone() }),
             };
-            let [client, canary] = [CONNECT_TIMEOUT, TIMEOUT + between_members * TIMEOUT_ROUND_TRIPS]
+            let [client, canary] = [CONNECT_TIMEOUT, TIMEOUT + longest_link(&status) * TIMEOUT_ROUND_TRIPS]
                 .map(|timeout| Client::new(target.clone(), timeout).at(addresses.clone()).keeping_connections());
             let MemberInfo { id, name, peer_address, .. } = member.clone();
             members.push(DrillMember { id, name, url, client, canary, peer_address });
         }
-        let from_here = futures::future::join_all(members.iter().map(DrillMember::round_trip)).await;
-        let round_trip = from_here
-            .into_iter()
-            .flatten()
-            .chain([between_members])
-            .max()
-            .filter(|it| *it > LAN_ROUND_TRIP)
-            .unwrap_or_default();
+        let round_trip = measure_round_trip(ctx, &members).await?;
         Ok(DrillCluster {
             id: id.into(),
             api: ctx.client.clone(),
@@ -130,9 +123,15 @@ impl DrillCluster {
         let one = |member: &DrillMember| {
             let member = member.clone();
             async move {
-                let look = member.look(false).await.map_err(|problem| problem.to_string());
+                let look = member.look(false).await.map_err(|problem| {
+                    match problem.code().number == codes::UNAUTHORIZED.number {
+                        true => format!("{problem}; if it {TOO_OLD}"),
+                        false => problem.to_string(),
+                    }
+                });
                 let is_own = |look: DrillStatus| match look.member == member.name {
-                    true => Ok(look),
+                    true if look.test_writes => Ok(look),
+                    true => Err(format!("it {TOO_OLD}")),
                     false => Err(format!("{} responds at its address; set cluster.client_url", look.member)),
                 };
                 (member.name.clone(), look.and_then(is_own))
@@ -276,6 +275,29 @@ impl DrillCluster {
         }
         None
     }
+}
+
+fn longest_link(status: &ClusterStatus) -> Duration {
+    Duration::from_micros(status.links.iter().filter_map(|link| link.round_trip_us).max().unwrap_or_default())
+}
+
+/// The lowest of several measurements: one that is too high, as after a restart, would loosen the goals.
+async fn measure_round_trip(ctx: &CommandContext, members: &[DrillMember]) -> Result<Duration, Problem> {
+    let (mut lowest, mut pace) = (Duration::MAX, tokio::time::interval(Duration::from_secs(1)));
+    for round in 0..5 {
+        pace.tick().await;
+        let between_members = longest_link(&ctx.client.get("/api/v1/cluster/status").await?);
+        let from_here = futures::future::join_all(members.iter().map(DrillMember::round_trip)).await;
+        lowest = lowest.min(from_here.iter().flatten().copied().fold(between_members, Duration::max));
+        // The preconditions will name a member that does not respond.
+        if lowest <= LAN_ROUND_TRIP || from_here.contains(&None) {
+            break;
+        }
+        if round == 0 {
+            ctx.output.notice("measuring the round trip between the members");
+        }
+    }
+    Ok(if lowest > LAN_ROUND_TRIP { lowest } else { Duration::ZERO })
 }
 
 /// Members under load are a few entries behind at any moment.
