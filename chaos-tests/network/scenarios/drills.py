@@ -1,6 +1,7 @@
 """Every drill for production, on what `init` and `join` create."""
 
 import json
+import os
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -19,8 +20,9 @@ from scenarios.tailnet import Tailnet, Variant
 from system import ScenarioError, in_parallel, wait_until
 
 PEER_PORT = 7443
+RESTORE_GOAL_SECS = 300
 # Four seconds miss the goals of the other drills.
-OUTAGE_SECS = {"slow-disk": 8, "disk-full": 7, "backup-restore": 20}
+OUTAGE_SECS = {"slow-disk": 8, "disk-full": 7}
 
 
 def run(round_trip_ms: int, context: Context) -> None:
@@ -42,6 +44,11 @@ def prolong(context: Context) -> None:
     tailnet, client = _prepare(70, context)
     driver = tailnet.others[0]
     log = driver.file("/root/drill.log")
+    key = driver.file("/root/recovery-key")
+    key_text = key.read_text()
+    # A restore then waits for its key.
+    key.unlink()
+    os.mkfifo(key)
     for name in _names(driver):
         cluster.wait_until_healthy(tailnet.members)
         log.write_text("")
@@ -51,6 +58,11 @@ def prolong(context: Context) -> None:
             if name in ("isolated-member", "vanished-host"):
                 obstacle.enter_context(client.frozen())
                 running.result()
+            elif name == "backup-restore":
+                time.sleep(RESTORE_GOAL_SECS)
+                # Opened for reading too, so that this does not wait for a drill that has given up.
+                with key.open("r+b", buffering=0) as pipe:
+                    pipe.write(key_text.encode())
             else:
                 ports = [
                     tailnet.network.inbound_closed(it.host, PEER_PORT, drops_replies=True) for it in tailnet.members
