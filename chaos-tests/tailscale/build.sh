@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Builds tailscaled and tailscale, in the version that go.mod pins, once into the cache, and prints their folder.
+# `build.sh oldest` does the same for oldest/go.mod.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=deploy/build/common.sh
 source deploy/build/common.sh
 cache=$(cache_directory)
-cd chaos-tests/tailscale
+repository=$PWD
+cd "chaos-tests/tailscale/${1:-}"
 
 version=$(awk '$1 == "tailscale.com" { print substr($2, 2) }' go.mod)
 [ -n "$version" ] || die "$PWD/go.mod must name tailscale.com"
@@ -19,7 +21,7 @@ if [ ! -d "$folder" ]; then
     work=$(mktemp -d "$cache/tailscale-build.XXXXXX")
     trap 'rm -rf "$work"' EXIT
     export GOTOOLCHAIN=local GOWORK=off
-    go=$(../../deploy/build/go.sh "$work")
+    go=$("$repository/deploy/build/go.sh" "$work" go.mod)
     unset GOROOT
     say "compiling tailscaled $version once into $folder"
     # Static, so that the programs also run on the tests' bare machines; stamped, so that they report their version.
