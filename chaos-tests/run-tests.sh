@@ -44,6 +44,7 @@ prepare_slow_tier() {
     HSRAFT_TEST_RUST_CLIENT=$(deploy/build/program.sh rust-client)
     export HSRAFT_TEST_RUST_CLIENT
     [ -n "${TAILSCALED:-}" ] || chaos-tests/tailscale/build.sh
+    chaos-tests/tailscale/build.sh oldest
     chaos-tests/porcupine/check.sh /dev/stdin <<<"[]"
     deploy/build/tool.sh helm
     deploy/build/python-tools.sh schemathesis chaos-tests/openapi/requirements.txt

@@ -115,9 +115,9 @@ class Client:
         chain = f"chain output {{ type filter hook output priority filter; {rule}; }}"
         self.run("nft", "-f", "-", stdin=f"add table ip stun\nflush table ip stun\ntable ip stun {{\n{chain}\n}}\n")
 
-    def log_in(self, member: Machine) -> None:
+    def log_in(self, member: Machine, *flags: str) -> None:
         """Creates a key at the member and types the line that is printed with it."""
-        result = self.attempt_login(new_login_line(member, "--user alice"))
+        result = self.attempt_login(new_login_line(member, "--user alice"), *flags)
         if result.returncode != 0:
             raise ScenarioError(f"{self.name} cannot log in:\n{result.stdout}")
 

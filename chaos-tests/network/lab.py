@@ -20,15 +20,18 @@ class Options:
 
 
 class Lab:
-    def __init__(self, options: Options, subnet: int, folder: Path, cleanup: ExitStack) -> None:
+    def __init__(
+        self, options: Options, subnet: int, folder: Path, cleanup: ExitStack, is_public: bool = False
+    ) -> None:
         folder.mkdir()
         self.options = options
+        self.subnet = subnet
         self.folder = folder
         self.authority = folder / "ca.pem"
-        self.network = Network(subnet, folder, cleanup)
+        self.network = Network(subnet, folder, cleanup, is_public)
         self._machines: list[Machine] = []
         self._in_use: list[Machine] = []
-        self._script = MachinesScript(folder / "machines", self.network.prefix)
+        self._script = MachinesScript(folder / "machines", self.network.prefix, self.network.name)
         self._machine_namespaces = cleanup.enter_context(ExitStack())
         cleanup.callback(self._script.run, "down")
         self._make_certificates()

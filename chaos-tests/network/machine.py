@@ -26,10 +26,10 @@ METRICS_PORT = 9090
 class MachinesScript:
     """machines.sh, for one network."""
 
-    def __init__(self, folder: Path, prefix: str) -> None:
+    def __init__(self, folder: Path, prefix: str, name: str) -> None:
         self.folder = folder
         script = Path(__file__).resolve().parent.parent / "machines.sh"
-        self.command = ("env", f"MACHINES={folder}", f"MACHINES_NET={prefix}", str(script))
+        self.command = ("env", f"MACHINES={folder}", f"MACHINES_NET={prefix}", f"MACHINES_NAME={name}", str(script))
 
     def run(self, *arguments: str) -> str:
         return run(*self.command, *arguments)

@@ -53,12 +53,14 @@ class Links:
 
 
 class Network:
-    def __init__(self, subnet: int, folder: Path, cleanup: ExitStack) -> None:
-        self.prefix = f"10.77.{subnet}"
+    def __init__(self, subnet: int, folder: Path, cleanup: ExitStack, is_public: bool = False) -> None:
+        """Clients treat a private address in a URL differently from one of the documentation range."""
+        self.prefix = "203.0.113" if is_public else f"10.77.{subnet}"
         self.gateway = f"{self.prefix}.254"
         self.unused_address = f"{self.prefix}.200"
         # The name by which machines.sh finds the namespaces of this network.
-        self._router = "hsraft-" + self.prefix.replace(".", "-")
+        self.name = f"public-{subnet}" if is_public else f"10-77-{subnet}"
+        self._router = f"hsraft-{self.name}"
         self._hosts: list[Host] = []
         self._behind_nat: list[Host] = []
         self._spare_addresses = itertools.cycle([f"{self.prefix}.{number}" for number in range(201, 250)])

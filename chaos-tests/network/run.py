@@ -36,6 +36,7 @@ from scenarios import (
     lost_member,
     lost_quorum,
     monitoring,
+    relay_hosts,
     round_trip,
     routers,
     services,
@@ -43,6 +44,7 @@ from scenarios import (
     slow_links,
     smoke,
     upgrade,
+    without_domain,
     wrong_member,
 )
 from scenarios.context import Context
@@ -53,6 +55,8 @@ from system import ScenarioError
 SCENARIOS: dict[str, Callable[[Context], None]] = {
     **drills.SCENARIOS,
     **host_failure.SCENARIOS,
+    "relay-hosts": relay_hosts.run,
+    "without-domain": without_domain.run,
     **wrong_member.SCENARIOS,
     **shared_failures.SCENARIOS,
     **in_all_variants("vanished-host", lost_member.vanish),

@@ -235,6 +235,9 @@ def drills(api: Client) -> None:
 def cluster(api: Client) -> None:
     api.call("CreateJoinToken", body={"role": "learner", "from": ["192.0.2.0/24"]})
     api.call("RevokeJoinToken", api.call("ListJoinTokens")["tokens"][-1]["id"])
+    api.call("CreateRelayHost", body={"name": "shanghai"})
+    api.call("DeleteRelayHost", api.call("ListRelayHosts")["relayHosts"][-1]["name"])
+    api.call("ListUrls")
     api.call("ConfirmRecoveryKey", body=api.call("CreateRecoveryKey"))
     for operation in "BeginScrub SaveBackup CompareStates UpgradeStatus FinalizeUpgrade ScrubStatus".split():
         api.call(operation)

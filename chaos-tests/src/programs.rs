@@ -41,7 +41,16 @@ pub fn tailscale() -> Result<TailscalePrograms> {
     if let (Some(daemon), Some(cli)) = (std::env::var_os("TAILSCALED"), std::env::var_os("TAILSCALE")) {
         return Ok(TailscalePrograms { daemon: daemon.into(), cli: cli.into() });
     }
-    let folder = build("chaos-tests/tailscale/build.sh", &[])?;
+    build_tailscale(&[])
+}
+
+/// The oldest supported version.
+pub fn oldest_tailscale() -> Result<TailscalePrograms> {
+    build_tailscale(&["oldest"])
+}
+
+fn build_tailscale(arguments: &[&str]) -> Result<TailscalePrograms> {
+    let folder = build("chaos-tests/tailscale/build.sh", arguments)?;
     Ok(TailscalePrograms { daemon: folder.join("tailscaled"), cli: folder.join("tailscale") })
 }
 

@@ -62,6 +62,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     (
         "chaos-tests",
         &[
+            "api",
             "bucket",
             "cli",
             "derp",

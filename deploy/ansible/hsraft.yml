@@ -5,3 +5,9 @@
   become: true
   roles:
     - hsraft
+
+- name: Relay hosts
+  hosts: hsraft_relays
+  become: true
+  roles:
+    - hsraft_relay

@@ -12,6 +12,10 @@ hsraft:
       # Metrics need no authentication, so open this port to Prometheus only.
       metrics_listen_addr: 0.0.0.0:9090
 
+# Optional hosts that run only a relay: docs/cluster/relay-hosts.md
+hsraft_relays:
+  hosts: {}
+
 tailscale_clients:
   hosts:
     web1: { ansible_host: 10.0.1.1 }

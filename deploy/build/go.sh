@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# Prints the path of the Go toolchain that chaos-tests/tailscale/go.mod pins: go.sh WORK_DIRECTORY
+# Prints the path of the Go toolchain that a go.mod pins, by default that of chaos-tests/tailscale: go.sh WORK_DIRECTORY [FILE]
 #
 # Needs any Go from 1.19 on, which is Debian 12's. If that is another version, it only downloads the pinned one into the
 # work directory, as a Go module: GOPROXY decides from where.
 set -euo pipefail
 die() { echo "hsraft: $*" >&2; exit 1; }
 
-toolchain=$(awk '$1 == "toolchain" { print $2 }' "$(dirname "$0")/../../chaos-tests/tailscale/go.mod")
-[ -n "$toolchain" ] || die "chaos-tests/tailscale/go.mod must name a toolchain"
+file=${2:-$(dirname "$0")/../../chaos-tests/tailscale/go.mod}
+toolchain=$(awk '$1 == "toolchain" { print $2 }' "$file")
+[ -n "$toolchain" ] || die "$file must name a toolchain"
 command -v go >/dev/null || die "Go is missing; install it (Debian: golang-go)"
 
 # An old Go cannot read that go.mod, so it runs elsewhere.

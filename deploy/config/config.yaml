@@ -45,6 +45,8 @@ derp:
     stun_listen_addr: 0.0.0.0:3478
     # Add this member's relay to the DERP map.
     automatically_add_embedded_derp_region: true
+    # Make clients use the members' relays only while no relay host or external region responds. (shared)
+    # last_resort: true
     # IPv4 address of the relay in the DERP map. Set it to none to disable IPv4.
     # ipv4: 203.0.113.1
     # IPv6 address of the relay in the DERP map. Set it to none to disable IPv6.
@@ -67,8 +69,8 @@ node:
     # How long an ephemeral node can be offline before it is deleted. Must be longer than 65s. (shared)
     inactivity_timeout: 30m
 
-# Obtain the server certificate for this name through ACME. All members share the certificate. If none of this key,
-# tls_cert_path and cluster.certificate_name is set, the member serves plain HTTP.
+# Obtain the server certificate for this name or public IP address through ACME. All members share the certificate.
+# If none of this key, tls_cert_path and cluster.certificate_name is set, the member serves plain HTTP.
 tls_letsencrypt_hostname: hs.example.com
 # Path to the server certificate chain in PEM format. The file is reloaded when it changes. Requires tls_key_path.
 # tls_cert_path: /etc/hsraft/tls/fullchain.pem
@@ -218,6 +220,12 @@ cluster:
   # Addresses that clients use to reach this member. They are used for cluster.dial_plan and for the member's
   # relay.
   # client_addresses: [203.0.113.1, "2001:db8::1"]
+  # URLs to serve in addition to server_url, such as an earlier one that nodes still use. If listen_addr has the
+  # port of server_url, their ports are opened too.
+  # extra_urls: ["http://203.0.113.1:8080"]
+  # While no other certificate is configured, generate one for the relay and pin it in the DERP map. The client
+  # ports then accept both TLS and plain HTTP.
+  # self_signed_certificate: true
   # Send the members' addresses to clients, so that they can reconnect without DNS. Drained and unreachable
   # members are omitted. Enable this only if there is no proxy and all members use the same port. (shared)
   dial_plan: false

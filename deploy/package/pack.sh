@@ -41,7 +41,7 @@ if readelf -S "$program" | grep -q '\.debug_line'; then
     "${binutils}strip" "$tree/usr/bin/hsraft"
     "${binutils}objcopy" --add-gnu-debuglink="$dist/$name.debug" "$tree/usr/bin/hsraft"
 fi
-install -D -m 0644 deploy/systemd/hsraft.service "$tree/usr/lib/systemd/system/hsraft.service"
+install -D -m 0644 -t "$tree/usr/lib/systemd/system" deploy/systemd/hsraft.service deploy/systemd/hsraft-relay.service
 install -D -m 0644 "$here/sysusers.conf" "$tree/usr/lib/sysusers.d/hsraft.conf"
 install -D -m 0644 "$here/tmpfiles.conf" "$tree/usr/lib/tmpfiles.d/hsraft.conf"
 mkdir -p "$tree/usr/share/man/man1"
@@ -135,6 +135,7 @@ cp -a "$tree/usr" "%{buildroot}/"
 %defattr(-,root,root)
 /usr/bin/hsraft
 /usr/lib/systemd/system/hsraft.service
+/usr/lib/systemd/system/hsraft-relay.service
 /usr/lib/sysusers.d/hsraft.conf
 /usr/lib/tmpfiles.d/hsraft.conf
 /usr/share/bash-completion/completions/hsraft

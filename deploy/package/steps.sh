@@ -17,6 +17,8 @@ after_install() {
     if [ -d /run/systemd/system ] && systemctl --quiet is-active hsraft.service; then
         # Several hosts may be upgraded at the same time, so a restart here could cost the quorum.
         echo "hsraft: the member is still running the previous version. To restart it safely, run: hsraft restart"
+    elif [ -e /var/lib/hsraft-relay/relay.json ]; then
+        echo "hsraft: this is a relay host. To use this version, run: systemctl restart hsraft-relay"
     elif [ -e /var/lib/hsraft/identity ]; then
         echo "hsraft: this host has a member's data. To start the member, run: systemctl enable --now hsraft"
     else
@@ -27,9 +29,9 @@ after_install() {
 
 before_remove() {
     if [ -d /run/systemd/system ]; then
-        systemctl --quiet disable --now hsraft.service || true
+        systemctl --quiet disable --now hsraft.service hsraft-relay.service || true
     elif command -v systemctl >/dev/null; then
-        systemctl --quiet disable hsraft.service || true
+        systemctl --quiet disable hsraft.service hsraft-relay.service || true
     fi
 }
 

@@ -3,14 +3,14 @@ groups:
   - name: hsraft-client-certificates
     rules:
       - alert: HsraftClientCertificateEnds
-        expr: min(hsraft_client_certificate_seconds_left >= 0) < 14 * 86400
+        expr: min(hsraft_client_certificate_seconds_left >= 0 unless hsraft_client_certificate_seconds_left > hsraft_client_certificate_lifetime_seconds / 4) < 14 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "The server certificate expires within 14 days"
           runbook: "incidents/alerts.md#hsraftclientcertificateends"
       - alert: HsraftClientCertificateEndsNow
-        expr: min(hsraft_client_certificate_seconds_left >= 0) < 2 * 86400
+        expr: min(hsraft_client_certificate_seconds_left >= 0 unless hsraft_client_certificate_seconds_left > hsraft_client_certificate_lifetime_seconds / 8) < 2 * 86400
         for: 5m
         labels: { severity: page }
         annotations:
@@ -101,6 +101,13 @@ groups:
         annotations:
           summary: "The relay of an unreachable member was removed from the DERP map"
           runbook: "incidents/alerts.md#hsraftrelaywithdrawn"
+      - alert: HsraftRelayHostDown
+        expr: min by (name) (hsraft_relay_host_up unless on (instance) hsraft_raft_is_leader == 0) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Relay host {{ $labels.name }} is down"
+          runbook: "incidents/alerts.md#hsraftrelayhostdown"
       - alert: HsraftExternalRelayDown
         expr: min by (region) (hsraft_derp_external_up unless on (instance) hsraft_raft_is_leader == 0) == 0
         for: 2m

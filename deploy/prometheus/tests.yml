@@ -240,6 +240,23 @@ tests:
             exp_annotations:
               summary: "The server certificate expires within 2 days or has expired"
               runbook: "incidents/alerts.md#hsraftclientcertificateendsnow"
+  # A certificate for six days that is about to be renewed, and a relay host that fails.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_client_certificate_seconds_left{instance="hs1"}', values: "170000x90" }
+      - { series: 'hsraft_client_certificate_lifetime_seconds{instance="hs1"}', values: "500000x90" }
+      - { series: 'hsraft_relay_host_up{instance="hs1", name="shanghai"}', values: "1x9 0x20" }
+    alert_rule_test:
+      - { eval_time: 90m, alertname: HsraftClientCertificateEnds }
+      - { eval_time: 90m, alertname: HsraftClientCertificateEndsNow }
+      - { eval_time: 11m, alertname: HsraftRelayHostDown }
+      - eval_time: 13m
+        alertname: HsraftRelayHostDown
+        exp_alerts:
+          - exp_labels: { name: shanghai, severity: warning }
+            exp_annotations:
+              summary: "Relay host shanghai is down"
+              runbook: "incidents/alerts.md#hsraftrelayhostdown"
   # Plain HTTP only.
   - interval: 1m
     input_series:

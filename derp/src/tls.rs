@@ -31,7 +31,7 @@ use crate::frame::PROTOCOL_VERSION;
 const META_SPAN: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Age at which a new meta certificate is created.
 const META_RENEW_AFTER: Duration = Duration::from_secs(10 * 24 * 3600);
-/// As long as possible, because nobody renews it, but some clients reject more than 825 days.
+/// As long as possible, because a renewal disconnects clients, but some clients reject more than 825 days.
 const SELF_SIGNED_SPAN: Duration = Duration::from_secs(820 * 24 * 3600);
 /// Allowance for clients whose clocks are behind.
 const SELF_SIGNED_BEFORE: Duration = Duration::from_secs(2 * 24 * 3600);
@@ -95,6 +95,16 @@ impl Certificate {
 impl SelfSigned {
     /// A certificate for DNS names and addresses, valid from now on.
     pub fn new(names: &[String], clock: &dyn Clock) -> Result<SelfSigned, CertificateError> {
+        SelfSigned::with_issuer(names, None, clock)
+    }
+
+    /// One that clients know by its hash. They also meet it around Noise, where they need no valid certificate, but
+    /// report an intercepted connection if its issuer equals its subject.
+    pub fn for_pinning(name: &str, clock: &dyn Clock) -> Result<SelfSigned, CertificateError> {
+        SelfSigned::with_issuer(&[name.to_owned()], Some("hsraft relay"), clock)
+    }
+
+    fn with_issuer(names: &[String], issuer: Option<&str>, clock: &dyn Clock) -> Result<SelfSigned, CertificateError> {
         let now = Duration::from_millis(clock.now_ms());
         let mut params = CertificateParams::default();
         params.distinguished_name = subject(names.first().map_or("relay", String::as_str));
@@ -109,7 +119,10 @@ impl SelfSigned {
         (params.not_before, params.not_after) =
             (epoch + now.saturating_sub(SELF_SIGNED_BEFORE), epoch + now + SELF_SIGNED_SPAN);
         let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(CertificateError::SelfSigned)?;
-        let certificate = params.self_signed(&key).map_err(CertificateError::SelfSigned)?;
+        let mut signer = params.clone();
+        signer.distinguished_name = issuer.map_or(signer.distinguished_name, subject);
+        let certificate =
+            params.signed_by(&key, &rcgen::Issuer::new(signer, &key)).map_err(CertificateError::SelfSigned)?;
         Ok(SelfSigned { certificate_pem: certificate.pem(), key_pem: key.serialize_pem().into() })
     }
 
@@ -117,6 +130,14 @@ impl SelfSigned {
     pub fn certificate(&self) -> Result<Certificate, CertificateError> {
         Certificate::from_pem(self.certificate_pem.as_bytes(), self.key_pem.as_bytes())
     }
+}
+
+/// The cryptography of all ports for clients. Without X25519MLKEM768, which ring lacks, Tailscale 1.106 needs a second
+/// hello and then P-384.
+pub fn server_provider() -> Arc<rustls::crypto::CryptoProvider> {
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.kx_groups.insert(0, rustls::crypto::aws_lc_rs::kx_group::X25519MLKEM768);
+    Arc::new(provider)
 }
 
 /// The relay's side of TLS: one certificate, replaceable while running, with the relay's key behind it.
@@ -154,9 +175,8 @@ impl Identity {
     /// What a TLS server of this relay is configured with: TLS 1.2 and later, HTTP/1.1, no resumption (relayed
     /// connections last for days, so tickets would only cost memory).
     pub fn server_config(self: &Arc<Identity>) -> Arc<ServerConfig> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
         let time = Arc::new(WorldTime(self.clock.clone()));
-        let mut config = ServerConfig::builder_with_details(provider, time)
+        let mut config = ServerConfig::builder_with_details(server_provider(), time)
             .with_safe_default_protocol_versions()
             .expect("ring offers cipher suites for TLS 1.2 and 1.3")
             .with_no_client_auth()

@@ -140,3 +140,16 @@ async fn where_am_i_seen_from() {
     assert_eq!(stage.metrics().stun_requests.with_label_values(&["success"]).get(), 1);
     serving.abort();
 }
+
+#[tokio::test]
+async fn a_post_quantum_client_needs_one_hello() {
+    let (stage, addr, roots) = stage().await;
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.kx_groups =
+        vec![rustls::crypto::aws_lc_rs::kx_group::X25519MLKEM768, rustls::crypto::ring::kx_group::SECP384R1];
+    let config = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&[&TLS13]).unwrap();
+    let connector = TlsConnector::from(Arc::new(config.with_root_certificates(roots).with_no_client_auth()));
+    let stream = stage.world.net.connect(&addr.to_string()).await.unwrap();
+    let stream = connector.connect(addr.ip().into(), stream).await.unwrap();
+    assert_eq!(stream.get_ref().1.handshake_kind(), Some(rustls::HandshakeKind::Full));
+}

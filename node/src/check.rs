@@ -55,6 +55,8 @@ pub struct CheckTarget {
     pub client_certificate: Option<Result<Timestamp, String>>,
     /// The cluster keeps the certificate for clients.
     pub has_cluster_certificate: bool,
+    /// Although the URL is `http://`.
+    pub serves_tls_at_443: bool,
 }
 
 impl CheckTarget {
@@ -122,7 +124,7 @@ async fn look(args: &CheckArgs, global: &GlobalOptions, place: &CheckTarget, wor
             CheckKind::Certs => {
                 let client = place.client_certificate.as_ref();
                 lines.extend(findings::certs(client, place.has_cluster_certificate, &status, now(world)));
-                lines.extend(findings::plain_server_url(&place.server_url));
+                lines.extend(findings::plain_server_url(&place.server_url).filter(|_| !place.serves_tls_at_443));
             }
             CheckKind::Clock => lines.extend(findings::clock(&status)),
             CheckKind::Backup => {

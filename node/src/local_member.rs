@@ -28,6 +28,12 @@ pub struct LocalMemberStatus {
     pub has_caught_up: bool,
 }
 
+/// Asks the running member which nodes these options would cut off.
+pub async fn url_warnings(options: &node::Options) -> Vec<String> {
+    let Some(socket) = options.unix_socket.as_deref().filter(|socket| files::exists(socket)) else { return Vec::new() };
+    cli::urls::warnings(&LocalMember::at(socket).ctx.client, &options.urls()).await
+}
+
 /// A member that began a moment ago.
 pub struct LocalMember {
     ctx: CommandContext,

@@ -64,6 +64,19 @@ pub async fn restart(
 ) -> Result<(), Problem> {
     let way = if args.prepare_stop { None } else { Some(RestartMethod::choose(args.command, global).await?) };
     let before = this_member(ctx).await?;
+    if way.is_some()
+        && let Ok(config) = crate::read_config(global)
+    {
+        let cut_off = crate::local_member::url_warnings(&config.options).await;
+        ctx.output.warn(&cut_off);
+        // Scripts restart as they always have.
+        if !cut_off.is_empty()
+            && std::io::IsTerminal::is_terminal(&std::io::stdin())
+            && !ctx.is_confirmed("Restart anyway?")
+        {
+            return cli::users::declined(ctx, "Nothing was changed");
+        }
+    }
     let needs = if way.is_some() { Needs::AllVoters } else { Needs::Quorum };
     let turn = RollingRestart { ctx, before: &before, needs, by_hand: before.draining, last_line: String::new() };
     let is_only_voter = before.role == "voter" && list(ctx).await?.summary.voters == 1;

@@ -246,7 +246,7 @@ async fn until_end(
             _ = signals.hang_up.recv() => {
                 service.reloads();
                 drop(reloader.reload(server, &ReloadRequest::default()).await);
-                service.reloaded();
+                service.ready();
             }
             Some((request, result)) = reloader.requests.recv() => drop(result.send(reloader.reload(server, &request).await)),
         }

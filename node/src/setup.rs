@@ -7,7 +7,7 @@ mod file;
 mod init;
 mod join;
 pub mod ports;
-mod service;
+pub mod service;
 
 use std::{
     collections::BTreeMap,

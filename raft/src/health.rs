@@ -77,6 +77,7 @@ pub struct Inner {
     pub client_port_closed: Option<String>,
     failing_services: BTreeMap<String, String>,
     unapplied_edits: Vec<String>,
+    pub relay_hosts: BTreeMap<u32, Instant>,
     pub maps_delivered: Option<(u64, u64)>,
     duplicated_nodes: Vec<NodeId>,
     pub staleness: staleness::Staleness,
@@ -186,6 +187,12 @@ impl HealthTracker {
 
     pub fn report_unapplied_edits(&self, lines: Vec<String>) {
         self.inner().unapplied_edits = lines;
+    }
+
+    pub fn relay_hosts(&self) -> Vec<u32> {
+        let hosts = &mut self.inner().relay_hosts;
+        hosts.retain(|_, at| at.elapsed() < Duration::from_secs(10));
+        hosts.keys().copied().collect()
     }
 
     pub fn maps_delivered(&self) -> Option<(u64, u64)> {

@@ -24,6 +24,7 @@ mod policy;
 mod pre_auth_keys;
 mod presence;
 mod register;
+mod relay_hosts;
 mod report;
 mod requests;
 mod reset_clock;
@@ -145,7 +146,9 @@ impl State {
                 self.rotate_authority(before, certificate, cross, key)
             }
             Command::MoveCertificate { member, generation } => self.move_certificate(member, generation),
-            Command::WantCertificate { member, request } => self.want_certificate(member, request),
+            Command::WantCertificate { member, request, extra } => {
+                self.want_certificates(member, request.into_iter().chain(extra).collect())
+            }
             Command::OrderCertificate { name, order, key } => self.order_certificate(&name, order, key),
             Command::IssueCertificate { name, chain, not_before, not_after, key } => {
                 self.issue_certificate(&name, chain, not_before, not_after, key)
@@ -153,6 +156,12 @@ impl State {
             Command::FailCertificate { name, error, retry_at } => self.fail_certificate(&name, error, retry_at),
             Command::SetDerpRegions { regions } => self.set_derp_regions(regions),
             Command::RegionHealth { region, responds } => self.set_region_health(region, responds),
+            Command::CreateRelayHost { name, token_sha256, token_expires_at } => {
+                self.create_relay_host(name, token_sha256, token_expires_at)
+            }
+            Command::JoinRelayHost { token_sha256, endpoint } => self.join_relay_host(&token_sha256, endpoint),
+            Command::ReportRelayHost { key, report } => self.report_relay_host(&key, report),
+            Command::DeleteRelayHost { name } => self.delete_relay_host(&name),
             Command::DrillWrite { drill, writer, serial } => self.drill_write(drill, writer, serial),
             Command::RecordDrill { drill, verdict } => self.record_drill(&drill, &verdict),
             Command::RelayHealth { member, responds } => self.set_relay_health(member, responds),

@@ -173,6 +173,9 @@ pub enum Command {
         member: MemberId,
         #[serde(rename = "wish")]
         request: Option<CertificateRequest>,
+        /// For its extra URLs.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        extra: Vec<CertificateRequest>,
     },
     /// An ACME order was started; the private key is for the requested certificate.
     OrderCertificate {
@@ -219,6 +222,25 @@ pub enum Command {
     RecordDrill {
         drill: String,
         verdict: String,
+    },
+    /// Reserves a name and a region for a relay host, which can then join with the token.
+    CreateRelayHost {
+        name: String,
+        token_sha256: [u8; 32],
+        token_expires_at: Timestamp,
+    },
+    /// Uses the token. The proposing member has reached the host at its address.
+    JoinRelayHost {
+        token_sha256: [u8; 32],
+        endpoint: RelayEndpoint,
+    },
+    /// A relay host has a new version or certificate.
+    ReportRelayHost {
+        key: tailcfg::MachineKey,
+        report: RelayReport,
+    },
+    DeleteRelayHost {
+        name: String,
     },
 
     // users
@@ -647,6 +669,8 @@ pub struct NodeReport {
     /// The answer to c2n `/vip-services`; replaces the whole list.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub services: Option<OfferedServices>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub login_url: Option<String>,
 }
 
 /// A map stream was opened or closed.

@@ -55,6 +55,9 @@ fn check_cluster(tables: &Tables) {
         }
     }
     assert!(tables.members.is_empty() || !names.is_empty(), "somebody is active");
+    for id in tables.relay_hosts.values().map(|host| host.region_id) {
+        assert!(regions.insert(id) && !tables.derp_regions.contains_key(&id), "region {id} is one relay host's");
+    }
     for (id, token) in &tables.join_tokens {
         assert_eq!(*id, token.id, "a token stands under its id");
         assert!(token.used <= token.uses, "token {id} let in no more than it may");

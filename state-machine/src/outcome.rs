@@ -205,6 +205,7 @@ pub enum ObjectKind {
     Service,
     Attribute,
     Drill,
+    RelayHost,
 }
 
 impl fmt::Display for ObjectKind {
@@ -228,6 +229,7 @@ impl fmt::Display for ObjectKind {
             ObjectKind::SignIn => "sign-in",
             ObjectKind::Webhook => "webhook",
             ObjectKind::Drill => "drill",
+            ObjectKind::RelayHost => "relay host",
             ObjectKind::TextRecord => "TXT record",
             ObjectKind::Service => "service",
             ObjectKind::Attribute => "attribute",

@@ -100,6 +100,10 @@ reasons! {
     region_id_range(id) => "id {id} is not between 1 and 65535";
     region_id_of_member(id) => "id {id} belongs to a member of the cluster";
     too_many_relays(id, most) => "region {id} has more than {most} relays";
+    relay_token_unknown() => "its token is unknown; create one with: hsraft relays create NAME";
+    relay_token_used() => "its token was used by another host; create one with: hsraft relays create NAME";
+    relay_token_expired(name) => "its token has expired; create another with: hsraft relays create {name}";
+    relay_host_joined(name) => "this host has already joined as {name}; to join again, first run: hsraft relays delete {name}";
     relay_name_missing(id) => "a relay of region {id} has no name";
 
     user_id_reserved(tagged_devices) => "{tagged_devices} is reserved for tagged nodes",

@@ -45,6 +45,15 @@ impl State {
         for id in self.webhooks().keys().filter(|id| !later.webhooks().contains_key(*id)) {
             add(ObjectKind::Webhook, id, vec![("was deleted", Command::DeleteWebhook { id: id.clone() })]);
         }
+        for (name, host) in self.relay_hosts().iter().filter(|(_, host)| host.joined.is_some()) {
+            if later.relay_hosts().get(name).is_none_or(|now| now.region_id != host.region_id) {
+                add(
+                    ObjectKind::RelayHost,
+                    name,
+                    vec![("was deleted", Command::DeleteRelayHost { name: name.clone() })],
+                );
+            }
+        }
         all
     }
 

@@ -49,6 +49,7 @@ macro_rules! every_table {
             29 "freed_addresses" freed_addresses;
             30 "settings_history" settings_history;
             31 "drill_writers" drill_writers;
+            32 "relay_hosts" relay_hosts;
         }
     };
 }
@@ -305,6 +306,7 @@ rows_with_ids! {
     AuditRow.number: u64;
     Webhook.id: String;
     Service.name: String;
+    RelayHost.name: String;
     NodeEvent.number: u64;
     DerpRegion.id: u32;
     CertificateAuthority.generation: u64;

@@ -67,6 +67,7 @@ pub(crate) struct Tables {
     pub freed_addresses: OrdMap<IpNet, FreedAddress>,
     pub settings_history: OrdMap<u64, Arc<crate::SettingsVersion>>,
     pub drill_writers: OrdMap<String, Arc<crate::DrillWriter>>,
+    pub relay_hosts: OrdMap<String, Arc<RelayHost>>,
 }
 
 /// The position in the log, and the time.
@@ -94,7 +95,7 @@ pub(crate) struct ClusterRow {
     pub last_node_event: u64,
     #[serde(skip_serializing_if = "is_zero")]
     pub last_service: u64,
-    /// The last DERP region given to a member.
+    /// The last DERP region given to a member or a relay host.
     pub last_region: u32,
     /// The last sequentially assigned address; the next search starts after it.
     pub last_ipv4: Option<Ipv4Addr>,
@@ -107,6 +108,9 @@ pub(crate) struct ClusterRow {
     /// When the cluster was restored or recovered, unless its sealing key was rotated since.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_at: Option<Timestamp>,
+    /// The id before the first restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_id: Option<String>,
 }
 
 /// Region ids up to this one are for external relays.
@@ -130,6 +134,7 @@ impl Default for ClusterRow {
             recovery_confirmed: None,
             old_tokens_until: None,
             restored_at: None,
+            first_id: None,
         }
     }
 }

@@ -22,6 +22,7 @@ impl State {
             settings: self.tables.settings.clone(),
             members: self.tables.members.clone(),
             derp_regions: self.tables.derp_regions.clone(),
+            relay_hosts: self.tables.relay_hosts.clone(),
             users: users.into_iter().map(|user| (user.id, user)).collect(),
             nodes: nodes.into_iter().map(|node| (node.id, without_attributes(node))).collect(),
             pre_auth_keys: pre_auth_keys.into_iter().map(|key| (key.id, key)).collect(),

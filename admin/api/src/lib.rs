@@ -5,6 +5,7 @@
 //! | [`types`] | the objects of REST v1, with Headscale's names |
 //! | [`cluster`], [`certificates`], [`policy`], [`transfer`] | our own objects below `/api/v1/cluster` |
 //! | [`services`], [`posture`] | services and their hosts; the attributes of a node |
+//! | [`relays`], [`urls`] | relay hosts and their tokens; the URLs that nodes use |
 //! | [`formats`] | how ids and times are written |
 //! | [`client`] | HTTP over the local member's socket, or to a remote member |
 //! | [`problem`] | why a command failed, and its exit code |
@@ -23,6 +24,7 @@ pub mod key_format;
 pub mod policy;
 pub mod posture;
 pub mod problem;
+pub mod relays;
 pub mod secrets;
 pub mod services;
 pub mod settings;
@@ -30,6 +32,7 @@ pub mod systemd;
 pub mod terminal;
 pub mod transfer;
 pub mod types;
+pub mod urls;
 pub mod version;
 pub mod yaml;
 

@@ -14,6 +14,7 @@ macro_rules! settings {
 
 settings! {
     ACME_EAB_HMAC_KEY = "acme_eab_hmac_key";
+    ACME_DNS_SECRET = "acme_dns.secret";
     OIDC_CLIENT_SECRET = "oidc.client_secret";
     S3_SECRET_ACCESS_KEY = "cluster.backup_s3.secret_access_key";
     S3_SESSION_TOKEN = "cluster.backup_s3.session_token";
@@ -93,6 +94,8 @@ pub const OAUTH_TOKEN: &str = "hskey-oauthtok-";
 pub const CONSOLE_SESSION: &str = "hscs-";
 /// What the token of a drill starts with.
 pub const DRILL_TOKEN: &str = "hsdrill-";
+/// What the token of a relay host starts with.
+pub const RELAY_TOKEN: &str = "hsrelay-";
 /// What the secret of a webhook starts with.
 pub const WEBHOOK: &str = "hswhsec-";
 /// What a private key for Noise, DERP or WireGuard starts with.
@@ -109,6 +112,7 @@ pub const PREFIXES: &[(&str, SecretShape)] = &[
     (OAUTH_TOKEN, SecretShape::Word),
     (CONSOLE_SESSION, SecretShape::Word),
     (DRILL_TOKEN, SecretShape::Word),
+    (RELAY_TOKEN, SecretShape::Word),
     (WEBHOOK, SecretShape::Word),
     (PRIVATE_KEY, SecretShape::Word),
     // Join tokens and recovery keys. The crate `raft` makes them and cannot depend on this one; a test compares.

@@ -332,6 +332,9 @@ pub fn page(status: &ClusterStatus, now: Timestamp) -> String {
         counted(nodes, "node")
     );
     page += &table(&status.members, now).render();
+    if !status.relay_hosts.is_empty() {
+        page += &format!("\n{}", crate::relays::table(&status.relay_hosts));
+    }
     let summary = ClusterSummary { verdict: Some(status.verdict), advice: Vec::new(), ..status.summary.clone() };
     page += &footer(&summary, now);
     for reason in &status.reasons {

@@ -14,6 +14,8 @@ const GROUPS: [(&str, &[&str]); 8] = [
         &[
             "token",
             "member",
+            "relays",
+            "urls",
             "drain",
             "undrain",
             "restart",

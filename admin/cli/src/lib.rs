@@ -36,6 +36,7 @@ pub mod output;
 mod policy;
 mod pre_auth_keys;
 pub mod program;
+pub mod relays;
 mod routes;
 mod server;
 mod services;
@@ -44,6 +45,7 @@ mod shell;
 mod ssh;
 pub mod table;
 mod upgrade;
+pub mod urls;
 pub mod users;
 pub mod verify;
 mod webhooks;
@@ -117,7 +119,7 @@ pub enum CliCommand {
     /// Create a cluster with this machine as its first member, and print the join command for the next member
     #[command(
         alias = "found",
-        after_help = "Examples:\n  hsraft init https://hs.example.com\n  hsraft init https://hs.example.com --cert fullchain.pem --key privkey.pem\n  hsraft init https://hs.example.com --plain-http   # behind a proxy that terminates TLS"
+        after_help = "Examples:\n  hsraft init https://hs.example.com\n  hsraft init https://hs.example.com --cert fullchain.pem --key privkey.pem\n  hsraft init http://203.0.113.1:8080\n  hsraft init https://hs.example.com --plain-http   # behind a proxy that terminates TLS"
     )]
     Init(InitArgs),
     /// Run a member; if the data directory is empty, this creates a new cluster
@@ -207,6 +209,12 @@ pub enum CliCommand {
     /// Manage join tokens, which admit new members
     #[command(subcommand)]
     Token(cluster::TokenCommand),
+    /// Manage relay hosts, which run only DERP and STUN
+    #[command(subcommand, alias = "relay")]
+    Relays(relays::RelayCommand),
+    /// List the server URLs in use, and the nodes that do not use the current one
+    #[command(after_help = "Example:\n  hsraft urls")]
+    Urls,
     /// Drain a member before maintenance: it gives up leadership, moves its clients, and reports itself as not ready
     #[command(after_help = "Example:\n  hsraft drain hs2")]
     Drain(cluster::DrainArgs),
@@ -457,6 +465,8 @@ async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result
         CliCommand::Member(command) => cluster::member(command, ctx).await,
         CliCommand::Status => return cluster::status(ctx).await,
         CliCommand::Token(command) => cluster::token(command, ctx).await,
+        CliCommand::Relays(relays::RelayCommand::Manage(command)) => relays::run(command, ctx).await,
+        CliCommand::Urls => urls::list(ctx).await,
         CliCommand::Clock(command) => clock::run(command, ctx).await,
         CliCommand::Upgrade(command) => return upgrade::run(command, ctx).await,
         CliCommand::TransferLeader(args) => cluster::transfer_leader(args, ctx).await,

@@ -22,6 +22,7 @@ const ROOTS = [
   'EmptyWithWarnings',
   'ExtraRecords',
   'NewJoinToken',
+  'NewRelayHost',
   'NewWebhook',
   'NodeDetailsReply',
   'NodeIds',

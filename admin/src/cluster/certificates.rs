@@ -158,6 +158,7 @@ fn view(api: &Api, state: &State) -> CertificateStatus {
             _ if row.request.directory == MANUAL_CERTIFICATE => "",
             AcmeChallengeKind::Http01 => "HTTP-01",
             AcmeChallengeKind::TlsAlpn01 => "TLS-ALPN-01",
+            AcmeChallengeKind::Dns01 => "DNS-01",
         }
         .into(),
         state: match (&row.order, row.failures) {
@@ -223,8 +224,9 @@ pub(crate) async fn set_client_certificate(
     Json(given): Json<SetClientCertificateRequest>,
 ) -> Result<Reply<SetClientCertificateReply>, ApiError> {
     let state = api.backend.latest();
-    let row = state.certificates().values().find(|row| row.request.directory == MANUAL_CERTIFICATE);
-    let name = row.map(|row| row.request.name.clone()).ok_or_else(|| {
+    let rows = state.certificates().values().filter(|row| row.request.directory == MANUAL_CERTIFICATE);
+    let names = Vec::from_iter(rows.map(|row| &row.request.name));
+    let first = names.first().ok_or_else(|| {
         ApiError::unfit(
             &codes::CERTIFICATE_UNWANTED,
             "no member uses a certificate managed by the cluster; replace tls_cert_path and tls_key_path with \
@@ -234,11 +236,15 @@ pub(crate) async fn set_client_certificate(
     let chain = certificates_only(&given.chain);
     let parsed = CertificateChain::from_pem(chain.as_bytes(), given.key.as_bytes());
     let facts = parsed.map_err(|error| ApiError::invalid(error.to_string()))?.facts().clone();
+    // With extra URLs there are several names.
+    let name = names.iter().find(|name| facts.covers(name)).unwrap_or(first).to_string();
     facts.refuse(&name, api.now()).map_err(ApiError::invalid)?;
-    let key = api.backend.seal(&ManagedCertificate::key(&name), given.key.as_bytes())?;
     let (not_before, not_after) = (facts.not_before, facts.not_after);
-    let command = Command::IssueCertificate { name: name.clone(), chain, not_before, not_after, key };
-    api.propose(&caller, command).await?;
+    for name in names.into_iter().filter(|name| facts.covers(name)).cloned().collect::<Vec<_>>() {
+        let key = api.backend.seal(&ManagedCertificate::key(&name), given.key.as_bytes())?;
+        api.propose(&caller, Command::IssueCertificate { name, chain: chain.clone(), not_before, not_after, key })
+            .await?;
+    }
     tracing::info!(by = caller.by, name, until = %not_after, "client certificate set");
     Ok(Reply(SetClientCertificateReply { name, not_after: Some(not_after) }))
 }

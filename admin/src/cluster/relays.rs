@@ -25,7 +25,8 @@ pub(crate) async fn list(Shared(api): Shared<Api>) -> Reply<RelayList> {
             key: raft_view.contacts.get(&member.id).map(|contact| contact.relay_key.clone()).unwrap_or_default(),
         })
     });
-    let external = state.derp_regions().values().flat_map(|region| {
+    let regions = Vec::from_iter(state.other_regions());
+    let external = regions.iter().flat_map(|region| {
         region.nodes.iter().filter(|node| !node.stun_only).map(|node| RelayNode {
             region: region.id,
             host_name: node.host_name.clone(),

@@ -24,6 +24,8 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
     });
     duplicated
         .chain(regions)
+        .chain(super::relay_hosts::warnings(state, raft_view.now))
+        .chain(super::urls::warnings(state))
         .chain(
             super::delivery::of(state, raft_view, state.revision().0)
                 .warning("recent changes")
@@ -81,8 +83,9 @@ pub(crate) fn apps(state: &State) -> Vec<String> {
 
 fn no_relay(state: &State) -> Option<String> {
     let has_relay = state.active_members().any(|member| member.relay.is_some())
-        || state.derp_regions().values().flat_map(|region| &region.nodes).any(|node| !node.stun_only);
+        || state.other_regions().any(|region| region.nodes.iter().any(|node| !node.stun_only));
     let text = "the DERP map has no relay, so tailscale up does not finish on clients; set derp.server.enabled: true \
-                with an https server_url, or add a DERP map to derp.urls or derp.paths";
+                with an https server_url or cluster.self_signed_certificate: true, add a relay host, or \
+                add a DERP map to derp.urls or derp.paths";
     (!has_relay).then(|| text.to_owned())
 }

@@ -76,12 +76,7 @@ pub(crate) async fn create(
     Extension(caller): Extension<Caller>,
     Json(request): StrictJson<CreateJoinTokenRequest>,
 ) -> Result<Reply<NewJoinToken>, ApiError> {
-    let ttl = request.ttl_secs.map_or(LIFE, Duration::from_secs);
-    if ttl.is_zero() || ttl > LIFE_MAX {
-        return Err(ApiError::invalid(
-            "the lifetime of a join token must be between 1 second and 24 hours, such as --ttl 15m",
-        ));
-    }
+    let ttl = lifetime(request.ttl_secs)?;
     let role = match request.role.as_str() {
         "" | "voter" => MemberRole::Voter,
         "learner" => MemberRole::Learner,
@@ -103,6 +98,16 @@ pub(crate) async fn create(
     let stored = [fresh].into_iter().chain(earlier).find(|token| state.join_token(&token.prefix).is_some());
     let token = stored.ok_or_else(|| ApiError::not_found("the join token was revoked in the meantime"))?.text;
     Ok(Reply(NewJoinToken { token, addresses: addresses(&api), ttl_secs: ttl.as_secs() }))
+}
+
+pub(super) fn lifetime(ttl_secs: Option<u64>) -> Result<Duration, ApiError> {
+    let ttl = ttl_secs.map_or(LIFE, Duration::from_secs);
+    if ttl.is_zero() || ttl > LIFE_MAX {
+        return Err(ApiError::invalid(
+            "the lifetime of a join token must be between 1 second and 24 hours, such as --ttl 15m",
+        ));
+    }
+    Ok(ttl)
 }
 
 /// Reads `10.0.0.0/24`, or one address.

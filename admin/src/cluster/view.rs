@@ -502,6 +502,7 @@ pub fn status(state: &State, raft_view: &RaftView) -> ClusterStatus {
         reasons: summary.advice.clone(),
         findings: verdict.findings,
         cluster_id: state.cluster_id().to_owned(),
+        relay_hosts: api::relays::RelayHostInfo::all(state, raft_view.now),
         server_url: state.settings().server_url.clone(),
         me: name_of(state, raft_view.me),
         leader: summary.leader.clone(),

@@ -107,5 +107,8 @@ fn details(state: &State, node: &Node, row: NodeRow) -> NodeDetails {
 /// The member whose region it is, or the name of one outside.
 pub(crate) fn region_name(state: &State, id: u32) -> String {
     let member = state.members().values().find(|member| member.region_id == id).map(|member| member.name.clone());
-    member.or_else(|| state.derp_regions().get(&id).map(|region| region.name.clone())).unwrap_or_default()
+    member
+        .or_else(|| state.derp_regions().get(&id).map(|region| region.name.clone()))
+        .or_else(|| state.relay_hosts().values().find(|host| host.region_id == id).map(|host| host.name.clone()))
+        .unwrap_or_default()
 }

@@ -23,12 +23,14 @@ pub fn of(state: &State, new: &Settings) -> SettingsReport {
             counted(outside(new), "node")
         ));
     }
-    if old.server_url != new.server_url && !nodes.is_empty() {
-        warnings.push(format!(
-            "keep {} working: it is the login server of {}",
-            old.server_url,
-            counted(nodes.len(), "node")
-        ));
+    if old.server_url != new.server_url {
+        warnings.extend(api::urls::UrlList::counts(state).unserved(std::slice::from_ref(&new.server_url)).map(|it| {
+            format!(
+                "keep {} working: it is the login server of {}; see cluster.extra_urls",
+                it.url,
+                counted(it.nodes, "node")
+            )
+        }));
     }
     SettingsReport {
         changes: changes(&entries(old), &entries(new)),

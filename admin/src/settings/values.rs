@@ -96,6 +96,7 @@ pub const SETTINGS: &[Setting] = &[
     setting!("presence.member_loss_grace", member_loss_grace_secs, duration),
     setting!("cluster.audit_rows", audit_rows),
     setting!("cluster.audit_retention", audit_retention_secs, duration),
+    setting!("derp.server.last_resort", derp_last_resort),
     setting!("cluster.dial_plan", dial_plan),
     setting!("cluster.cert_dns.mode", node_certificates, certificate_mode),
     Setting {

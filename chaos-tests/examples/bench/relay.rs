@@ -1,17 +1,19 @@
-//! What packets and connections cost a DERP relay over TLS: a member's, and derper.
+//! What packets and connections cost a DERP relay over TLS: a member's, a relay host's, and derper.
 //!
 //! The relay runs on core 0, the clients on core 1. Method and figures: `docs/reference/performance.md`.
 
 use std::{
+    cell::RefCell,
     path::{Path, PathBuf},
     process::Stdio,
-    sync::Arc,
     time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
+    client::{Connection, Identity},
     lab_cluster::free_ports,
+    programs,
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster},
@@ -25,7 +27,6 @@ use tokio::{
     process::{Child, Command},
     time::{Instant, sleep, timeout},
 };
-use tokio_rustls::TlsConnector;
 use world::World;
 
 use crate::{
@@ -63,15 +64,10 @@ pub async fn run(arguments: Arguments) -> Result<()> {
     let made = rcgen::generate_simple_self_signed([HOST.to_owned()])?;
     world.disk.write(certificate.as_ref(), made.cert.pem().as_bytes())?;
     world.disk.write(key.as_ref(), made.signing_key.serialize_pem().as_bytes())?;
-    let mut roots = rustls::RootCertStore::empty();
-    roots.add(made.cert.der().clone())?;
-    let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let mut tls = tls.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth();
-    tls.resumption = rustls::client::Resumption::disabled();
-    let tls = TlsConnector::from(Arc::new(tls));
+    let keys = Vec::from_iter((0..arguments.connections + 2 + 4 * PAIRS).map(|_| world.entropy.bytes()));
     let relay = |port: u16, pid: Option<u32>| RelayUnderLoad {
         world: world.clone(),
-        tls: tls.clone(),
+        keys: RefCell::new(keys.clone()),
         address: format!("127.0.0.1:{port}"),
         processes: ServerProcesses(pid.into_iter().collect()),
     };
@@ -95,8 +91,35 @@ pub async fn run(arguments: Arguments) -> Result<()> {
     cluster.start_with(0, &settings)?;
     cluster.known().await?;
     relay(cluster.members[0].place.derp, cluster.pid(0)).measure(&arguments, &mut table).await?;
+    table.begin_run("relay host".into());
+    for key in &keys {
+        let identity =
+            Identity { node_key: PrivateKey::from_bytes(*key).public(), ..Identity::new(&world.entropy, "node") };
+        Connection::open_registered(&world, &cluster.members[0].address(), &identity, &cluster.auth_key).await?;
+    }
+    run_on_core(0).await?;
+    let (child, port) = start_relay_host(&cluster, &folder.path().join("relay"), &world).await?;
+    relay(port, child.id()).measure(&arguments, &mut table).await?;
     table.print();
     Ok(())
+}
+
+async fn start_relay_host(cluster: &ProcessCluster, folder: &Path, world: &World) -> Result<(Child, u16)> {
+    let (program, port) = (programs::hsraft()?, free_ports(world, 1).await?);
+    let created = Command::new(&program)
+        .args(["relays", "create", "relay", "--socket"])
+        .arg(cluster.members[0].socket())
+        .output()
+        .await?;
+    let (address, mut join) = (format!("127.0.0.1:{port}"), Command::new(&program));
+    join.args(String::from_utf8(created.stdout)?.split_whitespace().skip(1));
+    join.args(["--listen", &address, "--stun-listen", &address, "--data-dir"]).arg(folder);
+    let mut child = join.stderr(Stdio::null()).kill_on_drop(true).spawn()?;
+    while world.disk.read(&folder.join("admitted.json"))?.is_none() {
+        ensure!(child.try_wait()?.is_none(), "the relay host ended at its start");
+        sleep(Duration::from_millis(100)).await;
+    }
+    Ok((child, port))
 }
 
 async fn start_derper(program: &Path, folder: &Path, world: &World) -> Result<(Child, u16)> {
@@ -114,7 +137,8 @@ async fn start_derper(program: &Path, folder: &Path, world: &World) -> Result<(C
 
 struct RelayUnderLoad {
     world: World,
-    tls: TlsConnector,
+    /// Private keys that have not connected yet.
+    keys: RefCell<Vec<[u8; 32]>>,
     address: String,
     processes: ServerProcesses,
 }
@@ -132,6 +156,7 @@ impl RelayUnderLoad {
         let [cpu, memory] = [(self.processes.cpu_secs() - cpu) * 1e3, self.processes.memory_kb()? - memory]
             .map(|all| all / idle.len() as f64);
         table.record("CPU time per new connection; memory per connection", format!("{cpu:.2} ms; {memory:.1} KB"));
+        table.record("Memory with these connections", format!("{:.0} MB", self.processes.memory_kb()? / 1024.0));
 
         let mut micros = Vec::new();
         for _ in 0..5000 {
@@ -177,8 +202,8 @@ impl RelayUnderLoad {
 
     async fn connect(&self) -> Result<RelayClient> {
         let stream = BufReader::with_capacity(64 << 10, self.world.net.connect(&self.address).await?);
-        let stream = Box::new(self.tls.connect(HOST.try_into()?, stream).await?);
-        let key = PrivateKey::generate(&self.world.entropy);
+        let stream = Box::new(api::client::unverified_tls(HOST, stream).await?);
+        let key = PrivateKey::from_bytes(self.keys.borrow_mut().pop().context("too few keys")?);
         Ok((key.public(), DerpClient::connect(stream, &key, &ClientInfo::default(), &self.world.entropy).await?))
     }
 }

@@ -75,7 +75,9 @@ def prolong(context: Context) -> None:
 def _prepare(round_trip_ms: int, context: Context) -> tuple[Tailnet, Client]:
     tailnet = Tailnet(context, Variant(Links(round_trip_ms=round_trip_ms, uplink_mbit=10), True), placement=True)
     tailnet.others[0].run("hsraft recovery-key create --force >recovery-key")
-    store = Bucket(tailnet.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup), context.cleanup)
+    store = Bucket(
+        tailnet.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup), context.cleanup
+    )
     for member in tailnet.members:
         member.configure("cluster", "  drills: true\n")
         configure_backups(member, store.endpoint)

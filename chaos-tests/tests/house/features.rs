@@ -35,7 +35,8 @@ fn the_binary_and_the_tests_share_their_dependencies() {
     let (binary, tests) = (crates(&["--workspace", "--edges", "no-dev"]), crates(&["--workspace"]));
     let different: Vec<_> = binary.difference(&tests).collect();
     assert!(different.is_empty(), "run `make features`: {different:#?}");
-    assert!(has_feature(&tests, "rustls", "ring") && !has_feature(&tests, "rustls", "aws-lc-rs"));
+    // With two providers rustls has no default, so clippy.toml forbids the builders that need one.
+    assert!(has_feature(&tests, "rustls", "ring") && has_feature(&tests, "rustls", "aws_lc_rs"));
 }
 
 #[test]

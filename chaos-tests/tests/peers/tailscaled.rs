@@ -28,6 +28,24 @@ async fn two_daemons_ping_each_other() {
     two.ping(&one.address().await).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_oldest_and_the_current_client_talk_after_a_restart_of_their_member() {
+    let oldest = chaos_tests::programs::oldest_tailscale().unwrap();
+    let Some(programs) = isolate("tailscaled::the_oldest_and_the_current_client_talk_after_a_restart_of_their_member")
+    else {
+        return;
+    };
+    let (mut cluster, port) = (start(1).await, greeter().await);
+    let old = log_in(&cluster, &oldest, "old", 0, &[]).await;
+    cluster.kill(0).await.unwrap();
+    cluster.start_all().await.unwrap();
+    let new = log_in(&cluster, &programs, "new", 0, &[]).await;
+    for (from, to) in [(&old, new.address().await), (&new, old.address().await)] {
+        let greeted = async || from.is_greeted(&to, port, Duration::from_secs(3)).await.then_some(()).ok_or(to.clone());
+        until("a connection", greeted).await;
+    }
+}
+
 /// A port that is not allowed is closed, an allowed one open, and when the policy changes it is the other way round.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_daemons_obey_the_policy() {

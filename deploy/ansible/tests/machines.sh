@@ -128,6 +128,19 @@ play "$here/hsraft.yml" || fail "the second run"
 [ "$(changed)" = 0 ] || fail "the second run changed something"
 say "the second run changes nothing"
 
+machines up hs5
+machines sh hs5 "echo $MACHINES_NET.1 hs.example.com >>/etc/hosts"
+echo "hsraft_relays: { hosts: { hs5: { ansible_host: $MACHINES_NET.5 } } }" >>"$work/inventory.yml"
+play "$here/hsraft.yml" --limit hs5 -e '{"hsraft_relay_arguments": ["--listen", "0.0.0.0:22"]}' && fail "a relay on a port in use"
+grep -q 'cannot listen on' "$work/play.log" || fail "the reason why the relay host did not join is missing"
+play "$here/hsraft.yml" --limit hs5 || fail "a relay host"
+[ "$(machines sh hs2 'hsraft relays list -o json' | jq -r '.[].state')" = up ] || fail "the relay host is not up"
+play "$here/hsraft.yml" --limit hs5 || fail "the second run for a relay host"
+[ "$(changed)" = 0 ] || fail "the second run changed the relay host"
+machines sh hs1 'hsraft relays delete hs5'
+machines destroy hs5
+say "a relay host joined"
+
 # A fourth, while one of the three loses power in the middle of the run.
 machines up hs4
 write_inventory hs1 hs2 hs3 hs4

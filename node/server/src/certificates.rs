@@ -3,6 +3,8 @@
 pub mod acme;
 pub mod cert_dns;
 pub mod client_certificate;
+pub mod extra;
 pub mod orders;
+pub mod self_signed;
 pub mod text_records;
 pub mod tls;

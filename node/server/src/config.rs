@@ -4,6 +4,7 @@
 //! other files read through a `Document`. Errors and warnings name the file, the line and the key.
 //! `trial.rs` and `verdict.rs` then make the checks of a start.
 
+mod acme_dns;
 mod cert_dns;
 mod certificate;
 mod derp_map;
@@ -285,10 +286,18 @@ fn member_options(
     let client_addresses = client_addresses(d);
     let oidc = oidc::read(d, env, read);
     let cert_dns = cert_dns::read(d, &settings, env, read);
+    let self_signed = d.flag("cluster.self_signed_certificate") && !speaks_tls;
+    let relay = relay(d, &data_dir, server.as_ref(), &client_url, client_listen, speaks_tls || self_signed);
+    if self_signed && relay.as_ref().is_none_or(|relay| relay.tls.is_some()) {
+        d.odd("cluster.self_signed_certificate", "has no effect unless the relay is enabled and has no certificate");
+    }
     Options {
+        self_signed: self_signed && relay.as_ref().is_some_and(|relay| relay.tls.is_none()),
+        extra_urls: d.usable_items("cluster.extra_urls", extra_url),
+        acme_dns: acme_dns::read(d, client_acme.as_ref(), env, read),
         peer_advertise,
         address_source,
-        relay: relay(d, &data_dir, server.as_ref(), &client_url, client_listen, speaks_tls),
+        relay,
         start: MemberStart::Found,
         noise_private: None,
         policy: policy(d, read),
@@ -348,6 +357,11 @@ fn client_url(d: &mut Document) -> String {
         );
     }
     d.noted(KEY, url.unwrap_or_default())
+}
+
+fn extra_url(text: &str) -> Result<Url, String> {
+    let url = names::web_url(text).and_then(|url| names::base_url(&url).parse().ok());
+    url.ok_or_else(|| "is not a URL such as http://203.0.113.1:8080".to_owned())
 }
 
 /// As browsers send it (RFC 6454, 6.2). Origins of other schemes, such as an app's, stay as they are written.

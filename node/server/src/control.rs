@@ -18,6 +18,8 @@
 //! | [`offered_services`] | the same for the services that a node offers |
 //! | [`host_loss`] | notices at once that a service host was stopped |
 //! | [`route_pacing`] | limits how often an app connector's routes are written |
+//! | [`relay_hosts`] | `/machine/relay/…`: admits relay hosts, and sends them the keys of the nodes |
+//! | [`login_url`] | which of the server's URLs a node uses |
 //! | [`misc`] | the rest of `/machine/…` |
 //! | [`atlas`], [`rounds`] | recompute the atlas, and pass it on to the map streams that it concerns |
 //! | [`presence`], [`member_loss`], [`elapse`] | report which nodes are connected, and what has expired |
@@ -37,6 +39,7 @@ pub mod first_maps;
 mod host_loss;
 pub mod isolation;
 pub mod key;
+pub(crate) mod login_url;
 mod map;
 pub(crate) mod member_loss;
 mod misc;
@@ -47,6 +50,7 @@ pub(crate) mod presence;
 pub mod redial;
 mod refused_keys;
 pub mod register;
+pub(crate) mod relay_hosts;
 pub mod reports;
 pub mod rounds;
 mod route_pacing;
@@ -107,6 +111,10 @@ pub struct Control {
     pub metrics: Metrics,
     /// Whether routers, service hosts and app connectors are probed.
     has_probes: bool,
+    /// The URLs that this member was started for.
+    urls: Vec<String>,
+    net: Arc<dyn world::Net>,
+    relay_reports: relay_hosts::ReportLimiter,
     route_pacing: route_pacing::RoutePacing,
     pub(crate) proxies: Arc<TrustedProxies>,
     refused_keys: refused_keys::RefusedPreAuthKeys,
@@ -141,6 +149,8 @@ pub struct ControlDependencies {
     pub limits: ServerLimits,
     pub metrics: Metrics,
     pub has_probes: bool,
+    pub urls: Vec<String>,
+    pub net: Arc<dyn world::Net>,
     pub trusted_proxies: Vec<ipnet::IpNet>,
     pub name: String,
     pub noise_private: Zeroizing<[u8; 32]>,
@@ -201,6 +211,9 @@ impl Control {
             limits: parts.limits,
             metrics: parts.metrics,
             has_probes: parts.has_probes,
+            urls: parts.urls,
+            relay_reports: relay_hosts::ReportLimiter::default(),
+            net: parts.net,
             route_pacing: route_pacing::RoutePacing::default(),
             proxies: Arc::new(TrustedProxies::new(parts.trusted_proxies)),
             refused_keys: refused_keys::RefusedPreAuthKeys::default(),
@@ -241,6 +254,9 @@ impl Control {
             }
             (Method::POST, "/machine/map") => ("map", Box::pin(map::answer(&self, peer, request))),
             (Method::POST, "/machine/set-dns") => ("set-dns", Box::pin(set_dns::answer(&self, peer, request))),
+            (Method::POST, path) if path.starts_with("/machine/relay/") => {
+                ("relay", Box::pin(relay_hosts::answer(&self, peer, path, request)))
+            }
             (method, path) => ("other", Box::pin(misc::answer(&self, peer, method, path, request))),
         };
         let has_stream =

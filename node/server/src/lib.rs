@@ -16,6 +16,7 @@
 //! | [`control`] | Tailscale's control protocol: registration, map streams, presence, placement of clients |
 //! | [`login`] | OpenID Connect, and the pages that a client sends people to |
 //! | [`relay`] | the embedded DERP relay, and external DERP regions |
+//! | [`relay_host`] | a host that runs only a relay |
 //! | [`webhooks`] | events for external receivers |
 //! | [`listen`] | the client port and its paths; the metrics port with `/readyz` |
 //! | [`server`] | [`Server`]: start, serve, drain |
@@ -37,6 +38,7 @@ pub mod observe;
 pub mod options;
 mod process;
 mod relay;
+pub mod relay_host;
 pub mod reload;
 mod server;
 mod settings;

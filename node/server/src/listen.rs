@@ -33,19 +33,22 @@ use crate::{
     listen::monitoring::MonitoringService,
     net::{ConnectionLimiter, ConnectionSlot, ShutdownSignals, accept, api_server, http, with_security_headers},
     options::ServerLimits,
-    relay::{self, bootstrap_dns},
+    relay::bootstrap_dns,
 };
 
 /// `/verify` takes this much (`headscale` draws the line there).
 const VERIFY_BYTES_MAX: usize = 4 << 10;
 
 /// The services behind the client port.
+#[derive(Clone)]
 pub struct ClientServices {
     pub control: Arc<Control>,
     pub relay: Option<derp::Relay>,
     /// The pages people sign in at; REST and whatever else people use, which asks for keys.
     pub api: axum::Router,
     pub tls: Option<Arc<ServerConfig>>,
+    pub extra_certificates: Arc<crate::certificates::extra::ExtraCertificates>,
+    pub serves_plain_http: bool,
     pub limiter: Arc<ConnectionLimiter>,
 }
 
@@ -54,14 +57,18 @@ async fn route(
     request: Request<Incoming>,
     from: SocketAddr,
     slot: Arc<ConnectionSlot>,
+    is_tls: bool,
 ) -> Response<AnyBody> {
     let path = request.uri().path().to_owned();
     let answer = match (request.method(), path.as_str()) {
         // Pages in a browser read it too, wherever they came from.
         (&Method::GET, "/key") => with_origin(key::answer(request.uri().query(), services.control.public_key())),
-        (_, "/ts2021") => serve_control(services, request, from.ip(), slot).await,
+        (_, "/ts2021") => serve_control(services, request, from.ip(), slot, is_tls).await,
         (_, "/derp") if services.relay.is_some() => serve_relay(services, request, from),
         (&Method::POST, "/verify") => verify(&services.control, request).await,
+        (&Method::GET, path) if path.starts_with(challenge::WELL_KNOWN) => {
+            challenge::answer(&services.control.cluster, &request)
+        }
         (&Method::GET, "/robots.txt") => text(StatusCode::OK, "User-agent: *\nDisallow: /\n"),
         (&Method::GET | &Method::HEAD, "/generate_204") => generate_204(&request),
         // A relay answers these itself; clients ask even where there is none.
@@ -79,6 +86,7 @@ async fn serve_control(
     request: Request<Incoming>,
     peer: IpAddr,
     mut slot: Arc<ConnectionSlot>,
+    is_tls: bool,
 ) -> ControlResponse {
     let client = services.control.proxies.client_of(peer, &request);
     if client != peer.to_canonical() {
@@ -88,7 +96,7 @@ async fn serve_control(
         };
         slot = Arc::new(moved);
     }
-    ts2021::upgrade(&services.control, request, client, slot, services.tls.is_some())
+    ts2021::upgrade(&services.control, request, client, slot, is_tls)
 }
 
 /// A client of the relay whose request was not the first on its connection: proxies keep connections to us alive. (The
@@ -152,7 +160,7 @@ async fn verify(control: &Control, request: Request<Incoming>) -> ControlRespons
     };
     match from_client_json::<DerpAdmitClientRequest>(&body) {
         Ok(asked) => {
-            let allow = relay::admits(&control.cluster.latest(), &asked.node_public);
+            let allow = control.cluster.latest().admits_to_relays(&asked.node_public);
             json(&DerpAdmitClientResponse { allow })
         }
         Err(error) => {

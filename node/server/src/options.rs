@@ -43,9 +43,15 @@ pub struct Options {
     pub derp: DerpMapOptions,
 
     pub client_listen: SocketAddr,
+    /// What this member serves besides the server's URL.
+    pub extra_urls: Vec<Url>,
+    /// Without another certificate, the relay and the client ports use a self-signed one.
+    pub self_signed: bool,
     pub client_tls: Option<TlsFiles>,
     /// Instead of files: a certificate the cluster fetches.
     pub client_acme: Option<AcmeOptions>,
+    /// Where its DNS-01 challenges are published.
+    pub acme_dns: Option<AcmeDns>,
     /// How certificate authorities learn of the nodes' names; which way, [`Settings::node_certificates`] says.
     pub cert_dns: CertDnsOptions,
     /// A port of its own for gRPC; with the certificate of the client port unless [`Options::grpc_insecure`].
@@ -285,6 +291,26 @@ pub struct CertDnsOptions {
     pub update: Option<DnsUpdate>,
 }
 
+/// `acme_dns`. Its Debug form keeps the secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AcmeDns {
+    pub provider: DnsProvider,
+    /// Only for RFC 2136.
+    pub server: String,
+    pub zone: Option<String>,
+    pub key_id: String,
+    pub secret: TsigSecret,
+    pub wait: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DnsProvider {
+    Rfc2136,
+    AliDns,
+    DnsPod,
+    Cloudflare,
+}
+
 /// A DNS server that is told by whoever leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DnsUpdate {
@@ -435,6 +461,38 @@ impl Default for ServerLimits {
 }
 
 impl Options {
+    /// The server's URL as in this member's file, and its extra URLs.
+    pub fn urls(&self) -> Vec<String> {
+        let extra = self.extra_urls.iter().map(|url| url.as_str().trim_end_matches('/').to_owned());
+        [self.settings.server_url.clone()].into_iter().chain(extra).collect()
+    }
+
+    /// The ports for the extra URLs. If `listen_addr` does not have the port of the server's URL, a proxy has them.
+    pub fn extra_ports(&self) -> Vec<SocketAddr> {
+        let own = self.client_listen.port();
+        let is_direct = Url::parse(&self.settings.server_url).is_ok_and(|url| url.port_or_known_default() == Some(own));
+        let ports =
+            self.extra_urls.iter().filter_map(Url::port_or_known_default).filter(|port| is_direct && *port != own);
+        std::collections::BTreeSet::from_iter(ports)
+            .into_iter()
+            .map(|port| (self.client_listen.ip(), port).into())
+            .collect()
+    }
+
+    /// Whether a client port serves plain HTTP. With a certificate, all of them serve TLS.
+    pub fn serves_plain_http(&self, port: u16) -> bool {
+        let is_meant = |url: &Url| url.scheme() == "http" && url.port_or_known_default() == Some(port);
+        (self.client_tls.is_none() && self.client_acme.is_none()) || self.extra_urls.iter().any(is_meant)
+    }
+
+    /// The port for HTTP-01, unless that is a client port.
+    pub fn challenge_port(&self) -> Option<SocketAddr> {
+        self.client_acme
+            .as_ref()?
+            .plain_listen
+            .filter(|it| self.extra_ports().iter().all(|extra| extra.port() != it.port()))
+    }
+
     /// Whether clients find this member at port 80 of its own address, and may ask there if a captive portal lies between.
     pub fn answers_at_port_80(&self) -> bool {
         let speaks_tls = self.client_tls.is_some() || self.client_acme.is_some();
@@ -474,6 +532,9 @@ impl Options {
             reloads: None,
             derp: DerpMapOptions::default(),
             client_listen: anywhere,
+            extra_urls: Vec::new(),
+            self_signed: false,
+            acme_dns: None,
             client_tls: None,
             client_acme: None,
             cert_dns: CertDnsOptions::default(),

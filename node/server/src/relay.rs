@@ -5,26 +5,27 @@ pub mod bootstrap_dns;
 pub mod derp_map;
 pub mod member_probes;
 mod mesh;
+pub mod pin;
 pub mod probes;
 
 use std::{io, sync::Arc, time::Duration};
 
 use raft::Cluster;
-use state_machine::{RelayInfo, State};
+use state_machine::RelayInfo;
 use tailcfg::NodeKey;
 use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use world::{DatagramSocket, Listener, World};
 
-use crate::{certificates::tls, net::accept, options, process::keys};
+use crate::{
+    certificates::{self_signed::SelfSignedStore, tls},
+    net::accept,
+    options,
+    process::keys,
+};
 
 /// Between two looks at who is still admitted.
 const RECHECK_GAP: Duration = Duration::from_millis(100);
-
-/// Whether a relay that verifies its clients accepts this key; the same for embedded and external relays.
-pub fn admits(state: &State, key: &NodeKey) -> bool {
-    state.node_by_key(key).is_some_and(|node| !node.is_excluded() && !state.is_expired(node.id))
-}
 
 /// A relay whose ports are known, but which serves nobody yet: the cluster is told of it before it starts.
 pub struct PreparedRelay {
@@ -34,6 +35,7 @@ pub struct PreparedRelay {
     listener: Option<Box<dyn Listener>>,
     stun: Option<Box<dyn DatagramSocket>>,
     facts: RelayInfo,
+    self_signed: Option<SelfSignedStore>,
     runtime: Option<Handle>,
 }
 
@@ -87,9 +89,19 @@ pub async fn prepare(
         stun_port,
         can_port_80: false,
         insecure_for_tests: options.insecure_for_tests,
+        pin: None,
     };
     let private_key = derp::PrivateKey::from_bytes(*private_key);
-    Ok(PreparedRelay { options: options.clone(), private_key, certificate, listener, stun, facts, runtime })
+    Ok(PreparedRelay {
+        options: options.clone(),
+        private_key,
+        certificate,
+        listener,
+        stun,
+        facts,
+        self_signed: None,
+        runtime,
+    })
 }
 
 fn at(what: &str, addr: std::net::SocketAddr, error: io::Error) -> io::Error {
@@ -123,6 +135,13 @@ impl PreparedRelay {
         self
     }
 
+    /// The same with the self-signed certificate in this folder.
+    pub fn self_signed(mut self, folder: &std::path::Path, world: &World) -> io::Result<PreparedRelay> {
+        let newest = self.self_signed.insert(SelfSignedStore::open(folder, self.facts.own_host(), world)?).served(None);
+        (self.certificate, self.facts.pin) = (Some(newest.load()?), Some(newest.pin));
+        Ok(self)
+    }
+
     /// What other members put into the DERP map; `None` when it shall not be there.
     pub fn facts(&self) -> Option<RelayInfo> {
         self.options.advertise.then(|| self.facts.clone())
@@ -151,7 +170,7 @@ impl PreparedRelay {
         let verify = self.options.verify_clients;
         let admission = {
             let cluster = cluster.clone();
-            move |key: &NodeKey| !verify || admits(&cluster.latest(), key)
+            move |key: &NodeKey| !verify || cluster.latest().admits_to_relays(key)
         };
         let relay = derp::Relay::start(options, Arc::new(admission), world);
         if let Some(listener) = self.listener {
@@ -170,6 +189,14 @@ impl PreparedRelay {
             tasks.spawn_on(answers, &runtime);
         }
         tasks.spawn(stop.clone().run_until_cancelled_owned(mesh::run(cluster.clone(), relay.clone())));
+        if let Some(store) = self.self_signed {
+            tasks.spawn(stop.clone().run_until_cancelled_owned(pin::run(
+                cluster.clone(),
+                relay.clone(),
+                store,
+                world.clone(),
+            )));
+        }
         if verify {
             let (relay, stop) = (relay.clone(), stop.clone());
             tasks.spawn(async move {

@@ -118,10 +118,12 @@ impl Server {
         let relay_addr = relay.as_ref().and_then(relay::PreparedRelay::local_addr);
         let relay = parts.start_relay(relay)?;
         parts.start_placement(&control, relay.clone());
-        let files = parts.follow_certificate(certificate.clone(), relay.clone());
+        let extra_certificates = crate::certificates::extra::ExtraCertificates::new(&parts.options);
+        let files = parts.follow_certificate(certificate.clone(), extra_certificates.clone(), relay.clone());
         let tls = match (&relay, &certificate) {
             // On a shared port the relay's side of TLS spares its clients a round trip.
             (Some(relay), Some(_)) if relay_addr.is_none() => Some(tls::also_grpc(&relay.tls_config())),
+            (Some(relay), None) if parts.options.self_signed => Some(tls::also_grpc(&relay.tls_config())),
             (_, certificate) => certificate.as_ref().map(ServedCertificate::config),
         };
         let pages = parts.login_pages(&control, provider, sign_in_key);
@@ -130,6 +132,8 @@ impl Server {
             relay: relay.clone(),
             api: parts.api(&control, false).merge(pages),
             tls,
+            extra_certificates,
+            serves_plain_http: parts.options.serves_plain_http(parts.options.client_listen.port()),
             limiter: ConnectionLimiter::new(parts.options.limits, parts.metrics.clone()),
         };
         let addresses = parts.open_ports(&control, services, certificate.as_ref()).await?;
@@ -311,6 +315,8 @@ async fn prepare_relay(
     let Some(relay) = &options.relay else { return Ok(None) };
     let (port, runtime) = (options.client_listen.port(), options.relay_runtime.clone());
     let prepared = relay::prepare(relay, &options.name, port, placeholder, runtime, world).await;
+    let prepared =
+        prepared.and_then(|it| if options.self_signed { it.self_signed(&options.data_dir, world) } else { Ok(it) });
     Ok(Some(prepared.map_err(StartError::Relay)?.at_port_80(options.answers_at_port_80())))
 }
 

@@ -199,9 +199,16 @@ async fn post(sender: &WebhookSender, webhook: &Webhook, batch: &WebhookBatch) -
     let WebhookSender { cluster, world, authorities } = sender;
     let secret = cluster.secret(&Webhook::secret(&webhook.id)).ok_or("cannot unseal the webhook's secret")?;
     let tailnet = cluster.latest().settings().base_domain.clone();
-    let request = format::request(webhook, &secret, &tailnet, batch, now(&*world.clock)).ok_or("invalid URL")?;
-    let reply = fetch::exchange(request, ANSWER_BYTES_MAX, authorities.as_deref(), world).await;
-    let reply = reply.map_err(|error| error.to_string())?;
+    let exchange = async |tailnet: &str, batch: &WebhookBatch| {
+        let request = format::request(webhook, &secret, tailnet, batch, now(&*world.clock)).ok_or("invalid URL")?;
+        let reply = Box::pin(fetch::exchange(request, ANSWER_BYTES_MAX, authorities.as_deref(), world)).await;
+        reply.map_err(|error| error.to_string())
+    };
+    let mut reply = exchange(&tailnet, batch).await?;
+    if format::is_refused_for_content(webhook.format, &reply) {
+        tracing::warn!(webhook = webhook.id, "the chat service refused the content of a message; sending only counts");
+        reply = exchange("(a content filter refused the details; see the audit log)", &batch.without_names()).await?;
+    }
     format::check_reply(webhook, &reply).map(|()| reply.status())
 }
 

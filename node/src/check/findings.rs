@@ -222,6 +222,11 @@ pub fn dns(
 ) -> Vec<CheckResult> {
     let why = "new clients find the members by this name; they try each address, and each unreachable address adds 0.3 \
                s";
+    if host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| !ip.is_loopback()) && members.len() > 1 {
+        let why = "a client that starts connects only to the host in its URL";
+        let next = "use a domain, or an address that can move (see docs/get-started/without-a-domain.md)";
+        return vec![line("dns", CheckVerdict::Warn, format!("server_url has the single address {host}"), why, next)];
+    }
     let found = match found {
         Ok(found) if !found.is_empty() => found,
         other => {

@@ -109,7 +109,10 @@ fn judge_external(relays: &[(&RelayNode, &Vec<Answer>)]) -> Option<CheckResult> 
     (!relays.is_empty()).then(|| match silent.is_empty() {
         true => line("relay", CheckVerdict::Ok, what, WHY, ""),
         false => {
-            let next = format!("fix these relays, or remove them from derp.urls and derp.paths: {}", silent.join(", "));
+            let next = format!(
+                "fix these relays, or remove them from derp.urls, derp.paths or hsraft relays: {}",
+                silent.join(", ")
+            );
             line("relay", CheckVerdict::Warn, what, WHY, next)
         }
     })

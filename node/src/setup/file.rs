@@ -1,7 +1,9 @@
 //! The file that `init` writes: short, and the same on every member.
 
+use std::net::IpAddr;
+
 use cli::InitArgs;
-use node::config::member_address::check_name;
+use node::{config::member_address::check_name, control::redial, public_address::is_private};
 use url::{Host, Url};
 
 use super::service;
@@ -9,8 +11,11 @@ use super::service;
 /// Behind a proxy members listen where Headscale does.
 const BEHIND_PROXY: &str = "0.0.0.0:8080";
 
-/// The text, or what about the wishes cannot be.
-pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, String> {
+pub const HTTPS_PORT: u16 = 443;
+pub const STUN_PORT: u16 = 3478;
+
+/// The text, or what about the wishes cannot be. `taken`: those of the optional ports that are in use.
+pub fn text(args: &InitArgs, url: &str, is_service: bool, taken: &[u16]) -> Result<String, String> {
     let url = url.trim_end_matches('/');
     let parsed = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let host = parsed.as_ref().and_then(Url::host).map(|host| host.to_owned());
@@ -23,6 +28,7 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
     let listen = match &args.listen {
         Some(listen) => listen.clone(),
         None if is_https && args.plain_http => BEHIND_PROXY.to_owned(),
+        None if matches!(host, Host::Ipv6(_)) => format!("\"[::]:{port}\""),
         None => format!("0.0.0.0:{port}"),
     };
     if !is_https && args.cert.is_some() {
@@ -54,17 +60,34 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
                  --plain-http if a proxy in front of the members terminates TLS"
             ));
         }
-        lines.push(format!("tls_letsencrypt_hostname: {name}"));
+        lines.push(format!("tls_letsencrypt_hostname: {}", name.trim_matches(['[', ']'])));
+        if parsed.domain().is_none() && port == HTTPS_PORT {
+            lines.push("tls_letsencrypt_challenge_type: TLS-ALPN-01".into());
+        }
+    } else if !is_https {
+        cluster.push("  self_signed_certificate: true".into());
+        if !redial::url_allows_redial(url)
+            && args.listen.is_none()
+            && port != HTTPS_PORT
+            && !taken.contains(&HTTPS_PORT)
+        {
+            cluster.push(format!("  extra_urls: [\"https://{name}\"] # clients that reconnect use port 443"));
+        }
     }
     lines.push("dns:".into());
     lines.push(format!("  base_domain: {}", args.base_domain.clone().unwrap_or_else(|| base_domain(&host))));
-    if is_https {
-        lines.push("derp:".into());
-        lines.push("  server:".into());
-        lines.push("    enabled: true".into());
-        lines.push("    stun_listen_addr: 0.0.0.0:3478".into());
+    lines.extend(["derp:", "  server:", "    enabled: true"].map(String::from));
+    let is_local =
+        name == "localhost" || name.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    if is_https || !(is_local || taken.contains(&STUN_PORT)) {
+        let address = if matches!(host, Host::Ipv6(_)) {
+            format!("\"[::]:{STUN_PORT}\"")
+        } else {
+            format!("0.0.0.0:{STUN_PORT}")
+        };
+        lines.push(format!("    stun_listen_addr: {address}"));
     }
-    if speaks_tls && args.listen.is_none() {
+    if !args.plain_http && args.listen.is_none() {
         cluster.push("  dial_plan: true".into());
     }
     if let Some(name) = &args.name {
@@ -86,12 +109,13 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool) -> Result<String, Stri
     Ok(lines.join("\n") + "\n")
 }
 
-/// Names of the public DNS, as far as one can tell by looking.
+/// Public names and addresses, as far as one can tell by looking.
 fn is_public(host: &Host<String>) -> bool {
     const PRIVATE: [&str; 7] = ["internal", "local", "localhost", "lan", "home", "corp", "test"];
     match host {
         Host::Domain(name) => name.rsplit_once('.').is_some_and(|(_, last)| !PRIVATE.contains(&last)),
-        Host::Ipv4(_) | Host::Ipv6(_) => false,
+        Host::Ipv4(ip) => !is_private((*ip).into()),
+        Host::Ipv6(ip) => !is_private((*ip).into()),
     }
 }
 
@@ -116,7 +140,7 @@ mod tests {
     use node::config;
 
     fn read(args: &InitArgs, url: &str) -> (String, config::Config) {
-        let text = text(args, url, true).unwrap();
+        let text = text(args, url, true, &[]).unwrap();
         let around = |_: &Path| config::member_address::MachineContext {
             machine: Some(node::machine::LocalHost { host_name: "hs1".into(), ..Default::default() }),
             resident: None,
@@ -148,16 +172,29 @@ mod tests {
     #[test]
     fn a_proxy_or_no_tls_at_all() {
         let behind = InitArgs { plain_http: true, ..InitArgs::default() };
-        let text = text(&behind, "https://hs.example.com", true).unwrap();
+        let text = text(&behind, "https://hs.example.com", true, &[]).unwrap();
         assert!(text.contains("listen_addr: 0.0.0.0:8080") && !text.contains("letsencrypt"), "{text}");
         let (_, config) = read(&InitArgs::default(), "http://10.0.0.1:8080");
         assert_eq!(config.options.client_listen.port(), 8080);
-        assert!(config.options.client_acme.is_none() && config.options.relay.is_none());
+        assert!(config.options.client_acme.is_none() && config.options.relay.unwrap().advertise);
+    }
+
+    #[test]
+    fn a_public_address_is_enough() {
+        for host in ["203.0.113.1", "[2001:db8::7]"] {
+            let options = read(&InitArgs::default(), &format!("http://{host}:8080")).1.options;
+            assert!(options.self_signed && options.settings.dial_plan);
+            assert_eq!(options.extra_ports()[0].port(), 443);
+            let acme = read(&InitArgs::default(), &format!("https://{host}")).1.options.client_acme.unwrap();
+            assert_eq!((&*acme.request.name, acme.plain_listen), (host.trim_matches(['[', ']']), None));
+        }
+        let text = text(&InitArgs::default(), "http://203.0.113.1:8080", true, &[443, 3478]).unwrap();
+        assert!(!text.contains("extra_urls") && !text.contains("stun"), "{text}");
     }
 
     #[test]
     fn what_cannot_be_is_told_with_what_can() {
-        let message = |args: &InitArgs, url: &str| text(args, url, true).unwrap_err();
+        let message = |args: &InitArgs, url: &str| text(args, url, true, &[]).unwrap_err();
         assert!(message(&InitArgs::default(), "hs.example.com").contains("https://hs.example.com"));
         assert!(message(&InitArgs::default(), "https://10.0.0.1").contains("--cert FILE --key FILE"));
         let cert = InitArgs { cert: Some("c".into()), ..InitArgs::default() };

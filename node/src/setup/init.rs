@@ -1,6 +1,10 @@
 //! `init`: the first member of a new cluster.
 
-use std::{net::SocketAddr, path::Path, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::Path,
+    time::Duration,
+};
 
 use crate::local_member::{LocalMember, LocalMemberStatus, pem};
 use api::{
@@ -35,7 +39,7 @@ struct PemPair {
 /// others in.
 pub async fn init(args: &InitArgs, global: &GlobalOptions, world: &World) -> Result<(), Problem> {
     let place = SetupTarget::choose(global, args.data_dir.as_deref(), world).await?;
-    let (mut text, mut config) = choose_config(args, &place, world)?;
+    let (mut text, mut config) = choose_config(args, &place, &ports::taken_optional(world).await, world)?;
     if place.text.is_none()
         && let Some(restored) = restored_settings(&config, world).await?
     {
@@ -81,6 +85,7 @@ async fn create_cluster(
     check_machine(&config.options, world).await?;
     place.write(text, world).await?;
     let founded = prepare(&config.options, world).await?;
+    print_url_hints(&config.options);
     match &place.service {
         Some(service) => {
             let (name, line) = begin(service, config, given, world).await?;
@@ -101,8 +106,13 @@ async fn create_cluster(
 }
 
 /// The text of the file, and what it says. A file that is there already is taken as it is.
-fn choose_config(args: &InitArgs, place: &SetupTarget, world: &World) -> Result<(String, Config), Problem> {
-    let wanted = args.url.as_deref().map(|url| file::text(args, url, place.service.is_some()));
+fn choose_config(
+    args: &InitArgs,
+    place: &SetupTarget,
+    taken: &[u16],
+    world: &World,
+) -> Result<(String, Config), Problem> {
+    let wanted = args.url.as_deref().map(|url| file::text(args, url, place.service.is_some(), taken));
     let wanted = wanted.transpose().map_err(|why| Problem::of(&codes::CONFIG_WRONG, why))?;
     let shown = place.file.display();
     let text = match (&place.text, &wanted) {
@@ -227,6 +237,23 @@ async fn begin(
     Ok((name, starting.member.join_line(OTHERS, JOIN_LINE_TTL).await?))
 }
 
+fn print_url_hints(options: &node::Options) {
+    let (url, page) = (&options.settings.server_url, "see docs/get-started/without-a-domain.md");
+    let host = Url::parse(url).ok().and_then(|url| url.host_str()?.trim_matches(['[', ']']).parse::<IpAddr>().ok());
+    if host.is_some_and(|ip| ip.is_loopback()) {
+        return;
+    }
+    if let Some(ip) = host {
+        print_notice(&format!("Even with more members, logins and restarted clients depend on {ip}; {page}"));
+    }
+    if options.self_signed && options.extra_ports().is_empty() && !node::control::redial::url_allows_redial(url) {
+        print_notice(&format!("warning: clients reconnect through port 443, which this member does not serve; {page}"));
+    }
+    if options.self_signed && options.relay.as_ref().is_some_and(|relay| relay.stun_listen.is_none()) {
+        print_notice("warning: without STUN, more traffic is relayed; set derp.server.stun_listen_addr to a free port");
+    }
+}
+
 fn print_address_hint(config: &Config) {
     let address = &config.options.peer_advertise;
     let is_private = address.parse::<SocketAddr>().is_ok_and(|address| public_address::is_private(address.ip()));
@@ -241,9 +268,14 @@ fn print_address_hint(config: &Config) {
 fn print_certificate_hint(config: &Config, is_given: bool) {
     match &config.options.client_acme {
         Some(acme) if acme.request.directory != MANUAL_CERTIFICATE => print_notice(&format!(
-            "A certificate is being ordered for {}. It is issued once that name resolves only to running members; see: \
+            "A certificate is being ordered for {}. It is issued once {}; see: \
              hsraft cert status",
-            acme.request.name
+            acme.request.name,
+            match acme.request.challenge {
+                state_machine::AcmeChallengeKind::Dns01 => "the CA has seen its DNS record",
+                _ if acme.request.name.parse::<IpAddr>().is_ok() => "the CA has reached that address",
+                _ => "that name resolves only to running members",
+            }
         )),
         Some(_) if !is_given => {
             print_notice("Clients can connect once you upload the certificate: hsraft cert set --cert FILE --key FILE")

@@ -44,6 +44,10 @@ pub async fn join(
     usual: Option<PathBuf>,
     world: &World,
 ) -> Result<JoinOutcome, Problem> {
+    if args.token.trim().starts_with(api::secrets::RELAY_TOKEN) {
+        let text = "a relay token cannot add a member; use it with hsraft relays join, or create a join token: hsraft token create";
+        return Err(Problem::of(&codes::START_TOKEN_MALFORMED, text));
+    }
     if let Some(name) = &args.name {
         check_name(name).map_err(|why| Problem::of(&codes::CONFIG_WRONG, why))?;
     }

@@ -35,3 +35,10 @@ pub async fn check(options: &Options, world: &World) -> Result<(), Problem> {
     }
     Ok(())
 }
+
+/// A server with an `http://` URL can do without these.
+pub async fn taken_optional(world: &World) -> Vec<u16> {
+    use super::file::{HTTPS_PORT, STUN_PORT};
+    let https = world.net.listen(([0; 4], HTTPS_PORT).into()).await.err().map(|_| HTTPS_PORT);
+    https.into_iter().chain(world.net.udp(([0; 4], STUN_PORT).into()).await.err().map(|_| STUN_PORT)).collect()
+}

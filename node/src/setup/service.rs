@@ -13,6 +13,7 @@ const UNIT: &str = "hsraft.service";
 
 /// A service of this machine that root may start.
 pub struct SystemdService {
+    unit: &'static str,
     user: String,
     group: String,
 }
@@ -29,11 +30,15 @@ pub struct ServiceStatus {
 impl SystemdService {
     /// None: no systemd, no such unit, or we are not root.
     pub async fn find() -> Option<SystemdService> {
+        SystemdService::named(UNIT).await
+    }
+
+    pub async fn named(unit: &'static str) -> Option<SystemdService> {
         if !nix::unistd::geteuid().is_root() || !Path::new("/run/systemd/system").exists() {
             return None;
         }
-        let shown = run("systemctl", &["show", "--property=LoadState,User,Group", UNIT]).await.ok()?;
-        SystemdService::read(&shown)
+        let shown = run("systemctl", &["show", "--property=LoadState,User,Group", unit]).await.ok()?;
+        Some(SystemdService { unit, ..SystemdService::read(&shown)? })
     }
 
     fn read(shown: &str) -> Option<SystemdService> {
@@ -42,31 +47,36 @@ impl SystemdService {
         }
         let named = |name: &str, other: &str| if name.is_empty() { other.to_owned() } else { name.to_owned() };
         let user = named(value(shown, "User"), "root");
-        Some(SystemdService { group: named(value(shown, "Group"), &user), user })
+        Some(SystemdService { unit: UNIT, group: named(value(shown, "Group"), &user), user })
     }
 
     /// Now, and whenever the machine starts.
     pub async fn start(&self) -> io::Result<()> {
         // What failed five times in a row would not be tried again.
-        let _ = run("systemctl", &["reset-failed", UNIT]).await;
-        run("systemctl", &["enable", "--quiet", UNIT]).await?;
-        run("systemctl", &["start", "--no-block", UNIT]).await.map(drop)
+        let _ = run("systemctl", &["reset-failed", self.unit]).await;
+        run("systemctl", &["enable", "--quiet", self.unit]).await?;
+        run("systemctl", &["start", "--no-block", self.unit]).await.map(drop)
+    }
+
+    pub async fn start_and_wait(&self) -> io::Result<()> {
+        run("systemctl", &["enable", "--quiet", self.unit]).await?;
+        run("systemctl", &["start", self.unit]).await.map(drop)
     }
 
     pub async fn stop(&self) {
-        let _ = run("systemctl", &["disable", "--quiet", "--now", UNIT]).await;
-        let _ = run("systemctl", &["reset-failed", UNIT]).await;
+        let _ = run("systemctl", &["disable", "--quiet", "--now", self.unit]).await;
+        let _ = run("systemctl", &["reset-failed", self.unit]).await;
     }
 
     pub async fn condition(&self) -> ServiceStatus {
         let shown =
-            run("systemctl", &["show", "--property=ActiveState,ConditionResult,NRestarts,StatusText", UNIT]).await;
+            run("systemctl", &["show", "--property=ActiveState,ConditionResult,NRestarts,StatusText", self.unit]).await;
         condition(&shown.unwrap_or_default())
     }
 
     /// Why it ended, and the code if it gave one.
     pub async fn last_words(&self) -> (Option<&'static ErrorCode>, String) {
-        let log = run("journalctl", &["--unit", UNIT, "--output=cat", "--lines=40", "--no-pager"]).await;
+        let log = run("journalctl", &["--unit", self.unit, "--output=cat", "--lines=40", "--no-pager"]).await;
         last_error(&log.unwrap_or_default())
     }
 

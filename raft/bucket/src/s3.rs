@@ -82,12 +82,17 @@ fn builder(
         .with_client_options(client)
         .with_http_connector(crate::proxy::ProxyConnector)
         .with_retry(RetryConfig { backoff, max_retries: 3, retry_timeout: RETRY_WITHIN });
-    builder = match virtual_endpoint(&config.endpoint, bucket, settings.addressing) {
+    let in_china = |service| crate::settings::aws_china_endpoint(service, &config.region);
+    let endpoint = in_china("s3").filter(|_| config.endpoint.is_empty()).unwrap_or_else(|| config.endpoint.clone());
+    if let Some(sts) = in_china("sts") {
+        builder = builder.with_config(AmazonS3ConfigKey::StsEndpoint, sts);
+    }
+    builder = match virtual_endpoint(&endpoint, bucket, settings.addressing) {
         Some(endpoint) => builder.with_endpoint(endpoint).with_virtual_hosted_style_request(true),
-        None if config.endpoint.is_empty() => {
+        None if endpoint.is_empty() => {
             builder.with_virtual_hosted_style_request(settings.addressing == crate::Addressing::Virtual)
         }
-        None => builder.with_endpoint(&config.endpoint),
+        None => builder.with_endpoint(endpoint),
     };
     let Some(role) = settings.instance_role else {
         let builder =
@@ -188,6 +193,9 @@ fn failed(needed: Permission) -> impl Fn(object_store::Error) -> io::Error {
             "PathStyleDomainForbidden" | "SecondLevelDomainForbidden" => {
                 "; set cluster.backup_s3.addressing: virtual".to_owned()
             }
+            "PublicEndpointForbidden" => "; bind a domain to the bucket, make it the endpoint, and set \
+                                          cluster.backup_s3.addressing: domain"
+                .to_owned(),
             "AccessDenied" => format!("; the access key needs {}", needed.name()),
             "" if kind == io::ErrorKind::PermissionDenied => format!("; the access key needs {}", needed.name()),
             _ => String::new(),
@@ -289,4 +297,18 @@ impl ObjectStorage for Bucket {
             Ok(())
         })
     }
+}
+
+#[test]
+fn aws_china_has_its_own_endpoints() {
+    let endpoints = |region: &str| {
+        let config = BucketConfig { region: region.into(), ..BucketConfig::default() };
+        let builder = builder(&config, &BucketSettings::parse(&config).unwrap(), "logs").unwrap();
+        [AmazonS3ConfigKey::Endpoint, AmazonS3ConfigKey::StsEndpoint].map(|key| builder.get_config_value(&key))
+    };
+    assert_eq!(
+        endpoints("cn-north-1"),
+        ["s3", "sts"].map(|it| Some(format!("https://{it}.cn-north-1.amazonaws.com.cn")))
+    );
+    assert_eq!(endpoints("eu-west-1"), [None, None]);
 }

@@ -16,6 +16,8 @@ pub enum Addressing {
     Path,
     /// `https://bucket.s3.example.com/object`.
     Virtual,
+    /// `https://files.example.com/object`: the endpoint is a domain that is bound to the bucket.
+    Domain,
 }
 
 /// Whether writes carry a SHA-256 checksum, which buckets with Object Lock require and a few servers refuse.
@@ -47,7 +49,8 @@ impl FromStr for Addressing {
             "" | "auto" => Ok(Addressing::Auto),
             "path" => Ok(Addressing::Path),
             "virtual" => Ok(Addressing::Virtual),
-            _ => Err("auto, path, virtual"),
+            "domain" => Ok(Addressing::Domain),
+            _ => Err("auto, path, virtual, domain"),
         }
     }
 }
@@ -92,8 +95,13 @@ impl BucketSettings {
             value.trim().parse().map_err(|choices| BucketError::Setting { key, value: value.to_owned(), choices })
         }
         let role = &config.instance_role;
+        let addressing = read("addressing", &config.addressing)?;
+        if addressing == Addressing::Domain && config.endpoint.is_empty() {
+            let choices = "auto, path, virtual (domain requires an endpoint)";
+            return Err(BucketError::Setting { key: "addressing", value: config.addressing.clone(), choices });
+        }
         Ok(BucketSettings {
-            addressing: read("addressing", &config.addressing)?,
+            addressing,
             checksum: read("checksum", &config.checksum)?,
             instance_role: (!role.is_empty()).then(|| read("instance_role", role)).transpose()?,
         })
@@ -104,14 +112,20 @@ impl BucketSettings {
 /// since 2024.
 const VIRTUAL_ONLY: [&str; 4] = [".aliyuncs.com", ".aliyuncs-internal.com", ".myqcloud.com", ".tencentcos.cn"];
 
+/// AWS China has a domain of its own, which the library does not know.
+pub fn aws_china_endpoint(service: &str, region: &str) -> Option<String> {
+    region.starts_with("cn-").then(|| format!("https://{service}.{region}.amazonaws.com.cn"))
+}
+
 /// The endpoint with the bucket's name in its host; none: the name goes into the path.
 pub fn virtual_endpoint(endpoint: &str, bucket: &str, addressing: Addressing) -> Option<String> {
     let url = Url::parse(endpoint).ok()?;
     let host = url.host_str()?;
-    let is_inside = host.strip_prefix(bucket).is_some_and(|rest| rest.starts_with('.'));
+    let is_inside =
+        addressing == Addressing::Domain || host.strip_prefix(bucket).is_some_and(|rest| rest.starts_with('.'));
     let is_virtual = match addressing {
         Addressing::Path => false,
-        Addressing::Virtual => true,
+        Addressing::Virtual | Addressing::Domain => true,
         Addressing::Auto => VIRTUAL_ONLY.iter().any(|ending| host.ends_with(ending)),
     };
     let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
@@ -140,6 +154,8 @@ mod tests {
             None,
             "a server named as its bucket"
         );
+        let bound = "https://files.example.com";
+        assert_eq!(virtual_endpoint(bound, "logs", Addressing::Domain).as_deref(), Some(bound));
         let port = virtual_endpoint("http://s3.example.com:9000/", "logs", Virtual);
         assert_eq!(port.as_deref(), Some("http://logs.s3.example.com:9000"));
     }
@@ -148,7 +164,10 @@ mod tests {
     fn settings_are_checked_before_a_request_is_sent() {
         let refused = |config| BucketSettings::parse(&config).unwrap_err().to_string();
         let config = BucketConfig { addressing: "virtaul".into(), ..BucketConfig::default() };
-        assert_eq!(refused(config), "cluster.backup_s3.addressing: \"virtaul\" is not one of auto, path, virtual");
+        assert_eq!(
+            refused(config),
+            "cluster.backup_s3.addressing: \"virtaul\" is not one of auto, path, virtual, domain"
+        );
         let config = BucketConfig { instance_role: "gcp".into(), ..BucketConfig::default() };
         assert!(refused(config).ends_with("is not one of aws, alibaba, tencent"));
         let config = BucketConfig { checksum: "SHA256".into(), instance_role: "AWS".into(), ..BucketConfig::default() };

@@ -15,7 +15,8 @@ pub fn with_system_roots(options: &ClientOptions) -> object_store::Result<Client
 pub fn client_builder() -> reqwest::Result<reqwest::ClientBuilder> {
     let roots: Vec<_> =
         system_roots().iter().map(|root| reqwest::Certificate::from_der(root)).collect::<Result<_, _>>()?;
-    Ok(reqwest::Client::builder().tls_certs_only(roots))
+    // As the S3 library does. Other dependencies enable these features.
+    Ok(reqwest::Client::builder().http1_only().no_gzip().no_deflate().tls_certs_only(roots))
 }
 
 /// Also chooses the cryptography of the process, which the HTTP library expects; it is the one that hsraft uses elsewhere.

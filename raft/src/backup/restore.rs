@@ -153,17 +153,22 @@ async fn write_member(
     Ok(settled)
 }
 
-/// Without a request by the new member the client certificate would be deleted. A member requests one name.
+/// Without a request by the new member the client certificates would be deleted.
 fn certificate_for_clients(state: &State, me: MemberId) -> Vec<Command> {
-    let came = state.certificates().values().filter(|row| !row.chain.is_empty());
-    let Some(row) = came.max_by_key(|row| row.wanted_by.len()) else { return Vec::new() };
-    let name = row.request.name.clone();
-    let Some(key) = state.secrets().get(&ManagedCertificate::key(&name)) else { return Vec::new() };
-    let (chain, not_before, not_after) = (row.chain.clone(), row.not_before, row.not_after);
-    vec![
-        Command::WantCertificate { member: me, request: Some(row.request.clone()) },
-        Command::IssueCertificate { name, chain, not_before, not_after, key: (**key).clone() },
-    ]
+    let mut rows = Vec::from_iter(state.certificates().values().filter(|row| !row.chain.is_empty()));
+    rows.sort_by_key(|row| row.wanted_by.len());
+    let Some(first) = rows.pop() else { return Vec::new() };
+    rows.retain(|_| state.has(state_machine::Feature::ExtraUrls));
+    let extra = rows.iter().map(|row| row.request.clone()).collect();
+    let issued = [first].into_iter().chain(rows).filter_map(|row| {
+        let (name, chain) = (row.request.name.clone(), row.chain.clone());
+        let key = (**state.secrets().get(&ManagedCertificate::key(&name))?).clone();
+        Some(Command::IssueCertificate { name, chain, not_before: row.not_before, not_after: row.not_after, key })
+    });
+    [Command::WantCertificate { member: me, request: Some(first.request.clone()), extra }]
+        .into_iter()
+        .chain(issued)
+        .collect()
 }
 
 /// Opens the database in the folder of a stopped member.

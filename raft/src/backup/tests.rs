@@ -81,7 +81,7 @@ async fn backup_restores_as_a_new_cluster() {
         not_after: Timestamp(4_102_444_800_000),
         key: one.seal(&ManagedCertificate::key(&host), &pem),
     };
-    for command in [Command::WantCertificate { member: one.me(), request: Some(request) }, issued] {
+    for command in [Command::WantCertificate { extra: Vec::new(), member: one.me(), request: Some(request) }, issued] {
         one.propose("test", command).await.unwrap().answer.unwrap();
     }
     archived(&one).await;

@@ -118,6 +118,7 @@ fn own_report(core: &MemberCore, status: &RaftStatus) -> HealthReport {
         certificate: core.member_certificate(),
         client_certificate: core.health.client_certificate(),
         failing_services: core.health.failing_services(),
+        relay_hosts: core.health.relay_hosts(),
         maps_delivered: core.health.maps_delivered(),
         unapplied_edits: core.health.unapplied_edits(),
         duplicated_nodes: core.health.duplicated_nodes(),

@@ -66,6 +66,9 @@ pub struct HealthReport {
     /// Edits of its configuration files that are not in effect, and what to do about them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unapplied_edits: Vec<String>,
+    /// The regions of the relay hosts that get their updates from it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub relay_hosts: Vec<u32>,
     /// A revision that its map streams have been sent, and the number of clients that are an exception.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub maps_delivered: Option<(u64, u64)>,

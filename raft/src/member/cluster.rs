@@ -173,6 +173,22 @@ impl Cluster {
         self.core.relay_addresses.send_replace(Some(addresses));
     }
 
+    /// Puts the pin of this member's self-signed certificate into the DERP map.
+    pub fn set_relay_pin(&self, pin: state_machine::CertificatePin) {
+        self.core.relay_pin.send_replace(Some(pin));
+    }
+
+    /// Tells the other members that the relay host of this region gets its updates from this one.
+    pub fn report_relay_host(&self, region: u32) {
+        self.core.health.inner().relay_hosts.insert(region, tokio::time::Instant::now());
+    }
+
+    /// Whether any member has recently reported that.
+    pub fn updates_relay_host(&self, region: u32) -> bool {
+        let reports_it = |id| self.report_of(id).is_some_and(|report| report.relay_hosts.contains(&region));
+        self.core.health.relay_hosts().contains(&region) || self.latest().active_members().any(|it| reports_it(it.id))
+    }
+
     /// Tells the other members the public key of this member's relay.
     pub fn report_relay_key(&self, key: String) {
         self.core.health.inner().relay_key = key;

@@ -88,6 +88,8 @@ pub struct MemberCore {
     pub needed_timing: watch::Sender<Timing>,
     /// Where clients reach this member's relay; none: not found yet.
     pub relay_addresses: watch::Sender<Option<RelayAddresses>>,
+    /// Of its self-signed certificate; none: as at the start.
+    pub relay_pin: watch::Sender<Option<state_machine::CertificatePin>>,
     /// What other members forward for this member's relay.
     pub relay_packets: broadcast::Sender<bytes::Bytes>,
     pub statuses: watch::Receiver<RaftStatus>,

@@ -337,6 +337,7 @@ fn new_core(
         scrubbing: Mutex::default(),
         quarantine_report: QuarantineReport::new(options, world),
         disk_space,
+        relay_pin: watch::Sender::default(),
         relay_addresses: watch::Sender::default(),
         needed_timing: watch::Sender::new(options.timing),
         relay_packets: tokio::sync::broadcast::Sender::new(crate::transport::RELAY_PACKETS_MAX),

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use state_machine::{Command, Member, MemberState, RelayInfo};
+use state_machine::{Command, Feature, Member, MemberState, RelayInfo};
 use tokio::time::sleep;
 
 use crate::{interface::status::RelayAddresses, member::core::MemberCore, requests::propose::AppliedCommand};
@@ -11,12 +11,16 @@ use crate::{interface::status::RelayAddresses, member::core::MemberCore, request
 pub async fn announce(core: Arc<MemberCore>, configured: Member) {
     let (mut latest, mut found) = (core.latest.clone(), core.relay_addresses.subscribe());
     let mut address = core.dialer.greeter.address.subscribe();
+    let mut pins = core.relay_pin.subscribe();
     let mut pause = Duration::from_millis(100);
     loop {
         // Another process may have joined for this one: the row arrives with the State.
         let known = latest.wait_for(|state| state.member(core.me).is_some()).await;
         let Some(known) = known.ok().and_then(|state| state.member(core.me).cloned()) else { return };
         let relay = with_addresses(configured.relay.as_ref(), found.borrow_and_update().clone(), known.relay.as_ref());
+        // Clients cannot use such a relay without its pin.
+        let (pin, has_pins) = (*pins.borrow_and_update(), latest.borrow().has(Feature::DomainlessServers));
+        let relay = relay.map(|it| RelayInfo { pin: pin.or(it.pin), ..it }).filter(|it| it.pin.is_none() || has_pins);
         let row = Member { relay, peer_address: address.borrow_and_update().clone(), ..configured.clone() };
         if known.state == MemberState::Active && is_news(&row, &known) {
             world::failpoint!("member.announce.before");
@@ -33,9 +37,10 @@ pub async fn announce(core: Arc<MemberCore>, configured: Member) {
                 }
             }
         }
-        // Both senders belong to `core`.
+        // All senders belong to `core`.
         tokio::select! { biased;
             _ = found.changed() => {}
+            _ = pins.changed() => {}
             _ = address.changed() => {}
         }
     }

@@ -30,12 +30,16 @@ pub(crate) const QUARANTINE_FILE: &str = "quarantine.txt";
 /// What the member's configuration files last said.
 pub const CONFIG_BASELINE_FILE: &str = "config.baseline";
 
+/// The self-signed certificates of a relay, with their keys.
+pub const SELF_SIGNED_FILE: &str = "self-signed.json";
+
 /// A member's files, without its identity and the marker of one that left. Keys come first: they are deleted first.
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     identity::SEALING_KEY_FILE,
     identity::SEALING_KEY_NEXT_FILE,
     identity::JOINING_KEY_FILE,
     "derp.key",
+    SELF_SIGNED_FILE,
     SYNC_MARK,
     "scrubbed",
     RESERVE_FILE,

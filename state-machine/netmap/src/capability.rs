@@ -14,6 +14,12 @@ pub const MINIMUM: u16 = 113;
 /// From this version on clients read `default-auto-update` from their capabilities; before, from a field of the frame.
 pub const READS_AUTO_UPDATE_CAPABILITY: u16 = 131;
 
+/// From this version on clients read `StableTailnetID`.
+pub const READS_TAILNET_ID: u16 = 148;
+
+/// From this version on clients cache their map unless the policy says otherwise.
+pub const CACHES_MAPS: u16 = 149;
+
 /// Whether a client of this version is served.
 pub fn is_served(version: u16) -> bool {
     version >= MINIMUM

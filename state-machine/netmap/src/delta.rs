@@ -52,7 +52,7 @@ pub fn deleted_node_frame(known: &Atlas, viewer: NodeId, moment: &FrameTime) -> 
 pub fn unknown_node_map(atlas: &Atlas, machine_key: MachineKey, node_key: NodeKey, moment: &FrameTime) -> Vec<u8> {
     let mut frame = FrameBuilder::new(1024);
     frame.page("Node", &self_node::unknown_node(machine_key, node_key, moment.control_time));
-    frame.page("DERPMap", &atlas.inner().inputs.shared.derp_map);
+    frame.page("DERPMap", &atlas.inner().inputs.shared.derp_maps.usual);
     if let Some(domain) = &atlas.inner().inputs.shared.domain {
         frame.page("Domain", domain);
     }

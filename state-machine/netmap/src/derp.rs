@@ -1,4 +1,4 @@
-//! The DERP map: one region for each member that runs a relay, and external regions.
+//! The DERP map: one region for each relay host and each member that runs a relay, and external regions.
 //!
 //! Clients leave a region when its entry changes in any byte. So the entry depends only on the rows of its owner and
 //! its backup, and regions are ordered by id.
@@ -9,13 +9,16 @@ use std::{
 };
 
 use imbl::OrdMap;
-use state_machine::{DerpNode, DerpRegion, Feature, Member, MemberId, MemberState, Node, RelayInfo, State, mutants};
+use state_machine::{
+    DerpNode, DerpRegion, Feature, Member, MemberId, MemberState, RelayHost, RelayInfo, State, mutants,
+};
 
 /// The members and the external relays: all that DERP maps and dial plans read of a state.
 #[derive(PartialEq, Eq)]
 pub(crate) struct Topology {
     pub members: OrdMap<MemberId, Arc<Member>>,
     external_regions: OrdMap<u32, Arc<DerpRegion>>,
+    relay_hosts: OrdMap<String, Arc<RelayHost>>,
     has_backups: bool,
 }
 
@@ -24,15 +27,10 @@ impl Topology {
         Topology {
             members: state.members().clone(),
             external_regions: state.derp_regions().clone(),
+            relay_hosts: state.relay_hosts().clone(),
             has_backups: state.has(Feature::RelayBackups),
         }
     }
-}
-
-/// Whether a node's regions have a backup. The Rust client (0.6) never dials a region again after losing its connection,
-/// but makes it its home while the backup answers, and panics when the entry changes. It needs the region to disappear.
-pub(crate) fn uses_backups(node: &Node) -> bool {
-    !node.hostinfo.raw.contains(r#""App":"tailscale-rs"#)
 }
 
 /// The DERP map. A member's own region and relay name take precedence over external ones.
@@ -47,10 +45,13 @@ pub(crate) fn map(topology: &Topology, with_backups: bool) -> tailcfg::DerpMap {
     if own.is_empty() {
         own = regions_of(topology, with_backups, |_| true);
     }
+    let hosts = Vec::from_iter(topology.relay_hosts.values().filter_map(|host| host.region()));
+    let is_any_up =
+        !own.is_empty() || hosts.iter().any(|it| !it.down) || topology.external_regions.values().any(|it| !it.down);
+    own.extend(hosts.iter().filter(|region| !region.down || !is_any_up).map(|region| (region.id, of_others(region))));
     let own_names: BTreeSet<&str> = own.values().flat_map(|region| &region.nodes).map(|node| &*node.name).collect();
     let mut regions = BTreeMap::new();
     let external = || topology.external_regions.iter().filter(|(id, _)| **id != 0 && !own.contains_key(id));
-    let is_any_up = !own.is_empty() || external().any(|(_, region)| !region.down);
     for (id, region) in external().filter(|(_, region)| !region.down || !is_any_up) {
         let mut region = of_others(region);
         region.nodes.retain(|node| !own_names.contains(&*node.name));
@@ -91,7 +92,10 @@ fn accepts_clients(member: &Member) -> bool {
 fn relays(topology: &Topology) -> impl Iterator<Item = (&Member, &RelayInfo)> {
     let members =
         topology.members.values().filter(|member| member.state == MemberState::Active && member.region_id != 0);
-    members.filter_map(|member| Some((&**member, member.relay.as_ref()?)))
+    // A member without an address of its own has that of the server's URL, where its pin would not match.
+    let mut addresses = BTreeSet::new();
+    let relays = members.filter_map(|member| Some((&**member, member.relay.as_ref()?)));
+    relays.filter(move |(_, relay)| relay.pin.is_none() || addresses.insert((relay.own_host(), relay.derp_port)))
 }
 
 /// The next member with a relay, in a ring; drained ones come last. Programs below feature level 6 forward no packets.
@@ -133,8 +137,8 @@ fn relay_node(id: u32, relay: &RelayInfo) -> tailcfg::DerpNode {
     tailcfg::DerpNode {
         name: format!("{id}a"),
         region_id: id,
-        host_name: relay.host_name.clone(),
-        cert_name: String::new(),
+        host_name: relay.pin.map_or(&*relay.host_name, |_| relay.own_host()).to_owned(),
+        cert_name: relay.pin.map(|pin| pin.cert_name()).unwrap_or_default(),
         ipv4: ip_or_none::<std::net::Ipv4Addr>(&relay.ipv4),
         ipv6: ip_or_none::<std::net::Ipv6Addr>(&relay.ipv6),
         stun_port: port(relay.stun_port),

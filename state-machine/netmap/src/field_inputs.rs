@@ -15,7 +15,8 @@ use crate::{
     atlas::{PeerTables, Viewer},
     capability,
     connectors::Connector,
-    derp::{self, Topology},
+    derp::Topology,
+    derp_variants::DerpMaps,
     dial_plan,
     fields::{ClassFields, NotCompared},
     policy_in_force::PolicyInForce,
@@ -49,8 +50,8 @@ pub(crate) struct SharedFields {
     pub settings: Arc<Settings>,
     topology: Topology,
     pub capabilities: Arc<Capabilities>,
-    pub derp_map: SharedBytes,
-    pub derp_map_without_backups: SharedBytes,
+    pub tailnet_id: Arc<str>,
+    pub derp_maps: Arc<DerpMaps>,
     pub dns: Arc<SharedDns>,
     /// A JSON string; absent while the tailnet has no name.
     pub domain: Option<SharedBytes>,
@@ -65,7 +66,7 @@ impl FieldInputs {
         peers: &PeerTables,
         earlier: Option<&Arc<FieldInputs>>,
     ) -> Arc<FieldInputs> {
-        let shared = SharedFields::of(state.settings(), Topology::of(state), earlier.map(|earlier| &earlier.shared));
+        let shared = SharedFields::of(state, earlier.map(|earlier| &earlier.shared));
         let alias_targets = Arc::new(shared.dns.targets(state, &peers.nodes));
         let inputs = FieldInputs {
             rules,
@@ -99,14 +100,16 @@ impl FieldInputs {
 }
 
 impl SharedFields {
-    fn of(settings: &Arc<Settings>, topology: Topology, earlier: Option<&Arc<SharedFields>>) -> Arc<SharedFields> {
+    fn of(state: &State, earlier: Option<&Arc<SharedFields>>) -> Arc<SharedFields> {
+        // The tailnet's id changes only together with the members.
+        let (settings, topology) = (state.settings(), Topology::of(state));
         if let Some(same) = earlier.filter(|earlier| earlier.settings == *settings && earlier.topology == topology) {
             return same.clone();
         }
         Arc::new(SharedFields {
             capabilities: Arc::new(capability::of_all(settings)),
-            derp_map: to_bytes(&derp::map(&topology, true)),
-            derp_map_without_backups: to_bytes(&derp::map(&topology, false)),
+            tailnet_id: state.tailnet_id().into(),
+            derp_maps: keep(Arc::new(DerpMaps::new(settings, &topology)), earlier.map(|earlier| &earlier.derp_maps)),
             dns: keep(Arc::new(SharedDns::of(settings)), earlier.map(|earlier| &earlier.dns)),
             domain: domain(settings).map(|domain| to_bytes(&tailcfg::strip_escaped(domain))),
             dial_plans: Arc::new(dial_plan::DialPlans::new(settings, &topology)),

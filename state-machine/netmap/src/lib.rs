@@ -14,7 +14,7 @@
 //! | [`node`] [`self_node`] | a node as its peers see it, and as it sees itself |
 //! | [`policy_in_force`] | the compiled policy |
 //! | [`node_routes`] | what of a node depends on the viewer |
-//! | [`simple_fields`] [`filter`] [`ssh`] [`dns`] [`derp`] [`dial_plan`] [`profiles`] | the other fields of a map |
+//! | [`simple_fields`] [`filter`] [`ssh`] [`dns`] [`derp`] [`derp_variants`] [`dial_plan`] [`profiles`] | the other fields of a map |
 //! | [`source_pieces`] | long lists of sources in pieces, so that a delta has only those that changed |
 //! | [`viewer_dns`] | the DNS configuration of one node: NextDNS profiles, aliases of its peers |
 //! | [`services`] [`service_hosts`] | names and capabilities of services; the routes to them through their hosts |
@@ -38,6 +38,7 @@ mod client_messages;
 mod connectors;
 mod delta;
 mod derp;
+mod derp_variants;
 mod dial_plan;
 mod dns;
 mod feature_messages;

@@ -232,6 +232,7 @@ pub(crate) fn node<'a>(
         machine_authorized: !row.is_excluded(),
         cap_map,
         expired: facts.expired,
+        stable_tailnet_id: String::new(),
     }
 }
 

@@ -1,8 +1,8 @@
 //! What of a node depends on the viewer: its addresses, routes and attributes.
 
 use ::policy::{
-    Capabilities, CompiledPolicy, DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FUNNEL, SUGGEST_EXIT_NODE, WARN_FUNNEL_NO_HTTPS,
-    is_exit_route,
+    Capabilities, CompiledPolicy, DISABLE_HYBRID_HANDSHAKES, DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FUNNEL,
+    SUGGEST_EXIT_NODE, WARN_FUNNEL_NO_HTTPS, is_exit_route,
 };
 use ipnet::IpNet;
 use serde_json::value::RawValue;
@@ -67,15 +67,11 @@ pub(crate) fn add_attributes(capabilities: &mut CapMap, attributes: &Capabilitie
     }
 }
 
-/// Whether one of the node's attributes is shown to peers.
-pub(crate) fn shown_to_peers(attributes: &Capabilities) -> bool {
-    attributes.contains_key(DNS_SUBDOMAIN_RESOLVE)
-}
-
 /// Adds the attributes that peers must know.
 pub(crate) fn add_shown_to_peers(capabilities: &mut CapMap, attributes: &Capabilities) {
-    if shown_to_peers(attributes) {
-        capabilities.entry(DNS_SUBDOMAIN_RESOLVE.to_owned()).or_default();
+    for name in [DISABLE_HYBRID_HANDSHAKES, DNS_SUBDOMAIN_RESOLVE].into_iter().filter(|it| attributes.contains_key(*it))
+    {
+        capabilities.entry(name.to_owned()).or_default();
     }
 }
 

@@ -21,6 +21,7 @@ use crate::{
 #[derive(PartialEq)]
 pub(crate) struct SelfNodeField {
     capabilities: Arc<Capabilities>,
+    tailnet_id: Arc<str>,
     pub services: Arc<AccessibleServices>,
 }
 
@@ -36,7 +37,11 @@ impl Field for SelfNodeField {
     type Value<'a> = SelfNode<'a>;
 
     fn of(inputs: &FieldInputs, class: &Viewer) -> Self {
-        SelfNodeField { capabilities: inputs.shared.capabilities.clone(), services: inputs.services_of(class) }
+        SelfNodeField {
+            capabilities: inputs.shared.capabilities.clone(),
+            tailnet_id: inputs.shared.tailnet_id.clone(),
+            services: inputs.services_of(class),
+        }
     }
 
     fn value<'a>(&'a self, viewer: &'a RenderedNode) -> SelfNode<'a> {
@@ -73,6 +78,11 @@ impl SelfNode<'_> {
         let key_expiry = row.expiry.map(|expiry| if facts.expired { backdated_expiry(expiry) } else { expiry });
         tailcfg::Node {
             user: facts.own_user(row),
+            stable_tailnet_id: if row.capability_version >= capability::READS_TAILNET_ID {
+                self.field.tailnet_id.to_string()
+            } else {
+                String::new()
+            },
             key_expiry: key_expiry.map(time),
             ..node::node(row, facts, hostinfo, addresses, routes, self.capabilities())
         }
@@ -83,6 +93,11 @@ impl SelfNode<'_> {
         let mut capabilities =
             capability::of_node(&self.field.capabilities, self.facts.is_admin, &self.facts.attributes);
         node_routes::remove_unserved(&mut capabilities);
+        if self.row.capability_version >= capability::CACHES_MAPS
+            && !capabilities.contains_key("disable-cache-network-maps")
+        {
+            capabilities.entry("cache-network-maps".to_owned()).or_default();
+        }
         if self.field.services.capabilities.json_bytes() > 0 {
             capabilities.retain(|name, _| !name.starts_with(services::SERVICE_PREFIX));
         }

@@ -7,7 +7,9 @@ use ::policy::SshRule;
 use crate::{
     SharedChunk,
     atlas::Viewer,
-    capability, derp, dial_plan,
+    capability,
+    derp_variants::DerpMaps,
+    dial_plan,
     field_inputs::FieldInputs,
     fields::{ByAddress, Field, NotCompared},
     node::RenderedNode,
@@ -17,21 +19,17 @@ use crate::{
 
 /// `DERPMap`.
 #[derive(PartialEq)]
-pub(crate) struct DerpMapField {
-    with_backups: SharedBytes,
-    without_backups: SharedBytes,
-}
+pub(crate) struct DerpMapField(Arc<DerpMaps>);
 
 impl Field for DerpMapField {
     type Value<'a> = &'a [u8];
 
     fn of(inputs: &FieldInputs, _: &Viewer) -> Self {
-        let shared = &inputs.shared;
-        DerpMapField { with_backups: shared.derp_map.clone(), without_backups: shared.derp_map_without_backups.clone() }
+        DerpMapField(inputs.shared.derp_maps.clone())
     }
 
     fn value(&self, viewer: &RenderedNode) -> &[u8] {
-        if derp::uses_backups(&viewer.row) { &self.with_backups } else { &self.without_backups }
+        self.0.json(&viewer.row)
     }
 
     fn write(json: &[u8], frame: &mut FrameBuilder) {

@@ -31,6 +31,10 @@ const EXEMPT: &[(&str, &[&str])] = &[
         "concerns callers of the API",
         &["create_api_key", "update_api_key", "expire_api_key", "delete_api_key", "touch_api_key", "learn_api_key"],
     ),
+    (
+        "is followed through its deltas in a test of its own",
+        &["create_relay_host", "join_relay_host", "report_relay_host", "delete_relay_host"],
+    ),
     ("concerns drills", &["drill_write", "record_drill"]),
     ("concerns webhooks", &["create_webhook", "delete_webhook", "webhook_told"]),
     ("is answered in a request of its own", &["begin_ssh_check", "approve_ssh_check", "reject_ssh_check"]),

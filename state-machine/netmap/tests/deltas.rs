@@ -560,3 +560,72 @@ fn a_frame_that_takes_an_exit_node_away_makes_the_client_rebuild_its_map() {
         assert_eq!(fixture.received().0.get("Node").is_some(), is_exit_node, "{:?}", way(bob));
     }
 }
+
+#[test]
+fn a_relay_host_makes_the_members_a_last_resort_for_clients_that_can_pin() {
+    let mut fixture = room_in(Tailnet::new(2));
+    let (ann, bob) = (fixture.ann, fixture.bob);
+    let settings = Settings { derp_last_resort: true, ..(**fixture.tailnet.state.settings()).clone() };
+    fixture.tailnet.must(Command::ApplySettings { settings });
+    let (token_sha256, token_expires_at, key) = ([1; 32], Timestamp(u64::MAX >> 20), tailcfg::MachineKey([2; 32]));
+    fixture.tailnet.must(Command::CreateRelayHost { name: "relay".into(), token_sha256, token_expires_at });
+    assert_eq!(fixture.received(), (Value::Null, Value::Null));
+    fixture.tailnet.report(ann, |report| report.home_derp = Some(901));
+    fixture.tailnet.report(bob, |report| report.capability_version = Some(113));
+    fixture.received();
+    let endpoint =
+        RelayEndpoint { key, address: ([192, 0, 2, 9], 443).into(), stun_port: 3478, report: RelayReport::default() };
+    fixture.tailnet.must(Command::JoinRelayHost { token_sha256, endpoint });
+    assert_eq!(fixture.received(), (Value::Null, Value::Null), "its service has not started");
+    let report = RelayReport { version: "1".into(), ..RelayReport::default() };
+    fixture.tailnet.must(Command::ReportRelayHost { key, report });
+    let (new, old) = fixture.received();
+    assert_eq!(old, Value::Null);
+    assert_eq!(new["DERPMap"]["HomeParams"]["RegionScore"]["901"], 10_000.0);
+    assert_ne!(
+        new["DERPMap"]["Regions"]["901"]["NoMeasureNoHome"], true,
+        "the client must measure its home to leave it"
+    );
+
+    fixture.tailnet.report(ann, |report| report.home_derp = Some(902));
+    assert_eq!(fixture.received().0["DERPMap"]["Regions"]["901"]["NoMeasureNoHome"], true);
+    let report = RelayReport { pin: CertificatePin([0xab; 32]), ..RelayReport::default() };
+    let pin = json!(format!("sha256-raw:{}", "ab".repeat(32)));
+    for (command, is_up) in [
+        (Command::ReportRelayHost { key, report }, true),
+        (Command::RegionHealth { region: 902, responds: false }, false),
+        (Command::RegionHealth { region: 902, responds: true }, true),
+        (Command::DeleteRelayHost { name: "relay".into() }, false),
+    ] {
+        fixture.tailnet.must(command);
+        let regions = &fixture.received().0["DERPMap"]["Regions"];
+        assert_eq!(regions["901"]["RegionID"], 901);
+        assert_eq!(
+            [regions["902"]["Nodes"][0]["CertName"] == pin, regions["901"]["NoMeasureNoHome"] == true],
+            [is_up; 2]
+        );
+    }
+}
+
+#[test]
+fn current_clients_get_the_tailnet_id_and_their_switches() {
+    let mut fixture = fixture();
+    fixture.tailnet.report(fixture.ann, |report| report.capability_version = Some(152));
+    let (own, peer) = fixture.received();
+    assert_eq!(own["Node"]["StableTailnetID"], fixture.tailnet.state.tailnet_id());
+    assert!(own["Node"]["CapMap"].get("cache-network-maps").is_some() && !peer.to_string().contains("Tailnet"));
+
+    let target = fixture.tailnet.state.node(fixture.ann).unwrap().ipv4;
+    let attributes =
+        json!({"target": [target], "attr": ["disable-cache-network-maps", policy::DISABLE_HYBRID_HANDSHAKES]});
+    let text = json!({"grants": [{"src": ["*"], "dst": ["*"], "ip": ["*"]}], "nodeAttrs": [attributes]}).to_string();
+    fixture.tailnet.must(Command::SetPolicy { text: text.into(), author: "test".into() });
+    let (own, peer) = fixture.received();
+    assert!(!own["Node"]["CapMap"].as_object().unwrap().contains_key("cache-network-maps"));
+    for frame in [own, peer] {
+        assert!(
+            frame["PeersChanged"].to_string().contains(policy::DISABLE_HYBRID_HANDSHAKES),
+            "both ends agree: {frame}"
+        );
+    }
+}

@@ -1,6 +1,6 @@
 //! The table of node attributes: what each does, or why it does nothing.
 //!
-//! The names are those of `tailcfg.NodeCapability` in Tailscale 1.102, and those that only control servers read.
+//! The names are those of `tailcfg.NodeCapability` in Tailscale 1.106, and those that only control servers read.
 
 use ipnet::IpNet;
 
@@ -10,6 +10,8 @@ use crate::Capabilities;
 pub const DISABLE_IPV4: &str = "disable-ipv4";
 /// Names below the node's name resolve to it. Its peers must know that as well.
 pub const DNS_SUBDOMAIN_RESOLVE: &str = "dns-subdomain-resolve";
+/// Turns off post-quantum WireGuard handshakes with the node. Its peers must know that as well.
+pub const DISABLE_HYBRID_HANDSHAKES: &str = "https://tailscale.com/cap/disable-hybrid-handshakes";
 /// Makes clients suggest a peer as exit node.
 pub const SUGGEST_EXIT_NODE: &str = "suggest-exit-node";
 /// Access from the internet.
@@ -81,12 +83,13 @@ const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
     (Nothing("set auto_update.enabled in the configuration"), &["default-auto-update"]),
     (
         Nothing("clients read its value, and a policy cannot give it one"),
-        &["tailnet-display-name", "tailnet.maxKeyDuration", "native-ipv4"],
+        &["tailnet-display-name", "tailnet.maxKeyDuration", "native-ipv4", "conn25-connector-apps", "log-upload-auth"],
     ),
     (
         Works,
         &[
             // The server acts on these.
+            DISABLE_HYBRID_HANDSHAKES,
             DNS_SUBDOMAIN_RESOLVE,
             SUGGEST_EXIT_NODE,
             // Features.
@@ -116,6 +119,7 @@ const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
             "dns-forwarder-disable-tcp-retries",
             "force-register-magicdns-ipv4-only",
             "magicdns-aaaa",
+            "scope-quad100-macos",
             // Routes, firewalls and sockets.
             "client-side-reachability",
             "client-side-reachability-routecheck",
@@ -142,6 +146,7 @@ const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
             // Network maps and debugging.
             "cache-network-maps",
             "debug-always-stun",
+            "debug-conn-reject",
             "debug-disable-subnets-if-pac",
             "debug-disable-upnp",
             "debug-no-wg-trim",

@@ -44,8 +44,8 @@ mod tailnet;
 
 pub use app_connector::ConnectorApp;
 pub use attribute_effects::{
-    DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FLOW_LOGS, FUNNEL, NextDns, SUGGEST_EXIT_NODE, TailnetSettings,
-    WARN_FUNNEL_NO_HTTPS,
+    DISABLE_HYBRID_HANDSHAKES, DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FLOW_LOGS, FUNNEL, NextDns, SUGGEST_EXIT_NODE,
+    TailnetSettings, WARN_FUNNEL_NO_HTTPS,
 };
 pub use checks::TESTS_FAILED;
 pub use compile::{

@@ -125,6 +125,10 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::RouterHealth { .. }
         | Command::RegionHealth { .. }
         | Command::RelayHealth { .. }
+        | Command::CreateRelayHost { .. }
+        | Command::JoinRelayHost { .. }
+        | Command::ReportRelayHost { .. }
+        | Command::DeleteRelayHost { .. }
         | Command::DrillWrite { .. }
         | Command::RecordDrill { .. }
         | Command::ResetClock

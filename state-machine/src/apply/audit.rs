@@ -180,6 +180,7 @@ fn changes(before: &Tables, after: &Tables, learns_routes: &dyn Fn(&Node) -> boo
     compare(&mut changes, "join token", &before.join_tokens, &after.join_tokens);
     compare(&mut changes, "secret", &before.secrets, &after.secrets);
     compare(&mut changes, "webhook", &before.webhooks, &after.webhooks);
+    compare(&mut changes, "relay host", &before.relay_hosts, &after.relay_hosts);
     compare(&mut changes, "relay region", &before.derp_regions, &after.derp_regions);
     if !Arc::ptr_eq(&before.settings, &after.settings) {
         push(&mut changes, "settings", String::new(), Some(&before.settings.facts()), Some(&after.settings.facts()));

@@ -113,7 +113,7 @@ impl State {
         let left = self.certificates().values().flat_map(|row| row.wanted_by.iter().copied()).filter(gone);
         let left: Vec<MemberId> = left.collect();
         for member in left {
-            self.drop_certificate_requests(member, "");
+            self.drop_certificate_requests(member, &[]);
         }
     }
 
@@ -135,19 +135,26 @@ impl State {
         self.put_authority(CertificateAuthority { settled_at, ..(*newest).clone() });
     }
 
-    pub(super) fn want_certificate(&mut self, member: MemberId, request: Option<CertificateRequest>) -> CommandResult {
+    pub(super) fn want_certificates(&mut self, member: MemberId, requests: Vec<CertificateRequest>) -> CommandResult {
         self.active_member(member)?;
-        if let Some(request) = &request {
-            check_certificate_request(request)?;
-            if !self.certificates().contains_key(&request.name) && self.certificates().len() >= CERTIFICATES_MAX {
-                return Err(invalid(ObjectKind::Certificate, reason::too_many_certificates(CERTIFICATES_MAX)));
-            }
+        requests
+            .iter()
+            .try_for_each(|it| check_certificate_request(it, self.has(super::Feature::DomainlessServers)))?;
+        let new = requests.iter().filter(|request| !self.certificates().contains_key(&request.name)).count();
+        if self.certificates().len() + new > CERTIFICATES_MAX {
+            return Err(invalid(ObjectKind::Certificate, reason::too_many_certificates(CERTIFICATES_MAX)));
         }
-        let dropped = self.drop_certificate_requests(member, request.as_ref().map_or("", |request| &request.name));
-        let Some(request) = request else { return Ok(if dropped { Outcome::Done } else { Outcome::Unchanged }) };
+        let mut has_changed = self.drop_certificate_requests(member, &requests);
+        for request in requests {
+            has_changed |= self.add_certificate_request(member, request);
+        }
+        Ok(if has_changed { Outcome::Done } else { Outcome::Unchanged })
+    }
+
+    fn add_certificate_request(&mut self, member: MemberId, request: CertificateRequest) -> bool {
         let known = self.certificates().get(&request.name).map(|known| (**known).clone()).unwrap_or_default();
         if known.request == request && known.wanted_by.contains(&member) {
-            return Ok(if dropped { Outcome::Done } else { Outcome::Unchanged });
+            return false;
         }
         let mut next = known;
         if next.request != request {
@@ -159,13 +166,15 @@ impl State {
         }
         next.wanted_by.insert(member);
         self.put_certificate(ManagedCertificate { request, ..next });
-        Ok(Outcome::Done)
+        true
     }
 
     /// Drops all requests of a member except `but`. A certificate that nobody requests is deleted with its key.
-    fn drop_certificate_requests(&mut self, member: MemberId, but: &str) -> bool {
-        let others =
-            self.certificates().values().filter(|row| row.request.name != but && row.wanted_by.contains(&member));
+    fn drop_certificate_requests(&mut self, member: MemberId, but: &[CertificateRequest]) -> bool {
+        let others = self
+            .certificates()
+            .values()
+            .filter(|row| but.iter().all(|it| it.name != row.request.name) && row.wanted_by.contains(&member));
         let others: Vec<ManagedCertificate> = others.map(|row| (**row).clone()).collect();
         let any = !others.is_empty();
         for mut row in others {
@@ -255,9 +264,11 @@ impl State {
     }
 }
 
-fn check_certificate_request(request: &CertificateRequest) -> Result<(), Refusal> {
-    names::check_domain(&request.name)
-        .map_err(|why| invalid(ObjectKind::Certificate, reason::in_certificate_name(&request.name).because(why)))?;
+fn check_certificate_request(request: &CertificateRequest, allows_ipv6: bool) -> Result<(), Refusal> {
+    if !(allows_ipv6 && request.name.parse::<std::net::IpAddr>().is_ok()) {
+        names::check_domain(&request.name)
+            .map_err(|why| invalid(ObjectKind::Certificate, reason::in_certificate_name(&request.name).because(why)))?;
+    }
     for (field, text, max) in [("name", &request.name, 253), ("directory", &request.directory, 2_048)] {
         if text.is_empty() {
             return Err(invalid(ObjectKind::Certificate, reason::field_missing(field)));

@@ -16,6 +16,11 @@ const REGIONS_MAX: usize = 1_000;
 const NODES_PER_REGION_MAX: usize = 64;
 
 impl State {
+    /// Unlike the id of the cluster, it outlasts a restore.
+    pub fn tailnet_id(&self) -> &str {
+        self.tables.cluster.first_id.as_ref().unwrap_or(&self.tables.cluster.id)
+    }
+
     pub(super) fn found(
         &mut self,
         cluster_id: String,
@@ -73,6 +78,9 @@ impl State {
         for token in tokens {
             self.drop_join_token(&token);
         }
+        self.tables.relay_hosts =
+            self.relay_hosts().clone().into_iter().filter(|(_, it)| it.joined.is_some()).collect();
+        self.cluster_mut().first_id = self.has(Feature::StableTailnetId).then(|| self.tailnet_id().to_owned());
         self.forget_authorities();
         let member = Member { feature_level: member.feature_level.max(BASE_LEVEL), ..member };
         let id = member.id;
@@ -116,7 +124,7 @@ impl State {
 
     pub(super) fn set_region_health(&mut self, id: u32, responds: bool) -> CommandResult {
         let Some(region) = self.derp_regions().get(&id).filter(|region| region.down == responds) else {
-            return Ok(Outcome::Unchanged);
+            return self.set_relay_host_health(id, responds);
         };
         let region = DerpRegion { down: !responds, ..(**region).clone() };
         self.tables.derp_regions.insert(id, Arc::new(region));
@@ -129,7 +137,7 @@ impl State {
             return Err(invalid(ObjectKind::Region, reason::region_id_range(id)));
         }
         let is_of_member = match self.has(Feature::RegionIdsBetweenMembers) {
-            true => self.members().values().any(|member| member.region_id == id),
+            true => self.assigned_region_ids().any(|assigned| assigned == id),
             false => id > OTHER_REGIONS_MAX && id <= self.tables.cluster.last_region,
         };
         if is_of_member {

@@ -149,6 +149,14 @@ pub enum Feature {
     LastHostStays,
     /// Drills have test writes of their own, and an entry in the audit log.
     DrillWrites,
+    /// Hosts can join as relays, and the members' regions can be a last resort.
+    RelayHosts,
+    /// A member's relay can have a pinned certificate; ACME has DNS-01 and IPv6 addresses.
+    DomainlessServers,
+    /// Nodes record the URL that they use, and a member can have certificates for several URLs.
+    ExtraUrls,
+    /// The tailnet's id outlasts a restore.
+    StableTailnetId,
 }
 
 impl Feature {
@@ -214,6 +222,10 @@ impl Feature {
             | Feature::LastingDisabledExpiry
             | Feature::GraceAfterClientTimeout
             | Feature::LastHostStays
+            | Feature::RelayHosts
+            | Feature::DomainlessServers
+            | Feature::ExtraUrls
+            | Feature::StableTailnetId
             | Feature::DrillWrites => 8,
         }
     }
@@ -242,6 +254,10 @@ impl Command {
             Command::PruneSpentKeys => Feature::SpentKeyRemoval.level(),
             Command::ResetClock => Feature::ClockReset.level(),
             Command::DrillWrite { .. } | Command::RecordDrill { .. } => Feature::DrillWrites.level(),
+            Command::CreateRelayHost { .. }
+            | Command::JoinRelayHost { .. }
+            | Command::ReportRelayHost { .. }
+            | Command::DeleteRelayHost { .. } => Feature::RelayHosts.level(),
             Command::RelayHealth { .. } => Feature::MemberRelayProbes.level(),
             Command::RecordFileSettings { .. } => Feature::FileSettings.level(),
             Command::PutService { .. }
@@ -252,6 +268,13 @@ impl Command {
 
             // A field of a later level: an older program would ignore it, or could not read the entry.
             Command::CreatePreAuthKey { key } => level_of_pre_auth_key(key),
+            Command::AdmitMember { member, .. } | Command::AnnounceMember { member } => {
+                level_if(member.relay.as_ref().is_some_and(|it| it.pin.is_some()), Feature::DomainlessServers)
+            }
+            Command::WantCertificate { request, extra, .. } => {
+                let uses_dns = request.as_ref().is_some_and(|it| it.challenge == AcmeChallengeKind::Dns01);
+                level_if(uses_dns, Feature::DomainlessServers).max(level_if(!extra.is_empty(), Feature::ExtraUrls))
+            }
             Command::CreateApiKey { key } => level_of_api_key(key),
             Command::BeginLogin { client, .. } => level_if(client.source.is_some(), Feature::LoginSources),
             Command::CreateWebhook { webhook, .. } => level_if(!webhook.format.is_json(), Feature::WebhookAlerts),
@@ -280,8 +303,6 @@ impl Command {
             | Command::Refound { .. }
             | Command::CreateJoinToken { .. }
             | Command::RevokeJoinToken { .. }
-            | Command::AdmitMember { .. }
-            | Command::AnnounceMember { .. }
             | Command::RemoveMember { .. }
             | Command::SetMemberRole { .. }
             | Command::SetMemberDraining { .. }
@@ -291,7 +312,6 @@ impl Command {
             | Command::ConfirmRecoveryKey { .. }
             | Command::RotateAuthority { .. }
             | Command::MoveCertificate { .. }
-            | Command::WantCertificate { .. }
             | Command::OrderCertificate { .. }
             | Command::IssueCertificate { .. }
             | Command::FailCertificate { .. }
@@ -357,12 +377,14 @@ fn level_of_node(node: &Node) -> u32 {
         .max(level_if(!node.offered.is_empty(), Feature::Services))
         .max(level_if(!node.attributes.is_empty(), Feature::DevicePosture))
         .max(level_if(!node.origin.is_empty(), Feature::Origins))
+        .max(level_if(!node.login_url.is_empty(), Feature::ExtraUrls))
         .max(level_if(node.expiry_disabled, Feature::LastingDisabledExpiry))
         .max(level_if(!node.auto_approved.is_empty(), Feature::ApprovalOrigins))
 }
 
 fn level_of_report(report: &NodeReport) -> u32 {
     level_if(report.debug_flags.is_some() || report.health.is_some(), Feature::ClientDiagnostics)
+        .max(level_if(report.login_url.is_some(), Feature::ExtraUrls))
         .max(level_if(report.services.is_some(), Feature::Services))
 }
 

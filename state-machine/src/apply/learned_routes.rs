@@ -53,6 +53,7 @@ impl State {
         let texts =
             settings.nameservers.iter().chain(settings.split_dns.values().flatten()).chain(own_relays).chain(relays);
         let addresses = (texts.filter_map(|text| text.parse::<IpAddr>().ok()))
+            .chain(self.relay_hosts().values().filter_map(|host| Some(host.joined.as_ref()?.address.ip())))
             .chain(settings.extra_records.iter().map(|record| record.value))
             .chain(self.active_members().flat_map(|member| member.addresses.iter().copied()));
         routes.map(|(route, _)| *route).chain(addresses.map(IpNet::from)).collect()
@@ -65,6 +66,7 @@ impl State {
             && self.indexes.connectors == before.indexes.connectors
             && self.settings() == before.settings()
             && self.members() == before.members()
+            && self.relay_hosts() == before.relay_hosts()
             && self.derp_regions() == before.derp_regions();
         if !is_same && self.prefixes_in_use() != before.prefixes_in_use() {
             self.approve_by_policy(self.connector_nodes());

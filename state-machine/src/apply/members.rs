@@ -227,13 +227,18 @@ impl State {
         Ok(())
     }
 
-    /// Stores a checked member, with a new region id.
-    pub(super) fn insert_member(&mut self, member: Member) {
+    pub(super) fn next_region_id(&mut self) -> u32 {
         let mut region_id = self.tables.cluster.last_region + 1;
         while self.derp_regions().contains_key(&region_id) {
             region_id += 1;
         }
         self.cluster_mut().last_region = region_id;
+        region_id
+    }
+
+    /// Stores a checked member, with a new region id.
+    pub(super) fn insert_member(&mut self, member: Member) {
+        let region_id = self.next_region_id();
         self.put_member(Member {
             region_id,
             joined_at: self.now(),

@@ -64,6 +64,9 @@ impl State {
         if let Some(health) = report.health.filter(|health| health.len() <= HEALTH_WARNINGS_MAX) {
             node.health = health;
         }
+        if let Some(url) = report.login_url.filter(|url| check_text(ObjectKind::Node, "login URL", url, 512).is_ok()) {
+            node.login_url = url;
+        }
         if let Some(offered) = report.services {
             // Answers may overtake each other: an earlier list does not replace the current one.
             let (offered, hash) = (offered.bounded(), node.hostinfo.services_hash());

@@ -73,6 +73,12 @@ impl State {
         (nodes.values().map(move |node| row("node", format!("{} ({})", node.id, node.given_name), node.expiry)))
             .chain(unused.map(move |key| row("pre-auth key", key.id.to_string(), key.expiration)))
             .chain(api_keys.values().map(move |key| row("API key", key.prefix.clone(), key.expiration)))
+            .chain(
+                self.relay_hosts()
+                    .values()
+                    .filter(|host| host.joined.is_none())
+                    .map(move |host| row("join token", host.name.clone(), Some(host.token_expires_at))),
+            )
             .chain(unspent.map(move |token| row("join token", token.id.clone(), Some(token.expires_at))))
             .flatten()
     }
@@ -109,6 +115,10 @@ impl State {
         update_rows(&mut tables.api_keys, |key| {
             key.expiration = key.expiration.map(|at| times.expiry(at, key.created_at));
             (key.created_at, key.last_seen) = (times.past(key.created_at), key.last_seen.min(Some(now)));
+        });
+        update_rows(&mut tables.relay_hosts, |host| {
+            host.token_expires_at = times.expiry(host.token_expires_at, host.created_at);
+            host.created_at = times.past(host.created_at);
         });
         update_rows(&mut tables.join_tokens, |token| {
             token.expires_at = times.expiry(token.expires_at, token.created_at);

@@ -40,13 +40,14 @@ pub enum AcmeChallengeKind {
     #[default]
     Http01,
     TlsAlpn01,
+    Dns01,
 }
 
 /// The certificate that a member's configuration requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CertificateRequest {
-    /// A DNS name.
+    /// A DNS name or an IP address.
     pub name: String,
     /// The directory URL of the ACME server.
     pub directory: String,

@@ -80,6 +80,16 @@ pub struct RelayInfo {
     pub can_port_80: bool,
     /// Clients do not verify the certificate; only for tests.
     pub insecure_for_tests: bool,
+    /// Of a self-signed certificate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pin: Option<super::CertificatePin>,
+}
+
+impl RelayInfo {
+    /// Its own address, or else its host name. A self-signed certificate is for this name.
+    pub fn own_host(&self) -> &str {
+        [&self.ipv4, &self.ipv6].into_iter().find(|text| text.parse::<IpAddr>().is_ok()).unwrap_or(&self.host_name)
+    }
 }
 
 /// A join token: `hsr1.…`. Valid for one use unless `uses` says otherwise; expires.

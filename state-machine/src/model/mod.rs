@@ -13,6 +13,7 @@ mod node;
 mod placement;
 mod policy;
 mod pre_auth_key;
+mod relay_host;
 mod role;
 mod service;
 mod settings;
@@ -40,6 +41,7 @@ pub(crate) use placement::Cohort;
 pub use placement::{Affinity, ServicePlacement, VIEWER_SLOTS};
 pub use policy::PolicyVersion;
 pub use pre_auth_key::PreAuthKey;
+pub use relay_host::{CertificatePin, RelayEndpoint, RelayHost, RelayReport};
 pub use role::{Creator, Delegation, Origin, Role};
 pub use service::{
     AddressOwner, HostApproval, HostStatus, OfferedService, OfferedServices, Service, ServiceHost, ServiceSpec,

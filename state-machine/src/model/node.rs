@@ -99,9 +99,22 @@ pub struct Node {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, u64>")]
     pub auto_approved: BTreeMap<IpNet, u64>,
+    /// The URL of this server that the client uses. Empty if it has not connected to a known one at feature level 8.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub login_url: String,
 }
 
 impl Node {
+    /// Whether it runs Tailscale's Rust library instead of `tailscaled`.
+    pub fn is_rust_client(&self) -> bool {
+        self.hostinfo.raw.contains(r#""App":"tailscale-rs"#)
+    }
+
+    /// Whether its client can use a relay with a self-signed certificate. An imported node has no version yet.
+    pub fn accepts_pins(&self) -> bool {
+        !(1..super::CertificatePin::CAPABILITY_VERSION_MIN).contains(&self.capability_version) && !self.is_rust_client()
+    }
+
     /// Whether the node has tags.
     pub fn is_tagged(&self) -> bool {
         !self.tags.is_empty()

@@ -55,6 +55,9 @@ pub struct Settings {
     /// `cluster.dial_plan`: clients get the members' addresses and no longer depend on DNS.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dial_plan: bool,
+    /// `derp.server.last_resort`: clients avoid the members' regions while there is another one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub derp_last_resort: bool,
     /// `cluster.audit_rows`: how many routine entries the audit log keeps, and at least how many others.
     #[serde(skip_serializing_if = "is_default_audit_rows")]
     pub audit_rows: u64,
@@ -112,6 +115,7 @@ impl Settings {
         if level < crate::Feature::LastingAudit.level() {
             settings.audit_retention_secs = AUDIT_RETENTION_DEFAULT_SECS;
         }
+        settings.derp_last_resort &= level >= crate::Feature::RelayHosts.level();
         settings
     }
 
@@ -159,6 +163,7 @@ impl Default for Settings {
             logtail: false,
             taildrop: true,
             dial_plan: false,
+            derp_last_resort: false,
             audit_rows: AUDIT_ROWS_DEFAULT,
             audit_retention_secs: AUDIT_RETENTION_DEFAULT_SECS,
             node_approval: false,

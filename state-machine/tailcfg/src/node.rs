@@ -66,6 +66,9 @@ pub struct Node<'a> {
     pub cap_map: CapMap,
     #[serde(skip_serializing_if = "is_false")]
     pub expired: bool,
+    /// Only in the node's own entry.
+    #[serde(rename = "StableTailnetID", skip_serializing_if = "String::is_empty")]
+    pub stable_tailnet_id: String,
 }
 
 /// A change of a known peer, smaller than the whole node.

@@ -86,6 +86,7 @@ impl Generator {
                 }
                 1 if state.revision().0 % 3 == 2 => Command::RecordDrill { drill: "d".into(), verdict: "PASS".into() },
                 1 => Command::RelayHealth { member: self.member(state), responds: self.rng.often(40) },
+                198.. => relay_host_command(state, self.rng.below(6) as u8, Timestamp(self.now + 86_400_000)),
                 2 => Command::EditNodeTags { node: self.node(state), add: self.tags(), remove: self.tags() },
                 3 => {
                     let [approve, withdraw] = [(); 2].map(|()| self.rng.often(70).then(|| self.routes()));
@@ -327,6 +328,7 @@ impl Generator {
             },
             1..=3 => Command::MoveCertificate { member, generation },
             4 => Command::WantCertificate {
+                extra: Vec::new(),
                 member,
                 request: self.rng.often(80).then(|| CertificateRequest {
                     name,
@@ -582,4 +584,18 @@ pub fn large(nodes: u64) -> (State, u64) {
         apply(&mut state, Command::RegisterWithKey { client, prefix: "aaaa".into(), secret_sha256: [0; 32] });
     }
     (state, revision)
+}
+
+fn relay_host_command(state: &State, choice: u8, token_expires_at: Timestamp) -> Command {
+    let (name, key) = ("relay".to_owned(), tailcfg::MachineKey([9; 32]));
+    let report = RelayReport { pin: CertificatePin([choice; 32]), ..RelayReport::default() };
+    match (choice, state.relay_hosts().get(&name).map(|host| host.joined.is_some())) {
+        (0, _) => Command::DeleteRelayHost { name },
+        (1, _) | (_, None) => Command::CreateRelayHost { name, token_sha256: [1; 32], token_expires_at },
+        (3.., Some(true)) => Command::ReportRelayHost { key, report },
+        _ => {
+            let endpoint = RelayEndpoint { key, address: ([192, 0, 2, 9], 443).into(), stun_port: 3478, report };
+            Command::JoinRelayHost { token_sha256: [1; 32], endpoint }
+        }
+    }
 }

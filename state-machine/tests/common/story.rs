@@ -160,6 +160,7 @@ impl Story {
                 generation: words.number("generation")?.unwrap_or(1),
             },
             "want" => Command::WantCertificate {
+                extra: Vec::new(),
                 member: words.id("member").map(MemberId)?,
                 request: words.get("name").map(|name| CertificateRequest {
                     name,

@@ -166,6 +166,7 @@ pub struct ClusterStatus {
     pub members: Vec<MemberInfo>,
     /// The network link between each pair of members.
     pub links: Vec<MemberLink>,
+    pub relay_hosts: Vec<crate::relays::RelayHostInfo>,
 }
 
 /// One reason why the cluster is not healthy.

@@ -600,6 +600,10 @@ export interface DrillStatus {
   stateHash: string | null;
   term: number;
   /**
+   * Whether the member accepts test writes. Absent up to version 0.2.0.
+   */
+  testWrites: boolean;
+  /**
    * With `token=true`.
    */
   token: string | null;
@@ -1021,6 +1025,15 @@ export interface NewJoinToken {
   addresses: string[];
   token: string;
   ttlSecs: number;
+}
+
+/**
+ * The token with which a relay host joins.
+ */
+export interface NewRelayHost {
+  serverUrl: string;
+  token: string;
+  warnings: string[];
 }
 
 /**
@@ -1588,6 +1601,28 @@ export type RegisterMethod =
   'REGISTER_METHOD_UNSPECIFIED' | 'REGISTER_METHOD_AUTH_KEY' | 'REGISTER_METHOD_CLI' | 'REGISTER_METHOD_OIDC';
 
 /**
+ * A host that runs only a DERP and STUN region.
+ */
+export interface RelayHostInfo {
+  /**
+   * Its IP address and DERP port. Empty before it has joined.
+   */
+  address: string;
+  certificateExpiresAt: string | null;
+  name: string;
+  /**
+   * The number of online nodes that have it as their home relay.
+   */
+  nodes: number;
+  regionId: number;
+  /**
+   * `up` or `down`; before it has joined, `waiting`, or `expired` if its token has.
+   */
+  state: string;
+  version: string;
+}
+
+/**
  * A member's DERP region and the number of online nodes that use it as their home region.
  */
 export interface RelayUse {
@@ -1918,6 +1953,7 @@ export interface StatusEvent {
    * The reasons why the cluster is not healthy, each with the recommended action.
    */
   reasons: string[];
+  relayHosts: RelayHostInfo[];
   /**
    * Relay usage, by member name.
    */
@@ -2076,6 +2112,7 @@ export interface TimedStatus {
    * The reasons why the cluster is not healthy, each with the recommended action.
    */
   reasons: string[];
+  relayHosts: RelayHostInfo[];
   revision: number;
   serverUrl: string;
   services: number;

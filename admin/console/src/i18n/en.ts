@@ -844,6 +844,18 @@ export const en = {
     deleteText: 'Events that were not delivered yet are dropped. This cannot be undone.',
   },
 
+  relayHosts: {
+    title: 'Relay hosts',
+    hint: 'They run only DERP and STUN, and need no domain.',
+    add: 'Add a relay host',
+    submit: 'Create the command',
+    run: 'Open TCP port 443 and UDP port 3478 on the host, and run this as root within an hour',
+    address: 'Address and version',
+    states: { up: 'up', down: 'down', waiting: 'not joined yet', expired: 'command expired' } as Record<string, string>,
+    deleteTitle: (name: string) => `Delete the relay host ${name}?`,
+    deleteText: 'Its clients move to other regions, and it stops.',
+  },
+
   cluster: {
     title: 'Cluster',
     members: 'Members',
@@ -1051,6 +1063,7 @@ export const en = {
       attribute: 'Machine attribute',
       webhook: 'Webhook',
       drill: 'Drill',
+      'relay host': 'Relay host',
       'relay region': 'Relay region',
       settings: 'Settings',
       cluster: 'Cluster',

@@ -852,6 +852,18 @@ export const zh: Messages = {
     deleteText: '尚未送达的事件将被丢弃。此操作无法撤销。',
   },
 
+  relayHosts: {
+    title: '中继主机',
+    hint: '只运行 DERP 和 STUN，无需域名。',
+    add: '添加中继主机',
+    submit: '生成命令',
+    run: '在该主机上放行 TCP 443 和 UDP 3478 端口，并在一小时内以 root 身份执行',
+    address: '地址和版本',
+    states: { up: '正常', down: '故障', waiting: '尚未加入', expired: '命令已过期' },
+    deleteTitle: (name: string) => `删除中继主机 ${name}？`,
+    deleteText: '其客户端会迁移到其他区域，中继随即停止。',
+  },
+
   cluster: {
     title: '集群',
     members: '成员',
@@ -1002,6 +1014,9 @@ export const zh: Messages = {
       'raise feature level': '完成升级',
       'apply settings': '应用设置',
       'replace settings': '更改设置',
+      'create relay host': '创建中继主机',
+      'join relay host': '中继主机加入',
+      'delete relay host': '删除中继主机',
       'create join token': '创建加入令牌',
       'revoke join token': '吊销加入令牌',
       'admit member': '成员加入',
@@ -1087,6 +1102,7 @@ export const zh: Messages = {
       attribute: '设备属性',
       webhook: 'Webhook',
       drill: '演练',
+      'relay host': '中继主机',
       'relay region': '中继区域',
       settings: '设置',
       cluster: '集群',

@@ -17,6 +17,7 @@
   import FormDialog from '../parts/FormDialog.svelte';
   import Moment from '../parts/Moment.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
+  import RelayHosts from '../parts/RelayHosts.svelte';
   import State from '../parts/State.svelte';
   import UnappliedEdits from '../parts/UnappliedEdits.svelte';
   import { changes } from '../state/changes.svelte';
@@ -237,6 +238,8 @@
       </table>
       {#if status.members.length === 1}<p class="below warn">{t.cluster.one}</p>{/if}
     </section>
+
+    <RelayHosts hosts={status.relayHosts} />
 
     <div class="two">
       <section class="card">

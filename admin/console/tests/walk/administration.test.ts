@@ -168,6 +168,19 @@ test('DNS records are added, edited and deleted, with undo', async () => {
   await eventually(async () => expect(await records()).toMatchObject([{ name: 'git.example.com' }]));
 });
 
+test('a relay host is created with its command, and deleted', async () => {
+  const page = await visit('cluster');
+  await press(page, 'Add a relay host');
+  await page.getByLabel('Name', { exact: true }).fill('shanghai');
+  await submit(page);
+  expect(await page.innerText('.prominent pre')).toMatch(/^hsraft relays join \S+ --token hsrelay-/);
+  await see(page, 'tr', 'not joined yet');
+  await inspectAll(page, 'cluster-relay-host', 1600);
+  await press(page, 'Delete… shanghai');
+  await submit(page);
+  await eventually(async () => expect(await lab.api('/api/v1/cluster/relay-hosts')).toEqual({ relayHosts: [] }));
+});
+
 test('webhooks deliver in their format, and the secret that is shown signs them', async () => {
   const received: { url: string; signature: string; body: string }[] = [];
   const receiver = createServer((request, response) => {

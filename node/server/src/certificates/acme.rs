@@ -3,6 +3,7 @@
 //! Account, orders, challenge responses and certificates are rows of the replicated state: the leader talks to the ACME
 //! server, every member answers its challenges, and a new leader resumes where the previous one stopped.
 
+mod dns;
 pub mod early_retry;
 pub mod renewal;
 
@@ -23,8 +24,13 @@ use thiserror::Error;
 use world::World;
 use zeroize::Zeroizing;
 
-use crate::{certificates::tls, net::fetch, options::ExternalAccount};
+use crate::{
+    certificates::{cert_dns::update::RecordChange, tls},
+    net::fetch,
+    options::{AcmeDns, ExternalAccount},
+};
 
+const DNS_FAILED: &str = "the DNS-01 challenge failed";
 /// Limit of a response: a chain of four certificates with large keys is shorter.
 const ANSWER_BYTES_MAX: usize = 256 << 10;
 /// How long the ACME server may take to process an order.
@@ -59,6 +65,8 @@ pub enum AcmeError {
         "{VALIDATION_FAILED} ({0}); check that the name resolves only to running members and that the port is open"
     )]
     ChallengeFailed(String),
+    #[error("{DNS_FAILED}: {0}; check the acme_dns section on every member")]
+    Dns(String),
     #[error("the ACME server sent an unusable certificate: {0}")]
     Unusable(String),
     #[error("cannot create the certificate's key: {0}")]
@@ -80,6 +88,7 @@ pub struct AcmeHttp {
     pub authorities: Option<PathBuf>,
     /// What new accounts are bound to.
     pub external_account: Option<ExternalAccount>,
+    pub dns: Option<AcmeDns>,
 }
 
 impl HttpClient for AcmeHttp {
@@ -136,14 +145,9 @@ impl OrderAttempt<'_> {
             None => Box::pin(self.begin(row, account)).await?,
         };
         if order.state().status == OrderStatus::Pending {
-            Box::pin(self.notify_ready(row, &mut order)).await?;
-            let polled = order.poll_ready(&RetryPolicy::new().timeout(POLL_TIMEOUT)).await.map_err(order_failure)?;
-            if polled == OrderStatus::Invalid {
-                let mut authorizations = order.authorizations();
-                return Err(match authorizations.next().await {
-                    Some(Ok(authorization)) => challenge_failure(&authorization.challenges),
-                    _ => challenge_failure(&[]),
-                });
+            match row.request.challenge {
+                AcmeChallengeKind::Dns01 => Box::pin(self.validate_by_dns(row, &mut order)).await?,
+                _ => Box::pin(self.validate(row, &mut order)).await?,
             }
         }
         if order.state().status == OrderStatus::Ready {
@@ -153,6 +157,40 @@ impl OrderAttempt<'_> {
         }
         let chain = order.poll_certificate(&RetryPolicy::new().timeout(POLL_TIMEOUT)).await?;
         self.take(row, chain, &key).await
+    }
+
+    async fn validate(&self, row: &ManagedCertificate, order: &mut Order) -> Result<(), AcmeError> {
+        Box::pin(self.notify_ready(row, order)).await?;
+        let polled = order.poll_ready(&RetryPolicy::new().timeout(POLL_TIMEOUT)).await.map_err(order_failure)?;
+        if polled == OrderStatus::Invalid {
+            let mut authorizations = order.authorizations();
+            return Err(match authorizations.next().await {
+                Some(Ok(authorization)) => challenge_failure(&authorization.challenges),
+                _ => challenge_failure(&[]),
+            });
+        }
+        Ok(())
+    }
+
+    /// A leader that resumes the order publishes the same record again, and then removes it.
+    async fn validate_by_dns(&self, row: &ManagedCertificate, order: &mut Order) -> Result<(), AcmeError> {
+        let provider = self.outside.dns.as_ref().ok_or_else(|| AcmeError::Dns("the leader has no provider".into()))?;
+        let missing = || AcmeError::NoChallenge(kind_name(row));
+        let mut authorizations = order.authorizations();
+        let mut authorization = authorizations.next().await.ok_or_else(missing)??;
+        let value = authorization.challenge(kind(row)).ok_or_else(missing)?.key_authorization().dns_value();
+        let change = |change| Box::pin(dns::change(provider, change, &row.request.name, &value, &self.outside.world));
+        change(RecordChange::Add).await.map_err(AcmeError::Dns)?;
+        tracing::info!(name = row.request.name, wait = ?provider.wait, "DNS-01 record published");
+        tokio::time::sleep(provider.wait).await;
+        let validated = Box::pin(self.validate(row, order)).await;
+        if let Err(why) = change(RecordChange::Remove).await {
+            tracing::warn!(name = row.request.name, why, "cannot remove the DNS-01 record");
+        }
+        validated.map_err(|error| match error {
+            AcmeError::ChallengeFailed(why) => AcmeError::Dns(why),
+            other => other,
+        })
     }
 
     /// The account at this ACME server; created when there is none.
@@ -298,9 +336,12 @@ impl OrderAttempt<'_> {
 
 /// Names the certificate that it replaces, which exempts it from rate limits (RFC 9773, section 5).
 async fn new_order(row: &ManagedCertificate, account: &Account) -> Result<Order, instant_acme::Error> {
-    let names = [Identifier::Dns(row.request.name.clone())];
+    let names = [row.request.name.parse().map_or_else(|_| Identifier::Dns(row.request.name.clone()), Identifier::Ip)];
+    // Let's Encrypt issues certificates for addresses only in this profile.
+    let profile = account.profiles().find(|it| it.name == "shortlived" && matches!(names, [Identifier::Ip(_)]));
+    let request = || profile.iter().fold(NewOrder::new(&names), |order, profile| order.profile(profile.name));
     if let Some(old) = renewal::identifier(row) {
-        match account.new_order(&NewOrder::new(&names).replaces(old)).await {
+        match account.new_order(&request().replaces(old)).await {
             Ok(order) => return Ok(order),
             Err(instant_acme::Error::Other(error)) if error.is::<fetch::FetchError>() => {
                 return Err(instant_acme::Error::Other(error));
@@ -311,7 +352,7 @@ async fn new_order(row: &ManagedCertificate, account: &Account) -> Result<Order,
             }
         }
     }
-    account.new_order(&NewOrder::new(&names)).await
+    account.new_order(&request()).await
 }
 
 /// The reason stands in the challenge (RFC 8555, 8.2), and names the address that the server tried.
@@ -355,6 +396,7 @@ fn kind(row: &ManagedCertificate) -> ChallengeType {
     match row.request.challenge {
         AcmeChallengeKind::Http01 => ChallengeType::Http01,
         AcmeChallengeKind::TlsAlpn01 => ChallengeType::TlsAlpn01,
+        AcmeChallengeKind::Dns01 => ChallengeType::Dns01,
     }
 }
 
@@ -362,6 +404,7 @@ fn kind_name(row: &ManagedCertificate) -> &'static str {
     match row.request.challenge {
         AcmeChallengeKind::Http01 => "HTTP-01",
         AcmeChallengeKind::TlsAlpn01 => "TLS-ALPN-01",
+        AcmeChallengeKind::Dns01 => "DNS-01",
     }
 }
 

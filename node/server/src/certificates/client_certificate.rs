@@ -46,6 +46,7 @@ pub struct CertificateFollower {
     /// SIGHUP may name others.
     pub files: watch::Receiver<CertificateFiles>,
     pub request: Option<CertificateRequest>,
+    pub extra: Arc<super::extra::ExtraCertificates>,
     pub relay: Option<derp::Relay>,
     pub metrics: Metrics,
     pub name: String,
@@ -89,6 +90,7 @@ impl CertificateFollower {
             self.metrics.client_certificate_left.set(-1);
             return;
         };
+        self.extra.update(self.request.as_ref(), |name| self.kept(state, name)?.ok());
         let files = self.files.borrow().clone();
         let taken = match (&files.client, &self.request) {
             (Some(files), _) => certificate.reload(files, &*self.world.disk).map_err(|error| error.to_string()),
@@ -118,6 +120,7 @@ impl CertificateFollower {
         let facts = certificate.facts();
         let left = facts.not_after.since(now);
         self.metrics.client_certificate_left.set(i64::try_from(left.as_secs()).unwrap_or(i64::MAX));
+        self.metrics.client_certificate_lifetime.set(facts.not_after.since(facts.not_before).as_secs() as i64);
         logged.alarm(&facts, now);
     }
 
@@ -172,13 +175,17 @@ impl CertificateFollower {
         let me = self.cluster.me();
         let wanted: Vec<&CertificateRequest> =
             state.certificates().values().filter(|row| row.wanted_by.contains(&me)).map(|row| &row.request).collect();
-        let known = wanted.len() <= 1 && wanted.first().copied() == self.request.as_ref();
+        let extra = self.extra.requests(self.request.as_ref(), state);
+        let all = || self.request.iter().chain(&extra);
+        let known = wanted.len() == all().count() && all().all(|request| wanted.contains(&request));
         if known || state.member(me).is_none() {
             return true;
         }
-        let command = Command::WantCertificate { member: me, request: self.request.clone() };
+        let command = Command::WantCertificate { member: me, request: self.request.clone(), extra };
         match self.cluster.propose(&self.name, command).await {
             Ok(applied) => {
+                let refused = applied.answer.as_ref().err().map(ToString::to_string);
+                self.cluster.report_service("requesting the server certificate", refused.as_deref());
                 if let Err(refusal) = applied.answer {
                     tracing::error!(%refusal, "certificate request rejected");
                 }

@@ -5,12 +5,15 @@ use std::{
     time::Duration,
 };
 
-use api::certificates::is_validation_failure;
 use raft::Cluster;
-use state_machine::{ManagedCertificate, MemberId, State, Timestamp};
+use state_machine::{AcmeChallengeKind, ManagedCertificate, MemberId, State, Timestamp};
 
 use crate::{
-    certificates::acme::{AcmeHttp, MANUAL_CERTIFICATE, OrderAttempt, early_retry::AttemptHistory, renewal},
+    certificates::acme::{
+        AcmeHttp, MANUAL_CERTIFICATE, OrderAttempt,
+        early_retry::{AttemptHistory, awaits_members},
+        renewal,
+    },
     process::task::now,
 };
 
@@ -48,7 +51,7 @@ pub async fn run(cluster: Cluster, outside: AcmeHttp, by: String) {
         let failure = suggestions.values().find_map(|known| known.error.as_deref());
         cluster.report_service("asking the ACME server for renewal information", failure);
         if cluster.is_leader()
-            && let Some(row) = due(&cluster, &state, &suggestions, &mut histories, now(&*outside.world.clock))
+            && let Some(row) = due(&cluster, &state, &suggestions, &mut histories, &outside)
         {
             let history = history_of(&mut histories, &row, now(&*outside.world.clock));
             history.record_start(serving(&cluster, &row));
@@ -94,12 +97,15 @@ fn due(
     state: &State,
     suggestions: &Suggestions,
     histories: &mut Histories,
-    now: Timestamp,
+    outside: &AcmeHttp,
 ) -> Option<ManagedCertificate> {
+    let now = now(&*outside.world.clock);
     let is_suggested = |name: &str| suggestions.get(name).and_then(|known| known.renew_at).is_some_and(|at| at <= now);
     let mut needed = fetched(state).filter(|row| row.renew_at() <= now || is_suggested(&row.request.name));
     let row = needed.find(|row| {
-        row.retry_at <= now || history_of(histories, row, now).calls_for_retry(row, &serving(cluster, row), now)
+        let is_able = row.request.challenge != AcmeChallengeKind::Dns01 || outside.dns.is_some();
+        row.retry_at <= now
+            || (is_able && history_of(histories, row, now).calls_for_retry(row, &serving(cluster, row), now))
     })?;
     if row.retry_at > now {
         tracing::info!(name = row.request.name, "another member now serves the name; ordering the certificate again");
@@ -139,7 +145,7 @@ async fn ask_for_advice(state: &State, suggestions: &mut Suggestions, outside: &
 /// Until something is due, or the clock may have been set.
 fn until_next(state: &State, now: Timestamp) -> Duration {
     let moments = fetched(state).map(|row| row.renew_at().max(row.retry_at).since(now));
-    let awaits_members = fetched(state).any(|row| is_validation_failure(&row.error));
+    let awaits_members = fetched(state).any(awaits_members);
     let longest = if awaits_members { LOOK_FOR_MEMBERS_EVERY } else { LOOK_EVERY };
     moments.min().unwrap_or(longest).clamp(GAP, longest)
 }

@@ -117,8 +117,7 @@ impl ServedCertificate {
     /// TLS with it. HTTP/1.1 comes first: clients leave it for Noise, which HTTP/2 would not let them. HTTP/2 is only
     /// for those who offer nothing else, and that is how callers of gRPC come.
     pub fn config(self: &Arc<ServedCertificate>) -> Arc<ServerConfig> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ServerConfig::builder_with_provider(provider)
+        let config = ServerConfig::builder_with_provider(derp::tls::server_provider())
             .with_safe_default_protocol_versions()
             .expect("ring offers cipher suites for TLS 1.2 and 1.3")
             .with_no_client_auth()

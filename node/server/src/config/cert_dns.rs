@@ -140,11 +140,15 @@ fn secret(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>) 
         d.wrong(SECRET_PATH, "missing: specify a file that contains the base64 secret printed by tsig-keygen");
     }
     let (key, text) = d.secret(SECRET, SECRET_PATH, env, open)?;
-    if statement(&text, "algorithm").is_some_and(|name| !name.eq_ignore_ascii_case("hmac-sha256")) {
+    tsig_secret(d, key, &text)
+}
+
+pub(super) fn tsig_secret(d: &mut Document, key: &str, text: &str) -> Option<TsigSecret> {
+    if statement(text, "algorithm").is_some_and(|name| !name.eq_ignore_ascii_case("hmac-sha256")) {
         d.wrong(key, "only hmac-sha256 is supported; create a key: tsig-keygen -a hmac-sha256 NAME");
         return None;
     }
-    match BASE64_STANDARD.decode(statement(&text, "secret").unwrap_or(text.trim())) {
+    match BASE64_STANDARD.decode(statement(text, "secret").unwrap_or(text.trim())) {
         Ok(secret) if secret.len() >= SECRET_BYTES_MIN => Some(TsigSecret(secret)),
         Ok(_) => {
             d.wrong(
@@ -154,7 +158,7 @@ fn secret(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>) 
             None
         }
         Err(_) => {
-            let mistake = super::spelling::check(&text).err();
+            let mistake = super::spelling::check(text).err();
             d.wrong(
                 key,
                 mistake.as_deref().unwrap_or("is not base64; use the secret exactly as tsig-keygen prints it"),
@@ -173,7 +177,7 @@ fn statement<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// The usual port where none is given.
-fn with_port(text: &str) -> Option<String> {
+pub(super) fn with_port(text: &str) -> Option<String> {
     if let Ok(address) = text.parse::<std::net::IpAddr>() {
         return Some(SocketAddr::new(address, 53).to_string());
     }

@@ -41,12 +41,12 @@ pub fn acme(
     const PLAIN: &str = "tls_letsencrypt_listen";
     let host = "tls_letsencrypt_hostname";
     let kind = "tls_letsencrypt_challenge_type";
-    let challenge = d.choice(kind, [AcmeChallengeKind::Http01, AcmeChallengeKind::TlsAlpn01]);
+    let challenge = d.choice(kind, [AcmeChallengeKind::Http01, AcmeChallengeKind::TlsAlpn01, AcmeChallengeKind::Dns01]);
     let directory = d.text("acme_url").unwrap_or_default();
     let email = d.text("acme_email").unwrap_or_default();
     let has_plain = d.text(PLAIN).is_some_and(|text| !text.eq_ignore_ascii_case("none"));
     let written = d.text(host)?;
-    let name = names::domain(&written).unwrap_or_default();
+    let name = names::host(&written).unwrap_or_default();
     if names::web_url(&directory).is_none() {
         let shown = names::shown_url(&directory);
         d.wrong(
@@ -57,7 +57,11 @@ pub fn acme(
     if has_files {
         d.wrong(host, "conflicts with tls_cert_path and tls_key_path; keep one of them");
     }
-    if !name.contains('.') || name.parse::<IpAddr>().is_ok() {
+    let is_address = name.parse::<IpAddr>().is_ok();
+    if is_address && challenge == AcmeChallengeKind::Dns01 {
+        d.wrong(kind, "cannot validate an IP address; use TLS-ALPN-01 or HTTP-01");
+    }
+    if !name.contains('.') && !is_address {
         d.wrong(host, &format!("{written:?} is not a valid DNS name, such as hs.example.com"));
     }
     let plain_listen = if has_plain && challenge == AcmeChallengeKind::Http01 { d.address(PLAIN) } else { None };

@@ -53,7 +53,7 @@ pub fn relay(
         d.odd(
             "derp.server.enabled",
             "clients connect to relays only over TLS, but server_url uses http, so this relay is omitted from the DERP \
-             map; use https, or set cluster.derp_listen_addr",
+             map; use https, or set cluster.self_signed_certificate: true",
         );
     }
     let bound = listen.unwrap_or(client_listen);
@@ -62,7 +62,12 @@ pub fn relay(
         (of_url.unwrap_or_else(|| bound.ip().to_string()), None)
     });
     let host = d.noted("cluster.derp_host_name", host);
-    let literal = names::ip(&host);
+    // The address in the server's URL is that of one member. The others find their own (relay/address.rs).
+    let is_shared = own.is_none()
+        && d.is_empty("cluster.derp_host_name")
+        && d.is_empty("derp.server.ipv4")
+        && d.is_empty("derp.server.ipv6");
+    let literal = names::ip(&host).filter(|ip| !is_shared || ip.is_loopback());
     // With an address for a name there is nothing to ask DNS for.
     let (ipv4, ipv6) = match literal {
         Some(IpAddr::V4(v4)) => (v4.to_string(), "none".to_owned()),

@@ -45,8 +45,7 @@ pub fn of_file(options: &OidcOptions) -> SignInRules {
 /// Regions as this cluster can hold them: at its feature level, with ids that no member has or had, ordered by id,
 /// and with a name of its own for each relay.
 pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
-    let of_member =
-        |id: u32| id == FIRST_MEMBER_REGION || state.members().values().any(|member| member.region_id == id);
+    let of_member = |id: u32| id == FIRST_MEMBER_REGION || state.assigned_region_ids().any(|it| it == id);
     // Clients know a region that was renumbered before by its new id.
     let is_renumbered = |id: u32| {
         id > FIRST_MEMBER_REGION
@@ -70,7 +69,7 @@ pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
         }
     }
     regions.sort_by_key(|region| region.id);
-    let of_members = state.members().values().map(|member| member.region_id).chain([FIRST_MEMBER_REGION]);
+    let of_members = state.assigned_region_ids().chain([FIRST_MEMBER_REGION]);
     name_relays(&mut regions, of_members.flat_map(|id| [format!("{id}a"), format!("{id}b")]).collect());
     regions
 }

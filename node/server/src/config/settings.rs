@@ -61,6 +61,7 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         logtail: document.flag("logtail.enabled"),
         taildrop: document.flag("taildrop.enabled"),
         dial_plan: document.flag("cluster.dial_plan"),
+        derp_last_resort: document.flag("derp.server.last_resort"),
         audit_rows: audit_rows(document),
         audit_retention_secs: document.duration("cluster.audit_retention").as_secs(),
         node_approval: document.flag("node.approval"),

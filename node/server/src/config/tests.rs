@@ -47,7 +47,10 @@ fn a_certificate_is_fetched_as_headscale_would() {
     let empty = read(empty).unwrap();
     assert!(empty.options.client_acme.is_none());
     for (line, why) in [
-        ("tls_letsencrypt_challenge_type: DNS-01", "neither HTTP-01 nor TLS-ALPN-01"),
+        ("tls_letsencrypt_challenge_type: DNS-02", "not one of HTTP-01, TLS-ALPN-01, DNS-01"),
+        ("tls_letsencrypt_challenge_type: DNS-01", "missing, but required for DNS-01"),
+        ("tls_letsencrypt_challenge_type: DNS-01\nacme_dns: {provider: alidns}", "required for this provider"),
+        ("tls_letsencrypt_challenge_type: DNS-01\nacme_dns: {provider: cloudflare, zone: a.org}", "not a zone that"),
         ("tls_cert_path: a\ntls_key_path: b", "conflicts with tls_cert_path"),
         ("acme_url: nonsense", "not the URL of an ACME directory"),
         ("tls_letsencrypt_listen: nonsense", "use a value such as :80"),

@@ -39,7 +39,7 @@ pub struct Port {
 /// All ports of a member.
 pub fn ports(options: &Options) -> Vec<Port> {
     let relay = options.relay.as_ref();
-    let challenges = options.client_acme.as_ref().and_then(|acme| acme.plain_listen);
+    let challenges = options.challenge_port();
     let all = [
         ("listen_addr", "clients", Some(options.client_listen), false),
         ("cluster.peer_listen_addr", "other members", Some(options.peer_listen), false),
@@ -52,6 +52,7 @@ pub fn ports(options: &Options) -> Vec<Port> {
         ("cluster.cert_dns.listen_addr", "DNS", options.cert_dns.listen, true),
     ];
     all.into_iter()
+        .chain(options.extra_ports().into_iter().map(|it| ("cluster.extra_urls", "clients", Some(it), false)))
         .filter_map(|(key, what, address, is_udp)| Some(Port { key, what, address: address?, is_udp }))
         .collect()
 }
@@ -182,6 +183,6 @@ fn no_relay(options: &Options) -> Option<Refusal> {
         || !options.derp.urls.is_empty()
         || external.any(|node| !node.stun_only);
     let why = "this file configures no DERP relay, and tailscale up does not finish without one; unless another member \
-               runs a relay, enable it (with an https server_url), or add a DERP map to derp.urls or derp.paths";
+               runs a relay, enable it (with a certificate), or add a DERP map to derp.urls or derp.paths";
     (!has_relay).then(|| ("derp.server.enabled", why.to_owned()))
 }

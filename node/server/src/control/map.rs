@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use h2::RecvStream;
 use http::{Request, Response, StatusCode, header};
-use state_machine::{Node, SessionId, State, codes};
+use state_machine::{Node, NodeReport, SessionId, State, codes};
 use tailcfg::{MapRequest, MapRequestKind, Omission, from_client_json};
 use tokio::sync::{Notify, mpsc};
 
@@ -23,6 +23,7 @@ const REPORT_AGAIN: Duration = Duration::from_secs(1);
 
 /// Answers a map request.
 pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
+    let authority = request.uri().authority().map(ToString::to_string).unwrap_or_default();
     let body = match control.read_body(request).await {
         Ok(body) => body,
         Err(answer) => return answer,
@@ -62,7 +63,7 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
             }
             Err(_) => {
                 let message = "this member does not know the node and cannot reach the other members; try again";
-                return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, message);
+                return no_quorum(control, message);
             }
         },
     };
@@ -73,7 +74,7 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
     log_omissions(&node, &request);
     match request.kind() {
         MapRequestKind::Update => update(control, &node, &request).await,
-        MapRequestKind::Stream => stream(control, peer, node, request),
+        MapRequestKind::Stream => stream(control, peer, node, request, &authority),
         MapRequestKind::Once => once(control, &node, &request).await,
     }
 }
@@ -107,11 +108,17 @@ async fn update(control: &Arc<Control>, node: &Node, request: &MapRequest) -> Co
     let Some(report) = reports::changed_fields(node, request) else { return empty(StatusCode::OK) };
     match control.reports.submit(report).await {
         Ok(()) => empty(StatusCode::OK),
-        Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, error.to_string()),
+        Err(error) => no_quorum(control, error),
     }
 }
 
-fn stream(control: &Arc<Control>, peer: NoisePeer, node: Arc<Node>, request: MapRequest) -> ControlResponse {
+fn stream(
+    control: &Arc<Control>,
+    peer: NoisePeer,
+    node: Arc<Node>,
+    request: MapRequest,
+    authority: &str,
+) -> ControlResponse {
     if control.drain.is_cancelled() {
         return leaving();
     }
@@ -124,7 +131,10 @@ fn stream(control: &Arc<Control>, peer: NoisePeer, node: Arc<Node>, request: Map
     let Some(entry) = control.streams.add(node.id, id, open) else {
         let message =
             "too many machines use this node's keys; stop tailscaled, delete tailscaled.state and log in again";
-        return error_response(StatusCode::TOO_MANY_REQUESTS, &codes::NODE_DUPLICATED, message);
+        return retry_after(
+            error_response(StatusCode::TOO_MANY_REQUESTS, &codes::NODE_DUPLICATED, message),
+            30 + control.entropy.below(30),
+        );
     };
     let session = Session {
         control: control.clone(),
@@ -138,7 +148,12 @@ fn stream(control: &Arc<Control>, peer: NoisePeer, node: Arc<Node>, request: Map
         link: peer.link,
         node_changed,
     };
-    if let Some(report) = reports::changed_fields(&node, &request) {
+    let mut report = reports::changed_fields(&node, &request);
+    if let Some(url) = super::login_url::changed(control, &node, authority) {
+        let empty = NodeReport { node: node.id, node_key: node.node_key, ..NodeReport::default() };
+        report.get_or_insert(empty).login_url = Some(url);
+    }
+    if let Some(report) = report {
         // The stream does not wait: maps are served while the cluster has no leader.
         let control = control.clone();
         control.clone().tasks.spawn(async move {
@@ -194,7 +209,7 @@ async fn once(control: &Arc<Control>, node: &Node, request: &MapRequest) -> Cont
     if let Some(report) = reports::changed_fields(node, request)
         && let Err(error) = control.reports.submit(report).await
     {
-        return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, error.to_string());
+        return no_quorum(control, error);
     }
     let revision = control.cluster.latest().revision();
     let atlas = crate::control::atlas::wait_for_revision(&mut control.atlas.clone(), revision).await;
@@ -212,6 +227,17 @@ fn coding(request: &MapRequest) -> FrameEncoding {
     if request.wants_zstd() { FrameEncoding::Zstd } else { FrameEncoding::Plain }
 }
 
+/// A client's own backoff begins with milliseconds and grows to 30 seconds, which delays it when the quorum returns.
+fn no_quorum(control: &Control, why: impl std::fmt::Display) -> ControlResponse {
+    retry_after(error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, why), 1 + control.entropy.below(5))
+}
+
+fn retry_after(mut answer: ControlResponse, secs: u64) -> ControlResponse {
+    answer.headers_mut().insert(header::RETRY_AFTER, secs.into());
+    answer
+}
+
+/// Without `Retry-After`: the client should go to another member at once.
 fn leaving() -> ControlResponse {
     let why = "this member is shutting down; try another member";
     error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, why)

@@ -193,7 +193,10 @@ impl Drop for Subscription {
     }
 }
 
-fn changed<'a, V: PartialEq>(old: &'a OrdMap<NodeId, V>, new: &'a OrdMap<NodeId, V>) -> impl Iterator<Item = NodeId> {
+pub(super) fn changed<'a, V: PartialEq>(
+    old: &'a OrdMap<NodeId, V>,
+    new: &'a OrdMap<NodeId, V>,
+) -> impl Iterator<Item = NodeId> {
     old.diff(new).map(|item| match item {
         DiffItem::Add(node, _) | DiffItem::Remove(node, _) | DiffItem::Update { new: (node, _), .. } => *node,
     })

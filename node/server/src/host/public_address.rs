@@ -58,6 +58,11 @@ pub async fn learn_from_dns(options: Options, world: &World) -> Options {
     }
     match raft::find_own_address(options.peer_listen, &records, world).await {
         Some(address) => learned(options, address.to_string()),
+        // Many NAT gateways do not let a machine reach itself. A dial plan means that there is no proxy.
+        None if options.settings.dial_plan && host.parse().is_ok_and(|ip| !is_private(ip)) => {
+            let address = format!("{host}:{}", options.peer_listen.port());
+            learned(options, address)
+        }
         None => options,
     }
 }
@@ -94,7 +99,8 @@ pub(crate) async fn for_clients(
         Some((host, _)) => resolve(host, world).await.unwrap_or_default(),
         None => Vec::new(),
     };
-    let others = state.active_members().filter(|member| member.id != me);
+    // A URL with an address goes on naming the first member after its removal.
+    let others = state.members().values().filter(|member| member.id != me);
     let others: Vec<IpAddr> =
         others.filter_map(|member| Some(member.peer_address.parse::<SocketAddr>().ok()?.ip())).collect();
     choose(records, &advertised, &machine::all_addresses(), &others)

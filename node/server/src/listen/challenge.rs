@@ -31,26 +31,33 @@ use crate::{
 
 /// ALPN protocol of a TLS-ALPN-01 challenge.
 const ACME_TLS: &[u8] = b"acme-tls/1";
-const WELL_KNOWN: &str = "/.well-known/acme-challenge/";
+pub(super) const WELL_KNOWN: &str = "/.well-known/acme-challenge/";
 
 /// TLS handshake with a client; `None` when it was an ACME challenge, which is over by then.
 pub async fn accept_tls(
     config: Arc<ServerConfig>,
-    cluster: &Cluster,
+    services: &super::ClientServices,
     stream: BoxStream,
 ) -> io::Result<Option<TlsStream<BoxStream>>> {
     let begun = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
     let asked = challenged_name(&begun.client_hello());
-    let Some(name) = asked else { return begun.into_stream(config).await.map(Some) };
-    let state = cluster.latest();
-    let answer = acme::challenges(&state).find(|(known, _)| *known == name).map(|(_, challenge)| challenge);
-    let answer = answer.ok_or_else(|| io::Error::other(format!("no pending order for {name:?}")))?;
-    let config = alpn_config(&name, &answer.authorization).map_err(io::Error::other)?;
+    let config = services.extra_certificates.config_for(begun.client_hello().server_name()).unwrap_or(config);
+    let Some(asked) = asked else { return begun.into_stream(config).await.map(Some) };
+    let state = services.control.cluster.latest();
+    let answer = acme::challenges(&state).find(|(name, _)| server_name(name) == asked.trim_end_matches('.'));
+    let (name, answer) = answer.ok_or_else(|| io::Error::other(format!("no pending order for {asked:?}")))?;
+    let config = alpn_config(name, &answer.authorization).map_err(io::Error::other)?;
     let mut stream = begun.into_stream(config).await?;
     tracing::info!(name, "answered an ACME challenge over TLS");
     // The ACME server closes first, or does not.
     _ = stream.shutdown().await;
     Ok(None)
+}
+
+/// An address is asked for by its name in reverse DNS (RFC 8738, section 6).
+fn server_name(name: &str) -> String {
+    let reverse = |ip: std::net::IpAddr| hickory_proto::rr::Name::from(ip).to_ascii().trim_end_matches('.').to_owned();
+    name.parse().map_or_else(|_| name.to_owned(), reverse)
 }
 
 /// The name that an ACME server validates.
@@ -108,7 +115,7 @@ pub async fn plain(
     .await;
 }
 
-fn answer<B>(cluster: &Cluster, request: &Request<B>) -> ControlResponse {
+pub(super) fn answer<B>(cluster: &Cluster, request: &Request<B>) -> ControlResponse {
     let state = cluster.latest();
     // Clients look here for captive portals, which a redirection would look like.
     if request.uri().path() == "/generate_204" {

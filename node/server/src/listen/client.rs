@@ -40,10 +40,17 @@ async fn serve(
     stop: CancellationToken,
 ) {
     let limits = services.control.limits;
-    let stream: BoxStream = match &services.tls {
+    let (stream, is_tls) = match services.tls.is_some() && services.serves_plain_http {
+        true => match http_version::detect_tls(stream, limits.handshake).await {
+            Ok(detected) => detected,
+            Err(error) => return tracing::trace!(%from, %error, "no request received"),
+        },
+        false => (stream, services.tls.is_some()),
+    };
+    let stream: BoxStream = match services.tls.as_ref().filter(|_| is_tls) {
         None => stream,
         Some(config) => {
-            let shaken = challenge::accept_tls(config.clone(), &services.control.cluster, stream);
+            let shaken = challenge::accept_tls(config.clone(), &services, stream);
             match tokio::time::timeout(limits.handshake, shaken).await {
                 Ok(Ok(Some(stream))) => Box::new(stream),
                 // The ACME server has its response.
@@ -72,7 +79,7 @@ async fn serve(
     let service = service_fn(move |request| {
         let (services, slot, leaving) = (services.clone(), slot.clone(), leaving.clone());
         async move {
-            let mut answer = route(&services, request, from, slot).await;
+            let mut answer = route(&services, request, from, slot, is_tls).await;
             if leaving.is_cancelled() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
                 answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
             }

@@ -149,11 +149,12 @@ pub async fn clients(
     services: Arc<ClientServices>,
     net: Arc<dyn world::Net>,
     mut closed_reason: watch::Receiver<ClosedReason>,
-    publisher: PortStatusPublisher,
+    publisher: Option<PortStatusPublisher>,
     closing: ShutdownSignals,
 ) {
-    run_listener(listener, services, net, &mut closed_reason, &publisher, &closing).await;
-    publisher.publish(PortState::Closed("this member is stopping".to_owned()));
+    let publish = |port| _ = publisher.as_ref().map(|it| it.publish(port));
+    run_listener(listener, services, net, &mut closed_reason, &publish, &closing).await;
+    publish(PortState::Closed("this member is stopping".to_owned()));
 }
 
 async fn run_listener(
@@ -161,7 +162,7 @@ async fn run_listener(
     services: Arc<ClientServices>,
     net: Arc<dyn world::Net>,
     closed_reason: &mut watch::Receiver<ClosedReason>,
-    publisher: &PortStatusPublisher,
+    publish: &impl Fn(PortState),
     closing: &ShutdownSignals,
 ) {
     let Ok(address) = listener.local_addr() else { return };
@@ -173,13 +174,13 @@ async fn run_listener(
                 Ok(open) => open,
                 Err(error) => {
                     tracing::warn!(%address, %error, "cannot reopen the client port yet");
-                    publisher.publish(PortState::Closed(format!("cannot reopen {address} yet: {error}")));
+                    publish(PortState::Closed(format!("cannot reopen {address} yet: {error}")));
                     let _ = closing.stop.run_until_cancelled(tokio::time::sleep(BIND_AGAIN)).await;
                     continue;
                 }
             },
         };
-        publisher.publish(PortState::Open(address));
+        publish(PortState::Open(address));
         let shut = closing.stop.child_token();
         let accept_client = |stream, from| client::accept_client(&services, stream, from, closing);
         let mut serve = std::pin::pin!(accept(open, "clients", shut.clone(), accept_client));
@@ -190,7 +191,7 @@ async fn run_listener(
         shut.cancel();
         let report = |why: ClosedReason| {
             if let Some(why) = why.filter(|why| *why != ISOLATED) {
-                publisher.publish(PortState::Closed(why.to_owned()));
+                publish(PortState::Closed(why.to_owned()));
             }
         };
         report(*closed_reason.borrow());

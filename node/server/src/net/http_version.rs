@@ -18,6 +18,12 @@ pub enum HttpStream {
     Http2(BoxStream),
 }
 
+/// For a port that serves both TLS and plain HTTP: whether the first byte is that of a TLS handshake record.
+pub async fn detect_tls(mut stream: BoxStream, time_limit: Duration) -> io::Result<(BoxStream, bool)> {
+    let first = tokio::time::timeout(time_limit, stream.read_u8()).await??;
+    Ok((Box::new(RewindStream::new(vec![first], stream)), first == 22))
+}
+
 /// Reads the first bytes, within this time.
 pub async fn detect(mut stream: BoxStream, time_limit: Duration) -> io::Result<HttpStream> {
     let mut first = [0; PREFACE.len()];

@@ -72,6 +72,7 @@ pub struct Metrics {
     pub webhooks_failing: IntGauge,
     /// Until the certificate shown to clients ends.
     pub client_certificate_left: IntGauge,
+    pub client_certificate_lifetime: IntGauge,
     /// Requests to receivers of webhooks that were not taken.
     pub webhook_failures: IntCounter,
     /// Answers of the member's DNS port, by what was said.
@@ -281,6 +282,10 @@ impl Metrics {
             policy_file_differs: gauge(
                 "hsraft_policy_file_differs",
                 "1 if this member's policy file differs from the active policy, otherwise 0.",
+            )?,
+            client_certificate_lifetime: gauge(
+                "hsraft_client_certificate_lifetime_seconds",
+                "Total validity period of the server certificate. 0 if this member serves plain HTTP.",
             )?,
             client_certificate_left: gauge(
                 "hsraft_client_certificate_seconds_left",

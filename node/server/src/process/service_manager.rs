@@ -111,12 +111,12 @@ impl ServiceManager {
         }
     }
 
-    /// Reads its files anew, until [`ServiceManager::reloaded`].
+    /// Reads its files anew, until [`ServiceManager::ready`].
     pub fn reloads(&self) {
         self.notify("RELOADING=1");
     }
 
-    pub fn reloaded(&self) {
+    pub fn ready(&self) {
         self.notify("READY=1");
     }
 
@@ -180,7 +180,7 @@ mod tests {
         // Without a listener nothing goes on, and nothing fails.
         let nobody = ServiceManager::new(None, &world.net);
         nobody.extend_start(world.disk.clone()).await;
-        ServiceManager::new(Some("/nowhere/notify".into()), &world.net).reloaded();
+        ServiceManager::new(Some("/nowhere/notify".into()), &world.net).ready();
     }
 
     #[test]

@@ -21,7 +21,8 @@ pub async fn run(cluster: Cluster, options: Arc<Options>, world: World) {
     let Some(relay) = options.relay.as_ref().filter(|relay| relay.ipv4.is_empty() && relay.ipv6.is_empty()) else {
         return;
     };
-    let is_shared_name = public_address::host_of(&options.settings.server_url).is_some_and(|it| it == relay.host_name);
+    let is_shared_name = public_address::host_of(&options.settings.server_url)
+        .is_some_and(|it| it.trim_matches(['[', ']']) == relay.host_name);
     let mut states = cluster.watch();
     loop {
         let state = states.borrow_and_update().clone();
@@ -32,7 +33,10 @@ pub async fn run(cluster: Cluster, options: Arc<Options>, world: World) {
                 true => public_address::for_clients(&records, &options, cluster.me(), &state, &world).await,
                 false => options.client_addresses.clone(),
             };
-            cluster.set_relay_addresses(relay_addresses(&own, &records, is_shared));
+            cluster.set_relay_addresses(match relay.host_name.parse::<IpAddr>() {
+                Ok(_) => without_dns(if own.is_empty() { &records } else { &own }),
+                Err(_) => relay_addresses(&own, &records, is_shared),
+            });
             if !own.is_empty() || !is_shared {
                 pause = LOOK_EVERY;
             }
@@ -43,6 +47,11 @@ pub async fn run(cluster: Cluster, options: Arc<Options>, world: World) {
             return;
         }
     }
+}
+
+fn without_dns(own: &[IpAddr]) -> RelayAddresses {
+    let of_family = |is_ipv4| own.iter().find(|ip| ip.is_ipv4() == is_ipv4).map_or("none".into(), IpAddr::to_string);
+    RelayAddresses { ipv4: of_family(true), ipv6: of_family(false) }
 }
 
 /// A name that leads to this member alone is left to DNS, which follows a changed address sooner.

@@ -24,6 +24,10 @@ use world::World;
 use crate::observe::Metrics;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+/// A relay host that fails leaves the map after 8 to 14 seconds.
+const HOST_INTERVAL: Duration = Duration::from_secs(4);
+const HOST_ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const HOST_WITHOUT_UPDATES_MAX: Duration = Duration::from_secs(30);
 const RESTORE_EVERY: Duration = Duration::from_secs(5);
 /// Probes in a row that take a region out, or put it back. With the default interval that is longer than the 8 seconds
 /// for which Go's netcheck keeps a home that is not in the map.
@@ -57,6 +61,36 @@ pub async fn run(cluster: Cluster, interval: Duration, world: World, metrics: Me
                         tracing::info!(region = region.id, "an external DERP region is responding again")
                     }
                     Ok(_) => tracing::warn!(region = region.id, "an external DERP region does not respond"),
+                    Err(error) => tracing::debug!(%error, "cannot record the result of a relay probe"),
+                }
+            }
+        }
+    }
+}
+
+/// The same for relay hosts. One that gets no updates counts as down too: it would refuse new nodes.
+pub async fn run_for_hosts(cluster: Cluster, world: World, by: String) {
+    let mut histories: BTreeMap<u32, (History, Instant)> = BTreeMap::new();
+    let mut next = Instant::now() + HOST_INTERVAL;
+    loop {
+        sleep_until(next).await;
+        next = Instant::now() + HOST_INTERVAL;
+        let regions = Vec::from_iter(cluster.latest().relay_host_regions());
+        histories.retain(|id, _| regions.iter().any(|region| region.id == *id));
+        let answers = join_all(regions.iter().map(|region| timeout(HOST_ANSWER_WITHIN, answers(region, &world)))).await;
+        for (region, answer) in regions.iter().zip(answers) {
+            // A member reached it when it joined.
+            let new = || (History { was_reached: true, ..History::new(region) }, Instant::now());
+            let (history, updated_at) = histories.entry(region.id).or_insert_with(new);
+            let can_commit = cluster.quorum().can_commit();
+            if cluster.updates_relay_host(region.id) || !can_commit {
+                *updated_at = Instant::now();
+            }
+            let responds = answer == Ok(true) && updated_at.elapsed() < HOST_WITHOUT_UPDATES_MAX;
+            if history.note(responds, region.down, cluster.is_leader()) && can_commit {
+                match cluster.propose(&by, Command::RegionHealth { region: region.id, responds }).await {
+                    Ok(_) if responds => tracing::info!(name = region.name, "a relay host is up again"),
+                    Ok(_) => tracing::warn!(name = region.name, reachable = answer == Ok(true), "a relay host is down"),
                     Err(error) => tracing::debug!(%error, "cannot record the result of a relay probe"),
                 }
             }

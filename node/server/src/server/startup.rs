@@ -97,6 +97,8 @@ impl ServerParts {
             limits: self.options.limits,
             metrics: metrics.clone(),
             has_probes,
+            urls: self.options.urls(),
+            net: world.net.clone(),
             trusted_proxies: self.options.trusted_proxies.clone(),
             name: name.clone(),
             noise_private,
@@ -108,6 +110,7 @@ impl ServerParts {
         self.run("duplicated nodes", duplicated_nodes::run(control.clone()));
         self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
         self.run("map delivery", crate::control::delivery::run(control.clone()));
+        self.run("login URLs", crate::control::login_url::report_unserved(control.clone()));
         if has_probes {
             self.run("router probes", router_probes::run(control.clone(), self.options.router_probes));
         }
@@ -135,6 +138,7 @@ impl ServerParts {
     pub(super) fn follow_certificate(
         &self,
         certificate: Option<Arc<ServedCertificate>>,
+        extra: Arc<crate::certificates::extra::ExtraCertificates>,
         relay: Option<derp::Relay>,
     ) -> watch::Sender<client_certificate::CertificateFiles> {
         let (sender, files) = watch::channel(client_certificate::CertificateFiles::of(&self.options));
@@ -143,6 +147,7 @@ impl ServerParts {
             world: self.world.clone(),
             certificate,
             files,
+            extra,
             request: self.options.client_acme.as_ref().map(|acme| acme.request.clone()),
             relay,
             metrics: self.metrics.clone(),
@@ -193,8 +198,19 @@ impl ServerParts {
         self.run("door", listen::client_port::watch_conditions(cluster.clone(), control.clone(), closed_reason));
         let publisher =
             listen::client_port::PortStatusPublisher { cluster: cluster.clone(), metrics: metrics.clone(), port };
+        for addr in options.extra_ports() {
+            let listener =
+                world.net.listen_for_clients(addr).await.map_err(listen_error("cluster.extra_urls", addr))?;
+            let services =
+                ClientServices { serves_plain_http: options.serves_plain_http(addr.port()), ..services.clone() };
+            let (net, opened) = (world.net.clone(), opened.clone());
+            self.serve(
+                "clients",
+                listen::client_port::clients(listener, services.into(), net, opened, None, closing.clone()),
+            );
+        }
         let (services, net) = (Arc::new(services), world.net.clone());
-        let served = listen::client_port::clients(clients, services, net, opened, publisher, closing.clone());
+        let served = listen::client_port::clients(clients, services, net, opened, Some(publisher), closing.clone());
         self.serve("clients", served);
         Ok(Addresses { client, grpc, metrics: metrics_addr, plain, dns })
     }
@@ -262,7 +278,7 @@ impl ServerParts {
 
     /// Where certificate authorities ask over plain HTTP.
     async fn open_challenges(&self) -> Result<Option<SocketAddr>, StartError> {
-        let Some(addr) = self.options.client_acme.as_ref().and_then(|acme| acme.plain_listen) else { return Ok(None) };
+        let Some(addr) = self.options.challenge_port() else { return Ok(None) };
         let (listener, bound) = self.listen("authorities", addr).await?;
         let (cluster, limits) = (self.cluster.clone(), self.options.limits);
         let served = listen::challenge::plain(listener, cluster, limits, self.tasks.clone(), self.closing.clone());

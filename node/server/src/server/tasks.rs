@@ -53,7 +53,7 @@ pub fn start(
     };
     let has_urls = !options.derp.urls.is_empty();
     // The names are labels of hsraft_task_panics_total.
-    let all: [(&'static str, bool, StartTask); 13] = [
+    let all: [(&'static str, bool, StartTask); 14] = [
         ("elapse", true, |it| elapse::run(it.cluster, it.world.clock, it.name).boxed()),
         ("member loss", true, |it| member_loss::run(it.cluster, it.name).boxed()),
         ("news", true, |it| activity_log::run(it.cluster).boxed()),
@@ -74,12 +74,14 @@ pub fn start(
                 world: it.world,
                 authorities: authorities(&it.options),
                 external_account,
+                dns: it.options.acme_dns.clone(),
             };
             orders::run(it.cluster, http, it.name).boxed()
         }),
         ("relay probes", true, |it| {
             probes::run(it.cluster, it.options.derp.probe_interval, it.world, it.metrics, it.name).boxed()
         }),
+        ("relay host probes", true, |it| probes::run_for_hosts(it.cluster, it.world, it.name).boxed()),
         ("member probes", true, |it| member_probes::probe(it.cluster, it.world).boxed()),
         ("relay withdrawal", true, |it| member_probes::withdraw_relays(it.cluster, it.name).boxed()),
         ("derp map", has_urls, |it| derp_map::run(it.cluster, it.options.derp.clone(), it.world, it.name).boxed()),

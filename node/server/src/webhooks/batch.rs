@@ -29,6 +29,13 @@ pub struct WebhookBatch {
 }
 
 impl WebhookBatch {
+    /// Only the number of events of each type.
+    pub fn without_names(&self) -> WebhookBatch {
+        let mut unnamed = self.unnamed.clone();
+        self.events.iter().for_each(|event| *unnamed.entry(event.kind).or_default() += 1);
+        WebhookBatch { events: Vec::new(), unnamed, through: self.through }
+    }
+
     /// What follows the delivered position, or `seen` if that is later.
     pub fn next(state: &State, webhook: &Webhook, seen: Position) -> WebhookBatch {
         let from = Position {

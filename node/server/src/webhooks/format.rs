@@ -86,6 +86,13 @@ pub fn check_reply(webhook: &Webhook, reply: &Response<Bytes>) -> Result<(), Str
     }
 }
 
+/// Whether a content filter refused the message, which would therefore be refused again. DingTalk's codes are for
+/// links, text, pictures and other content.
+pub fn is_refused_for_content(format: WebhookFormat, reply: &Response<Bytes>) -> bool {
+    let body: Value = serde_json::from_slice(reply.body()).unwrap_or_default();
+    format == WebhookFormat::DingTalk && matches!(body["errcode"].as_i64(), Some(430_101..=430_104))
+}
+
 /// A receiver's text for the log, without the token and the credentials of the URL, which it may repeat.
 fn quote(webhook: &Webhook, text: &str) -> String {
     let tokens = webhook.url.split(['/', '?', '&', '=']).skip(3).filter(|part| part.len() >= TOKEN_LEN_MIN);

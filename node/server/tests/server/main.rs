@@ -17,6 +17,7 @@ mod old_keys;
 mod one_member;
 mod policy_file;
 mod relay;
+mod relay_host;
 mod services;
 mod settings_file;
 mod setup_pages;

@@ -138,3 +138,15 @@ async fn the_status_alone_decides_and_credentials_are_sent_but_not_shown() {
     assert!(refused.contains("is not a URL") && !refused.contains("canary"), "{refused}");
     within(member.server.drain()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_message_that_is_refused_for_its_content_is_sent_without_names() {
+    let member = Member::start().await;
+    let (url, mut texts) = robot(vec![430_102, 0]).await;
+    call(&member, "POST", "webhooks", json!({ "url": url, "format": "dingtalk", "secret": SECRET })).await;
+    member.auth_key().await;
+    assert!(within(texts.recv()).await.unwrap().contains("ann"));
+    let counts = within(texts.recv()).await.unwrap();
+    assert!(counts.ends_with("1 more userCreated") && !counts.contains("ann"), "{counts}");
+    member.metric_reaches("hsraft_webhook_requests_total{result=\"told\"}", 1.0).await;
+}

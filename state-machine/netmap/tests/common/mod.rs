@@ -428,6 +428,7 @@ pub fn relay(host: &str) -> RelayInfo {
         stun_port: -1,
         can_port_80: false,
         insecure_for_tests: false,
+        pin: None,
     }
 }
 

@@ -102,6 +102,10 @@ fn attributes(
                 reader.warn(at, format!("attr {word:?} is not a valid NextDNS profile: {why}"));
             }
         }
+        if word == crate::DISABLE_HYBRID_HANDSHAKES {
+            reader
+                .warn(at, format!("attr {word:?} turns off post-quantum WireGuard for all nodes, whatever its target"));
+        }
         attributes.push(word.to_owned());
     }
     Ok(attributes)
@@ -111,7 +115,7 @@ fn unknown(word: &str) -> String {
     match nearest_attribute(word) {
         Some(known) => format!("attr {word:?} is unknown and has no effect: did you mean {known:?}?"),
         None => format!(
-            "attr {word:?} is unknown: it is sent to the nodes, but has no effect in this server or in Tailscale 1.102; \
+            "attr {word:?} is unknown: it is sent to the nodes, but has no effect in this server or in Tailscale 1.106; \
              name your own attributes like example.com/cap/name"
         ),
     }

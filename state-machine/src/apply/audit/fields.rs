@@ -267,6 +267,16 @@ impl AuditFields for DerpRegion {
     }
 }
 
+impl AuditFields for RelayHost {
+    fn facts(&self) -> FieldList {
+        vec![
+            ("name", text(&self.name)),
+            ("expires_at", shown(self.joined.is_none().then_some(self.token_expires_at))),
+            ("address", shown(self.joined.as_ref().map(|it| it.address))),
+        ]
+    }
+}
+
 impl AuditFields for Settings {
     fn facts(&self) -> FieldList {
         let records: BTreeSet<String> = self
@@ -312,6 +322,7 @@ impl AuditFields for Settings {
             ("logtail", flag(self.logtail)),
             ("taildrop", flag(self.taildrop)),
             ("dial_plan", flag(self.dial_plan)),
+            ("derp_last_resort", flag(self.derp_last_resort)),
             ("audit_rows", number(self.audit_rows)),
             (
                 "audit_retention_secs",

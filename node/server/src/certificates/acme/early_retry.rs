@@ -1,7 +1,8 @@
 //! A failed validation is repeated as soon as one more member serves the name.
 //!
 //! The name usually has the addresses of all members before they run, and an ACME server tries only some of them. So
-//! the first orders of a new cluster fail until its last member has joined.
+//! the first orders of a new cluster fail until its last member has joined. For DNS-01, a member that restarts may have
+//! better settings.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -11,6 +12,10 @@ use state_machine::{ManagedCertificate, MemberId, Timestamp};
 /// Let's Encrypt's limit for one account and name (letsencrypt.org/docs/rate-limits, authorization failures).
 const FAILURES_AN_HOUR_MAX: usize = 5;
 const HOUR: Duration = Duration::from_secs(3600);
+
+pub fn awaits_members(row: &ManagedCertificate) -> bool {
+    is_validation_failure(&row.error) || row.error.starts_with(super::DNS_FAILED)
+}
 
 /// What this leader knows of the attempts at one certificate.
 pub struct AttemptHistory {
@@ -41,7 +46,7 @@ impl AttemptHistory {
     pub fn calls_for_retry(&mut self, row: &ManagedCertificate, serving: &BTreeSet<MemberId>, now: Timestamp) -> bool {
         self.serving.retain(|member| serving.contains(member));
         let recent = self.failed_at.iter().filter(|at| at.after(HOUR) > now).count();
-        is_validation_failure(&row.error) && self.serving != *serving && recent < FAILURES_AN_HOUR_MAX
+        awaits_members(row) && self.serving != *serving && recent < FAILURES_AN_HOUR_MAX
     }
 }
 
@@ -52,6 +57,13 @@ mod tests {
     fn failed(failures: u32) -> ManagedCertificate {
         let error = AcmeError::ChallengeFailed("connection refused".into()).to_string();
         ManagedCertificate { failures, error, ..ManagedCertificate::default() }
+    }
+
+    #[test]
+    fn a_new_leader_repeats_a_failed_dns_challenge_once() {
+        let row = ManagedCertificate { error: AcmeError::Dns("no provider".into()).to_string(), ..failed(1) };
+        assert!(AttemptHistory::new(&row, minute(1)).calls_for_retry(&row, &members(3), minute(1)));
+        assert!(!after_one_failure(3).calls_for_retry(&row, &members(3), minute(1)));
     }
 
     fn members(count: u64) -> BTreeSet<MemberId> {

@@ -102,7 +102,7 @@ mod tests {
                 stream.write_all(format!("HTTP/1.1 200 OK\r\nRetry-After: 1\r\n\r\n{body}").as_bytes()).await.unwrap();
             }
         };
-        let http = AcmeHttp { world, authorities: None, external_account: None };
+        let http = AcmeHttp { world, authorities: None, external_account: None, dns: None };
         let (advice, ()) = tokio::join!(async { ask(&row, &http).await.unwrap().unwrap() }, server);
         assert!((Timestamp::parse(START)..Timestamp::parse(END)).contains(&Some(advice.renew_at)));
         assert_eq!(advice.ask_again, ASK_EVERY_MIN);

@@ -118,7 +118,7 @@ mod tests {
                 let mut asked = vec![0; stream.read_u16().await.unwrap().into()];
                 stream.read_exact(&mut asked).await.unwrap();
                 let mut answer = Message::response(Message::from_vec(&asked).unwrap().id, OpCode::Query);
-                let text = TXT::new(vec![values.pop().unwrap().to_owned()]);
+                let text = TXT::try_from(values.pop().unwrap().to_owned()).unwrap();
                 answer.add_answer(Record::from_rdata(name("a.test."), 5, RData::TXT(text)));
                 let answer = answer.to_vec().unwrap();
                 stream.write_u16(answer.len() as u16).await.unwrap();

@@ -117,7 +117,8 @@ fn message(to: &DnsUpdate, change: RecordChange, name: &str, value: &str, id: u1
     if !zone.zone_of(&owner) {
         return Err(UpdateError::Name(name.to_owned()));
     }
-    let mut record = Record::from_rdata(owner, TTL_SECS, RData::TXT(TXT::new(vec![value.to_owned()])));
+    let text = TXT::try_from(value.to_owned()).map_err(|_| UpdateError::Name(name.to_owned()))?;
+    let mut record = Record::from_rdata(owner, TTL_SECS, RData::TXT(text));
     if change == RecordChange::Remove {
         record.dns_class = DNSClass::NONE;
         record.ttl = 0;

@@ -101,7 +101,8 @@ impl Zone<'_> {
             RecordType::TXT => {
                 let asked = query.name().to_ascii().to_ascii_lowercase();
                 let values = self.state.text_values(asked.trim_end_matches('.'));
-                response.add_answers(values.map(|value| record(RData::TXT(TXT::new(vec![value.to_owned()])))));
+                let texts = values.filter_map(|value| TXT::try_from(value.to_owned()).ok());
+                response.add_answers(texts.map(|text| record(RData::TXT(text))));
             }
             RecordType::SOA if *query.name() == origin => _ = response.add_answer(record(self.authority(&origin))),
             RecordType::NS if *query.name() == origin => {

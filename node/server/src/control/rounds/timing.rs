@@ -95,6 +95,7 @@ pub(super) fn is_urgent(before: &State, after: &State) -> bool {
             health,
             debug_flags,
             hostinfo: new.hostinfo.clone(),
+            login_url: new.login_url.clone(),
             ..old.clone()
         }
     };

@@ -23,6 +23,7 @@ pub struct ClusterMetrics {
     pools_nearly_full: IntGauge,
     services: IntGauge,
     service_hosts: GaugeVec,
+    relay_hosts: GaugeVec,
     round_trip: GaugeVec,
     throughput: GaugeVec,
     silence: GaugeVec,
@@ -72,6 +73,11 @@ impl ClusterMetrics {
                  unavailable.",
                 "name",
             )?,
+            relay_hosts: gauges(
+                "hsraft_relay_host_up",
+                "0 if a relay host fails its probes or gets no updates from any member, otherwise 1.",
+                "name",
+            )?,
             round_trip: per_member(
                 "hsraft_member_round_trip_seconds",
                 "Round-trip time from this member to another member.",
@@ -106,8 +112,11 @@ impl ClusterMetrics {
         self.voters_silent.set(status.voters.iter().filter(is_silent).count() as i64);
         self.users_suspended.set(state.users().values().filter(|user| user.suspended).count() as i64);
         self.pools_nearly_full.set(state.nearly_full_pools().len() as i64);
-        for metric in [&self.service_hosts, &self.round_trip, &self.throughput, &self.silence] {
+        for metric in [&self.service_hosts, &self.relay_hosts, &self.round_trip, &self.throughput, &self.silence] {
             metric.reset();
+        }
+        for host in state.relay_hosts().values().filter(|host| host.joined.is_some()) {
+            self.relay_hosts.with_label_values(&[&host.name]).set(f64::from(!host.down));
         }
         self.services.set(state.services().len() as i64);
         for name in state.services().keys() {

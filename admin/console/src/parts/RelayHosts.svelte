@@ -1,0 +1,107 @@
+<script lang="ts">
+  import type { NewRelayHost, RelayHostInfo } from '../api/types';
+  import { lang } from '../i18n/index.svelte';
+  import { changes } from '../state/changes.svelte';
+  import { session } from '../state/session.svelte';
+  import { command } from '../text/commands';
+  import Command from './Command.svelte';
+  import Deed from './Deed.svelte';
+  import Field from './Field.svelte';
+  import FormDialog from './FormDialog.svelte';
+  import State from './State.svelte';
+
+  const PATH = '/api/v1/cluster/relay-hosts';
+  const KINDS: Record<string, 'good' | 'bad'> = { up: 'good', down: 'bad' };
+  /** A member of an earlier version sends none. */
+  let { hosts = [] }: { hosts?: RelayHostInfo[] } = $props();
+  const t = $derived(lang.t);
+  const isAdmin = $derived(session.may.write('cluster'));
+  let isAdding = $state(false);
+  let name = $state('');
+  let created = $state.raw<(NewRelayHost & { name: string }) | null>(null);
+  let deleting = $state('');
+
+  async function create() {
+    const json = { name: name.trim(), ttlSecs: 3600 };
+    created = { ...(await changes.send<NewRelayHost>({ path: PATH, method: 'POST', json })), name: json.name };
+    name = '';
+  }
+
+  async function remove(host: string) {
+    await changes.send({ path: `${PATH}/${host}`, method: 'DELETE' });
+    if (created?.name === host) created = null;
+    changes.tell({ text: t.actions.deleted(host), command: command('relays', 'delete', host) });
+  }
+</script>
+
+<section class="card">
+  <header>
+    <div>
+      <h2>{t.relayHosts.title}</h2>
+      <p class="soft">{t.relayHosts.hint}</p>
+    </div>
+    {#if isAdmin}<Deed onclick={() => (isAdding = true)}>{t.relayHosts.add}</Deed>{/if}
+  </header>
+  {#if created && !hosts.some((host) => host.name === created?.name && host.address)}
+    <div class="inner">
+      <Command
+        text={command('relays', 'join', created.serverUrl, '--token', created.token)}
+        title={t.relayHosts.run}
+        prominent
+      />
+    </div>
+  {/if}
+  {#if hosts.length > 0}
+    <table class="list">
+      <thead>
+        <tr>
+          <th>{t.common.name}</th><th>{t.relayHosts.address}</th><th>{t.machine.relay}</th><th>
+            <span class="hidden">{t.common.actions}</span>
+          </th>
+        </tr>
+      </thead>
+      <tbody>
+        {#each hosts as host (host.name)}
+          <tr>
+            <td>
+              <strong>{host.name}</strong>
+              <State kind={KINDS[host.state] ?? 'off'} text={t.relayHosts.states[host.state] ?? host.state} />
+            </td>
+            <td data-label={t.relayHosts.address} class="number">
+              {#if host.address}{host.address}, <bdi>{host.version}</bdi>{/if}
+            </td>
+            <td data-label={t.machine.relay} class="number">{t.cluster.relay(host.regionId, host.nodes)}</td>
+            <td class="does">
+              {#if isAdmin}<Deed isSmall label="{t.common.delete} {host.name}" onclick={() => (deleting = host.name)}>
+                  {t.common.delete}
+                </Deed>{/if}
+            </td>
+          </tr>
+        {/each}
+      </tbody>
+    </table>
+  {/if}
+</section>
+
+{#if isAdding}
+  <FormDialog
+    title={t.relayHosts.add}
+    submit={t.relayHosts.submit}
+    action={create}
+    onclose={() => (isAdding = false)}
+    command={command('relays', 'create', name.trim() || 'NAME')}
+  >
+    <Field label={t.common.name}><input bind:value={name} required placeholder="shanghai" /></Field>
+  </FormDialog>
+{:else if deleting}
+  <FormDialog
+    title={t.relayHosts.deleteTitle(deleting)}
+    submit={t.actions.deleteSubmit}
+    isDangerous
+    action={() => remove(deleting)}
+    onclose={() => (deleting = '')}
+    command={command('relays', 'delete', deleting)}
+  >
+    <p>{t.relayHosts.deleteText}</p>
+  </FormDialog>
+{/if}
