@@ -25,7 +25,7 @@
       ansible.builtin.shell: |
         read -r HSRAFT_RELAY_TOKEN
         export HSRAFT_RELAY_TOKEN
-        exec hsraft relays join {{ ([(hsraft_relay_token.stdout | from_json).serverUrl] + hsraft_relay_arguments) | map('quote') | join(' ') }}
+        exec hsraft relays join {{ ([(hsraft_relay_token.stdout | from_json).server_url] + hsraft_relay_arguments) | map('quote') | join(' ') }}
       args:
         stdin: "{{ (hsraft_relay_token.stdout | from_json).token }}"
       changed_when: true
