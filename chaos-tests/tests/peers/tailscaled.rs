@@ -14,7 +14,7 @@ use chaos_tests::{
 use tokio::{process::Command, time::Instant};
 
 use crate::{
-    daemon::{Daemon, greeter, isolate, until},
+    daemon::{Daemon, greeter, isolate, isolate_with, until},
     trio,
 };
 
@@ -31,8 +31,8 @@ async fn two_daemons_ping_each_other() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_oldest_and_the_current_client_talk_after_a_restart_of_their_member() {
     let oldest = chaos_tests::programs::oldest_tailscale().unwrap();
-    let Some(programs) = isolate("tailscaled::the_oldest_and_the_current_client_talk_after_a_restart_of_their_member")
-    else {
+    let test = "tailscaled::the_oldest_and_the_current_client_talk_after_a_restart_of_their_member";
+    let Some(programs) = isolate_with(test, &["--interface"]) else {
         return;
     };
     let (mut cluster, port) = (start(1).await, greeter().await);
