@@ -64,6 +64,11 @@ pub fn acme(
     if !name.contains('.') && !is_address {
         d.wrong(host, &format!("{written:?} is not a valid DNS name, such as hs.example.com"));
     }
+    if name.parse().is_ok_and(crate::public_address::is_private) && directory == super::keys::key("acme_url").default {
+        let text =
+            "is not a valid DNS name or a public address, which Let's Encrypt requires; for your own CA, set acme_url";
+        d.wrong(host, &format!("{written:?} {text}"));
+    }
     let plain_listen = if has_plain && challenge == AcmeChallengeKind::Http01 { d.address(PLAIN) } else { None };
     if challenge == AcmeChallengeKind::TlsAlpn01 && client_listen.port() != 443 {
         d.odd(
