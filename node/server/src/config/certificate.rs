@@ -64,7 +64,9 @@ pub fn acme(
     if !name.contains('.') && !is_address {
         d.wrong(host, &format!("{written:?} is not a valid DNS name, such as hs.example.com"));
     }
-    if name.parse().is_ok_and(crate::public_address::is_private) && directory == super::keys::key("acme_url").default {
+    if name.parse().is_ok_and(crate::host::public_address::is_private)
+        && directory == super::keys::key("acme_url").default
+    {
         let text =
             "is not a valid DNS name or a public address, which Let's Encrypt requires; for your own CA, set acme_url";
         d.wrong(host, &format!("{written:?} {text}"));
