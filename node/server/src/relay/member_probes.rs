@@ -35,6 +35,12 @@ impl History {
         self.contrary > 0 || self.probed_at.is_none_or(|at| at.elapsed() >= PROBE_EVERY)
     }
 
+    /// The last probes of a member that dies fail. They say nothing about the process that next has its address, so
+    /// one success then suffices.
+    fn pause(&mut self) {
+        self.contrary = if matches!(self.result, Some(Err(_))) { IN_A_ROW - 1 } else { 0 };
+    }
+
     fn note(&mut self, result: Result<(), String>) {
         self.probed_at = Some(Instant::now());
         let is_contrary = self.result.as_ref().is_some_and(|known| known.is_ok() != result.is_ok());
@@ -66,7 +72,7 @@ pub async fn probe(cluster: Cluster, world: World) {
         }
         let probes = histories.iter_mut().map(async |(target, history): (&Target, &mut History)| {
             if !ports.iter().any(|(.., probed)| probed == target) {
-                history.contrary = 0;
+                history.pause();
             } else if history.is_due() {
                 history.note(target.probe(&world).await);
             }
@@ -139,6 +145,18 @@ pub async fn withdraw_relays(cluster: Cluster, by: String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn after_a_pause_a_failure_stands_only_if_the_next_probe_fails_too() {
+        let result = |is_ok| if is_ok { Ok(()) } else { Err("refused".to_owned()) };
+        for (before, next, expected) in [(false, true, true), (false, false, false), (true, false, true)] {
+            let mut history = History { result: Some(result(before)), contrary: 1, probed_at: Some(Instant::now()) };
+            history.pause();
+            assert!(before || history.is_due());
+            history.note(result(next));
+            assert_eq!(history.result, Some(result(expected)));
+        }
+    }
 
     #[test]
     fn a_result_needs_one_success_and_changes_after_three_probes() {
