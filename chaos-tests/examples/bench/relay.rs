@@ -89,7 +89,7 @@ pub async fn run(arguments: Arguments) -> Result<()> {
         ("HSRAFT_CLUSTER_DERP_TLS_KEY_PATH", &key),
     ];
     cluster.start_with(0, &settings)?;
-    cluster.known().await?;
+    cluster.found().await?;
     relay(cluster.members[0].place.derp, cluster.pid(0)).measure(&arguments, &mut table).await?;
     table.begin_run("relay host".into());
     for key in &keys {
