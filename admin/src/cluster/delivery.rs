@@ -72,7 +72,9 @@ fn time_without_member(state: &State, view: &RaftView, presence: &Presence) -> O
         .filter(|_| view.seen_by != Some(session.member) && view.me != session.member)?;
     let silence =
         contact.silent_for.or_else(|| Some(Duration::from_millis(view.links.get(&session.member)?.silent_ms)))?;
-    (silence >= SILENT.max(view.election_timeout * 2)).then_some(silence)
+    // At a follower, it includes the age of the leader's view.
+    let unobserved = if contact.silent_for.is_some() { view.seen_ago } else { Duration::ZERO };
+    (silence >= SILENT.max(view.election_timeout * 2) + unobserved).then_some(silence)
 }
 
 #[cfg(test)]
@@ -95,6 +97,7 @@ mod tests {
             let view = RaftView {
                 me: MemberId(2),
                 seen_by: None,
+                seen_ago: time.min(Duration::from_secs(2)),
                 contacts,
                 now: state.now().after(time),
                 ..sample.cluster.raft_view()
@@ -103,6 +106,7 @@ mod tests {
             (delivery.pending, delivery.delayed, delivery.within_secs)
         };
         assert_eq!([None, Some((49, 0)), Some((50, 1)), Some((51, 0))].map(|report| counts(report, 0).0), [2, 2, 1, 0]);
+        assert_eq!(counts(Some((51, 0)), 2), (0, 0, 0), "only the view is old");
         assert_eq!(counts(Some((49, 0)), 5), (2, 2, 120));
         sample.cluster.apply(Command::ForgetSessions { member }).unwrap();
         assert_eq!([25, 130].map(|secs| counts(Some((51, 0)), secs)), [(2, 2, 100), (2, 2, 0)]);
