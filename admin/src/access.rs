@@ -12,6 +12,8 @@
 
 mod change_rates;
 #[cfg(test)]
+mod identity_tests;
+#[cfg(test)]
 mod key_tests;
 pub mod middleware;
 #[cfg(test)]

@@ -1,5 +1,7 @@
-//! Users, with their roles, suspension and address ranges.
+//! Users, with their roles, identities, suspension and address ranges.
 
+pub(crate) mod checks;
+mod identities;
 mod ranges;
 pub(crate) mod roles;
 pub(crate) mod v1;
@@ -9,7 +11,10 @@ pub(crate) use v1::{find, reply, tagged_devices, view};
 pub(crate) use v2::login_name;
 
 use crate::{
-    access::{Scope::Users, read, write},
+    access::{
+        Scope::{Cluster, Users},
+        read, write,
+    },
     route::{Route, routes},
 };
 
@@ -24,6 +29,10 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/cluster/users/{user}/role" => roles::set_role, write(Users), "SetUserRole", "Set the role of a user and, for a delegated administrator, the managed users and tags";
     POST "/api/v1/cluster/users/{user}/suspend" => roles::suspend, write(Users).delegated(), "SuspendUser", "Suspend a user, and list the keys that the user created for automation";
     POST "/api/v1/cluster/users/{user}/restore" => roles::restore, write(Users).delegated(), "RestoreUser", "Restore a suspended user's access";
+    POST "/api/v1/cluster/users/{user}/identity" => identities::link, write(Cluster), "LinkUser", "Set or remove the identity that signs in as a user";
+    POST "/api/v1/cluster/users/{user}/merge" => identities::merge, write(Cluster), "MergeUser", "Give a duplicate's identity, nodes and pre-auth keys to another user, and delete it";
+    POST "/api/v1/cluster/users/issuer" => identities::change_issuer, write(Cluster), "ChangeIssuer", "Replace the issuer in the identities of all users";
+    POST "/api/v1/cluster/users/offboard" => identities::offboard, write(Users), "OffboardUsers", "End the access of users until they sign in again, or apply held answers of the identity provider";
     GET "/api/v2/tailnet/{tailnet}/users" => v2::list, read(Users).delegated(), "V2ListUsers", "List users";
     GET "/api/v2/users/{userId}" => v2::one, read(Users).delegated(), "V2GetUser", "Show a user";
     POST "/api/v2/users/{userId}/role" => v2::set_role, write(Users), "V2SetUserRole", "Set the role of a user";

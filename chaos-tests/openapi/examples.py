@@ -48,6 +48,11 @@ def users(api: Client) -> None:
     for operation in ("V2SuspendUser", "V2RestoreUser", "V2GetUser", "GetUser"):
         api.call(operation, "bob")
     api.call("V2GetUser", "nobody", status=404)
+    api.call("CreateUser", body={"name": "twin"})
+    api.call("LinkUser", "twin", body={"issuer": "https://old.example.com", "subject": "1"})
+    api.call("ChangeIssuer", body={"from": "https://old.example.com", "to": "https://idp.example.com"})
+    api.call("OffboardUsers", body={"users": ["twin"]})
+    api.call("MergeUser", "twin", body={"into": "bob"})
     api.call("ListUsers")
     api.call("ListUserRanges")
     api.call("V2ListUsers", "-")

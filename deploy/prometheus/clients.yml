@@ -115,6 +115,20 @@ groups:
         annotations:
           summary: "External DERP region {{ $labels.region }} was removed from the DERP map"
           runbook: "incidents/alerts.md#hsraftexternalrelaydown"
+      - alert: HsraftOffboardingFailing
+        expr: sum(hsraft_offboarding_users{state=~"failing|overdue"} unless on (instance) hsraft_raft_is_leader == 0) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Users cannot be checked with the identity provider"
+          runbook: "incidents/alerts.md#hsraftoffboardingfailing"
+      - alert: HsraftOffboardingHeld
+        expr: sum(hsraft_offboarding_users{state=~"held|token-lost"} unless on (instance) hsraft_raft_is_leader == 0) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Users keep access that the identity provider no longer confirms"
+          runbook: "incidents/alerts.md#hsraftoffboardingheld"
       - alert: HsraftNodeDuplicated
         expr: max by (node_id, node) (max_over_time(hsraft_node_duplicated[5m])) > 0
         labels: { severity: warning }

@@ -257,6 +257,28 @@ tests:
             exp_annotations:
               summary: "Relay host shanghai is down"
               runbook: "incidents/alerts.md#hsraftrelayhostdown"
+  # The identity provider is down, and then refuses everybody.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_offboarding_users{instance="hs1", state="failing"}', values: "9x9 0x9" }
+      - { series: 'hsraft_offboarding_users{instance="hs1", state="held"}', values: "0x9 9x9" }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: HsraftOffboardingFailing }
+      - { eval_time: 9m, alertname: HsraftOffboardingHeld }
+      - eval_time: 6m
+        alertname: HsraftOffboardingFailing
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Users cannot be checked with the identity provider"
+              runbook: "incidents/alerts.md#hsraftoffboardingfailing"
+      - eval_time: 12m
+        alertname: HsraftOffboardingHeld
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Users keep access that the identity provider no longer confirms"
+              runbook: "incidents/alerts.md#hsraftoffboardingheld"
   # Plain HTTP only.
   - interval: 1m
     input_series:

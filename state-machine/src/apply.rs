@@ -13,6 +13,7 @@ mod drills;
 mod edits;
 mod elapse;
 mod feature_levels;
+mod identity_links;
 mod import;
 mod learned_routes;
 mod login;
@@ -36,12 +37,14 @@ mod settings;
 mod sign_in;
 mod ssh_checks;
 pub(crate) mod text_records;
+mod user_checks;
 mod users;
 mod webhooks;
 
 pub use self::policy::policy_edition_at;
 pub use drills::DrillWriter;
 pub use feature_levels::{BASE_LEVEL, FEATURE_LEVEL, Feature};
+pub use identity_links::IssuerMove;
 pub use reset_clock::ValidAgain;
 
 use crate::{
@@ -175,6 +178,12 @@ impl State {
             Command::SetUserRole { user, role, delegation } => self.set_user_role(user, role, delegation),
             Command::SuspendUser { user } => self.set_suspended(user, true),
             Command::RestoreUser { user } => self.set_suspended(user, false),
+            Command::LinkUser { user, provider_id } => self.link_user(user, provider_id),
+            Command::MergeUsers { duplicate, into } => self.merge_users(duplicate, into),
+            Command::ChangeIssuer { from, to } => self.change_issuer(&from, &to),
+            Command::BeginUserCheck { user, version } => self.begin_user_check(user, version),
+            Command::FinishUserCheck { user, version, result } => self.finish_user_check(user, version, result),
+            Command::OffboardUsers { users, held_answers } => self.offboard_users(&users, held_answers),
 
             Command::CreatePreAuthKey { key } => self.create_pre_auth_key(key),
             Command::ExpirePreAuthKey { id } => self.expire_pre_auth_key(id),

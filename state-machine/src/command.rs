@@ -275,6 +275,37 @@ pub enum Command {
     RestoreUser {
         user: UserId,
     },
+    /// Sets the identity that signs in as this user; empty: none.
+    LinkUser {
+        user: UserId,
+        provider_id: String,
+    },
+    /// Gives a user the identity, nodes and pre-auth keys of another, which is deleted.
+    MergeUsers {
+        duplicate: UserId,
+        into: UserId,
+    },
+    /// Replaces the issuer in all identities, and merges users who then have the same one.
+    ChangeIssuer {
+        from: String,
+        to: String,
+    },
+    /// The leader is about to redeem the refresh token of this [`UserCheck::version`].
+    BeginUserCheck {
+        user: UserId,
+        version: u64,
+    },
+    FinishUserCheck {
+        user: UserId,
+        version: u64,
+        result: CheckResult,
+    },
+    /// Ends the access of users until they sign in again.
+    OffboardUsers {
+        users: BTreeSet<UserId>,
+        /// Applies only what the provider has answered about them.
+        held_answers: bool,
+    },
 
     // keys
     /// `key.id`, `used` and `created_at` are decided by apply.

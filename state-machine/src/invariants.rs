@@ -58,6 +58,9 @@ fn check_cluster(tables: &Tables) {
     for id in tables.relay_hosts.values().map(|host| host.region_id) {
         assert!(regions.insert(id) && !tables.derp_regions.contains_key(&id), "region {id} is one relay host's");
     }
+    for id in tables.user_checks.keys() {
+        assert!(tables.users.get(id).is_some_and(|user| !user.provider_id.is_empty()), "checked user {id} is linked");
+    }
     for (id, token) in &tables.join_tokens {
         assert_eq!(*id, token.id, "a token stands under its id");
         assert!(token.used <= token.uses, "token {id} let in no more than it may");

@@ -19,6 +19,7 @@
 //! | [`subset`] | a part of a state, for callers with limited rights |
 //! | [`upgrade_losses`] | who loses access at the next feature level |
 //! | [`revocations`] | who would regain access by a restore |
+//! | [`offboarding`] | which user is checked with the identity provider next, and with what result |
 //! | [`deadlines`] | what happens without a request, and when |
 //! | [`rows`], [`snapshot`], [`codec`] | storage formats, with versions |
 //! | [`dns_names`] | what extra records and aliases mean |
@@ -42,6 +43,7 @@ mod indexes;
 mod invariants;
 pub mod model;
 mod names;
+mod offboarding;
 pub mod outcome;
 mod placement;
 pub mod policy_input;
@@ -61,7 +63,9 @@ mod upgrade_losses;
 mod version;
 pub mod wording;
 
-pub use apply::{ApplyContext, BASE_LEVEL, DrillWriter, FEATURE_LEVEL, Feature, ValidAgain, policy_edition_at};
+pub use apply::{
+    ApplyContext, BASE_LEVEL, DrillWriter, FEATURE_LEVEL, Feature, IssuerMove, ValidAgain, policy_edition_at,
+};
 pub use codec::DecodeError;
 pub use command::{
     ApiRequest, ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange, Proposer,
@@ -69,6 +73,7 @@ pub use command::{
 pub use dns_names::DnsNames;
 pub use model::*;
 pub use mutants;
+pub use offboarding::{CHECK_LEASE, CHECK_SPACING, CheckState};
 pub use outcome::{CommandResult, ObjectKind, Outcome, Refusal};
 pub use policy::{AttributeValue, PostureAttributes};
 pub use reason::Reason;

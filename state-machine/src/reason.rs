@@ -233,6 +233,9 @@ reasons! {
         released "{name:?} may hold only a-z, 0-9 and dashes";
     label_dash(name) => "{name:?} must neither start nor end with a dash";
     in_domain(domain) => "in {domain:?}";
+    user_not_linked(name) => "{name} has no identity at the provider, and could not sign in again; use hsraft users suspend";
+    identity_of_other_user(name, other, user) => "the user {name} has this identity; if it is the same person, run: hsraft users merge {other} --into {user}";
+    merge_with_itself() => "a user cannot be merged into itself; see: hsraft users list";
     user_name_length(name) => "the name {name:?} must have 1 to 63 characters";
     user_name_start(name) => "the name {name:?} must start with a letter";
     user_name_characters(name) => "the name {name:?} may contain only letters, digits and - . _ @",
@@ -251,7 +254,8 @@ reasons! {
     field_syntax(field, most) => "the {field} must have at most {most} bytes and no control characters";
     subject_matches_all(subject) => "the subject {subject:?} matches every token of the issuer, also those of its other customers; name the workload, such as repo:example/app:*";
     issuer_keys_size(most) => "the issuer's keys must be a JWK set of at most {most} bytes";
-    issuer_url() => "the issuer must be the https:// URL in the iss claim of its tokens, without a user name, query or fragment";
+    issuer_url() => "the issuer must be the https:// URL in the iss claim of its tokens, without a user name, query or fragment; an issuer that is not a URL needs --jwks",
+        released "the issuer must be the https:// URL in the iss claim of its tokens, without a user name, query or fragment";
     issuer_over_http() => "the issuer's keys cannot be fetched safely over http://; use https://, or give the keys with --jwks";
 
     // The policy language defines these names.

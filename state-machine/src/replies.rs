@@ -28,7 +28,9 @@ pub(crate) enum Image {
 impl Image {
     pub fn of(state: &State, command: &Command, outcome: &Outcome) -> Option<Image> {
         match (command, outcome) {
-            (_, Outcome::User(user))
+            // A repetition must find the duplicate again.
+            (Command::MergeUsers { duplicate: user, .. }, _)
+            | (_, Outcome::User(user))
             | (
                 Command::RenameUser { user, .. }
                 | Command::DeleteUser { user }

@@ -124,6 +124,10 @@ fn of_user(old: &User, later: &State) -> Found {
     };
     let mut found =
         Vec::from_iter((new.suspended && !old.suspended).then_some(("was suspended", Command::SuspendUser { user })));
+    // Another issuer with the same subject is the same account.
+    if !old.provider_id.is_empty() && old.provider_id.rsplit('/').next() != new.provider_id.rsplit('/').next() {
+        found.push(("was unlinked from an identity", Command::LinkUser { user, provider_id: String::new() }));
+    }
     let [before, after] = [old, new].map(|user| Rights::of_role(user.role));
     let manages_less =
         !old.delegation.users.is_subset(&new.delegation.users) || !old.delegation.tags.is_subset(&new.delegation.tags);

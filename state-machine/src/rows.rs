@@ -50,6 +50,7 @@ macro_rules! every_table {
             30 "settings_history" settings_history;
             31 "drill_writers" drill_writers;
             32 "relay_hosts" relay_hosts;
+            33 "user_checks" user_checks;
         }
     };
 }
@@ -329,6 +330,7 @@ macro_rules! rows_without_ids {
 }
 rows_without_ids! {
     Arc<Presence>: NodeId;
+    Arc<UserCheck>: UserId;
     Arc<SealedSecret>: String;
     Arc<ServicePlacement>: String;
     Arc<ManagedCertificate>: String;

@@ -68,6 +68,7 @@ pub(crate) struct Tables {
     pub settings_history: OrdMap<u64, Arc<crate::SettingsVersion>>,
     pub drill_writers: OrdMap<String, Arc<crate::DrillWriter>>,
     pub relay_hosts: OrdMap<String, Arc<RelayHost>>,
+    pub user_checks: OrdMap<UserId, Arc<UserCheck>>,
 }
 
 /// The position in the log, and the time.

@@ -28,6 +28,7 @@ impl State {
             pre_auth_keys: pre_auth_keys.into_iter().map(|key| (key.id, key)).collect(),
             ..Tables::default()
         };
+        tables.user_checks = tables.users.keys().filter_map(|id| Some((*id, self.user_check(*id)?.clone()))).collect();
         for (id, node) in &tables.nodes {
             tables.presences.extend(self.presence(*id).map(|presence| (*id, presence.clone())));
             let served = node.enabled_routes().filter(|route| self.primaries().get(route) == Some(id));

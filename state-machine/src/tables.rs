@@ -52,6 +52,9 @@ impl State {
     pub(crate) fn put_settings(&mut self, settings: Settings) {
         let old = std::mem::replace(&mut self.tables.settings, Arc::new(settings));
         self.indexes.prefixes(&old, &self.tables);
+        if self.offboarding_interval().is_none() {
+            self.tables.user_checks.clear();
+        }
         if old.prefix_v4 != self.tables.settings.prefix_v4 {
             self.cluster_mut().last_ipv4 = None;
         }
@@ -81,7 +84,16 @@ impl State {
         }
     }
 
+    pub(crate) fn put_user_check(&mut self, user: UserId, row: UserCheck) {
+        self.tables.user_checks.insert(user, Arc::new(row));
+    }
+
+    pub(crate) fn drop_user_check(&mut self, user: UserId) {
+        self.tables.user_checks.remove(&user);
+    }
+
     pub(crate) fn drop_user(&mut self, id: UserId) {
+        self.drop_user_check(id);
         if let Some(old) = self.tables.users.remove(&id) {
             self.indexes.user(Some(&old), None);
         }

@@ -6,6 +6,7 @@
 //! | [`cluster`], [`certificates`], [`policy`], [`transfer`] | our own objects below `/api/v1/cluster` |
 //! | [`services`], [`posture`] | services and their hosts; the attributes of a node |
 //! | [`relays`], [`urls`] | relay hosts and their tokens; the URLs that nodes use |
+//! | [`identities`], [`issuers`] | users at the identity provider; issuers of workload tokens that have many customers |
 //! | [`formats`] | how ids and times are written |
 //! | [`client`] | HTTP over the local member's socket, or to a remote member |
 //! | [`problem`] | why a command failed, and its exit code |
@@ -20,6 +21,8 @@ pub mod client;
 pub mod cluster;
 pub mod files;
 mod formats;
+pub mod identities;
+pub mod issuers;
 pub mod key_format;
 pub mod policy;
 pub mod posture;

@@ -33,6 +33,9 @@ pub struct User {
     pub manages: Option<Managed>,
     /// Not in Headscale: whether the user is suspended.
     pub suspended: bool,
+    /// Not in Headscale: present in the replies of `/user` while automatic offboarding is on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub provider_check: Option<crate::identities::ProviderCheck>,
 }
 
 /// The users and tags that a delegated administrator manages.

@@ -124,6 +124,7 @@ pub async fn run(word: FederatedIdentityCommand, ctx: &CommandContext) -> Result
         FederatedIdentityCommand::Create(options) => {
             let jwks = options.jwks.as_deref().map(read_keys).transpose()?;
             let made: Identity = ctx.client.post(PATH, request(options, jwks, Identity::default())?).await?;
+            warn_if_wide(ctx, &made);
             ctx.output.show_native(&made, || format!("client id: {}\naudience: {}\n", made.id, made.audience))
         }
         FederatedIdentityCommand::List => {
@@ -151,6 +152,7 @@ pub async fn run(word: FederatedIdentityCommand, ctx: &CommandContext) -> Result
                 request(options.clone(), jwks.clone(), known)
             };
             let changed = ctx.client.update(&path, edit).await?;
+            warn_if_wide(ctx, &changed);
             ctx.output.show_native(&changed, || "Federated identity updated\n".to_owned())
         }
         FederatedIdentityCommand::Delete { id } => {
@@ -158,6 +160,15 @@ pub async fn run(word: FederatedIdentityCommand, ctx: &CommandContext) -> Result
             ctx.output.warn(&ctx.client.delete::<WithWarnings<Empty>>(&path).await?.warnings);
             ctx.output.done("Federated identity deleted")
         }
+    }
+}
+
+fn warn_if_wide(ctx: &CommandContext, identity: &Identity) {
+    let (subject, claims) = (identity.subject.clone(), identity.custom_claim_rules.clone());
+    if api::issuers::may_lack_owner(&state_machine::Federation { subject, claims, ..Default::default() }) {
+        let warning =
+            "the rules name no owner, so anybody who can create a project at this issuer can use the identity";
+        ctx.output.warn(&[warning.to_owned()]);
     }
 }
 

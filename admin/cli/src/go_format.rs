@@ -141,6 +141,16 @@ impl<T: ToGoValue> ToGoValue for Vec<T> {
     }
 }
 
+impl ToGoValue for api::identities::ProviderCheck {
+    fn doc(&self) -> GoValue {
+        GoValue::Object(vec![
+            ("State", text(self.state.name())),
+            ("ConfirmedAt", moment(self.confirmed_at)),
+            ("Detail", text(&self.detail)),
+        ])
+    }
+}
+
 impl ToGoValue for User {
     fn doc(&self) -> GoValue {
         let ours = [
@@ -148,6 +158,7 @@ impl ToGoValue for User {
             ("ManagesUsers", self.manages.as_ref().map_or(GoValue::Nil, |it| texts(&it.users))),
             ("ManagesTags", self.manages.as_ref().map_or(GoValue::Nil, |it| texts(&it.tags))),
             ("Suspended", GoValue::Bool(self.suspended)),
+            ("ProviderCheck", message(&self.provider_check)),
         ];
         with_ours(
             ours,

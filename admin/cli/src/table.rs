@@ -20,13 +20,14 @@ pub struct Table {
 
 impl Table {
     /// A table without rows.
-    pub fn new<const N: usize>(header: [&'static str; N]) -> Table {
-        Table { header: header.to_vec(), rows: Vec::new() }
+    pub fn new(header: impl IntoIterator<Item = &'static str>) -> Table {
+        Table { header: Vec::from_iter(header), rows: Vec::new() }
     }
 
     /// Adds a row; as many cells as the header has.
-    pub fn row<const N: usize>(&mut self, cells: [String; N]) {
-        assert_eq!(N, self.header.len(), "every row fills every column");
+    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
+        let cells = Vec::from_iter(cells);
+        assert_eq!(cells.len(), self.header.len(), "every row fills every column");
         // A line break from a host name must not look like another row.
         let clean = |cell: String| cell.split(NEXT_LINE).map(clean_line).collect::<Vec<_>>().join("\n");
         self.rows.push(cells.into_iter().map(clean).collect());

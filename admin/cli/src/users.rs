@@ -1,5 +1,7 @@
 //! `users`: who owns nodes.
 
+mod identities;
+
 use api::{
     Empty,
     client::escape,
@@ -112,6 +114,8 @@ pub enum UserCommand {
         #[arg(hide = true, num_args = 0..=2)]
         names: Vec<String>,
     },
+    #[command(flatten)]
+    Identity(identities::IdentityCommand),
 }
 
 /// Which user.
@@ -127,6 +131,7 @@ pub struct UserSelector {
 
 pub async fn run(word: UserCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
+        UserCommand::Identity(command) => identities::run(command, ctx).await,
         UserCommand::Create { name, display_name, email, picture_url } => {
             let request =
                 json!({ "name": name, "displayName": display_name, "email": email, "pictureUrl": picture_url });
@@ -277,7 +282,8 @@ fn suspension(reply: &SuspendedUser) -> String {
 }
 
 fn table(users: &[User]) -> Table {
-    let mut table = Table::new(["ID", "Name", "Username", "Email", "Created", "Role"]);
+    let of_checks = ["Confirmed", "Check"].into_iter().filter(|_| users.iter().any(|it| it.provider_check.is_some()));
+    let mut table = Table::new(["ID", "Name", "Username", "Email", "Created", "Role"].into_iter().chain(of_checks));
     for user in users {
         let created = moment(user.created_at).unwrap_or_default();
         let name_of =
@@ -286,14 +292,13 @@ fn table(users: &[User]) -> Table {
         let notes: Vec<String> = managed.chain(user.suspended.then(|| "suspended".into())).collect();
         let role =
             if notes.is_empty() { user.role.to_string() } else { format!("{} ({})", user.role, notes.join(", ")) };
-        table.row([
-            user.id.to_string(),
-            user.display_name.clone(),
-            user.name.clone(),
-            user.email.clone(),
-            created,
-            role,
-        ]);
+        let check = user.provider_check.iter().flat_map(|check| {
+            let separator = if check.detail.is_empty() { "" } else { ": " };
+            [moment(check.confirmed_at).unwrap_or_default(), [check.state.name(), separator, &check.detail].concat()]
+        });
+        let cells =
+            [user.id.to_string(), user.display_name.clone(), user.name.clone(), user.email.clone(), created, role];
+        table.row(cells.into_iter().chain(check));
     }
     table
 }

@@ -1,4 +1,4 @@
-//! Warnings of `hsraft status` about nodes, relays, services and apps that do not work.
+//! Warnings of `hsraft status` about users, nodes, relays, services and apps that do not work.
 
 use state_machine::{Feature, State};
 
@@ -31,6 +31,8 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
                 .warning("recent changes")
                 .filter(|_| raft_view.leader.is_some()),
         )
+        .chain(crate::users::checks::warnings(state, raft_view.now))
+        .chain(crate::federation::rules::warnings(state, raft_view.now))
         .chain(no_relay(state))
         .chain(unserved_services(state))
         .chain(apps(state))

@@ -78,7 +78,11 @@ impl<'a> IdToken<'a> {
     /// Comes before the signature, so that the token of another issuer causes no fetch and gets the right reason.
     pub fn check_issuer(&self, federation: &Federation) -> Result<(), TokenFault> {
         let issuer = self.text("iss").ok_or(TokenFault::Malformed("it has no issuer (iss)"))?;
-        if issuer == federation.issuer { Ok(()) } else { Err(TokenFault::OtherIssuer(issuer.to_owned())) }
+        if api::issuers::is_same_issuer(issuer, &federation.issuer) {
+            Ok(())
+        } else {
+            Err(TokenFault::OtherIssuer(issuer.to_owned()))
+        }
     }
 
     /// Checks the other claims of a token whose signature is verified, and returns its subject.

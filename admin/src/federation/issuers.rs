@@ -151,7 +151,7 @@ async fn fetch(client: &dyn IssuerClient, issuer: &str) -> Result<PublicKeys, St
     let Some((named, keys_place)) = metadata["issuer"].as_str().zip(metadata["jwks_uri"].as_str()) else {
         return Err(format!("{place}: it is not an OpenID configuration with issuer and jwks_uri"));
     };
-    if named != issuer {
+    if !api::issuers::is_same_issuer(named, issuer) {
         return Err(format!("{place}: it names the issuer {named:.200}; use that in the identity"));
     }
     PublicKeys::parse(get(client, issuer, keys_place).await?).map_err(|why| format!("{}: {why}", shown(keys_place)))

@@ -1,22 +1,24 @@
 //! What a federated identity may ask of an ID token, and how its patterns match.
 
+use api::issuers::missing_owner;
 use serde_json::{Map, Value};
-use state_machine::Federation;
+use state_machine::{Federation, State, Timestamp};
 
 use super::public_keys;
 use crate::status::ApiError;
 
-/// Issuers that sign for anybody who signs up, and what stands before `OWNER/` in their subjects.
-const OPEN_ISSUERS: [(&str, &str); 2] =
-    [("https://token.actions.githubusercontent.com", "repo:"), ("https://gitlab.com", "project_path:")];
-
 /// Checks the rules of a new or changed identity, and returns them as they are stored. It does so before they are
 /// proposed, because a refused command stays in the log, and with it a private key that was sent by mistake.
-pub(crate) fn checked(federation: Federation) -> Result<Federation, ApiError> {
+pub(crate) fn checked(federation: Federation, stored: &Federation) -> Result<Federation, ApiError> {
     let keys = federation.keys.as_deref().map(public_keys::checked_for_storage).transpose();
     let federation = Federation { keys: keys.map_err(|why| ApiError::invalid(format!("jwks: {why}")))?, ..federation };
     federation.check().map_err(|why| ApiError::invalid(why.to_string()))?;
-    check_subject(&federation).map_err(|why| ApiError::invalid(format!("subject: {why}")))?;
+    // Terraform sends all rules with every change, such as one of the description.
+    let is_new = (&federation.issuer, &federation.subject, &federation.claims)
+        != (&stored.issuer, &stored.subject, &stored.claims);
+    if let Some(why) = missing_owner(&federation).filter(|_| is_new) {
+        return Err(ApiError::invalid(format!("subject: {why}")));
+    }
     let exact = [("issuer", &federation.issuer), ("audience", &federation.audience)];
     if let Some((field, _)) = exact.iter().find(|(_, text)| text.contains('*')) {
         return Err(ApiError::invalid(format!("{field}: it is compared exactly, so it cannot contain *")));
@@ -24,36 +26,14 @@ pub(crate) fn checked(federation: Federation) -> Result<Federation, ApiError> {
     Ok(federation)
 }
 
-fn check_subject(Federation { issuer, subject, claims, .. }: &Federation) -> Result<(), String> {
-    let open = OPEN_ISSUERS.iter().find(|(open, _)| open == issuer);
-    if let (Some((_, start)), Some((fixed, _))) = (open, subject.split_once('*'))
-        && (start.starts_with(fixed) || (fixed.starts_with(start) && !fixed.contains('/')))
-        && !claims.iter().any(|(name, pattern)| selects_one_owner(name, pattern))
-    {
-        return Err(format!(
-            "the pattern also matches the projects of other owners; start it with {start}OWNER/, or add a claim rule \
-             for the owner, such as repository_owner_id or namespace_id"
-        ));
-    }
-    Ok(())
-}
-
-/// Every project can meet a rule for its branch or environment, and can call the reusable workflow of another.
-fn selects_one_owner(claim: &str, pattern: &str) -> bool {
-    let fixed = pattern.split('*').next().unwrap_or_default();
-    match claim {
-        "repository_owner"
-        | "repository_owner_id"
-        | "repository_id"
-        | "enterprise"
-        | "enterprise_id"
-        | "namespace_id"
-        | "project_id" => fixed == pattern,
-        "repository" | "workflow_ref" | "namespace_path" | "project_path" | "sub" => {
-            fixed == pattern || fixed.contains('/')
-        }
-        _ => false,
-    }
+/// Identities that an earlier version has accepted, although they name no owner.
+pub(crate) fn warnings(state: &State, now: Timestamp) -> Vec<String> {
+    let keys = state.api_keys().values().filter(|key| !key.is_expired(now));
+    let wide = keys.filter_map(|key| Some((&key.prefix, missing_owner(key.federation.as_ref()?)?)));
+    wide.map(|(id, why)| {
+        format!("strangers can use the federated identity {id}: {why}; see: hsraft federated-identities update --help")
+    })
+    .collect()
 }
 
 /// Whether a pattern matches the whole text. `*` stands for any number of any characters.
@@ -128,30 +108,6 @@ mod tests {
         ] {
             let claim = find_claim(claims.as_object().unwrap(), name);
             assert_eq!(claim.is_some_and(|claim| matches_claim(pattern, claim)), expected, "{name}");
-        }
-    }
-
-    #[test]
-    fn a_public_issuer_needs_an_owner_in_the_subject_or_a_claim_rule() {
-        let check = |subject: &str, claims: &[(&str, &str)]| {
-            check_subject(&Federation {
-                issuer: OPEN_ISSUERS[0].0.into(),
-                subject: subject.into(),
-                audience: String::new(),
-                claims: claims.iter().map(|(name, pattern)| ((*name).into(), (*pattern).into())).collect(),
-                keys: None,
-            })
-        };
-        for subject in ["repo:*", "repo:acme*", "repo:*/app:*", "*:ref:refs/heads/main"] {
-            assert!(check(subject, &[]).unwrap_err().contains("other owners"), "{subject}");
-            assert_eq!(check(subject, &[("repository_owner_id", "42")]), Ok(()));
-            assert_eq!(check(subject, &[("repository", "acme/*")]), Ok(()));
-            for claim in [("ref", "refs/heads/main"), ("repository_owner", "acme*"), ("repository", "*/app")] {
-                assert!(check(subject, &[claim]).is_err(), "{claim:?}");
-            }
-        }
-        for subject in ["repo:acme/*", "repo:acme/app:pull_request", "repository_owner_id:42:*"] {
-            assert_eq!(check(subject, &[]), Ok(()));
         }
     }
 }

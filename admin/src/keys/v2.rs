@@ -324,13 +324,16 @@ pub struct CreateKeyRequest {
 impl CreateKeyRequest {
     /// Tailscale's API library knows nothing of `jwks`, so its updates must not remove the keys.
     fn federation(&self, stored: &Federation) -> Result<Federation, ApiError> {
-        rules::checked(Federation {
-            issuer: self.issuer.clone(),
-            subject: self.subject.clone(),
-            audience: if self.audience.is_empty() { &stored.audience } else { &self.audience }.clone(),
-            claims: self.custom_claim_rules.clone(),
-            keys: self.jwks.clone().or_else(|| stored.keys.clone()).filter(|keys| !keys.is_empty()),
-        })
+        rules::checked(
+            Federation {
+                issuer: self.issuer.clone(),
+                subject: self.subject.clone(),
+                audience: if self.audience.is_empty() { &stored.audience } else { &self.audience }.clone(),
+                claims: self.custom_claim_rules.clone(),
+                keys: self.jwks.clone().or_else(|| stored.keys.clone()).filter(|keys| !keys.is_empty()),
+            },
+            stored,
+        )
     }
 
     /// On a key with a secret these fields would restrict nothing.

@@ -32,6 +32,10 @@ pub fn of(state: &State, new: &Settings) -> SettingsReport {
             )
         }));
     }
+    if state.offboarding_interval().is_some() && !new.oidc.iter().any(|rules| rules.offboarding) {
+        warnings
+            .push("turning offboarding off deletes all refresh tokens; to be checked again, users must sign in".into());
+    }
     SettingsReport {
         changes: changes(&entries(old), &entries(new)),
         renamed_nodes: if is_renaming { nodes.len() } else { 0 },

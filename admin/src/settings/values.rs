@@ -43,11 +43,11 @@ macro_rules! setting {
 }
 
 macro_rules! rule {
-    ($key:literal, $rule:ident, $field:literal) => {
+    ($key:literal, $rule:ident, $field:literal $(, $show:ident)?) => {
         Setting {
             key: $key,
             field: $field,
-            parts: |it| it.oidc.as_ref().map(|rules| whole(json!(rules.$rule))).unwrap_or_default(),
+            parts: |it| it.oidc.as_ref().map(|rules| whole(json!($($show)?(&rules.$rule)))).unwrap_or_default(),
             copy: |to, from, is_meant| {
                 if let Some(rules) = from.oidc.as_ref().filter(|_| is_meant("")) {
                     to.oidc.get_or_insert_default().$rule.clone_from(&rules.$rule);
@@ -75,6 +75,8 @@ pub const SETTINGS: &[Setting] = &[
     rule!("oidc.scope", scope, "oidc_scope"),
     rule!("oidc.email_verified_required", email_verified_required, "oidc_email_verified_required"),
     rule!("oidc.use_expiry_from_token", use_expiry_from_token, "oidc_use_expiry_from_token"),
+    rule!("oidc.offboarding.enabled", offboarding, "oidc_offboarding"),
+    rule!("oidc.offboarding.interval", offboarding_interval, "oidc_offboarding_interval_secs", interval),
     rule!("oidc.allowed_domains", allowed_domains, "oidc_allowed_domains"),
     rule!("oidc.allowed_groups", allowed_groups, "oidc_allowed_groups"),
     rule!("oidc.allowed_users", allowed_users, "oidc_allowed_users"),
@@ -162,6 +164,10 @@ fn duration(secs: &u64) -> String {
         [(86_400, 'd'), (3_600, 'h'), (60, 'm')].into_iter().find(|(size, _)| *secs > 0 && secs.is_multiple_of(*size));
     let (size, unit) = unit.unwrap_or((1, 's'));
     format!("{}{unit}", secs / size)
+}
+
+fn interval(interval: &state_machine::CheckInterval) -> String {
+    duration(&interval.0)
 }
 
 fn certificate_mode(mode: &NodeCertificateMode) -> &'static str {

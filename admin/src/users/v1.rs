@@ -44,7 +44,12 @@ pub(crate) fn view(user: &state_machine::User) -> User {
             tags: user.delegation.tags.iter().cloned().collect(),
         }),
         suspended: user.suspended,
+        provider_check: None,
     }
+}
+
+fn view_with_check(api: &Api, state: &State, user: &state_machine::User) -> User {
+    User { provider_check: super::checks::view(state, user, api.now()), ..view(user) }
 }
 
 /// The owner of tagged nodes.
@@ -94,7 +99,7 @@ pub(crate) struct UserFilter {
 /// `GET /user`.
 pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<UserFilter>) -> Result<Reply<Users>, ApiError> {
     let state = api.read(&query).await?;
-    let users = state.users().values().map(|user| view(user));
+    let users = state.users().values().map(|user| view_with_check(&api, &state, user));
     let users: Vec<User> = match (&query.name, &query.email) {
         (Some(name), _) => users.filter(|user| user.name == *name).collect(),
         (_, Some(email)) => users.filter(|user| user.email == *email).collect(),
@@ -111,7 +116,7 @@ pub(crate) async fn one(
     query: Query,
 ) -> Result<Reply<OneUser>, ApiError> {
     let state = api.read(&query).await?;
-    Ok(Reply(OneUser { user: view(find(&state, &name)?) }))
+    Ok(Reply(OneUser { user: view_with_check(&api, &state, find(&state, &name)?) }))
 }
 
 /// The name and profile of a new user.

@@ -7,6 +7,7 @@
 //! | `flow/admission.rs` | what a complete answer of the provider changes, and who is let in |
 //! | [`provider`] | requests to the provider, and verification of its tokens |
 //! | [`rules`] | allowed domains, groups and users, and which claims are stored |
+//! | [`offboarding`], [`sealed_tokens`] | regular checks of users with their refresh tokens |
 //! | [`pages`] | the HTML pages |
 //! | [`setup_pages`], [`apple_profile`] | how to connect Windows and Apple devices |
 //! | [`issuers`] | requests to the issuers of federated identities |
@@ -16,7 +17,9 @@ mod apple_profile;
 pub mod flow;
 pub mod issuers;
 pub mod mockoidc;
+pub mod offboarding;
 pub mod pages;
 pub mod provider;
 pub mod rules;
+mod sealed_tokens;
 pub mod setup_pages;

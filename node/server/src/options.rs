@@ -194,6 +194,8 @@ pub struct OidcOptions {
     pub email_verified_required: bool,
     /// Whether a node's key ends with the token.
     pub use_expiry_from_token: bool,
+    pub offboarding: bool,
+    pub offboarding_interval: state_machine::CheckInterval,
     pub pkce: Pkce,
     /// Whether a member refuses to start while the provider cannot be reached.
     pub only_start_if_available: bool,

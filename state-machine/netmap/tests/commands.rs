@@ -35,6 +35,10 @@ const EXEMPT: &[(&str, &[&str])] = &[
         "is followed through its deltas in a test of its own",
         &["create_relay_host", "join_relay_host", "report_relay_host", "delete_relay_host"],
     ),
+    (
+        "changes the same rows as refresh_user and deny_user, if any",
+        &["begin_user_check", "finish_user_check", "offboard_users"],
+    ),
     ("concerns drills", &["drill_write", "record_drill"]),
     ("concerns webhooks", &["create_webhook", "delete_webhook", "webhook_told"]),
     ("is answered in a request of its own", &["begin_ssh_check", "approve_ssh_check", "reject_ssh_check"]),

@@ -201,6 +201,14 @@ impl Policy {
         })
     }
 
+    /// The groups that the text names as `oidc:GROUP`.
+    pub fn provider_groups(&self) -> impl Iterator<Item = &str> {
+        self.document.mentions.iter().filter_map(|mention| match &mention.alias {
+            Alias::OidcGroup(group) => Some(group.as_str()),
+            _ => None,
+        })
+    }
+
     /// Whether the text contains `user:*@domain`; the domain is in lower case.
     pub fn names_domain(&self, domain: &str) -> bool {
         let is_it = |alias: &Alias| matches!(alias, Alias::Domain(named) if named.to_lowercase() == domain);

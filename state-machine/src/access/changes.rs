@@ -75,6 +75,15 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         Command::SetUserRole { user, role, .. } => check.role(*user, *role),
         Command::SuspendUser { user } => check.suspension(*user),
         Command::RestoreUser { user } => check.restoration(*user),
+        Command::OffboardUsers { users, .. } => {
+            check.scope(Scope::Users).and_then(|()| users.iter().try_for_each(|user| check.suspension(*user)))
+        }
+        Command::LinkUser { user, .. } => check.identities([*user]),
+        Command::MergeUsers { duplicate, into } => check.identities([*duplicate, *into]),
+        Command::ChangeIssuer { from, to } => {
+            let users = state.issuer_moves(from, to).into_iter().flat_map(|it| [Some(it.user), it.duplicate]);
+            check.identities(users.flatten().map(|user| user.id))
+        }
 
         Command::PruneSpentKeys => check.scope(Scope::AuthKeys),
         Command::CreateApiKey { key } => check.new_api_key(key),
@@ -141,6 +150,8 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::ProveSignIn { .. }
         | Command::RefreshUser { .. }
         | Command::DenyUser { .. }
+        | Command::BeginUserCheck { .. }
+        | Command::FinishUserCheck { .. }
         | Command::FinishSignIn { .. }
         | Command::BeginSshCheck { .. }
         | Command::SetTextRecord { .. }
@@ -389,6 +400,16 @@ impl Check<'_> {
     /// A key for automation outlives the suspension or demotion of its creator, and must not undo it.
     fn is_other_person(&self, user: &User) -> Checked {
         require("own-user", self.rights.person != Some(user.id), || Denial::OwnUser { user: user.name.clone() })
+    }
+
+    /// Whoever has a user's identity gets that user's nodes, and every later role.
+    fn identities(&self, users: impl IntoIterator<Item = UserId>) -> Checked {
+        self.scope(Scope::Cluster)?;
+        users.into_iter().filter_map(|id| self.find_user(id)).try_for_each(|user| {
+            self.owner_if(user.role == Role::Owner)?;
+            let is_admin = Rights::of_user(user).is_admin() && !user.suspended;
+            if is_admin { Ok(()) } else { self.is_other_person(user) }
+        })
     }
 
     fn suspension(&self, id: UserId) -> Checked {

@@ -42,6 +42,7 @@ impl State {
                 | Command::MemberSilence { .. }
                 | Command::BeginLogin { .. }
                 | Command::BeginSshCheck { .. }
+                | Command::BeginUserCheck { .. }
                 | Command::BeginSignIn { .. }
                 | Command::ProveSignIn { .. }
                 | Command::TouchApiKey { .. }
@@ -142,6 +143,10 @@ fn action(state: &State, command: &Command) -> String {
         Command::EditRoutes { .. } => "approve routes".into(),
         Command::EditDnsRecords { .. } => "replace settings".into(),
         Command::RollBackPolicy { .. } => "set policy".into(),
+        Command::FinishUserCheck { user, .. } => match state.user_check(*user).is_some_and(|row| row.token.is_some()) {
+            true => "refresh user".into(),
+            false => "deny user".into(),
+        },
         Command::Refound { .. } if state.has(Feature::LastingAudit) => "restore".into(),
         other => other.name().replace('_', " "),
     }

@@ -82,6 +82,7 @@ impl State {
             self.relay_hosts().clone().into_iter().filter(|(_, it)| it.joined.is_some()).collect();
         self.cluster_mut().first_id = self.has(Feature::StableTailnetId).then(|| self.tailnet_id().to_owned());
         self.forget_authorities();
+        self.doubt_all_tokens();
         let member = Member { feature_level: member.feature_level.max(BASE_LEVEL), ..member };
         let id = member.id;
         self.cluster_mut().id = cluster_id;

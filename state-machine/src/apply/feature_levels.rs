@@ -157,6 +157,12 @@ pub enum Feature {
     ExtraUrls,
     /// The tailnet's id outlasts a restore.
     StableTailnetId,
+    /// Users are checked with the identity provider regularly.
+    Offboarding,
+    /// Users can be linked and merged, and a new one whose name is taken gets that name with a number.
+    IdentityLinks,
+    /// The issuer of a federated identity with stored keys need not be a URL.
+    PlainIssuers,
 }
 
 impl Feature {
@@ -226,6 +232,9 @@ impl Feature {
             | Feature::DomainlessServers
             | Feature::ExtraUrls
             | Feature::StableTailnetId
+            | Feature::Offboarding
+            | Feature::IdentityLinks
+            | Feature::PlainIssuers
             | Feature::DrillWrites => 8,
         }
     }
@@ -239,7 +248,18 @@ impl Command {
     pub fn feature_level(&self) -> u32 {
         match self {
             Command::SetNodeNote { .. } => Feature::NodeNotes.level(),
-            Command::UpdateApiKey { federation: Some(_), .. } => Feature::FederatedIdentities.level(),
+            Command::LinkUser { .. } | Command::MergeUsers { .. } | Command::ChangeIssuer { .. } => {
+                Feature::IdentityLinks.level()
+            }
+            Command::BeginUserCheck { .. } | Command::FinishUserCheck { .. } | Command::OffboardUsers { .. } => {
+                Feature::Offboarding.level()
+            }
+            Command::RefreshUser { identity } | Command::ProveSignIn { identity, .. }
+                if identity.refresh_token.is_some() =>
+            {
+                Feature::Offboarding.level()
+            }
+            Command::UpdateApiKey { federation: Some(rules), .. } => level_of_federation(rules),
             Command::UpdateApiKey { .. } => Feature::ApiKeyUpdates.level(),
             Command::SetUserRole { .. }
             | Command::SuspendUser { .. }
@@ -399,8 +419,12 @@ fn level_of_api_key(key: &ApiKey) -> u32 {
     let is_first_role = matches!(key.role, ApiKeyRole::Admin | ApiKeyRole::ReadOnly | ApiKeyRole::User);
     level_if(!is_first_role, Feature::UserRoles)
         .max(level_if(key.creator.is_some(), Feature::KeyCreators))
-        .max(level_if(key.federation.is_some(), Feature::FederatedIdentities))
+        .max(key.federation.as_ref().map_or(0, level_of_federation))
         .max(level_if(!key.origin.is_empty(), Feature::Origins))
+}
+
+fn level_of_federation(rules: &Federation) -> u32 {
+    Feature::FederatedIdentities.level().max(level_if(rules.has_plain_issuer(), Feature::PlainIssuers))
 }
 
 /// The lowest level at which a value keeps all its fields; 0 if it does at every level.

@@ -1,6 +1,8 @@
 //! Users from a login provider: what its answers change.
 
-use super::{check_text, feature_levels::Feature, invalid, users};
+use std::collections::BTreeSet;
+
+use super::{check_text, feature_levels::Feature, invalid, secrets::check_secret, users};
 use crate::{
     model::*,
     names,
@@ -16,26 +18,37 @@ impl State {
     pub(super) fn refresh_user(&mut self, identity: &OidcIdentity) -> CommandResult {
         check_identity(identity)?;
         self.check_person_not_suspended(identity)?;
-        self.drop_proved_sign_ins(identity, |earlier| {
+        self.drop_proved_sign_ins(&identity.provider_id, |earlier| {
             earlier.groups != identity.groups || earlier.role != identity.role
         });
-        Ok(Outcome::User(self.put_person(identity)))
+        let user = self.put_person(identity);
+        self.record_sign_in(user, identity.refresh_token.as_ref());
+        Ok(Outcome::User(user))
     }
 
-    /// Keys and tagged nodes that another user gave the user stay: they do not stand on the provider's word.
     pub(super) fn deny_user(&mut self, identity: &OidcIdentity) -> CommandResult {
         check_identity(identity)?;
-        self.drop_proved_sign_ins(identity, |_| true);
+        self.drop_proved_sign_ins(&identity.provider_id, |_| true);
         let Some(user) = self.user_by_provider_id(&identity.provider_id).cloned() else {
             return Ok(Outcome::Unchanged);
         };
-        let role = if user.role_from_provider { Role::Member } else { user.role };
-        self.put_user(User { groups: identity.groups.clone(), role, role_from_provider: false, ..(*user).clone() });
-        self.end_sessions(&user);
+        let all_keys = self.offboarding_interval().is_some();
+        self.end_access(&User { groups: identity.groups.clone(), ..(*user).clone() }, all_keys);
+        Ok(Outcome::User(user.id))
+    }
+
+    /// Until the next sign-in. What has tags stays, and without `all_keys` so do the keys that others gave the user.
+    pub(super) fn end_access(&mut self, user: &User, all_keys: bool) {
+        self.drop_proved_sign_ins(&user.provider_id, |_| true);
+        self.put_user(user.with_claims(&user.groups, Role::Member));
+        self.record_offboarding(user.id);
+        self.end_sessions(user);
         self.expire_api_keys(|key| key.user == Some(user.id));
         let now = self.now();
         let is_own = |key: &PreAuthKey| {
-            key.self_service || (key.tags.is_empty() && key.creator.as_ref().is_some_and(|it| it.user == Some(user.id)))
+            key.self_service
+                || (key.tags.is_empty()
+                    && (all_keys || key.creator.as_ref().is_some_and(|it| it.user == Some(user.id))))
         };
         let keys = self.pre_auth_keys_of(user.id).filter(|key| is_own(key) && key.is_usable(now));
         for key in keys.cloned().collect::<Vec<_>>() {
@@ -45,15 +58,12 @@ impl State {
         for node in nodes.cloned().collect::<Vec<_>>() {
             self.put_node(Node { expiry: Some(now), ..(*node).clone() });
         }
-        Ok(Outcome::User(user.id))
     }
 
     /// A confirmation page that is still open must not bring an earlier answer back.
-    fn drop_proved_sign_ins(&mut self, person: &OidcIdentity, is_outdated: impl Fn(&OidcIdentity) -> bool) {
+    pub(super) fn drop_proved_sign_ins(&mut self, provider_id: &str, is_outdated: impl Fn(&OidcIdentity) -> bool) {
         let outdated = self.sign_ins().values().filter(|row| match &row.progress {
-            SignInProgress::Proved { identity, .. } => {
-                identity.provider_id == person.provider_id && is_outdated(identity)
-            }
+            SignInProgress::Proved { identity, .. } => identity.provider_id == provider_id && is_outdated(identity),
             SignInProgress::Away | SignInProgress::Over => false,
         });
         for id in outdated.map(|row| row.id.clone()).collect::<Vec<_>>() {
@@ -72,7 +82,6 @@ impl State {
             Some(user) => (**user).clone(),
             None => User { id: self.next_user_id(), created_at: self.now(), ..User::default() },
         };
-        let follows_provider = before.role_from_provider || before.role.is_member();
         let user = User {
             name: self.name_of_person(identity, known.as_deref()),
             display_name: identity.display_name.clone(),
@@ -80,13 +89,14 @@ impl State {
             provider: "oidc".into(),
             provider_id: identity.provider_id.clone(),
             profile_pic_url: identity.profile_pic_url.clone(),
-            groups: identity.groups.clone(),
-            role: if follows_provider { identity.role } else { before.role },
-            role_from_provider: follows_provider && !identity.role.is_member(),
-            ..before.clone()
+            ..before.with_claims(&identity.groups, identity.role)
         };
         if user != before {
             self.replace_user(&before, user);
+        }
+        // A known user's token was stored before the confirmation page, and may have been replaced since.
+        if known.is_none() {
+            self.record_sign_in(before.id, identity.refresh_token.as_ref());
         }
         before.id
     }
@@ -107,7 +117,10 @@ impl State {
         }
         let local = identity.email.split('@').next().unwrap_or_default();
         let candidates = [identity.email.as_str(), identity.name.as_str(), local, "user"];
-        let candidates: Vec<&str> = candidates.into_iter().filter(|name| good(name)).collect();
+        let mut candidates: Vec<&str> = candidates.into_iter().filter(|name| good(name)).collect();
+        if self.has(Feature::IdentityLinks) && candidates.len() > 1 {
+            candidates.pop();
+        }
         if let Some(name) = candidates.iter().find(|name| free(name)) {
             return (*name).to_owned();
         }
@@ -151,9 +164,6 @@ pub(super) fn check_identity(identity: &OidcIdentity) -> Result<(), Refusal> {
     if identity.provider_id.is_empty() {
         return Err(invalid(ObjectKind::SignIn, reason::subject_missing()));
     }
-    if identity.role == Role::DelegatedAdmin {
-        return Err(invalid(ObjectKind::SignIn, reason::delegation_from_provider()));
-    }
     let texts = [
         ("subject", &identity.provider_id, 2_048),
         ("name", &identity.name, 255),
@@ -162,9 +172,17 @@ pub(super) fn check_identity(identity: &OidcIdentity) -> Result<(), Refusal> {
     ];
     texts.into_iter().try_for_each(|(field, text, max)| check_text(ObjectKind::SignIn, field, text, max))?;
     users::check_picture(&identity.profile_pic_url)?;
-    if identity.groups.len() > GROUPS_MAX {
-        let why = reason::too_many_groups(identity.groups.len(), GROUPS_MAX);
+    identity.refresh_token.iter().try_for_each(|token| check_secret("refresh token", token))?;
+    check_groups_and_role(&identity.groups, identity.role)
+}
+
+pub(super) fn check_groups_and_role(groups: &BTreeSet<String>, role: Role) -> Result<(), Refusal> {
+    if role == Role::DelegatedAdmin {
+        return Err(invalid(ObjectKind::SignIn, reason::delegation_from_provider()));
+    }
+    if groups.len() > GROUPS_MAX {
+        let why = reason::too_many_groups(groups.len(), GROUPS_MAX);
         return Err(invalid(ObjectKind::SignIn, why));
     }
-    identity.groups.iter().try_for_each(|group| check_text(ObjectKind::SignIn, "name of a group", group, 255))
+    groups.iter().try_for_each(|group| check_text(ObjectKind::SignIn, "name of a group", group, 255))
 }

@@ -140,6 +140,13 @@ impl State {
             (row.last_seen, row.online_at) = (row.last_seen.min(Some(now)), row.online_at.min(Some(now)));
             row.offline_at = row.offline_at.min(Some(grace));
         });
+        update_rows(&mut tables.user_checks, |row| {
+            row.checked_at = times.past(row.checked_at);
+            row.loss.iter_mut().for_each(|loss| loss.since = times.past(loss.since));
+            for at in [&mut row.begun_at, &mut row.confirmed_at, &mut row.reduced_at].into_iter().flatten() {
+                *at = times.past(*at);
+            }
+        });
         update_rows(&mut tables.certificates, |row| {
             row.retry_at = times.past(row.retry_at);
             row.order.iter_mut().for_each(|order| order.begun_at = times.past(order.begun_at));

@@ -15,7 +15,7 @@ const KEYS_BYTES_MAX: usize = 64 << 10;
 #[serde(default)]
 #[schemars(rename = "StoredFederation")]
 pub struct Federation {
-    /// The URL in the `iss` claim.
+    /// The value of the `iss` claim.
     pub issuer: String,
     /// A pattern for the `sub` claim, in which `*` matches any text.
     pub subject: String,
@@ -49,7 +49,12 @@ impl Federation {
         if self.keys.as_ref().is_some_and(|keys| keys.trim().is_empty() || keys.len() > KEYS_BYTES_MAX) {
             return Err(reason::issuer_keys_size(KEYS_BYTES_MAX));
         }
-        self.check_issuer()
+        if self.has_plain_issuer() { Ok(()) } else { self.check_issuer() }
+    }
+
+    /// Kubernetes allows any text, such as `kubernetes.default.svc`. With stored keys it is only compared.
+    pub(crate) fn has_plain_issuer(&self) -> bool {
+        self.keys.is_some() && !self.issuer.contains("://") && !self.issuer.contains(char::is_whitespace)
     }
 
     /// OpenID Connect Discovery 1.0, section 3. Keys that are fetched without TLS could be anybody's.
@@ -97,7 +102,8 @@ mod tests {
             ("https://ci.example/?a=b", false, false),
             ("https:///path", false, false),
             ("ftp://ci.example", false, false),
-            ("ci.example", false, false),
+            ("kubernetes.default.svc", false, true),
+            ("kubernetes/serviceaccount", false, true),
         ] {
             let federation = Federation { issuer: issuer.into(), ..valid() };
             assert_eq!(federation.check().is_ok(), is_valid, "{issuer}");

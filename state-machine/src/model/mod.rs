@@ -22,6 +22,7 @@ mod ssh_check;
 mod text_record;
 mod time;
 mod user;
+mod user_check;
 mod webhook;
 
 pub use api_key::{ApiKey, ApiKeyRole};
@@ -48,10 +49,11 @@ pub use service::{
 };
 pub(crate) use settings::is_default_audit_retention;
 pub use settings::{AUDIT_ROWS_DEFAULT, AddressAllocation, DnsRecord, NodeCertificateMode, Settings};
-pub use sign_in::{OidcIdentity, SignIn, SignInProgress, SignInRules, SignInSubject};
+pub use sign_in::{OidcIdentity, SignIn, SignInProgress, SignInRules, SignInSubject, provider_id};
 pub use ssh_check::{SshCheck, SshCheckResult};
 pub use text_record::TextRecord;
 pub use time::Timestamp;
 pub use user::User;
+pub use user_check::{CheckInterval, CheckResult, PendingLoss, ProviderAnswer, TokenUse, UserCheck};
 pub(crate) use webhook::is_zero;
 pub use webhook::{NodeEvent, NodeEventKind, Webhook, WebhookFormat};

@@ -115,6 +115,9 @@ impl Settings {
         if level < crate::Feature::LastingAudit.level() {
             settings.audit_retention_secs = AUDIT_RETENTION_DEFAULT_SECS;
         }
+        if let Some(rules) = settings.oidc.as_mut().filter(|_| level < crate::Feature::Offboarding.level()) {
+            (rules.offboarding, rules.offboarding_interval) = Default::default();
+        }
         settings.derp_last_resort &= level >= crate::Feature::RelayHosts.level();
         settings
     }

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ids::LoginId, role::Role, time::Timestamp};
+use super::{ids::LoginId, member::SealedSecret, role::Role, time::Timestamp, user_check::CheckInterval};
 
 /// A sign-in in a browser, from the redirect to the login provider to the confirmation. A row, so that each step can be
 /// served by another member.
@@ -72,6 +72,30 @@ pub struct OidcIdentity {
     /// The provider has verified the mail address; `oidc.email_verified_required: false` also admits others.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub email_verified: bool,
+    /// For automatic offboarding.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refresh_token: Option<SealedSecret>,
+}
+
+/// `issuer/subject` with a small scheme, without empty parts, and escaped as Go's `url.URL` prints it: so that people
+/// imported from Headscale are found again.
+pub fn provider_id(issuer: &str, subject: &str) -> String {
+    let whole = format!("{}/{subject}", issuer.trim_end_matches('/'));
+    let Some((scheme, rest)) = whole.split_once("://") else { return whole };
+    let mut parts = rest.split('/').map(str::trim).filter(|part| !part.is_empty());
+    let host = parts.next().unwrap_or_default();
+    let mut id = format!("{}://{host}", scheme.to_ascii_lowercase());
+    for part in parts {
+        id.push('/');
+        for byte in part.bytes() {
+            match byte {
+                b'%' => id.push('%'),
+                byte if byte.is_ascii_alphanumeric() || b"-_.~$&+,:;=@".contains(&byte) => id.push(byte.into()),
+                byte => id += &format!("%{byte:02X}"),
+            }
+        }
+    }
+    id
 }
 
 /// Who may sign in at the login provider, and with which role: the settings of these names below `oidc`.
@@ -88,6 +112,10 @@ pub struct SignInRules {
     pub username_claim: String,
     pub groups_claim: String,
     pub use_expiry_from_token: bool,
+    #[serde(rename = "offboarding.enabled", skip_serializing_if = "std::ops::Not::not")]
+    pub offboarding: bool,
+    #[serde(rename = "offboarding.interval", skip_serializing_if = "CheckInterval::is_default")]
+    pub offboarding_interval: CheckInterval,
     /// Mail addresses and `oidc:<group>`.
     #[serde(rename = "console.owner")]
     pub owner: Vec<String>,

@@ -53,6 +53,17 @@ pub struct User {
 }
 
 impl User {
+    /// With the provider's groups and, unless an administrator has set one, the role that its claims give.
+    pub(crate) fn with_claims(&self, groups: &BTreeSet<String>, role: Role) -> User {
+        let follows_provider = self.role_from_provider || self.role.is_member();
+        User {
+            groups: groups.clone(),
+            role: if follows_provider { role } else { self.role },
+            role_from_provider: follows_provider && !role.is_member(),
+            ..self.clone()
+        }
+    }
+
     /// Name, mail address and identity at the provider, in the form in which names are compared.
     pub fn name_keys(&self) -> BTreeSet<String> {
         policy::name_keys(&self.name, &self.email, &self.provider_id)

@@ -86,6 +86,7 @@ impl Generator {
                 }
                 1 if state.revision().0 % 3 == 2 => Command::RecordDrill { drill: "d".into(), verdict: "PASS".into() },
                 1 => Command::RelayHealth { member: self.member(state), responds: self.rng.often(40) },
+                188..198 if state.has(Feature::Offboarding) => self.identity_command(state),
                 198.. => relay_host_command(state, self.rng.below(6) as u8, Timestamp(self.now + 86_400_000)),
                 2 => Command::EditNodeTags { node: self.node(state), add: self.tags(), remove: self.tags() },
                 3 => {
@@ -387,9 +388,11 @@ impl Generator {
             ephemeral_inactivity_secs: 120,
             node_certificates: self.rng.pick(&[NodeCertificateMode::Answered, NodeCertificateMode::Updated]),
             base_domain: "law.example".into(),
+            oidc: Some(SignInRules { offboarding: true, ..SignInRules::default() }),
             ..Settings::default()
         };
         let level = self.rng.pick(&[BASE_LEVEL, FEATURE_LEVEL]);
+        let settings = settings.as_of(level);
         let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: level, ..Member::default() };
         Command::Found { cluster_id: "law".into(), member, settings, secrets: vec![] }
     }

@@ -54,6 +54,36 @@ impl Generator {
         }
     }
 
+    pub(super) fn identity_command(&mut self, state: &State) -> Command {
+        let [from, to] =
+            [(); 2].map(|()| self.rng.pick(&["https://idp.example.com", "https://idp.example.com/new"]).to_owned());
+        let (user, provider_id) = (self.user(state), format!("{from}/{}", self.rng.below(3)));
+        match (self.rng.below(12), state.users().keys().find_map(|id| Some((*id, state.user_check(*id)?)))) {
+            (0, _) => {
+                Command::LinkUser { user, provider_id: if self.rng.often(20) { String::new() } else { provider_id } }
+            }
+            (1, _) => Command::MergeUsers { duplicate: user, into: self.user(state) },
+            (2, _) => Command::ChangeIssuer { from, to },
+            (3, _) => Command::OffboardUsers { users: [user].into(), held_answers: self.rng.often(30) },
+            (5.., Some((user, row))) if row.begun_at.is_none() => {
+                Command::BeginUserCheck { user, version: row.version }
+            }
+            (5.., Some((user, row))) => {
+                let result = CheckResult {
+                    answer: self.rng.often(80).then_some(ProviderAnswer::Disabled),
+                    ..CheckResult::default()
+                };
+                Command::FinishUserCheck { user, version: row.version, result }
+            }
+            _ => {
+                let refresh_token = Some(SealedSecret { key_id: 0, nonce: vec![], ciphertext: vec![1] });
+                Command::RefreshUser {
+                    identity: OidcIdentity { provider_id, refresh_token, ..OidcIdentity::default() },
+                }
+            }
+        }
+    }
+
     fn offer(&mut self, state: &State, node: NodeId) -> NodeReport {
         let (hash, is_connector) = (self.rng.pick(&["a", "b", "c", "d", ""]), self.rng.often(20));
         let offer = OfferedService { ports: vec!["tcp:80".into()], active: self.rng.often(85) };

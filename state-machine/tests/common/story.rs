@@ -409,6 +409,7 @@ impl Story {
             expiry: self.moment(words, "expires")?,
             role: words.list("role")?.pop().unwrap_or_default(),
             email_verified: words.flag("verified"),
+            refresh_token: None,
         })
     }
 

@@ -427,6 +427,12 @@ export interface CertificateStatus {
 }
 
 /**
+ * The result of checking a user with the identity provider.
+ */
+export type CheckState =
+  'confirmed' | 'offboarded' | 'held' | 'failing' | 'overdue' | 'token-lost' | 'no-token' | 'not-linked';
+
+/**
  * The certificate that a member presents to clients.
  */
 export interface ClientCertificateInfo {
@@ -1583,6 +1589,21 @@ export interface ProgramKey {
 }
 
 /**
+ * The result of automatic offboarding's last check of a user.
+ */
+export interface ProviderCheck {
+  /**
+   * When the identity provider last confirmed the user.
+   */
+  confirmedAt: string | null;
+  /**
+   * The error, or the change that is held.
+   */
+  detail: string;
+  state: CheckState;
+}
+
+/**
  * A node that was not changed, and the reason.
  */
 export interface RefusedNode {
@@ -2198,6 +2219,10 @@ export interface User {
   name: string;
   profilePicUrl: string;
   provider: string;
+  /**
+   * Not in Headscale: present in the replies of `/user` while automatic offboarding is on.
+   */
+  providerCheck?: ProviderCheck | null;
   providerId: string;
   /**
    * Not in Headscale: the user's role.

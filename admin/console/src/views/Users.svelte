@@ -10,6 +10,7 @@
   import Loading from '../parts/Loading.svelte';
   import Moment from '../parts/Moment.svelte';
   import Paged from '../parts/Paged.svelte';
+  import ProviderCheck from '../parts/ProviderCheck.svelte';
   import State from '../parts/State.svelte';
   import { changes } from '../state/changes.svelte';
   import { allUsers, NODES } from '../state/nodes';
@@ -23,15 +24,27 @@
   // Older members send no role.
   const roleName = (user: User) => t.roles.names[user.role ?? 'member'];
   const users = resource(allUsers, ['user']);
+  // A check that changes no access causes no event.
+  $effect(() => {
+    const timer = setInterval(() => {
+      if (!document.hidden && users.value?.[0]?.providerCheck) users.readSoon();
+    }, 60_000);
+    return () => clearInterval(timer);
+  });
   const counts = resource(async () => {
     const { facets } = await client.get<NodePage>(`${NODES}?limit=1&facets=true`);
     return new Map((facets?.users ?? []).map(({ id, count }) => [id, count]));
   }, ['node', 'user']);
   const search = $derived(router.route.query.get('search') ?? '');
   const fits = (user: User) =>
-    [user.name, user.displayName, user.email, roleName(user), user.suspended ? t.users.suspended : ''].some((text) =>
-      text.toLowerCase().includes(search.trim().toLowerCase()),
-    );
+    [
+      user.name,
+      user.displayName,
+      user.email,
+      roleName(user),
+      user.suspended ? t.users.suspended : '',
+      user.providerCheck ? t.users.checks[user.providerCheck.state] : '',
+    ].some((text) => text.toLowerCase().includes(search.trim().toLowerCase()));
 
   const names = $derived(new Map(users.value?.map(({ id, name }) => [id, name])));
   const managed = ({ manages }: User) =>
@@ -142,7 +155,13 @@
                           {#if user.roleFromProvider}<div class="soft">{t.users.fromProvider}</div>{/if}
                         </td>{/if}
                       <td data-label={user.email ? t.users.email : undefined}><bdi>{user.email}</bdi></td>
-                      <td data-label={t.users.provider} class="soft short">{user.provider || t.users.byHand}</td>
+                      <td data-label={t.users.provider}>
+                        {#if user.providerCheck}<ProviderCheck check={user.providerCheck} />{:else}<span
+                            class="soft short"
+                          >
+                            {user.provider || t.users.byHand}
+                          </span>{/if}
+                      </td>
                       <td data-label={t.users.machines}>
                         <a class="number" href={hashOf('machines', '', { user: user.id })}>
                           {count.toLocaleString(t.code)}

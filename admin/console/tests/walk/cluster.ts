@@ -119,7 +119,13 @@ export class Lab {
     this.#provider = spawn(PROGRAM, ['mockoidc'], { env, stdio: 'ignore' });
     const issuer = `http://127.0.0.1:${port}/oidc`;
     await eventually(() => fetch(issuer));
-    const oidc = JSON.stringify({ issuer, client_id: 'hsraft', client_secret: 'secret', console: roles });
+    const oidc = JSON.stringify({
+      issuer,
+      client_id: 'hsraft',
+      client_secret: 'secret',
+      console: roles,
+      offboarding: { enabled: true },
+    });
     await this.configure((text) => `${text}\noidc: ${oidc}\n`);
   }
 

@@ -15,6 +15,7 @@ import {
   DIALOG,
   EDITOR,
   inspect,
+  inspectAll,
   lab,
   machines,
   newKey,
@@ -664,6 +665,9 @@ describe('login provider', () => {
     await page.locator(PROVIDER).waitFor({ state: 'detached' });
     await submit(page);
     expect(await sessions(), 'the ended one is swept').toHaveLength(1);
+    await see(page, 'tr', /olga@example.com.*Confirmed by the provider.*Last confirmed/s);
+    await see(page, 'tr', /by-olga.*Not checked: local user/s);
+    await inspectAll(page, 'users-checked');
     await go(page, 'log');
     await see(page, 'tr', /by-olga.*oidc olga@example.com/s);
     const headers = { Authorization: `Bearer ${await page.evaluate(() => sessionStorage.getItem('hsraft.session'))}` };

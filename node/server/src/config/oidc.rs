@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
+use state_machine::CheckInterval;
 use url::Url;
 
 use super::{
@@ -45,6 +46,8 @@ pub fn read(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>
         misspelled: d.misspelled.iter().map(|(name, _)| name.clone()).collect(),
         email_verified_required: d.flag("oidc.email_verified_required"),
         use_expiry_from_token: d.flag("oidc.use_expiry_from_token"),
+        offboarding: d.flag("oidc.offboarding.enabled"),
+        offboarding_interval: offboarding_interval(d),
         pkce: pkce(d),
         // Not Headscale's default: a member that starts serves nodes that are in already, provider or not.
         only_start_if_available: d.flag(MUST_ANSWER),
@@ -52,6 +55,16 @@ pub fn read(d: &mut Document, env: &BTreeMap<String, String>, open: ReadFile<'_>
         issuer,
         client_id,
     })
+}
+
+/// Providers end refresh tokens that were not used for some days.
+fn offboarding_interval(d: &mut Document) -> CheckInterval {
+    const KEY: &str = "oidc.offboarding.interval";
+    let secs = d.duration(KEY).as_secs();
+    if !(60..=86_400).contains(&secs) {
+        d.wrong(KEY, "must be between 1m and 24h");
+    }
+    CheckInterval(secs)
 }
 
 /// As it is written: tokens must name it letter by letter.

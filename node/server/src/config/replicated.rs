@@ -33,6 +33,8 @@ pub fn of_file(options: &OidcOptions) -> SignInRules {
         username_claim: options.username_claim.clone(),
         groups_claim: options.groups_claim.clone(),
         use_expiry_from_token: options.use_expiry_from_token,
+        offboarding: options.offboarding,
+        offboarding_interval: options.offboarding_interval,
         owner: console.owner,
         admin: console.admin,
         network_admin: console.network_admin,

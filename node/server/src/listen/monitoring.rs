@@ -84,7 +84,7 @@ impl MonitoringService {
             "/metrics" => {
                 // The tailnet is counted when somebody looks, not whenever it moves.
                 self.metrics.count(&self.cluster.latest());
-                self.cluster_metrics.update(&self.cluster);
+                self.cluster_metrics.update(&self.cluster, state_machine::Timestamp(self.world.clock.now_ms()));
                 quarantine_notice::remember_scrape(request, &self.data_dir, &self.world);
                 with_type(StatusCode::OK, METRICS_TYPE, observe::render(&self.registry).into())
             }

@@ -37,7 +37,7 @@ use tokio::time::Instant;
 
 use super::{
     pages::{self, Language},
-    provider::{AuthRequest, Claims, Provider, ProviderError},
+    provider::{AuthRequest, Claims, Credentials, Provider, ProviderError},
 };
 use crate::{control::Control, process::keys};
 use cookies::{cookie, cookie_name, set_cookie};
@@ -400,7 +400,11 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
 }
 
 /// Who the provider says has come back.
-async fn claims(provider: &Arc<Provider>, texts: &SignInSecrets<'_>, query: &str) -> Result<Claims, SignInFailure> {
+async fn claims(
+    provider: &Arc<Provider>,
+    texts: &SignInSecrets<'_>,
+    query: &str,
+) -> Result<(Claims, Option<Credentials>), SignInFailure> {
     if let Some(error) = param(query, "error") {
         let more = param(query, "error_description").unwrap_or_default();
         tracing::info!(error, more, "the identity provider denied the sign-in");

@@ -74,6 +74,8 @@ pub struct MockBehaviour {
     pub refuses_basic_auth: bool,
     pub secret_has_expired: bool,
     pub user_info: MockUserInfo,
+    /// The status and body for every refresh; `TOKEN` stands for the refresh token.
+    pub refresh_error: Option<(u16, &'static str)>,
 }
 
 /// What the userinfo endpoint does.
@@ -98,6 +100,8 @@ pub struct MockProvider {
     users: Mutex<VecDeque<MockUser>>,
     codes: Mutex<BTreeMap<String, AuthorizationRequest>>,
     tokens: Mutex<BTreeMap<String, MockUser>>,
+    /// Each is good once.
+    refresh_tokens: Mutex<BTreeMap<String, AuthorizationRequest>>,
     twist: Mutex<Option<TokenTamper>>,
     behaviour: Mutex<MockBehaviour>,
 }
@@ -107,6 +111,7 @@ struct AuthorizationRequest {
     nonce: String,
     challenge: Option<(String, String)>,
     redirect: String,
+    is_offline: bool,
 }
 
 /// Listens, and serves until told to stop.
@@ -125,6 +130,7 @@ pub async fn start(
         users: Mutex::new(options.users.iter().cloned().collect()),
         codes: Mutex::default(),
         tokens: Mutex::default(),
+        refresh_tokens: Mutex::default(),
         twist: Mutex::default(),
         behaviour: Mutex::default(),
         options,
@@ -235,7 +241,7 @@ async fn discovery(State(mock): State<Arc<MockProvider>>) -> Json<Value> {
         "id_token_signing_alg_values_supported": ["EdDSA"],
         "token_endpoint_auth_methods_supported": ["client_secret_basic", "client_secret_post"],
         "code_challenge_methods_supported": ["S256", "plain"],
-        "scopes_supported": ["openid", "profile", "email", "groups"],
+        "scopes_supported": ["openid", "profile", "email", "groups", "offline_access"],
     }))
 }
 
@@ -259,7 +265,13 @@ async fn authorize(State(mock): State<Arc<MockProvider>>, Query(asked): Query<BT
     };
     let challenge = asked.get("code_challenge").map(|text| (text.clone(), get("code_challenge_method")));
     let code = keys::random_text(&mock.world.entropy, 32);
-    let row = AuthorizationRequest { user, nonce: get("nonce"), challenge, redirect: get("redirect_uri") };
+    let row = AuthorizationRequest {
+        user,
+        nonce: get("nonce"),
+        challenge,
+        redirect: get("redirect_uri"),
+        is_offline: get("scope").contains("offline_access"),
+    };
     remember(&mock.codes, code.clone(), row);
     back.query_pairs_mut().append_pair("code", &code).append_pair("state", &get("state"));
     (StatusCode::FOUND, [(header::LOCATION, back.to_string())]).into_response()
@@ -277,6 +289,13 @@ async fn token(State(mock): State<Arc<MockProvider>>, headers: HeaderMap, body: 
     {
         return refuse("invalid_client");
     }
+    if let Some(token) = form.get("refresh_token") {
+        if let Some((status, body)) = behaviour.refresh_error {
+            return (StatusCode::from_u16(status).unwrap_or_default(), body.replace("TOKEN", token)).into_response();
+        }
+        let asked = mock.refresh_tokens.lock().expect("no panic while locked").remove(token);
+        return asked.map_or_else(|| refuse("invalid_grant"), |asked| issue(&mock, asked));
+    }
     // A code is good once.
     let code = form.get("code").cloned().unwrap_or_default();
     let Some(asked) = mock.codes.lock().expect("no panic while locked").remove(&code) else {
@@ -292,14 +311,23 @@ async fn token(State(mock): State<Arc<MockProvider>>, headers: HeaderMap, body: 
     if !proved || form.get("redirect_uri") != Some(&asked.redirect) {
         return refuse("invalid_grant");
     }
+    issue(&mock, asked)
+}
+
+fn issue(mock: &MockProvider, asked: AuthorizationRequest) -> Response {
     let access = keys::random_text(&mock.world.entropy, 32);
-    let answer = json!({
+    let mut answer = json!({
         "access_token": access,
         "token_type": "Bearer",
         "expires_in": mock.options.access_ttl.as_secs(),
         "id_token": mock.id_token(&asked),
     });
-    remember(&mock.tokens, access, asked.user);
+    remember(&mock.tokens, access, asked.user.clone());
+    if asked.is_offline {
+        let token = format!("mock-refresh-{}", keys::random_text(&mock.world.entropy, 32));
+        answer["refresh_token"] = token.clone().into();
+        remember(&mock.refresh_tokens, token, asked);
+    }
     Json(answer).into_response()
 }
 

@@ -1,12 +1,17 @@
-//! The OpenID provider: discovered in the background, used once per sign-in.
+//! The OpenID provider: discovered in the background, asked at each sign-in and for automatic offboarding.
 //!
 //! Whatever it does or does not answer, this member goes on: every exchange has a deadline and a size, and few take place
 //! at once. What it says is believed only when signed by a key it publishes, for us, now, and for this very question.
 
+mod claims;
+#[cfg(test)]
+mod claims_tests;
 mod dialects;
 mod http_client;
+mod refresh;
 #[cfg(test)]
 mod tests;
+mod token_endpoint;
 
 use std::{
     sync::{
@@ -19,12 +24,12 @@ use std::{
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use chrono::DateTime;
 use openidconnect::{
-    AccessTokenHash, AuthType, AuthorizationCode, ClaimsVerificationError, Client, ClientId, ClientSecret,
-    DiscoveryError, EmptyAdditionalClaims, EndpointMaybeSet, EndpointNotSet, EndpointSet, IdToken, IdTokenFields,
-    IdTokenVerifier, IssuerUrl, JsonWebKey, Nonce, OAuth2TokenResponse, PkceCodeVerifier, RedirectUrl,
-    RequestTokenError, StandardErrorResponse, StandardTokenResponse, UserInfoClaims, UserInfoError,
+    AccessToken, AccessTokenHash, ClaimsVerificationError, Client, ClientId, ClientSecret, DiscoveryError,
+    EmptyAdditionalClaims, EndpointMaybeSet, EndpointNotSet, EndpointSet, IdToken, IdTokenFields, IdTokenVerifier,
+    IssuerUrl, JsonWebKey, Nonce, OAuth2TokenResponse, StandardErrorResponse, StandardTokenResponse, UserInfoClaims,
+    UserInfoError,
     core::{
-        CoreAuthDisplay, CoreAuthPrompt, CoreClientAuthMethod, CoreErrorResponseType, CoreGenderClaim, CoreJsonWebKey,
+        CoreAuthDisplay, CoreAuthPrompt, CoreErrorResponseType, CoreGenderClaim, CoreJsonWebKey,
         CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm, CoreProviderMetadata, CoreRevocableToken,
         CoreRevocationErrorResponse, CoreTokenIntrospectionResponse, CoreTokenType,
     },
@@ -42,8 +47,11 @@ use crate::{
     net::fetch,
     options::{OidcOptions, Pkce},
 };
+pub use claims::{Claims, GOOGLE, Groups};
 use dialects::{RawClaims, SignedIdToken};
 use http_client::OidcHttp;
+pub use refresh::{Credentials, RefreshFailure};
+use token_endpoint::{Grant, TokenFailure};
 
 /// People at the provider at once; each holds a connection of ours for a second.
 const EXCHANGES_MAX: usize = 32;
@@ -53,8 +61,6 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const DISCOVER_EVERY: Duration = Duration::from_secs(3600);
 /// Between two discoveries, whoever asks for one.
 const DISCOVER_PAUSE: Duration = Duration::from_secs(10);
-/// A shorter client secret may be an ordinary word of an error message.
-const QUOTED_SECRET_BYTES_MIN: usize = 8;
 const AGAIN_FIRST: Duration = Duration::from_secs(1);
 const AGAIN_LAST: Duration = Duration::from_secs(60);
 
@@ -77,36 +83,11 @@ pub enum ProviderError {
     Busy,
 }
 
-/// Verified claims of a user.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Claims {
-    pub issuer: String,
-    pub subject: String,
-    pub username: String,
-    pub name: String,
-    pub email: String,
-    pub email_verified: bool,
-    pub picture: String,
-    pub groups: Vec<String>,
-    /// The end of the ID token.
-    pub expires: Timestamp,
-}
-
 /// Why the provider was not discovered.
 struct DiscoveryFailure {
     why: String,
     /// How long it asked to be left alone.
     wait: Duration,
-}
-
-/// Why the token endpoint gave no tokens.
-enum TokenFailure {
-    /// It rejects this server's credentials.
-    Client(String),
-    /// It rejects this sign-in.
-    Code(String),
-    /// It is out of order.
-    Service(String),
 }
 
 type ProviderToken =
@@ -242,6 +223,11 @@ impl Provider {
         }
     }
 
+    /// Until the next sign-in: why the provider's claims did not suffice.
+    pub fn report_claims(&self, problem: &str) {
+        self.report(SIGN_IN, Some(problem));
+    }
+
     /// A failure of the provider, after which the person may try again.
     fn failed(&self, why: String) -> ProviderError {
         self.report(SIGN_IN, Some(&why));
@@ -317,13 +303,18 @@ impl Provider {
         use sha2::{Digest, Sha256};
         let metadata = self.metadata().await?;
         let mut url = metadata.authorization_endpoint().url().clone();
+        let (rules, mut params) = (self.rules(), self.options.extra_params.clone());
+        let mut scope = rules.scope.clone();
+        if rules.offboarding {
+            self.request_refresh_token(&metadata, &mut scope, &mut params);
+        }
         {
             let mut query = url.query_pairs_mut();
             query
                 .append_pair("response_type", "code")
                 .append_pair("client_id", &self.options.client_id)
                 .append_pair("redirect_uri", question.redirect)
-                .append_pair("scope", &self.rules().scope.join(" "))
+                .append_pair("scope", &scope.join(" "))
                 .append_pair("state", question.state)
                 .append_pair("nonce", question.nonce);
             match self.options.pkce {
@@ -338,187 +329,109 @@ impl Provider {
                     query.append_pair("code_challenge", &challenge).append_pair("code_challenge_method", "S256");
                 }
             }
-            for (name, value) in &self.options.extra_params {
+            for (name, value) in &params {
                 query.append_pair(name, value);
             }
         }
         Ok(url)
     }
 
-    /// Trades a code for who it is. The claims are complete: they replace what is stored about the person.
-    pub async fn ask(&self, question: &AuthRequest<'_>, code: &str) -> Result<Claims, ProviderError> {
+    /// Trades a code for who it is, and for the means to ask again if the provider gives them.
+    pub async fn ask(
+        &self,
+        question: &AuthRequest<'_>,
+        code: &str,
+    ) -> Result<(Claims, Option<Credentials>), ProviderError> {
         // Not in `address`: the sign-in may have begun at another member.
         if let Some(why) = self.misspelling() {
             return Err(ProviderError::NotProved(why));
         }
         let _slot = self.exchanges.try_acquire().map_err(|_| ProviderError::Busy)?;
-        let mut metadata = self.metadata().await?;
-        let mut client = self.client(&metadata, question.redirect)?;
-        let tokens = self.tokens(&client, &metadata, question, code).await?;
+        let tokens = self.tokens(&*self.metadata().await?, Grant::Code(question, code)).await;
+        let tokens = tokens.map_err(|failure| match failure {
+            TokenFailure::Client(_) => {
+                self.report(SIGN_IN, Some(&failure.to_string()));
+                ProviderError::NotProved(failure.to_string())
+            }
+            TokenFailure::Grant { why, .. } => {
+                ProviderError::NotProved(format!("the provider rejected the authorization code: {why}"))
+            }
+            TokenFailure::Service { .. } => self.failed(failure.to_string()),
+        })?;
         let signed = tokens.extra_fields().extra_fields().signed_id_token.as_deref();
         let signed = signed.ok_or_else(|| ProviderError::NotProved("the response contains no ID token".to_owned()))?;
+        let read = self.claims(signed, tokens.access_token(), Some(question.nonce)).await;
+        let (claims, user_info_suffices) = read.map_err(|error| match error {
+            ProviderError::Unreachable(why) => self.failed(why),
+            other => other,
+        })?;
+        self.report(SIGN_IN, None);
+        let credentials = tokens
+            .refresh_token()
+            .map(|token| self.credentials(&claims.subject, token.secret(), &tokens, user_info_suffices));
+        Ok((claims, credentials))
+    }
+
+    /// Verifies an ID token, and adds what the userinfo endpoint says. Also tells whether that alone has all groups.
+    async fn claims(
+        &self,
+        signed: &str,
+        access: &AccessToken,
+        nonce: Option<&str>,
+    ) -> Result<(Claims, bool), ProviderError> {
+        let mut metadata = self.metadata().await?;
+        let mut client = self.client(&metadata);
         let token: ProviderToken = dialects::id_token(signed)
             .and_then(|token| token.parse().ok())
             .ok_or_else(|| ProviderError::NotProved("the provider's token response is malformed".to_owned()))?;
         // Without a key id, a signature by a new key looks like a wrong one.
         if !is_signed(signed, &token, &client, &metadata) {
             metadata = self.refreshed(&metadata).await?;
-            client = self.client(&metadata, question.redirect)?;
+            client = self.client(&metadata);
             if !is_signed(signed, &token, &client, &metadata) {
                 return Err(ProviderError::NotProved("the token is not signed by the provider".to_owned()));
             }
         }
         // The signature covers the claims as the provider wrote them, and was verified above.
         let verifier = self.verifier(&client).insecure_disable_signature_check();
-        let nonce = Nonce::new(question.nonce.to_owned());
-        let claims = token.claims(&verifier, &nonce).map_err(|error| ProviderError::NotProved(plainly(&error)))?;
+        let claims = match nonce {
+            Some(nonce) => token.claims(&verifier, &Nonce::new(nonce.to_owned())),
+            None => token.claims(&verifier, |_: Option<&Nonce>| Ok(())),
+        };
+        let claims = claims.map_err(|error| ProviderError::NotProved(plainly(&error)))?;
         if claims.authorized_party().is_some_and(|party| party.as_str() != self.options.client_id) {
             return Err(ProviderError::NotProved("the token was issued for another application".to_owned()));
         }
         if let Some(expected) = claims.access_token_hash() {
             let actual = token.signing_alg().ok().zip(token.signing_key(&verifier).ok());
-            let actual =
-                actual.and_then(|(alg, key)| AccessTokenHash::from_token(tokens.access_token(), alg, key).ok());
+            let actual = actual.and_then(|(alg, key)| AccessTokenHash::from_token(access, alg, key).ok());
             if actual.as_ref() != Some(expected) {
                 return Err(ProviderError::NotProved("the ID token does not match the access token".to_owned()));
             }
         }
-        let text = |text: Option<&str>| text.unwrap_or_default().trim().to_owned();
-        let mut found = Claims {
+        let (in_token, rules) = (RawClaims::of(signed.as_bytes()), self.rules());
+        let in_user_info = self.user_info(access, claims.subject(), &in_token).await?;
+        let found = Claims {
             issuer: claims.issuer().as_str().to_owned(),
             subject: claims.subject().as_str().to_owned(),
-            name: text(claims.name().and_then(|name| name.get(None)).map(|name| name.as_str())),
-            email: text(claims.email().map(|email| email.as_str())),
-            email_verified: claims.email_verified().unwrap_or(false),
-            picture: text(claims.picture().and_then(|picture| picture.get(None)).map(|url| url.as_str())),
             expires: Timestamp(u64::try_from(claims.expiration().timestamp_millis()).unwrap_or(0)),
-            ..Claims::default()
+            ..Claims::read(&in_user_info, Some(&in_token), &rules)
         };
-        let in_token = RawClaims::of(signed.as_bytes());
-        let in_user_info = self.look_closer(&client, &tokens, &in_token, &mut found).await?;
-        let SignInRules { username_claim, groups_claim, email_verified_required, .. } = &self.rules();
-        let sources = [in_user_info, in_token];
-        // An address that anybody can type must not become a name that the policy trusts.
-        if username_claim != "email" || found.email_verified || !email_verified_required {
-            found.username = sources.iter().find_map(|claims| claims.text(username_claim)).unwrap_or_default();
-        }
-        found.groups = match sources.iter().find_map(|claims| claims.groups(groups_claim)) {
-            Some(groups) => groups,
-            None if sources.iter().any(|claims| claims.leaves_out(groups_claim)) => {
-                return Err(self.failed(format!(
-                    "it omits the claim {groups_claim} for users who are in too many groups; configure it to send only \
-                     the groups that are assigned to this application"
-                )));
-            }
-            None => Vec::new(),
-        };
-        self.report(SIGN_IN, None);
-        Ok(found)
+        let suffices = found.groups != Groups::TooMany
+            && in_user_info.groups(&rules.groups_claim).unwrap_or_default() == found.groups.names();
+        Ok((found, suffices))
     }
 
-    /// Providers advertise both ways to send the client secret and enforce one for each client, so both are tried.
-    async fn tokens(
+    /// The userinfo endpoint knows more than the token at some providers.
+    async fn user_info(
         &self,
-        client: &OidcClient,
-        metadata: &CoreProviderMetadata,
-        question: &AuthRequest<'_>,
-        code: &str,
-    ) -> Result<Tokens, ProviderError> {
-        let uses_other = self.uses_other_auth_method.load(Ordering::Relaxed);
-        let uses_basic = suggests_basic_auth(metadata) != uses_other;
-        let (first, second) = match uses_basic {
-            true => (AuthType::BasicAuth, AuthType::RequestBody),
-            false => (AuthType::RequestBody, AuthType::BasicAuth),
-        };
-        let mut result = self.exchange(client.clone().set_auth_type(first), question, code).await;
-        if let Err(TokenFailure::Client(before)) = &result
-            && !self.options.client_secret.0.is_empty()
-        {
-            result = match self.exchange(client.clone().set_auth_type(second), question, code).await {
-                Err(TokenFailure::Client(why)) if why != *before => {
-                    Err(TokenFailure::Client(format!("{before}; {why}")))
-                }
-                // The first attempt may have used up the code; the next sign-in then starts with the right method.
-                accepted @ (Ok(_) | Err(TokenFailure::Code(_))) => {
-                    self.uses_other_auth_method.store(!uses_other, Ordering::Relaxed);
-                    accepted
-                }
-                failed => failed,
-            };
-        }
-        result.map_err(|failure| match failure {
-            TokenFailure::Client(why) => {
-                let why = format!(
-                    "the provider rejected oidc.client_id or oidc.client_secret, which may have expired: {why}"
-                );
-                self.report(SIGN_IN, Some(&why));
-                ProviderError::NotProved(why)
-            }
-            TokenFailure::Code(why) => {
-                ProviderError::NotProved(format!("the provider rejected the authorization code: {why}"))
-            }
-            TokenFailure::Service(why) => self.failed(format!("its token endpoint: {why}")),
-        })
-    }
-
-    async fn exchange(
-        &self,
-        client: OidcClient,
-        question: &AuthRequest<'_>,
-        code: &str,
-    ) -> Result<Tokens, TokenFailure> {
-        let mut request = client
-            .exchange_code(AuthorizationCode::new(code.to_owned()))
-            .map_err(|_| TokenFailure::Service("the provider's metadata does not list one".to_owned()))?;
-        if self.options.pkce != Pkce::Off {
-            request = request.set_pkce_verifier(PkceCodeVerifier::new(question.verifier.to_owned()));
-        }
-        let http = self.outside.for_one_request(dialects::token_response);
-        let error = match request.request_async(&http).await {
-            Ok(tokens) => return Ok(tokens),
-            Err(error) => error,
-        };
-        let (status, _) = http.response();
-        let (name, why) = match &error {
-            RequestTokenError::ServerResponse(message) => (message.error().as_ref(), self.describe(message)),
-            RequestTokenError::Request(error) => ("", error.to_string()),
-            // The answer itself may hold tokens: not told.
-            RequestTokenError::Parse(..) => ("", format!("the response is malformed (status {status})")),
-            RequestTokenError::Other(why) => ("", why.clone()),
-        };
-        // RFC 6749, 5.2. Keycloak answers a wrong secret with `unauthorized_client`.
-        Err(match name {
-            "invalid_client" | "unauthorized_client" => TokenFailure::Client(why),
-            _ if status == 401 && name != "invalid_grant" => TokenFailure::Client(why),
-            "" | "server_error" | "temporarily_unavailable" => TokenFailure::Service(why),
-            _ if status == 429 || status >= 500 => TokenFailure::Service(why),
-            _ => TokenFailure::Code(why),
-        })
-    }
-
-    /// The provider's own words, which may quote the request.
-    fn describe(&self, error: &StandardErrorResponse<CoreErrorResponseType>) -> String {
-        let mut text = error.error().as_ref().to_owned();
-        if let Some(description) = error.error_description() {
-            text += &format!(" ({description})");
-        }
-        let secret = &self.options.client_secret.0;
-        if secret.len() >= QUOTED_SECRET_BYTES_MIN {
-            text = text.replace(secret, "…");
-        }
-        api::terminal::clean_line(&text).chars().take(300).collect()
-    }
-
-    /// The userinfo endpoint knows more than the token at some providers. Returns all its claims.
-    async fn look_closer(
-        &self,
-        client: &OidcClient,
-        tokens: &Tokens,
+        access: &AccessToken,
+        subject: &str,
         in_token: &RawClaims,
-        found: &mut Claims,
     ) -> Result<RawClaims, ProviderError> {
-        let subject = openidconnect::SubjectIdentifier::new(found.subject.clone());
-        let Ok(request) = client.user_info(tokens.access_token().clone(), Some(subject)) else {
+        let client = self.client(&*self.metadata().await?);
+        let subject = openidconnect::SubjectIdentifier::new(subject.to_owned());
+        let Ok(request) = client.user_info(access.clone(), Some(subject)) else {
             // The provider has no such endpoint.
             return Ok(RawClaims::default());
         };
@@ -526,40 +439,24 @@ impl Provider {
         let asked: Result<UserInfoClaims<EmptyAdditionalClaims, CoreGenderClaim>, _> =
             request.request_async(&http).await;
         let (status, body) = http.response();
-        let info = match asked {
-            Ok(info) => info,
-            Err(error) => {
-                let (is_unusable, why) = match &error {
-                    UserInfoError::Request(error) => (false, error.to_string()),
-                    UserInfoError::Response(status, ..) if !status.is_success() => {
-                        (false, format!("the server returned {status}"))
-                    }
-                    // Another subject, or a signature that the library does not know.
-                    UserInfoError::ClaimsVerification(_) => (true, chain(&error)),
-                    _ => (false, "the response is malformed".to_owned()),
-                };
-                if (is_unusable || matches!(status, 400..=405 | 501)) && self.token_is_complete(in_token) {
-                    tracing::info!(
-                        why,
-                        "the userinfo endpoint is not usable by this client; the ID token's claims are used"
-                    );
-                    return Ok(RawClaims::default());
+        if let Err(error) = asked {
+            let (is_unusable, why) = match &error {
+                UserInfoError::Request(error) => (false, error.to_string()),
+                UserInfoError::Response(status, ..) if !status.is_success() => {
+                    (false, format!("the server returned {status}"))
                 }
-                return Err(self.failed(format!("its userinfo endpoint: {why}")));
+                // Another subject, or a signature that the library does not know.
+                UserInfoError::ClaimsVerification(_) => (true, chain(&error)),
+                _ => (false, "the response is malformed".to_owned()),
+            };
+            if (is_unusable || matches!(status, 400..=405 | 501)) && self.token_is_complete(in_token) {
+                tracing::debug!(
+                    why,
+                    "the userinfo endpoint is not usable by this client; the ID token's claims are used"
+                );
+                return Ok(RawClaims::default());
             }
-        };
-        let take = |into: &mut String, from: Option<&str>| {
-            if let Some(text) = from.map(str::trim).filter(|text| !text.is_empty()) {
-                text.clone_into(into);
-            }
-        };
-        take(&mut found.name, info.name().and_then(|name| name.get(None)).map(|name| name.as_str()));
-        take(&mut found.picture, info.picture().and_then(|picture| picture.get(None)).map(|url| url.as_str()));
-        if let Some(email) = info.email().map(|email| email.as_str().trim()).filter(|email| !email.is_empty()) {
-            // An address and whether it is verified are one fact.
-            let same = email == found.email;
-            email.clone_into(&mut found.email);
-            found.email_verified = info.email_verified().unwrap_or(same && found.email_verified);
+            return Err(ProviderError::Unreachable(format!("its userinfo endpoint: {why}")));
         }
         let all = RawClaims::of(&body);
         self.has_groups_in_user_info.fetch_or(all.groups(&self.rules().groups_claim).is_some(), Ordering::Relaxed);
@@ -578,15 +475,10 @@ impl Provider {
         token.is_from_microsoft() || names_person && (token.groups(&options.groups_claim).is_some() || !expects_groups)
     }
 
-    fn client(&self, metadata: &CoreProviderMetadata, redirect: &str) -> Result<OidcClient, ProviderError> {
+    fn client(&self, metadata: &CoreProviderMetadata) -> OidcClient {
         let secret = &self.options.client_secret.0;
         let secret = (!secret.is_empty()).then(|| ClientSecret::new(secret.clone()));
-        let redirect = RedirectUrl::new(redirect.to_owned()).map_err(|error| {
-            ProviderError::Unreachable(format!("cannot build the redirect URL from server_url: {error}"))
-        })?;
-        let client =
-            Client::from_provider_metadata(metadata.clone(), ClientId::new(self.options.client_id.clone()), secret);
-        Ok(client.set_redirect_uri(redirect))
+        Client::from_provider_metadata(metadata.clone(), ClientId::new(self.options.client_id.clone()), secret)
     }
 
     fn verifier<'a>(&self, client: &'a OidcClient) -> IdTokenVerifier<'a, CoreJsonWebKey> {
@@ -600,14 +492,6 @@ impl Provider {
                 DateTime::from_timestamp_millis(now).unwrap_or(DateTime::<chrono::Utc>::MAX_UTC)
             })
     }
-}
-
-/// RFC 6749 wants Basic understood by all; a provider that says otherwise is believed.
-fn suggests_basic_auth(metadata: &CoreProviderMetadata) -> bool {
-    metadata.token_endpoint_auth_methods_supported().is_none_or(|methods| {
-        methods.contains(&CoreClientAuthMethod::ClientSecretBasic)
-            || !methods.contains(&CoreClientAuthMethod::ClientSecretPost)
-    })
 }
 
 /// Whether `signed`, from which `token` was read, has the signature of a published key: never none, never one with the

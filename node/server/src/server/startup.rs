@@ -168,6 +168,9 @@ impl ServerParts {
         let handler = login::flow::SignInHandler::new(control.clone(), provider.clone(), key);
         if let Some(provider) = provider {
             provider.report_to(self.cluster.clone());
+            let checks = login::offboarding::run(control.clone(), provider.clone(), self.closing.stop.clone());
+            // A drain waits for these tasks.
+            self.run("offboarding", control.tasks.track_future(checks));
             self.run("sign-in", provider.discover_for_ever());
         }
         login::flow::router(Arc::new(handler)).merge(login::setup_pages::router(self.cluster.clone()))

@@ -141,7 +141,9 @@ impl Edits {
         for name in lost(&names, &file.as_of(state.feature_level())) {
             names.remove(&name);
             // Until the cluster can store these two, each member follows its own file.
-            if !is_sign_in_rule(&name) && name != DERP_OVERRIDES {
+            let follows_file = is_sign_in_rule(&name) || name == DERP_OVERRIDES;
+            let needs_cluster = name == "oidc.offboarding.enabled" && file.oidc.iter().any(|rules| rules.offboarding);
+            if !follows_file || needs_cluster {
                 listed.insert(name, "it needs a higher feature level; run: hsraft upgrade finalize".into());
             }
         }

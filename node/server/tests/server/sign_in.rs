@@ -1,6 +1,8 @@
 //! People who sign in at a login provider: a provider in this process that also lies, and three members of which each
 //! step meets another one.
 
+mod offboarding;
+
 use std::{sync::Arc, time::Duration};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -52,6 +54,8 @@ fn oidc(mock: &MockProvider) -> OidcOptions {
         misspelled: vec![],
         email_verified_required: true,
         use_expiry_from_token: true,
+        offboarding: false,
+        offboarding_interval: Default::default(),
         pkce: Pkce::S256,
         only_start_if_available: true,
         authorities: None,

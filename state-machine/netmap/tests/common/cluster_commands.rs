@@ -74,6 +74,13 @@ impl Tailnet {
                 ]
             }
             2 => vec![Command::RefreshUser { identity }],
+            3 if fresh % 2 == 0 => {
+                let known = self.state.user_by_provider_id(&identity.provider_id).map(|it| it.id);
+                let (from, to) = ("https://idp.example".into(), "https://new.example".into());
+                let merge = known.map(|duplicate| Command::MergeUsers { duplicate, into: user });
+                let link = Command::LinkUser { user, provider_id: identity.provider_id };
+                merge.into_iter().chain([Command::ChangeIssuer { from, to }, link]).collect()
+            }
             3 => vec![Command::DenyUser { identity }],
             4 => {
                 let expiry = self.now.after(Duration::from_secs(self.roll(300)));

@@ -343,6 +343,13 @@ impl AuditFields for Settings {
             ("oidc_username_claim", shown(self.oidc.as_ref().map(|rules| &rules.username_claim))),
             ("oidc_groups_claim", shown(self.oidc.as_ref().map(|rules| &rules.groups_claim))),
             ("oidc_use_expiry_from_token", flag(self.oidc.iter().any(|rules| rules.use_expiry_from_token))),
+            ("oidc_offboarding", flag(self.oidc.iter().any(|rules| rules.offboarding))),
+            (
+                "oidc_offboarding_interval_secs",
+                shown(
+                    self.oidc.iter().map(|rules| rules.offboarding_interval).find(|it| !it.is_default()).map(|it| it.0),
+                ),
+            ),
             (
                 "oidc_roles",
                 list(roles.flat_map(|(role, people)| people.iter().map(move |who| format!("{role}: {who}")))),

@@ -14,17 +14,14 @@ use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Role, State, Timestamp
 use tokio::time::Instant;
 
 use super::{
-    SignInFailure, SignInHandler, SignInSecrets, TEXT_LENGTH,
-    admission::{self, Admitted},
-    claims,
-    cookies::COOKIE_SECS,
-    is_text, redirect,
+    SignInFailure, SignInHandler, SignInSecrets, TEXT_LENGTH, admission, claims, cookies::COOKIE_SECS, is_text,
+    redirect,
 };
 use crate::{
     login::{
         pages::{self, Language},
         provider::{Claims, Provider},
-        rules,
+        rules::{self, Decision},
     },
     process::keys,
 };
@@ -88,8 +85,8 @@ impl ConsoleCallback<'_> {
             return Err(SignInFailure::new(&codes::SIGN_IN_TOO_MANY, StatusCode::TOO_MANY_REQUESTS, ""));
         }
         handler.throttle.failed(self.from, Instant::now());
-        let claims = claims(self.provider, self.texts, query).await?;
-        let key = self.key_for(&claims, admission::admit(handler, self.provider, &claims).await?).await?;
+        let answer = claims(self.provider, self.texts, query).await?;
+        let key = self.key_for(&answer.0, admission::admit(handler, self.provider, &answer).await?).await?;
         let by = session::caller_name(&key, self.from);
         handler.propose(&by, Command::CreateApiKey { key: key.clone() }).await?;
         let state = handler.control.cluster.latest();
@@ -103,8 +100,8 @@ impl ConsoleCallback<'_> {
         Ok(session::cookie_for(&keys, &state, &key, handler.now()))
     }
 
-    async fn key_for(&self, claims: &Claims, admitted: Admitted) -> Result<ApiKey, SignInFailure> {
-        let (handler, Admitted { identity, console_role }) = (self.handler, admitted);
+    async fn key_for(&self, claims: &Claims, admitted: Decision) -> Result<ApiKey, SignInFailure> {
+        let (handler, Decision { identity, console_role, .. }) = (self.handler, admitted);
         let refused = |english: &'static str, chinese: &'static str| {
             tracing::info!(subject = claims.subject, email = claims.email, why = english, "console sign-in denied");
             SignInFailure::new(&codes::SIGN_IN_REFUSED, StatusCode::FORBIDDEN, self.language.choose(english, chinese))

@@ -38,6 +38,24 @@ impl RawClaims {
         Some(text(find(&self.0, claim)?)?.trim().to_owned()).filter(|text| !text.is_empty())
     }
 
+    /// Also under the names of Entra and of older versions of Casdoor. False wins.
+    pub fn email_verified(&self) -> Option<bool> {
+        let names = ["email_verified", "xms_edov"].into_iter().chain(self.is_from_casdoor().then_some("emailVerified"));
+        names.filter_map(|claim| self.flag(claim)).min()
+    }
+
+    pub fn is_from_casdoor(&self) -> bool {
+        self.0["tokenType"] == "access-token"
+    }
+
+    fn flag(&self, claim: &str) -> Option<bool> {
+        match self.text(claim)?.to_ascii_lowercase().as_str() {
+            "true" | "1" => Some(true),
+            "false" | "0" => Some(false),
+            _ => None,
+        }
+    }
+
     /// A list of texts, numbers or objects with a name, or one of them.
     pub fn groups(&self, claim: &str) -> Option<Vec<String>> {
         match find(&self.0, claim)? {
@@ -96,6 +114,25 @@ pub fn token_response(body: Vec<u8>) -> Vec<u8> {
     Value::Object(fields).to_string().into_bytes()
 }
 
+/// The name and description of an error of the token endpoint, which some providers send with status 200.
+pub fn token_error(body: &[u8]) -> Option<(String, String)> {
+    let fields = RawClaims(serde_json::from_slice(body).ok()?);
+    // Casdoor has no OAuth error for a deleted user.
+    let deleted = fields.text("msg").filter(|text| text.starts_with("The user: ") && text.ends_with("doesn't exist"));
+    match deleted {
+        Some(_) => Some(("invalid_grant".into(), "unknown user".into())),
+        None => Some((fields.text("error")?, fields.text("error_description").unwrap_or_default())),
+    }
+}
+
+/// Whether the description of `invalid_grant` gives the account as the reason, as Keycloak, Casdoor and Entra do.
+pub fn names_account(description: &str) -> bool {
+    let description = description.to_ascii_lowercase();
+    ["user disabled", "unknown user", "user is forbidden", "account is disabled"]
+        .iter()
+        .any(|it| description.contains(it))
+}
+
 /// The response of the userinfo endpoint with standard claims.
 pub fn user_info(body: Vec<u8>) -> Vec<u8> {
     standard_claims(&body).map_or(body, String::into_bytes)
@@ -109,7 +146,7 @@ pub fn id_token(signed: &str) -> Option<String> {
     Some(format!("{head}.{}.{signature}", URL_SAFE_NO_PAD.encode(claims)))
 }
 
-/// Only the claims that are verified or used.
+/// Only the claims that are verified.
 fn standard_claims(json: &[u8]) -> Option<String> {
     let claim = |(name, value): (String, Value)| {
         let value = match name.as_str() {
@@ -119,10 +156,6 @@ fn standard_claims(json: &[u8]) -> Option<String> {
             "sub" if value.is_u64() => value.to_string().into(),
             "iss" | "sub" | "aud" | "azp" | "nonce" | "at_hash" => value,
             "exp" | "iat" => number(value),
-            "name" | "email" | "picture" => text(&value)?.into(),
-            "email_verified" => {
-                text(&value).is_some_and(|flag| flag == "1" || flag.eq_ignore_ascii_case("true")).into()
-            }
             _ => return None,
         };
         Some((name, value))
@@ -266,7 +299,13 @@ mod tests {
                 None
             })));
             let it = sign_in.ask().await.unwrap_or_else(|error| panic!("{name}: {error}"));
-            let found = format!("{} {} {} {}", it.subject, it.email, it.email_verified, it.groups.join(","));
+            let found = format!(
+                "{} {} {} {}",
+                it.subject,
+                it.email,
+                it.email_verified == Some(true),
+                it.groups.names().join(",")
+            );
             assert_eq!(found, expected, "{name}");
         }
         assert_eq!(user_info(br#"{"iss": "accounts.google.com"}"#.into()), br#"{"iss":"https://accounts.google.com"}"#);

@@ -38,6 +38,10 @@ impl SignIn {
     }
 
     pub async fn ask(&self) -> Result<Claims, ProviderError> {
+        Ok(self.sign_in().await?.0)
+    }
+
+    async fn sign_in(&self) -> Result<(Claims, Option<Credentials>), ProviderError> {
         let question =
             AuthRequest { redirect: "http://hs.test/back", state: "s", nonce: "n", verifier: &"v".repeat(43) };
         let visit =
@@ -63,7 +67,7 @@ fn user_info(status: u16, body: &'static str) -> MockBehaviour {
 async fn a_failed_userinfo_request_fails_the_sign_in() {
     let sign_in = SignIn::start(MockBehaviour::default(), "").await;
     sign_in.change_token(json!({ "groups": null }));
-    assert_eq!(sign_in.ask().await.unwrap().groups, ["dev"]);
+    assert_eq!(sign_in.ask().await.unwrap().groups.names(), ["dev"]);
     for (status, body) in [
         (503, ""),
         (500, r#"{"error": "server_error"}"#),
@@ -100,16 +104,16 @@ async fn a_complete_token_will_do_where_userinfo_refuses_the_client() {
 }
 
 #[tokio::test]
-async fn groups_that_the_provider_leaves_out_fail_the_sign_in() {
+async fn groups_that_the_provider_leaves_out_are_unknown() {
     let sign_in = SignIn::start(user_info(200, r#"{"sub": "1"}"#), "").await;
     for changes in
         [json!({ "groups": null, "_claim_names": { "groups": "src1" } }), json!({ "groups": null, "hasgroups": true })]
     {
         sign_in.change_token(changes);
-        assert!(matches!(sign_in.ask().await, Err(ProviderError::Unreachable(why)) if why.contains("too many groups")));
+        assert_eq!(sign_in.ask().await.unwrap().groups, Groups::TooMany);
     }
     sign_in.change_token(json!({ "groups": null, "_claim_names": { "address": "src1" } }));
-    assert!(sign_in.ask().await.unwrap().groups.is_empty());
+    assert_eq!(sign_in.ask().await.unwrap().groups, Groups::Absent);
 }
 
 #[tokio::test]
@@ -127,12 +131,49 @@ async fn the_claims_for_name_and_groups_can_be_chosen() {
     let sign_in = SignIn::start(MockBehaviour::default(), keys).await;
     sign_in.change_token(json!({ "profile": { "login": "a.smith" }, "realm_access": { "roles": ["ops"] } }));
     let claims = sign_in.ask().await.unwrap();
-    assert_eq!((claims.username.as_str(), claims.groups.concat().as_str()), ("a.smith", "ops"));
+    assert_eq!((claims.username.as_str(), claims.groups.names().concat().as_str()), ("a.smith", "ops"));
     sign_in.mock.behave(user_info(200, r#"{"sub": "1", "realm_access": {"roles": ["newer"]}}"#));
-    assert_eq!(sign_in.ask().await.unwrap().groups, ["newer"]);
+    assert_eq!(sign_in.ask().await.unwrap().groups.names(), ["newer"]);
 
     let sign_in = SignIn::start(user_info(200, r#"{"sub": "1"}"#), "username_claim: email").await;
     assert_eq!(sign_in.ask().await.unwrap().username, "ann@example.com");
     sign_in.change_token(json!({ "email_verified": false }));
     assert_eq!(sign_in.ask().await.unwrap().username, "");
+}
+
+#[tokio::test]
+async fn only_invalid_grant_refuses_a_user() {
+    assert!(SignIn::start(MockBehaviour::default(), "").await.sign_in().await.unwrap().1.is_none());
+    let sign_in = SignIn::start(MockBehaviour::default(), "offboarding: {enabled: true, interval: 1m}").await;
+    let credentials = sign_in.sign_in().await.unwrap().1.unwrap();
+    for (status, body, expected) in [
+        (400, r#"{"error": "invalid_grant", "error_description": "User disabled"}"#, "account"),
+        (200, r#"{"status": "error", "msg": "The user: corp/ann doesn't exist"}"#, "account"),
+        (400, r#"{"error": "invalid_grant", "error_description": "Invalid refresh token: TOKEN"}"#, "token"),
+        (401, r#"{"error": "unauthorized_client"}"#, "unused"),
+        (400, r#"{"error": "invalid_request"}"#, "unused"),
+        (403, "<html>", "unused"),
+        (429, r#"{"error": "invalid_grant"}"#, "unused"),
+        (503, "", "unused"),
+        (500, r#"{"error": "invalid_grant"}"#, "unknown"),
+        (504, "<html>", "unknown"),
+        (200, r#"{"refresh_token": "TOKEN""#, "unknown"),
+    ] {
+        sign_in.mock.behave(MockBehaviour { refresh_error: Some((status, body)), ..MockBehaviour::default() });
+        let (why, found) = match sign_in.provider.refresh(&credentials).await.err().unwrap() {
+            RefreshFailure::Refused { why, names_account } => (why, if names_account { "account" } else { "token" }),
+            RefreshFailure::Failed { why, may_have_acted, .. } => {
+                (why, if may_have_acted { "unknown" } else { "unused" })
+            }
+        };
+        assert!(found == expected && !why.contains("mock-refresh"), "{body}: {found}: {why}");
+    }
+
+    // The successor is kept although the claims are missing.
+    sign_in.mock.behave(user_info(503, ""));
+    let refreshed = sign_in.provider.refresh(&credentials).await.ok().unwrap();
+    assert!(refreshed.claims.is_err() && !refreshed.is_same_token);
+    sign_in.mock.behave(MockBehaviour::default());
+    assert_eq!(sign_in.provider.refresh(&refreshed.next).await.ok().unwrap().claims.unwrap().groups.names(), ["dev"]);
+    assert_eq!(sign_in.provider.ask_with_access_token(&credentials).await.unwrap().groups.names(), ["dev"]);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use prometheus::{GaugeVec, IntGauge, Opts};
 use raft::Cluster;
-use state_machine::{MemberId, NodeId};
+use state_machine::{CheckState, MemberId, NodeId, Timestamp};
 
 use crate::observe::Register;
 
@@ -24,6 +24,7 @@ pub struct ClusterMetrics {
     services: IntGauge,
     service_hosts: GaugeVec,
     relay_hosts: GaugeVec,
+    offboarding: GaugeVec,
     round_trip: GaugeVec,
     throughput: GaugeVec,
     silence: GaugeVec,
@@ -78,6 +79,11 @@ impl ClusterMetrics {
                 "0 if a relay host fails its probes or gets no updates from any member, otherwise 1.",
                 "name",
             )?,
+            offboarding: gauges(
+                "hsraft_offboarding_users",
+                "Number of users who are not suspended, by the result of their check with the identity provider.",
+                "state",
+            )?,
             round_trip: per_member(
                 "hsraft_member_round_trip_seconds",
                 "Round-trip time from this member to another member.",
@@ -94,7 +100,7 @@ impl ClusterMetrics {
     }
 
     /// Called for each scrape.
-    pub fn update(&self, cluster: &Cluster) {
+    pub fn update(&self, cluster: &Cluster, now: Timestamp) {
         let verdict = admin::verdict(cluster);
         self.can_commit.set(verdict.can_commit().into());
         self.healthy.set(verdict.is_healthy().into());
@@ -117,6 +123,11 @@ impl ClusterMetrics {
         }
         for host in state.relay_hosts().values().filter(|host| host.joined.is_some()) {
             self.relay_hosts.with_label_values(&[&host.name]).set(f64::from(!host.down));
+        }
+        for check in CheckState::ALL {
+            self.offboarding
+                .with_label_values(&[check.name()])
+                .set(state.users_in_check_state(check, now).count() as f64);
         }
         self.services.set(state.services().len() as i64);
         for name in state.services().keys() {
