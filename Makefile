@@ -19,7 +19,7 @@ PROGRAM = deploy/build/program.sh
 RELEASED = $${HSRAFT_BIN:-$$(deploy/build/release.sh)}
 TARGET = $${CARGO_TARGET_DIR:-target}
 
-.PHONY: help run stop check test features lint lint-rust lint-scripts lint-dependencies audit package release network bench sim night torture fuzz
+.PHONY: help run stop check test features lint lint-rust lint-scripts lint-dependencies audit package release network keycloak bench sim night torture fuzz
 
 help:
 	@echo "make run      build hsraft and start a three-member cluster on this machine; a second run keeps its data"
@@ -32,6 +32,7 @@ help:
 	@echo "make package  build a .deb, an .rpm and a .tar.gz in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles"
 	@echo "make release  build the packages and the container image of the checked-out tag in dist/release/"
 	@echo "make network  test the package with real clients on machines with delay, NAT and slow links (root; hours)"
+	@echo "make keycloak install Keycloak and run it at http://127.0.0.1:$(KEYCLOAK_PORT), with the user and password admin"
 	@echo "make bench    measure failover on limited uplinks, 10,000 clients, services and the relay (20 minutes)"
 	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (about an hour)"
 	@echo "make fuzz     run each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" sets the time and targets"
@@ -113,6 +114,13 @@ endif
 	@clients="$$(chaos-tests/tailscale/build.sh)"; \
 	old="$(OLD_DEB)"; \
 	chaos-tests/network/run.py --deb $(or $(DEB),dist/network/*.deb) $${old:+--old-deb "$$old"} --tailscale "$$clients" $(NETWORK)
+
+KEYCLOAK_PORT ?= 8180
+
+keycloak:
+	@folder="$$(chaos-tests/keycloak.sh)"; \
+	KC_BOOTSTRAP_ADMIN_USERNAME=admin KC_BOOTSTRAP_ADMIN_PASSWORD=admin \
+		"$$folder/bin/kc.sh" start-dev --http-host 127.0.0.1 --http-port $(KEYCLOAK_PORT)
 
 # BENCH=all runs every benchmark, and BASELINE=PROGRAM measures another hsraft beside the released one.
 BENCH ?= failover capacity load services relay

@@ -36,6 +36,7 @@ from scenarios import (
     lost_member,
     lost_quorum,
     monitoring,
+    offboarding,
     relay_hosts,
     round_trip,
     routers,
@@ -53,6 +54,8 @@ from system import ScenarioError
 
 # The longest come first, so that parallel jobs end at about the same time.
 SCENARIOS: dict[str, Callable[[Context], None]] = {
+    "provider-faults": offboarding.provider_faults,
+    "offboarding": offboarding.departures,
     **drills.SCENARIOS,
     **host_failure.SCENARIOS,
     "relay-hosts": relay_hosts.run,
