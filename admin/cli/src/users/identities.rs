@@ -140,6 +140,8 @@ async fn change(ctx: &CommandContext, path: &str, request: Value, preview: Previ
         return super::declined(ctx, "No user changed");
     }
     let made: UserChanges = ctx.client.post(path, request).await?;
+    // A request that was repeated during a failover finds its work done.
+    let made = if made.users.is_empty() { planned } else { made };
     ctx.output.show_native(&made, || format!("{} changed\n", counted(made.users.len(), "user")))
 }
 

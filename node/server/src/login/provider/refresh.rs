@@ -111,6 +111,7 @@ impl Provider {
     /// Without the refresh token, whose second use would end the user's session at a provider that rotates them.
     pub async fn ask_with_access_token(&self, credentials: &Credentials) -> Option<Claims> {
         let (token, _) = credentials.access_token.clone().filter(|(_, end)| self.now() < *end)?;
+        self.metadata().await.ok()?.userinfo_endpoint()?;
         self.user_info_alone(credentials, &AccessToken::new(token)).await.ok()
     }
 

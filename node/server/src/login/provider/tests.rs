@@ -177,3 +177,12 @@ async fn only_invalid_grant_refuses_a_user() {
     assert_eq!(sign_in.provider.refresh(&refreshed.next).await.ok().unwrap().claims.unwrap().groups.names(), ["dev"]);
     assert_eq!(sign_in.provider.ask_with_access_token(&credentials).await.unwrap().groups.names(), ["dev"]);
 }
+
+#[tokio::test]
+async fn without_a_userinfo_endpoint_an_access_token_confirms_nobody() {
+    let behaviour = MockBehaviour { user_info: MockUserInfo::Absent, ..MockBehaviour::default() };
+    let sign_in = SignIn::start(behaviour, "offboarding: {enabled: true, interval: 1m}").await;
+    sign_in.change_token(json!({ "groups": null }));
+    let credentials = sign_in.sign_in().await.unwrap().1.unwrap();
+    assert_eq!(sign_in.provider.ask_with_access_token(&credentials).await, None);
+}
