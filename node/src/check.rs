@@ -93,7 +93,7 @@ pub async fn run(args: CheckArgs, global: &GlobalOptions, place: &CheckTarget, w
     let output = Output::new(global.output, context::shape());
     let lines = look(&args, global, place, world).await;
     let ready = lines.iter().all(|line| line.verdict != CheckVerdict::Fail);
-    match output.show_native(&Report { ready, lines: &lines }, || findings::page(&lines)) {
+    match output.show_native(&Report { ready, lines: &lines }, || findings::page(&lines, output.shows_hints())) {
         Ok(()) if ready => exit::OK,
         Ok(()) => exit::PREFLIGHT,
         Err(problem) => {

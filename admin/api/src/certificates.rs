@@ -78,7 +78,7 @@ pub struct CaRotation {
 pub struct ClientCertificateInfo {
     pub member: String,
     /// The source of the certificate: `files`, `acme`, `cluster` (set with `cert set`), `self-signed` (until the first
-    /// certificate is obtained) or `none` (plain HTTP).
+    /// certificate is obtained), `none` (plain HTTP) or `unknown` (the member does not report).
     pub source: String,
     pub names: Vec<String>,
     pub issuer: String,

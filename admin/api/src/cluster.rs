@@ -181,6 +181,9 @@ pub struct NewJoinToken {
     /// The addresses that a joining member can connect to, starting with the responding member's.
     pub addresses: Vec<String>,
     pub ttl_secs: u64,
+    /// The token's name if a member has it, so that `hsraft join` needs `--replace`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<String>,
 }
 
 /// Cluster time, compared with the clocks.

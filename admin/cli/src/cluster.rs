@@ -260,7 +260,8 @@ pub async fn token(word: TokenCommand, ctx: &CommandContext) -> Result<(), Probl
                     "Run this command as root on the new machine within {}:",
                     span(reply.ttl_secs * 1000)
                 ));
-                ctx.output.hint(&format!("  {}", join::join_command(address, &reply.token)));
+                let replace = reply.replaces.as_ref().map(|name| format!(" --replace {name}")).unwrap_or_default();
+                ctx.output.hint(&format!("  {}{replace}", join::join_command(address, &reply.token)));
                 if join::is_inner(address) {
                     ctx.output.hint(
                         "hint: this address is reachable only from this machine; to let other members join, set \
@@ -366,7 +367,16 @@ fn table(members: &[MemberInfo], now: Timestamp) -> Table {
         "Region",
         "Clients",
     ];
-    let mut table = Table::new(header);
+    let mut table = Table::new(header).optional(&[
+        "Region",
+        "Throughput",
+        "Cert",
+        "Clock",
+        "State hash",
+        "Round trip",
+        "Version",
+        "Last contact",
+    ]);
     let dash = || "-".to_owned();
     for member in members {
         let state = match member.state.as_str() {

@@ -374,7 +374,8 @@ fn table(nodes: &[Node], now: Timestamp) -> Table {
         "Connected",
         "Expired",
         "Note",
-    ]);
+    ])
+    .optional(&["MachineKey", "NodeKey", "Hostname", "Ephemeral", "Expiration", "Note", "Last seen"]);
     for node in nodes {
         let expired = node.expiry.is_some_and(|expiry| expiry <= now);
         table.row([

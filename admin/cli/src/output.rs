@@ -18,7 +18,7 @@ use state_machine::codes;
 use super::{
     go_format::{GoJson, GoValue, GoYaml, ToGoValue, snake_keys},
     language::Language,
-    table::Table,
+    table::{self, Layout, Table},
 };
 
 /// How results are written.
@@ -78,6 +78,7 @@ pub struct Output {
 impl Output {
     /// Writes to the process's own channels.
     pub fn new(format: Format, shape: JsonDialect) -> Output {
+        table::fit_to_terminal();
         Output { format, shape, language: Language::from_environment(), captured: None }
     }
 
@@ -104,7 +105,7 @@ impl Output {
 
     /// A list that comes in pages and shall read as one.
     pub fn pages(&self) -> Pages<'_> {
-        Pages { output: self, begun: false, widths: Vec::new() }
+        Pages { output: self, begun: false, layout: Layout::default() }
     }
 
     /// Prints a value that only hsraft has.
@@ -228,7 +229,7 @@ pub struct Pages<'a> {
     output: &'a Output,
     /// Something of the list was written.
     begun: bool,
-    widths: Vec<u16>,
+    layout: Layout,
 }
 
 impl Pages<'_> {
@@ -240,7 +241,7 @@ impl Pages<'_> {
     ) -> Result<(), Problem> {
         let (output, doc) = (self.output, || GoValue::List(values.iter().map(ToGoValue::doc).collect()));
         let text = match (output.format, output.shape) {
-            (Format::Human, _) => return output.write(&table().page(&mut self.widths)),
+            (Format::Human, _) => return output.write(&table().page(&mut self.layout)),
             _ if values.is_empty() => return Ok(()),
             (format, JsonDialect::Rest) => render(&values, format)?,
             (Format::Yaml, _) => render(&GoYaml(&doc()), Format::Yaml)?,

@@ -92,7 +92,7 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
                 "preauthorized": needs_approval.then_some(false),
             });
             let made = ctx.client.post("/api/v1/preauthkey", request.clone()).await;
-            let reply: OnePreAuthKey = match made {
+            let WithWarnings { reply, warnings }: WithWarnings<OnePreAuthKey> = match made {
                 Err(problem) if problem.code() == &codes::NOT_FOUND && is_name(&user) => {
                     ctx.client.post::<Value>("/api/v1/user", json!({ "name": user })).await?;
                     ctx.output.notice(&format!("Created user {user}, which did not exist yet"));
@@ -100,6 +100,7 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
                 }
                 made => made?,
             };
+            ctx.output.warn(&warnings);
             if needs_approval && reply.pre_auth_key.created_by.is_none() {
                 ctx.output.warn(&["this member runs an older version, which ignores --needs-approval".to_owned()]);
             }
@@ -181,7 +182,7 @@ fn table(keys: &[PreAuthKey]) -> Table {
         "Created by",
         "Description",
     ];
-    let mut table = Table::new(header);
+    let mut table = Table::new(header).optional(&["Created", "Created by", "Ephemeral", "Description"]);
     for key in keys {
         let owner = match &key.user {
             _ if !key.acl_tags.is_empty() => lines(&key.acl_tags),

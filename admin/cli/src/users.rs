@@ -283,7 +283,8 @@ fn suspension(reply: &SuspendedUser) -> String {
 
 fn table(users: &[User]) -> Table {
     let of_checks = ["Confirmed", "Check"].into_iter().filter(|_| users.iter().any(|it| it.provider_check.is_some()));
-    let mut table = Table::new(["ID", "Name", "Username", "Email", "Created", "Role"].into_iter().chain(of_checks));
+    let mut table = Table::new(["ID", "Name", "Username", "Email", "Created", "Role"].into_iter().chain(of_checks))
+        .optional(&["Created", "Name"]);
     for user in users {
         let created = moment(user.created_at).unwrap_or_default();
         let name_of =

@@ -33,7 +33,7 @@ const ROOTS = [
   'NodesChanged',
   'OneApiKey',
   'OneNode',
-  'OnePreAuthKey',
+  'OnePreAuthKeyWithWarnings',
   'OneUserWithWarnings',
   'Policy',
   'PolicyCheckReply',

@@ -229,3 +229,21 @@ async fn a_whole_key_in_place_of_its_id_does_not_come_back_in_the_error() {
     let (status, reply) = sample.ask("", "DELETE", &format!("{KEYS}/{key}"), json!({})).await;
     assert!(status == 404 && !reply.to_string().contains(&key[23..30]), "{reply}");
 }
+
+#[tokio::test]
+async fn a_key_warns_of_an_undefined_tag_and_of_a_range_that_it_bypasses() {
+    let sample = Sample::new().await;
+    let policy = r#"{"tagOwners": {"tag:a": [], "tag:b": []}, "nodeAttrs": [{"target": ["tag:b"], "ipPool": ["100.65.0.0/16"]}]}"#;
+    sample.done("PUT", "/api/v1/policy", json!({ "policy": policy })).await;
+    sample.done("POST", "/api/v1/cluster/users/mia/ranges", json!({ "ranges": ["100.66.0.0/16"] })).await;
+    for (user, tags, expected) in [
+        ("mia", json!([]), "null"),
+        ("mia", json!(["tag:a"]), "ipPool"),
+        ("mia", json!(["tag:a", "tag:b"]), "null"),
+        ("adam", json!(["tag:a"]), "null"),
+        ("", json!(["tag:c"]), "does not define tag:c"),
+    ] {
+        let reply = sample.done("POST", "/api/v1/preauthkey", json!({ "user": user, "aclTags": tags })).await;
+        assert!(reply["warnings"].to_string().contains(expected), "{user} {tags}: {}", reply["warnings"]);
+    }
+}

@@ -147,7 +147,7 @@ fn view(api: &Api, state: &State) -> CertificateStatus {
         },
         None => ClientCertificateInfo {
             member: member.name.clone(),
-            source: "none".into(),
+            source: if raft_view.report_of(member.id).is_some() { "none" } else { "unknown" }.into(),
             ..ClientCertificateInfo::default()
         },
     });

@@ -90,14 +90,15 @@ pub(crate) async fn create(
     let expires_at = api.now().after(ttl);
     let fresh = credential(expires_at)?;
     let (id, secret_sha256) = (fresh.prefix.clone(), fresh.secret_sha256);
-    let (name, uses) = (request.name, request.uses);
+    let (name, uses) = (request.name.clone(), request.uses);
     let token = JoinToken { id, secret_sha256, name, role, expires_at, uses, from, ..JoinToken::default() };
     api.propose(&caller, Command::CreateJoinToken { token }).await?;
     let state = api.written();
     let earlier = state.join_tokens().values().filter_map(|token| credential(token.expires_at).ok());
     let stored = [fresh].into_iter().chain(earlier).find(|token| state.join_token(&token.prefix).is_some());
     let token = stored.ok_or_else(|| ApiError::not_found("the join token was revoked in the meantime"))?.text;
-    Ok(Reply(NewJoinToken { token, addresses: addresses(&api), ttl_secs: ttl.as_secs() }))
+    let replaces = Some(request.name).filter(|name| state.active_members().any(|member| member.name == *name));
+    Ok(Reply(NewJoinToken { token, replaces, addresses: addresses(&api), ttl_secs: ttl.as_secs() }))
 }
 
 pub(super) fn lifetime(ttl_secs: Option<u64>) -> Result<Duration, ApiError> {

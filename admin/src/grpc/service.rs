@@ -114,7 +114,7 @@ impl HeadscaleService for Service {
             ..pre_auth_keys::CreatePreAuthKeyRequest::default()
         };
         let Reply(reply) = pre_auth_keys::create(api, caller, Json(body)).await?;
-        Ok(Response::new(proto::CreatePreAuthKeyResponse { pre_auth_key: Some(reply.pre_auth_key.into()) }))
+        Ok(Response::new(proto::CreatePreAuthKeyResponse { pre_auth_key: Some(reply.reply.pre_auth_key.into()) }))
     }
 
     async fn expire_pre_auth_key(

@@ -107,7 +107,7 @@ pub(crate) async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Json(request): StrictJson<CreatePreAuthKeyRequest>,
-) -> Result<Reply<OnePreAuthKey>, ApiError> {
+) -> Result<Reply<WithWarnings<OnePreAuthKey>>, ApiError> {
     let state = api.current().await?;
     let user = match request.user.as_str() {
         "" | "0" => None,
@@ -138,7 +138,30 @@ pub(crate) async fn create(
     let fresh = new_keys::create_pre_auth_key(&api, &caller, key).await?;
     let state = api.written();
     let key = state.pre_auth_key_by_prefix(&fresh.prefix).ok_or_else(new_keys::deleted)?;
-    Ok(Reply(OnePreAuthKey { pre_auth_key: PreAuthKey { key: fresh.text, ..view(&state, key) } }))
+    let reply = OnePreAuthKey { pre_auth_key: PreAuthKey { key: fresh.text, ..view(&state, key) } };
+    // The view of a delegated administrator has no policy.
+    Ok(Reply(WithWarnings { reply, warnings: tag_warnings(&api.backend.latest(), key) }))
+}
+
+fn tag_warnings(state: &State, key: &state_machine::PreAuthKey) -> Vec<String> {
+    // The reply to a repeated request must not describe a later policy.
+    if state.policy().is_some_and(|policy| policy.set_at > key.created_at) {
+        return Vec::new();
+    }
+    let (policy, tags) = (state.policy_in_force(), Vec::from_iter(key.tags.iter().cloned()));
+    let undefined = tags.iter().filter(|tag| policy.is_some_and(|policy| !policy.has_tag(tag)));
+    let undefined =
+        undefined.map(|tag| format!("the policy does not define {tag}; check its spelling, or add it to tagOwners"));
+    let has_pool = policy.is_some_and(|policy| !policy.pools_of(&tags, None).is_empty());
+    let user =
+        key.user.and_then(|id| state.user(id)).filter(|user| !user.ranges.is_empty() && !tags.is_empty() && !has_pool);
+    let bypassed = user.map(|user| {
+        format!(
+            "the address ranges of {} do not apply to tagged nodes; give one of the tags an ipPool in the policy",
+            user.name
+        )
+    });
+    undefined.chain(bypassed).collect()
 }
 
 /// The same answer whether the user exists or not.
@@ -172,11 +195,11 @@ pub(crate) async fn create_rest(
     caller: Extension<Caller>,
     headers: HeaderMap,
     request: StrictJson<CreatePreAuthKeyRequest>,
-) -> Result<Written<Reply<OnePreAuthKey>>, ApiError> {
+) -> Result<Written<Reply<WithWarnings<OnePreAuthKey>>>, ApiError> {
     let is_old = is_old_console(&headers, &request.0.user);
     let reply = create(api, caller, request).await?;
     Ok(match is_old {
-        true => Written::by(Reply(json!({ "preAuthKey": with_user_name(&reply.pre_auth_key) }))),
+        true => Written::by(Reply(json!({ "preAuthKey": with_user_name(&reply.reply.pre_auth_key) }))),
         false => Written::by(reply),
     })
 }

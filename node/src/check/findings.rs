@@ -46,9 +46,14 @@ pub fn line(
     CheckResult { check, verdict, what: what.into(), why: why.to_owned(), next: next.into() }
 }
 
-/// For people.
-pub fn page(lines: &[CheckResult]) -> String {
-    let mut page = String::new();
+/// For people. On a terminal, problems come first, and what has passed needs no explanation.
+pub fn page(lines: &[CheckResult], is_terminal: bool) -> String {
+    let (mut page, mut lines) = (String::new(), Vec::from_iter(lines));
+    if is_terminal {
+        lines.sort_by_key(|line| {
+            [CheckVerdict::Fail, CheckVerdict::Warn, CheckVerdict::Skipped].map(|it| line.verdict != it)
+        });
+    }
     for CheckResult { check, verdict, what, why, next } in lines {
         let word = match verdict {
             CheckVerdict::Ok => "ok",
@@ -56,7 +61,10 @@ pub fn page(lines: &[CheckResult]) -> String {
             CheckVerdict::Fail => "FAIL",
             CheckVerdict::Skipped => "-",
         };
-        page += &format!("{word:<5} {check:<7} {what}\n      {:<7} why:  {why}\n", "");
+        page += &format!("{word:<5} {check:<7} {what}\n");
+        if !is_terminal || *verdict != CheckVerdict::Ok {
+            page += &format!("      {:<7} why:  {why}\n", "");
+        }
         if !next.is_empty() {
             page += &format!("      {:<7} next: {next}\n", "");
         }
@@ -428,6 +436,16 @@ fn unasked(check: &'static str, why: &str, problem: &Problem) -> CheckResult {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_terminal_shows_problems_first() {
+        let lines = [CheckVerdict::Ok, CheckVerdict::Warn, CheckVerdict::Fail]
+            .map(|verdict| line("net", verdict, "a", "b", ""));
+        let first_words =
+            |text: String| Vec::from_iter(text.lines().filter_map(|it| it.split_whitespace().next())).join(" ");
+        assert_eq!(first_words(page(&lines, true)), "FAIL why: WARN why: ok");
+        assert_eq!(first_words(page(&lines, false)), "ok why: WARN why: FAIL why:");
+    }
     use api::cluster::{ClusterSummary, MemberInfo};
 
     fn spans(p99_ms: u64) -> LatencyStats {
@@ -494,7 +512,7 @@ mod tests {
         assert!(fresh[0].what.starts_with("no backup has been written"), "{fresh:?}");
         let nobody = Err(Problem::of(&state_machine::codes::CALL_UNREACHABLE, "no socket"));
         assert_eq!(verdicts(&clock(&nobody)), [CheckVerdict::Skipped]);
-        assert!(page(&clock(&nobody)).contains("next: start the member"));
+        assert!(page(&clock(&nobody), false).contains("next: start the member"));
     }
 
     #[test]

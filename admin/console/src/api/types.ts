@@ -447,7 +447,7 @@ export interface ClientCertificateInfo {
   notAfter: string | null;
   /**
    * The source of the certificate: `files`, `acme`, `cluster` (set with `cert set`), `self-signed` (until the first
-   * certificate is obtained) or `none` (plain HTTP).
+   * certificate is obtained), `none` (plain HTTP) or `unknown` (the member does not report).
    */
   source: string;
 }
@@ -1029,6 +1029,10 @@ export interface NewJoinToken {
    * The addresses that a joining member can connect to, starting with the responding member's.
    */
   addresses: string[];
+  /**
+   * The token's name if a member has it, so that `hsraft join` needs `--replace`.
+   */
+  replaces?: string | null;
   token: string;
   ttlSecs: number;
 }
@@ -1362,10 +1366,14 @@ export interface OneNode {
 }
 
 /**
- * A response with one pre-auth key.
+ * A response that may include warnings.
  */
-export interface OnePreAuthKey {
+export interface OnePreAuthKeyWithWarnings {
   preAuthKey: PreAuthKey;
+  /**
+   * Warnings about the change. Absent if there are none.
+   */
+  warnings?: string[];
 }
 
 /**

@@ -940,6 +940,7 @@ export const en = {
       cluster: 'uploaded to the cluster',
       'self-signed': 'self-signed',
       none: 'none (plain HTTP)',
+      unknown: 'unknown',
     } as Record<string, string>,
     upgrade: 'Versions',
     finalize: 'Finalize the upgrade',

@@ -944,6 +944,7 @@ export const zh: Messages = {
       cluster: '由集群统一管理',
       'self-signed': '自签名',
       none: '无（明文 HTTP）',
+      unknown: '未知',
     },
     upgrade: '版本',
     finalize: '完成升级',

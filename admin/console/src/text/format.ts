@@ -8,9 +8,9 @@ export function span(t: Messages, milliseconds: number): string {
   if (length < MINUTE) return t.time.seconds(Math.round(length / SECOND));
   if (length < HOUR) return t.time.minutes(Math.floor(length / MINUTE));
   if (length < 2 * DAY) return t.time.hours(Math.floor(length / HOUR));
-  if (length < 60 * DAY) return t.time.days(Math.floor(length / DAY));
-  if (length < 2 * 365 * DAY) return t.time.months(Math.floor(length / (30.44 * DAY)));
-  return t.time.years(Math.floor(length / (365.25 * DAY)));
+  if (length < 60 * DAY) return t.time.days(Math.round(length / DAY));
+  if (length < 2 * 365 * DAY) return t.time.months(Math.round(length / (30.44 * DAY)));
+  return t.time.years(Math.round(length / (365.25 * DAY)));
 }
 
 /** `3 min ago`, `in 5 days`. */

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { NodePage, OnePreAuthKey, PreAuthKey } from '../api/types';
+  import type { NodePage, OnePreAuthKeyWithWarnings, PreAuthKey } from '../api/types';
   import NodeActions from '../actions/NodeActions.svelte';
   import { asProblem, type Problem } from '../api/problem';
   import { lang } from '../i18n/index.svelte';
@@ -66,7 +66,7 @@
     description: description.trim(),
     needsApproval,
   });
-  let last = $state.raw<{ key: PreAuthKey; fields: typeof keyFields } | null>(null);
+  let last = $state.raw<{ key: PreAuthKey; fields: typeof keyFields; warnings: string[] } | null>(null);
   /** The last key, but only while the form describes it: otherwise a machine would join as somebody else. */
   const made = $derived(last && JSON.stringify(last.fields) === JSON.stringify(keyFields) ? last.key : null);
 
@@ -144,12 +144,12 @@
         ...(waits ? { preauthorized: false } : {}),
       };
       if (isNewUser) await changes.send({ path: '/api/v1/user', method: 'POST', json: { name: fields.user } });
-      const { preAuthKey } = await changes.send<OnePreAuthKey>({
+      const { preAuthKey, warnings = [] } = await changes.send<OnePreAuthKeyWithWarnings>({
         path: '/api/v1/preauthkey',
         method: 'POST',
         json,
       });
-      last = { key: preAuthKey, fields };
+      last = { key: preAuthKey, fields, warnings };
       arrived.value = [];
       void arrived.read();
     } catch (error) {
@@ -316,6 +316,7 @@
           {/if}
           {#if made}
             {@render facts(made)}
+            {#each last?.warnings ?? [] as warning (warning)}<p class="warn" lang="en">{warning}</p>{/each}
             {#if system === 'phone'}
               <p>{t.add.phoneServer}</p>
               <Command text={server} prominent />

@@ -35,7 +35,8 @@ test('spans are told in one unit', () => {
     [61_000, '1 min'],
     [3 * 3_600_000, '3 h'],
     [3 * 86_400_000, '3 days'],
-    [90 * 86_400_000, '2 months'],
+    [7 * 86_400_000 - 1_000, '7 days'],
+    [90 * 86_400_000, '3 months'],
     [800 * 86_400_000, '2 years'],
   ];
   for (const [length, text] of cases) expect(span(en, length)).toBe(text);

@@ -555,7 +555,7 @@ describe('roles', () => {
     await press(page, en.add.make);
     await see(page, '.result', en.add.waiting);
     await go(page, 'keys');
-    await see(page, 'tr', /my phone.*needs approval.*member.*in [23] months/s);
+    await see(page, 'tr', /my phone.*needs approval.*member.*in 3 months/s);
     await go(page, `machines/${ids['member']}`);
     await press(page, en.actions.key);
     expect(await page.locator('input[value=never]').count()).toBe(0);
