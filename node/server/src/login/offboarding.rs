@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    provider::{Claims, Credentials, Provider, RefreshFailure},
+    provider::{Claims, Credentials, Provider, RefreshFailure, rate_limited},
     rules::{self, SignInDenied},
     sealed_tokens::{self, TokenKey},
 };
@@ -26,7 +26,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 
 /// After `stop` it finishes the checks that have begun, because their tokens would be lost.
 pub async fn run(control: Arc<Control>, provider: Arc<Provider>, stop: CancellationToken) {
-    let checker = &Checker { control, provider };
+    rate_limited(check_users(&Checker { control, provider }, stop)).await;
+}
+
+async fn check_users(checker: &Checker, stop: CancellationToken) {
     let (mut checks, mut running, mut next) = (FuturesUnordered::new(), BTreeSet::new(), Instant::now());
     loop {
         tokio::select! { biased;

@@ -8,6 +8,7 @@ mod claims;
 mod claims_tests;
 mod dialects;
 mod http_client;
+mod rate_limit;
 mod refresh;
 #[cfg(test)]
 mod tests;
@@ -50,6 +51,7 @@ use crate::{
 pub use claims::{Claims, GOOGLE, Groups};
 use dialects::{RawClaims, SignedIdToken};
 use http_client::OidcHttp;
+pub use rate_limit::rate_limited;
 pub use refresh::{Credentials, RefreshFailure};
 use token_endpoint::{Grant, TokenFailure};
 

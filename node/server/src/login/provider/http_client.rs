@@ -42,6 +42,7 @@ impl<'c> AsyncHttpClient<'c> for OidcHttp {
 
     fn call(&'c self, request: HttpRequest) -> Self::Future {
         Box::pin(async move {
+            super::rate_limit::wait_for_turn().await;
             let request = request.map(Bytes::from);
             let answer = fetch::call_api(request, ANSWER_BYTES_MAX, self.authorities.as_deref(), &self.world).await;
             if let Err(FetchError::Status(status) | FetchError::WebPage(status)) = &answer {
