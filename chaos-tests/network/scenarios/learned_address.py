@@ -1,5 +1,7 @@
 """`hsraft init` behind NAT without `--advertise`."""
 
+import re
+
 import cluster
 from machine import Machine, printed_line
 from network import Links
@@ -13,6 +15,7 @@ def with_hairpin(context: Context) -> None:
     line = printed_line(members[0].run(cluster.INIT), "hsraft join")
     require(line, f"join {members[0].host.address}")
     _join_others(context, members, line)
+    _recover(members)
 
 
 def without_hairpin(context: Context) -> None:
@@ -45,3 +48,19 @@ def _join_others(context: Context, members: list[Machine], line: str) -> None:
     cluster.wait_until_healthy(members)
     failures = sum(member.attempt("hsraft check").returncode != 0 for member in members)
     context.results.count("members at which `hsraft check` fails", failures, goal=0)
+
+
+def _recover(members: list[Machine]) -> None:
+    """A member that has learned its address keeps it as the only survivor."""
+    survivor = members[1]
+    for member in members:
+        member.run("systemctl stop hsraft")
+    recover = "hsraft recover --force-new-cluster --data-dir /var/lib/hsraft --acknowledge-data-loss"
+    expected = re.findall(r"--expect-last-log \d+", survivor.attempt(recover).stdout)[0]
+    require(survivor.run(f"{recover} {expected}"), f"keeps its public address {survivor.host.address}")
+    survivor.run("systemctl start hsraft")
+    cluster.wait_for_voters([survivor], 1)
+    line = cluster.new_join_line(survivor)
+    require(line, f"join {survivor.host.address}")
+    members[2].run("hsraft data set-aside --force")
+    members[2].run(line)

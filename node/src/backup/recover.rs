@@ -64,11 +64,15 @@ pub async fn recover(
         return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, text));
     }
     output.notice(&plan::loss(&[&left], None));
+    let advice = match &left.learned_address {
+        Some((_, address)) => format!("the member keeps its public address {address}; if that has changed"),
+        None => "behind NAT".to_owned(),
+    };
     let settled = raft::backup::recover(left, world).await.map_err(failed)?;
     data::give_to_owner(&folder, world)?;
     output.done(&format!(
         "new cluster {}, member {}, {}, same Noise key; the old data is now in {}\nnever start a \
-         member of the old cluster again; next: {}, then hsraft token create for each new member\nbehind NAT, \
+         member of the old cluster again; next: {}, then hsraft token create for each new member\n{advice}, \
          first set cluster.peer_advertise_addr to the public address and port of this host",
         settled.cluster_id,
         settled.member,

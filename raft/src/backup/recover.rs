@@ -44,6 +44,8 @@ pub struct SurvivingMember {
     pub state: State,
     /// Members that voted, itself among them.
     pub voters: Vec<MemberId>,
+    /// Behind NAT: where it listened, and the public address that it had found out.
+    pub learned_address: Option<(String, String)>,
     /// The key that opens its secrets, or why there is none.
     sealing: Result<SealingKey, StartError>,
     keys: KeyLocation,
@@ -92,6 +94,7 @@ pub async fn inspect_folder(
         applied,
         state,
         voters: recovered.membership.membership().voter_ids().map(MemberId).collect(),
+        learned_address: identity.address_is_learned.then(|| (identity.listen.clone(), identity.address.clone())),
         sealing,
         keys,
     })
@@ -123,7 +126,16 @@ pub async fn recover(left: SurvivingMember, world: &World) -> Result<RestoredMem
     let sealing = left.sealing?;
     let replacement = Replacement::begin(&left.folder, world)?;
     let term = left.term.max(left.last.1);
-    replace_member(replacement, &left.name, left.state.into(), term, &sealing, &left.keys, world).await
+    replace_member(
+        replacement,
+        (&left.name, left.learned_address),
+        left.state.into(),
+        term,
+        &sealing,
+        &left.keys,
+        world,
+    )
+    .await
 }
 
 /// The sealing key a folder has, or a file that holds one.

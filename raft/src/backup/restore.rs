@@ -70,7 +70,7 @@ pub async fn restore_folder(
     data_dir::require_no_member(&*world.disk, folder)?;
     let replacement = Replacement::begin(folder, world)?;
     data_dir::require_no_member(&*world.disk, folder)?;
-    replace_member(replacement, name, state.into(), term, sealing, &KeyLocation::new(folder, None), world).await
+    replace_member(replacement, (name, None), state.into(), term, sealing, &KeyLocation::new(folder, None), world).await
 }
 
 /// What RocksDB needs beside the rows, which it writes twice: to its log and to its tables.
@@ -93,7 +93,7 @@ fn require_space(folder: &Path, state: &State, world: &World) -> Result<(), Star
 /// Writes the new member beside whatever the folder has, and exchanges the two once it is complete.
 pub(super) async fn replace_member(
     replacement: Replacement<'_>,
-    name: &str,
+    (name, learned_address): (&str, Option<(String, String)>),
     state: RestoredState,
     term: u64,
     sealing: &SealingKey,
@@ -102,7 +102,9 @@ pub(super) async fn replace_member(
 ) -> Result<RestoredMember, BackupError> {
     require_space(keys.folder(), &state.state, world)?;
     keys.put_elsewhere(&*world.disk, sealing)?;
-    match write_member(name, state, term, sealing, &keys.for_folder(&replacement.staging()), world).await {
+    match write_member(name, learned_address, state, term, sealing, &keys.for_folder(&replacement.staging()), world)
+        .await
+    {
         Ok(member) => Ok(RestoredMember { set_aside: replacement.commit()?, ..member }),
         Err(error) => {
             replacement.abort();
@@ -113,6 +115,7 @@ pub(super) async fn replace_member(
 
 async fn write_member(
     name: &str,
+    learned_address: Option<(String, String)>,
     RestoredState { mut state, revocations }: RestoredState,
     term: u64,
     sealing: &SealingKey,
@@ -141,6 +144,10 @@ async fn write_member(
 
     // Without a listen address the folder would look like one written by 4bdd5f8, and only local members could join.
     let identity = Identity { listen: format!("[::]:{}", crate::interface::options::PEER_PORT), ..identity };
+    let identity = match learned_address {
+        Some((listen, address)) => Identity { listen, address, address_is_learned: true, ..identity },
+        None => identity,
+    };
     let settled = RestoredMember {
         cluster_id,
         member: me,
