@@ -26,6 +26,8 @@ mod properties;
 #[cfg(test)]
 mod revocation_tests;
 #[cfg(test)]
+mod role_tag_tests;
+#[cfg(test)]
 pub(crate) mod sample;
 #[cfg(test)]
 mod table;

@@ -165,6 +165,7 @@ impl FakeCluster {
         let (for_rng, for_clock) = (self.clone(), self.clone());
         let options = RouterOptions {
             console: crate::ConsoleFiles::new(console_files::FILES),
+            ask_client: Arc::new(|_, _| Box::pin(std::future::ready(None))),
             send_test_event: Arc::new(|webhook, _| {
                 let is_there = webhook.url.starts_with("https://hooks.example.com/");
                 let answer: Result<_, String> =

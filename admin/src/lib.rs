@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `users`, `nodes`, `services`, `logins`, `keys`, `policies`, `settings` | the resources of the tailnet |
 //! | `cluster`, [`health`] | members, join tokens, backups, the audit log and events; health checks |
+//! | `diagnosis` | checks one connection with its clients |
 //! | [`transfer`] | rows of a Headscale into the cluster and back |
 //! | [`route`], [`v2`] | how a route is declared; the router and the errors of Tailscale's API |
 //! | `grpc` | the same operations for Headscale's own command line |
@@ -37,6 +38,7 @@ mod cluster;
 mod consistency;
 mod console;
 mod cors;
+mod diagnosis;
 mod etag;
 #[cfg(test)]
 mod fake_cluster;
@@ -70,6 +72,7 @@ mod v2;
 pub use auth::verify_bcrypt;
 pub use cluster::view::{Verdict, verdict};
 pub use console::{files::ConsoleFiles, session};
+pub use diagnosis::clients::{AskClient, ClientQuestion, PingKind};
 pub use federation::IssuerClient;
 pub use policies::questions::nodes_losing_access;
 pub use token_keys::TokenKeys;
@@ -103,6 +106,7 @@ pub struct RouterOptions {
     pub random: Random,
     /// How webhooks are tried.
     pub send_test_event: SendTestEvent,
+    pub ask_client: AskClient,
     /// Fetches the public keys of the issuers of federated identities.
     pub issuers: Arc<dyn IssuerClient>,
     /// The time of day: the world's clock.
@@ -183,13 +187,21 @@ struct Api {
     options: Arc<RouterOptions>,
     guard: Arc<AuthState>,
     federation: Arc<federation::FederationState>,
+    diagnoses: Arc<tokio::sync::Semaphore>,
     /// Decides which states the handlers read.
     reader: Option<Arc<auth::Caller>>,
 }
 
 impl Api {
     fn new(backend: Arc<dyn Backend>, options: RouterOptions) -> Api {
-        Api { backend, options: Arc::new(options), guard: Arc::default(), federation: Arc::default(), reader: None }
+        Api {
+            backend,
+            options: Arc::new(options),
+            guard: Arc::default(),
+            federation: Arc::default(),
+            diagnoses: Arc::new(diagnosis::slots()),
+            reader: None,
+        }
     }
 
     fn seen_by(&self, caller: &auth::Caller) -> Api {

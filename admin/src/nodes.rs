@@ -55,6 +55,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/api/v1/cluster/nodes/waiting" => addresses::waiting, read(Devices).delegated(), "ListWaitingNodes", "List nodes that are awaiting approval";
     POST "/api/v1/cluster/nodes/{node}/addresses" => addresses::set_addresses, write(Devices), "SetNodeAddresses", "Set the addresses of a node";
     POST "/api/v1/cluster/nodes/{node}/approval" => addresses::approve, write(Devices).delegated(), "SetNodeApproval", "Approve a node, or withdraw its approval";
+    POST "/api/v1/cluster/diagnose" => crate::diagnosis::diagnose, write(Devices).delegated(), "DiagnoseConnection", "Check a connection with its clients, and name the first cause of a failure";
     GET "/api/v2/tailnet/{tailnet}/devices" => v2::list, read(Devices).delegated(), "V2ListDevices", "List devices, optionally filtered by any field";
     GET "/api/v2/device/{deviceId}" => v2::one, read(Devices).delegated(), "V2GetDevice", "Show a device";
     DELETE "/api/v2/device/{deviceId}" => v2::delete, write(Devices).delegated(), "V2DeleteDevice", "Delete a device";

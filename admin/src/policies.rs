@@ -1,6 +1,9 @@
 //! The policy, its earlier versions, and questions about it.
 
 mod document;
+mod forms;
+pub(crate) mod offload;
+mod overview;
 pub(crate) mod questions;
 pub(crate) mod v1;
 mod v2;
@@ -20,6 +23,11 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/cluster/policy/check" => questions::check, read(Policy), "CheckPolicyHere", "Validate a policy and list its warnings";
     GET "/api/v1/cluster/policy/why" => questions::why, read(Policy), "ExplainAccess", "Explain whether one node can reach another, and by which rule";
     GET "/api/v1/cluster/policy/reach" => questions::reach, read(Policy), "NodeReach", "Show which nodes can reach a node, which nodes it can reach, and on which ports";
+    POST "/api/v1/cluster/policy/access" => questions::review, read(Policy), "ReviewAccess", "Show who reaches a node, user, group, tag, service or subnet, and what it reaches";
+    POST "/api/v1/cluster/policy/access/csv" => questions::export, read(Policy), "ExportAccess", "Export the access to and from a subject as CSV";
+    POST "/api/v1/cluster/policy/matrix" => questions::matrix, read(Policy), "AccessMatrix", "Show the access between all groups and tags";
+    POST "/api/v1/cluster/policy/edit" => forms::edit, read(Policy), "EditPolicy", "Return a policy with one group, tag or grant changed, without setting it";
+    GET "/api/v1/cluster/policy/overview" => overview::show, read(Policy), "PolicyOverview", "List the groups of each user, the address pools and the apps";
     POST "/api/v1/cluster/policy/impact" => questions::impact, read(Policy), "PolicyImpact", "Show how access would change under another policy";
     POST "/api/v1/cluster/policy/rollback" => questions::rollback, write(Policy), "RollBackPolicy", "Restore an earlier policy as a new version";
     GET "/api/v2/tailnet/{tailnet}/acl" => v2::show, read(Policy), "V2GetPolicy", "Show the policy, with an ETag; application/hujson returns the original text";

@@ -60,7 +60,8 @@ async fn play(script: &str) -> String {
                 continue;
             }
             Some((">", words)) => execute(&cluster, words).await,
-            Some(("+", deed)) => happen(&cluster, deed),
+            // An added line of a diff also begins with `+`, and is indented.
+            Some(("+", deed)) if !deed.starts_with(' ') => happen(&cluster, deed),
             Some((method @ ("GET" | "POST" | "PUT" | "DELETE"), rest)) => ask(&cluster, method, rest).await,
             _ if in_answer => continue,
             _ => {

@@ -142,6 +142,12 @@ def services(api: Client) -> None:
 def questions(api: Client) -> None:
     api.call("ExplainAccess", src="laptop", dst="web:443")
     api.call("NodeReach", node="web")
+    api.call("ReviewAccess", body={"subject": "web"})
+    api.call("ExportAccess", body={"subject": "*"})
+    api.call("AccessMatrix", body={})
+    api.call("PolicyOverview")
+    api.call("EditPolicy", body={"edit": {"section": "groups", "action": "create", "name": "new", "add": ["ann"]}})
+    api.call("DiagnoseConnection", body={"src": "laptop", "dst": "web:443"})
     api.call("PolicyImpact", body={"policy": '{"acls": []}'})
 
 

@@ -42,6 +42,7 @@ pub struct Identity {
     pub hostname: String,
     /// `Hostinfo.ServicesHash`; empty if it hosts no service.
     pub services_hash: String,
+    pub advertised_routes: Vec<String>,
 }
 
 impl Identity {
@@ -53,6 +54,7 @@ impl Identity {
             disco_key: DiscoKey(entropy.bytes()),
             hostname: hostname.to_string(),
             services_hash: String::new(),
+            advertised_routes: Vec::new(),
         }
     }
 
@@ -61,6 +63,9 @@ impl Identity {
             "IPNVersion": "1.80.0", "OS": "linux", "OSVersion": "6.1", "Hostname": self.hostname,
             "GoArch": "amd64", "Services": [], "RequestTags": [], "NetInfo": null,
         });
+        if !self.advertised_routes.is_empty() {
+            hostinfo["RoutableIPs"] = json!(self.advertised_routes);
+        }
         if !self.services_hash.is_empty() {
             hostinfo["ServicesHash"] = self.services_hash.as_str().into();
         }

@@ -244,6 +244,8 @@ pub enum PeerMethod {
     Discard = 11,
     /// Asks whether a machine that wants to join can be reached (join/address.rs).
     DialBack = 12,
+    /// A question to a Tailscale client, which this crate only passes on.
+    AskClient = 13,
     /// Requests a new certificate for this member (renewal.rs).
     Renew = 20,
     /// A sealing key to be put beside the one in force (rotation.rs).
@@ -267,6 +269,7 @@ impl PeerMethod {
             Heartbeat,
             Discard,
             DialBack,
+            AskClient,
             Renew,
             TakeSealingKey,
         ]

@@ -166,6 +166,7 @@ impl State {
             Command::ReportRelayHost { key, report } => self.report_relay_host(&key, report),
             Command::DeleteRelayHost { name } => self.delete_relay_host(&name),
             Command::DrillWrite { drill, writer, serial } => self.drill_write(drill, writer, serial),
+            Command::DiagnoseConnection { source, destination, .. } => self.diagnose_connection(source, &destination),
             Command::RecordDrill { drill, verdict } => self.record_drill(&drill, &verdict),
             Command::RelayHealth { member, responds } => self.set_relay_health(member, responds),
 

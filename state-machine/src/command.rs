@@ -223,6 +223,14 @@ pub enum Command {
         drill: String,
         verdict: String,
     },
+    /// Authorizes a live diagnosis, and records it in the audit log.
+    DiagnoseConnection {
+        source: NodeId,
+        /// The destination, or its router or host.
+        receiver: Option<NodeId>,
+        /// As the caller wrote it.
+        destination: String,
+    },
     /// Reserves a name and a region for a relay host, which can then join with the token.
     CreateRelayHost {
         name: String,

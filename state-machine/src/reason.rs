@@ -166,6 +166,7 @@ reasons! {
     too_many_advertised_routes(most) => "more than {most} routes are advertised";
     too_many_requested_tags(most) => "more than {most} tags are requested";
 
+    role_tags_alone() => "role tags require at least one managed tag, and a tag cannot be both";
     role_and_delegation() => "the role delegated-admin requires users or tags to manage, and other roles do not accept them",
         released "the role delegated-admin needs users or tags to manage, and no other role takes any";
 

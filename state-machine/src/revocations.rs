@@ -129,8 +129,9 @@ fn of_user(old: &User, later: &State) -> Found {
         found.push(("was unlinked from an identity", Command::LinkUser { user, provider_id: String::new() }));
     }
     let [before, after] = [old, new].map(|user| Rights::of_role(user.role));
-    let manages_less =
-        !old.delegation.users.is_subset(&new.delegation.users) || !old.delegation.tags.is_subset(&new.delegation.tags);
+    let manages_less = !old.delegation.users.is_subset(&new.delegation.users)
+        || !old.delegation.tags.is_subset(&new.delegation.tags)
+        || !old.delegation.role_tags.is_subset(&(&new.delegation.role_tags | &new.delegation.tags));
     if !after.covers(&before) || (before.owner && !after.owner) || (manages_less && !after.is_admin()) {
         let role = if before.covers(&after) && new.role != Role::DelegatedAdmin { new.role } else { Role::Member };
         found.push(("was demoted", Command::SetUserRole { user, role, delegation: Delegation::default() }));

@@ -123,6 +123,11 @@ impl Client {
         &self.target
     }
 
+    /// The same for a call that is known to take this much longer.
+    pub fn allowing(&self, more: Duration) -> Client {
+        Client { timeout: self.timeout.saturating_add(more), ..self.clone() }
+    }
+
     /// The same, but it waits longer for a large request, which the members may pass on over slow links.
     pub fn allowing_for_size(self) -> Client {
         Client { allows_for_size: true, ..self }

@@ -7,6 +7,7 @@
 //! | [`services`], [`posture`] | services and their hosts; the attributes of a node |
 //! | [`relays`], [`urls`] | relay hosts and their tokens; the URLs that nodes use |
 //! | [`identities`], [`issuers`] | users at the identity provider; issuers of workload tokens that have many customers |
+//! | [`diagnosis`] | the findings about one connection |
 //! | [`formats`] | how ids and times are written |
 //! | [`client`] | HTTP over the local member's socket, or to a remote member |
 //! | [`problem`] | why a command failed, and its exit code |
@@ -19,6 +20,7 @@
 pub mod certificates;
 pub mod client;
 pub mod cluster;
+pub mod diagnosis;
 pub mod files;
 mod formats;
 pub mod identities;

@@ -2,12 +2,16 @@
 
 mod access;
 pub mod convert;
+pub mod forms;
+pub mod lines;
+pub mod review;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use state_machine::Timestamp;
 
 pub use self::access::{Access, AccessKind, AddressFamily, Place, PlaceKind};
+use self::review::{Coverage, NodeSet};
 use crate::types::Moment;
 
 /// The result of checking a policy.
@@ -44,6 +48,10 @@ pub struct AccessExplanation {
     /// Conditions outside the policy that affect the connection, such as offline nodes, expired keys and routes that no
     /// node serves.
     pub notes: Vec<String>,
+    /// The answer for all nodes, if an end is a user, tag or group. The other fields concern one pair: the first nodes of
+    /// users and tags, or with a group a pair that is not allowed, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
 }
 
 /// One end of a connection.
@@ -106,6 +114,8 @@ pub struct PolicyImpact {
     /// The number of nodes that could no longer reach something.
     #[serde(default)]
     pub nodes_losing_access: usize,
+    /// The groups, tags and users that `sets` of the changes refer to.
+    pub sets: Vec<NodeSet>,
 }
 
 /// The access that each source gains and loses at each destination other than itself.
@@ -135,4 +145,10 @@ pub struct NodeGroup {
     pub count: usize,
     /// The names of the first 20 nodes.
     pub names: Vec<String>,
+    /// All nodes, as indexes of the reply's `sets`, which may overlap.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sets: Vec<usize>,
+    /// Further indexes, of nodes to leave out. An access review has none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub except: Vec<usize>,
 }

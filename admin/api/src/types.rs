@@ -45,6 +45,9 @@ pub struct Managed {
     /// The ids of the managed users.
     pub users: Vec<String>,
     pub tags: Vec<String>,
+    /// Further tags that the managed nodes may have.
+    #[serde(rename = "roleTags", skip_serializing_if = "Vec::is_empty")]
+    pub role_tags: Vec<String>,
 }
 
 /// The creator of a key.

@@ -64,6 +64,16 @@ impl CommandContext {
         Ok(CommandContext { client, output, force: global.force, now: files::now() })
     }
 
+    /// Prints the notice if the work takes a while.
+    pub async fn with_progress<T>(&self, notice: &str, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        if let Ok(result) = tokio::time::timeout(std::time::Duration::from_secs(2), &mut work).await {
+            return result;
+        }
+        self.output.hint(notice);
+        work.await
+    }
+
     /// Whether a person, or `--force`, says yes.
     pub fn is_confirmed(&self, question: &str) -> bool {
         self.force || self.output.ask(question)

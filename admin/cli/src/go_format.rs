@@ -96,7 +96,9 @@ fn snake(name: &str) -> String {
 pub fn snake_keys(value: serde_json::Value) -> serde_json::Value {
     match value {
         serde_json::Value::Object(fields) => {
-            fields.into_iter().map(|(name, value)| (snake(&name), snake_keys(value))).collect()
+            // Users and tags are data.
+            let key = |name: String| if name.contains([':', '@']) { name } else { snake(&name) };
+            fields.into_iter().map(|(name, value)| (key(name), snake_keys(value))).collect()
         }
         serde_json::Value::Array(values) => values.into_iter().map(snake_keys).collect(),
         simple => simple,
@@ -157,6 +159,7 @@ impl ToGoValue for User {
             ("Role", text(if self.role.is_member() { "" } else { self.role.name() })),
             ("ManagesUsers", self.manages.as_ref().map_or(GoValue::Nil, |it| texts(&it.users))),
             ("ManagesTags", self.manages.as_ref().map_or(GoValue::Nil, |it| texts(&it.tags))),
+            ("RoleTags", self.manages.as_ref().map_or(GoValue::Nil, |it| texts(&it.role_tags))),
             ("Suspended", GoValue::Bool(self.suspended)),
             ("ProviderCheck", message(&self.provider_check)),
         ];

@@ -18,6 +18,7 @@ pub mod cluster;
 pub mod context;
 mod debug;
 mod delivery;
+mod diagnose;
 pub mod drill;
 pub mod duration;
 mod federated_identities;
@@ -172,6 +173,11 @@ pub enum CliCommand {
     /// Manage the access control policy
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
+    /// Find out why a connection fails, by asking the nodes; exits with code 1 if a check fails
+    #[command(
+        after_help = "Examples:\n  hsraft diagnose laptop web1:443\n  hsraft diagnose laptop 10.1.2.3:22 --proto tcp"
+    )]
+    Diagnose(diagnose::DiagnoseArgs),
     /// Show, change, reload and roll back the cluster-wide settings
     #[command(subcommand, alias = "setting")]
     Settings(settings::SettingsCommand),
@@ -454,6 +460,7 @@ async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result
         CliCommand::OauthClients(command) => oauth_clients::run(command, ctx).await,
         CliCommand::FederatedIdentities(command) => federated_identities::run(command, ctx).await,
         CliCommand::Policy(command) => return policy::run(command, ctx).await,
+        CliCommand::Diagnose(args) => return diagnose::run(args, ctx).await,
         CliCommand::Settings(command) => return settings::run(command, ctx).await,
         CliCommand::Auth(command) => nodes::run_auth(command, ctx).await,
         CliCommand::Ssh(command) => ssh::run(command, ctx).await,

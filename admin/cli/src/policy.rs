@@ -1,6 +1,7 @@
 //! `policy`: sets, checks and explains the policy, which says who can reach what.
 
-mod lines;
+mod access;
+mod forms;
 mod offline;
 mod preview;
 
@@ -8,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use api::{
     files,
-    policy::{AccessExplanation, NodeGroup, PlaceKind, PolicyCheckReply, PolicyImpact},
+    policy::{AccessExplanation, PolicyCheckReply, PolicyImpact, forms::PolicySection, lines},
     problem::{Problem, exit},
     types::{Policy as PolicyText, PolicyHistory, WithWarnings},
 };
@@ -17,7 +18,7 @@ pub use offline::check as check_offline;
 pub use preview::preview;
 use serde_json::json;
 
-use state_machine::{codes, counted};
+use state_machine::codes;
 
 use super::{
     context::CommandContext,
@@ -89,10 +90,10 @@ pub enum PolicyCommand {
     },
     /// Show which rule allows a connection, or the closest rule; exits with code 1 if the connection is not allowed
     #[command(
-        after_help = "Examples:\n  hsraft policy why laptop web1:443\n  hsraft policy why laptop svc:web:443\n  hsraft policy why alice@example.com 10.1.2.3:22 --proto tcp"
+        after_help = "Examples:\n  hsraft policy why laptop web1:443\n  hsraft policy why group:qa tag:testing:22\n  hsraft policy why laptop svc:web:443\n  hsraft policy why alice@example.com 10.1.2.3:22 --proto tcp"
     )]
     Why {
-        /// Source: a node, an address, or a user or tag (its first node is used)
+        /// Source: a node, an address, a user, a tag or a group
         #[arg(value_name = "SRC")]
         source: String,
         /// Destination: the same forms as the source, a service, or a domain of an app connector; optionally with :PORT
@@ -101,6 +102,9 @@ pub enum PolicyCommand {
         /// Protocol: tcp, udp, icmp or a number [default: tcp or udp]
         #[arg(long)]
         proto: Option<String>,
+        /// List the nodes of each group, tag and user
+        #[arg(long)]
+        nodes: bool,
     },
     /// Show what each node of a scenario would receive; works offline
     #[command(
@@ -117,7 +121,34 @@ pub enum PolicyCommand {
         /// Policy file (HuJSON); - reads standard input
         #[arg(short, long)]
         file: PathBuf,
+        /// List the nodes of each group, tag and user
+        #[arg(long)]
+        nodes: bool,
     },
+    /// Show who reaches a node, user, group, tag, service or subnet, and what it reaches
+    #[command(
+        after_help = "Examples:\n  hsraft policy access db1\n  hsraft policy access group:qa --file new.hujson\n  hsraft policy access '*' --csv > access.csv"
+    )]
+    Access(access::AccessArgs),
+    /// Show the access between all groups and tags
+    #[command(after_help = "Example:\n  hsraft policy matrix")]
+    Matrix {
+        /// Use this draft instead of the current policy; - reads standard input
+        #[arg(short, long)]
+        file: Option<PathBuf>,
+    },
+    /// List and edit the groups of the policy
+    #[command(alias = "group", after_help = "Example:\n  hsraft policy groups add group:qa alice")]
+    Groups(forms::FormArgs<forms::ListCommand>),
+    /// List and edit the tags of the policy and their owners
+    #[command(after_help = "Example:\n  hsraft policy tag-owners create tag:web group:ops")]
+    TagOwners(forms::FormArgs<forms::ListCommand>),
+    /// List and edit the grants of the policy
+    #[command(
+        alias = "grant",
+        after_help = "Example:\n  hsraft policy grants create --src group:qa --dst tag:testing --ip tcp:22,tcp:443"
+    )]
+    Grants(forms::FormArgs<forms::GrantCommand>),
 }
 
 /// `policy check`.
@@ -175,18 +206,26 @@ impl Bypass {
 /// Returns the exit code.
 pub async fn run(word: PolicyCommand, ctx: &CommandContext) -> Result<i32, Problem> {
     match word {
-        PolicyCommand::Why { source, destination, proto } => why(ctx, &source, &destination, proto.as_deref()).await,
+        PolicyCommand::Why { source, destination, proto, nodes } => {
+            why(ctx, &source, &destination, proto.as_deref(), nodes).await
+        }
         PolicyCommand::Preview { scenario } => preview(&read(&scenario)?, &ctx.output),
         word => carry_out(word, ctx).await.map(|()| exit::OK),
     }
 }
 
-async fn why(ctx: &CommandContext, source: &str, destination: &str, proto: Option<&str>) -> Result<i32, Problem> {
+async fn why(
+    ctx: &CommandContext,
+    source: &str,
+    destination: &str,
+    proto: Option<&str>,
+    nodes: bool,
+) -> Result<i32, Problem> {
     let mut query = url::form_urlencoded::Serializer::new(String::new());
     query.append_pair("src", source).append_pair("dst", destination);
     proto.iter().for_each(|proto| _ = query.append_pair("proto", proto));
     let answer: AccessExplanation = ctx.client.get(&format!("/api/v1/cluster/policy/why?{}", query.finish())).await?;
-    ctx.output.show_native(&answer, || why_text(&answer))?;
+    ctx.output.show_native(&answer, || access::coverage_text(&answer, nodes) + &why_text(&answer))?;
     Ok(if answer.allowed { exit::OK } else { exit::FAILED })
 }
 
@@ -238,12 +277,15 @@ async fn carry_out(word: PolicyCommand, ctx: &CommandContext) -> Result<(), Prob
         }
         PolicyCommand::Convert { file, write } => convert(&read(&file)?, write.as_deref(), &ctx.output),
         PolicyCommand::Why { .. } | PolicyCommand::Preview { .. } => unreachable!("have exit codes of their own"),
-        PolicyCommand::Impact { file } => {
-            let text = read(&file)?;
-            let impact: PolicyImpact =
-                ctx.client.post("/api/v1/cluster/policy/impact", json!({ "policy": text })).await?;
-            ctx.output.show_native(&impact, || impact_text(&impact))
+        PolicyCommand::Impact { file, nodes } => {
+            let impact: PolicyImpact = access::ask(ctx, "impact", json!({ "policy": read(&file)? })).await?;
+            ctx.output.show_native(&impact, || access::impact_text(&impact, nodes))
         }
+        PolicyCommand::Access(args) => access::review(ctx, args).await,
+        PolicyCommand::Matrix { file } => access::matrix(ctx, file.as_deref()).await,
+        PolicyCommand::Groups(args) => forms::lists(ctx, PolicySection::Groups, args).await,
+        PolicyCommand::TagOwners(args) => forms::lists(ctx, PolicySection::TagOwners, args).await,
+        PolicyCommand::Grants(args) => forms::grants(ctx, args).await,
     }
 }
 
@@ -300,7 +342,7 @@ async fn diff(ctx: &CommandContext, from: Option<u64>, to: Option<u64>, file: Op
     })
 }
 
-fn why_text(answer: &AccessExplanation) -> String {
+pub(crate) fn why_text(answer: &AccessExplanation) -> String {
     let end = |end: &api::policy::ConnectionEnd| match end.name.is_empty() || end.address.is_empty() {
         true => format!("{}{}", end.name, end.address),
         false => format!("{} ({})", end.name, end.address),
@@ -334,30 +376,6 @@ fn why_text(answer: &AccessExplanation) -> String {
     text
 }
 
-fn impact_text(impact: &PolicyImpact) -> String {
-    let names = |group: &NodeGroup| {
-        let more = group.count.saturating_sub(group.names.len());
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("{}{more}", group.names.join(", "))
-    };
-    let mut table = Table::new(["From", "To", "Gains", "Loses"]);
-    for change in &impact.changes {
-        let from = match change.from.kind {
-            PlaceKind::Node => names(&change.sources),
-            _ => format!("{} behind {}", change.from, names(&change.sources)),
-        };
-        table.row([from, names(&change.destinations), change.gains.join(", "), change.loses.join(", ")]);
-    }
-    let mut text = match impact.changes.is_empty() {
-        true => format!("No access changes ({} of nodes compared).\n", counted(impact.kinds, "group")),
-        false => table.render(),
-    };
-    if impact.omitted.count > 0 {
-        text += &format!("Not compared (expired, suspended or not approved): {}\n", names(&impact.omitted));
-    }
-    text
-}
-
 /// A file, or standard input for `-`.
 pub fn read(file: &Path) -> Result<String, Problem> {
     if file == Path::new("-") {
@@ -383,7 +401,7 @@ mod tests {
             "sources": one("router"), "from": {"kind": "subnet", "addresses": ["10.1.0.0/16"]},
             "destinations": one("exit"), "loses": ["internet *"],
         });
-        let text = |impact| impact_text(&serde_json::from_value(impact).unwrap());
+        let text = |impact| access::impact_text(&serde_json::from_value(impact).unwrap(), false);
         assert!(text(json!({"changes": [change]})).contains("10.1.0.0/16 behind router | exit"));
         assert_eq!(
             text(json!({"kinds": 1, "omitted": one("old")})),

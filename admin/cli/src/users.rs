@@ -71,6 +71,9 @@ pub enum UserCommand {
         /// Tags that a delegated administrator manages
         #[arg(long, value_delimiter = ',')]
         tags: Vec<String>,
+        /// Further tags that the managed nodes may have beside one of --tags
+        #[arg(long, value_delimiter = ',', requires = "tags")]
+        role_tags: Vec<String>,
     },
     /// Suspend a user: block the user's nodes, sessions, keys and sign-in without deleting anything
     #[command(after_help = "Example:\n  hsraft users suspend alice")]
@@ -159,9 +162,13 @@ pub async fn run(word: UserCommand, ctx: &CommandContext) -> Result<(), Problem>
             ctx.output.warn(&response.warnings);
             ctx.output.done("User destroyed")
         }
-        UserCommand::SetRole { user, role, users, tags } => {
+        UserCommand::SetRole { user, role, users, tags, role_tags } => {
             let path = format!("/api/v1/cluster/users/{}/role", escape(&user));
-            let request = json!({ "role": role, "users": users, "tags": tags });
+            let mut request = json!({ "role": role, "users": users, "tags": tags });
+            // Older members refuse the field.
+            if !role_tags.is_empty() {
+                request["roleTags"] = role_tags.into();
+            }
             let WithWarnings { reply, warnings }: WithWarnings<OneUser> = ctx.client.post(&path, request).await?;
             ctx.output.warn(&warnings);
             ctx.output.show(&reply.user, || format!("{} has the role {}\n", reply.user.name, reply.user.role))
@@ -289,7 +296,9 @@ fn table(users: &[User]) -> Table {
         let created = moment(user.created_at).unwrap_or_default();
         let name_of =
             |id: &String| users.iter().find(|it| it.id.to_string() == *id).map_or(id.clone(), |it| it.name.clone());
-        let managed = user.manages.iter().flat_map(|it| it.users.iter().map(name_of).chain(it.tags.clone()));
+        let managed = user.manages.iter().flat_map(|it| {
+            it.users.iter().map(name_of).chain(it.tags.clone()).chain(it.role_tags.iter().map(|tag| format!("+{tag}")))
+        });
         let notes: Vec<String> = managed.chain(user.suspended.then(|| "suspended".into())).collect();
         let role =
             if notes.is_empty() { user.role.to_string() } else { format!("{} ({})", user.role, notes.join(", ")) };

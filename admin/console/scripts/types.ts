@@ -13,6 +13,12 @@ const REFERENCE = '#/components/schemas/';
 /** The replies, events and requests that the console uses. Schemas that they refer to are added automatically. */
 const ROOTS = [
   'AccessExplanation',
+  'AccessMatrix',
+  'AccessReview',
+  'ConnectionDiagnosis',
+  'EditedPolicy',
+  'PolicyOverview',
+  'UserRangesList',
   'ApiKeys',
   'AuditPage',
   'CertificateStatus',

@@ -58,6 +58,7 @@
       ...t.frame,
       machine: t.frame.machines,
       add: t.add.title,
+      diagnose: t.diagnosis.title,
       login: t.login.title,
     } as unknown as Record<string, string>;
     const isWell = !cluster.status || cluster.status.verdict === 'healthy';

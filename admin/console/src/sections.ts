@@ -12,6 +12,7 @@ export const sections = {
   routes: () => import('./views/Routes.svelte'),
   services: () => import('./views/Services.svelte'),
   policy: () => import('./views/Policy.svelte'),
+  access: () => import('./views/Access.svelte'),
   settings: () => import('./views/Settings.svelte'),
   cluster: () => import('./views/Cluster.svelte'),
   log: () => import('./views/Log.svelte'),
@@ -22,6 +23,7 @@ export type Section = keyof typeof sections;
 /** Pages without a place in the head. */
 const others: Record<string, Load> = {
   machine: () => import('./views/Machine.svelte'),
+  diagnose: () => import('./views/Diagnose.svelte'),
   login: () => import('./views/Login.svelte'),
   add: () => import('./views/Add.svelte'),
 };

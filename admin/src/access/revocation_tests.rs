@@ -35,7 +35,7 @@ async fn revocations() -> Vec<(Sample, Arc<State>, u16, &'static str)> {
 }
 
 /// Every route accepts one of these, so that it is the credential that is refused.
-fn bodies() -> [Value; 11] {
+fn bodies() -> [Value; 12] {
     [
         json!({}),
         json!({ "note": "a", "user": "mia", "authId": "a", "approved": true, "ipv4": "100.64.9.9" }),
@@ -43,6 +43,7 @@ fn bodies() -> [Value; 11] {
         json!({ "approved": true }),
         json!({ "value": true }),
         json!({ "dns": [] }),
+        json!({ "src": "7", "dst": "8" }),
         json!({ "searchPaths": [] }),
         json!({ "magicDNS": false }),
         json!({ "keyType": "client", "scopes": ["dns"] }),

@@ -14,16 +14,7 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
             node.id, node.given_name
         )
     });
-    let regions = state.derp_regions().values().filter(|region| region.down).map(|region| {
-        format!(
-            "external DERP region {} ({}) does not respond, so clients use the other regions; start its relay, or \
-             remove it from derp.paths or derp.urls",
-            region.id,
-            api::terminal::clean_line(&region.code)
-        )
-    });
     duplicated
-        .chain(regions)
         .chain(super::relay_hosts::warnings(state, raft_view.now))
         .chain(super::urls::warnings(state))
         .chain(
@@ -33,11 +24,21 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         )
         .chain(crate::users::checks::warnings(state, raft_view.now))
         .chain(crate::federation::rules::warnings(state, raft_view.now))
-        .chain(no_relay(state))
-        .chain(unserved_services(state))
-        .chain(apps(state))
         .chain(upkeep(state))
         .collect()
+}
+
+/// What clients cannot use now.
+pub(super) fn outages(state: &State) -> Vec<String> {
+    let regions = state.derp_regions().values().filter(|region| region.down).map(|region| {
+        format!(
+            "external DERP region {} ({}) does not respond, so clients use the other regions; start its relay, or \
+             remove it from derp.paths or derp.urls",
+            region.id,
+            api::terminal::clean_line(&region.code)
+        )
+    });
+    regions.chain(no_relay(state)).chain(unserved_services(state)).chain(apps(state)).collect()
 }
 
 fn upkeep(state: &State) -> impl Iterator<Item = String> {

@@ -307,7 +307,8 @@ pub(super) fn name_of(state: &State, id: MemberId) -> String {
 }
 
 /// Warnings that stay until their cause is gone.
-fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
+/// All warnings, and those among them about something that does not work now.
+fn warnings(state: &State, raft_view: &RaftView) -> (Vec<String>, Vec<String>) {
     let mut warnings = Vec::new();
     let backups: Vec<(MemberId, &BackupStatus)> =
         raft_view.contacts.iter().filter_map(|(id, contact)| Some((*id, contact.backup.as_ref()?))).collect();
@@ -375,16 +376,18 @@ fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         );
     }
     warnings.extend(diagnosis::warnings(state, raft_view));
-    warnings.extend(failing_services(state, raft_view));
+    let (outside, tailnet) = (failing_services(state, raft_view), super::tailnet_warnings::outages(state));
+    warnings.extend_from_slice(&outside);
     for (id, contact) in &raft_view.contacts {
         warnings.extend(contact.unapplied_edits.iter().map(|line| format!("{}: {line}", name_of(state, *id))));
     }
     warnings.extend(super::tailnet_warnings::warnings(state, raft_view));
+    warnings.extend_from_slice(&tailnet);
     warnings.extend(super::certificates::warnings(state, raft_view));
     warnings.extend(crate::nodes::warnings::for_status(state));
     warnings.extend(crate::policies::questions::warnings(state));
     warnings.extend(state.policy_in_force().and_then(|policy| super::upgrade::loss_warning(state, policy)));
-    warnings
+    (warnings, [outside, tailnet].concat())
 }
 
 /// One line for a failure, however many members have it.
@@ -473,6 +476,7 @@ fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict
 }
 
 fn summary(state: &State, raft_view: &RaftView, verdict: &Verdict) -> ClusterSummary {
+    let (warnings, outages) = warnings(state, raft_view);
     let (voters, is_fresh) = (raft_view.voters.len() as u64, raft_view.is_fresh());
     ClusterSummary {
         verdict: Some(verdict.verdict),
@@ -487,7 +491,8 @@ fn summary(state: &State, raft_view: &RaftView, verdict: &Verdict) -> ClusterSum
         seen_ms_ago: raft_view.seen_ago.as_millis() as u64,
         is_fresh,
         backup_at: raft_view.contacts.values().filter_map(|contact| Some(contact.backup.as_ref()?.archived_at)).max(),
-        warnings: warnings(state, raft_view),
+        warnings,
+        outages,
         advice: verdict.findings.iter().map(|finding| finding.text.clone()).collect(),
     }
 }

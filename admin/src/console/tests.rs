@@ -457,11 +457,11 @@ async fn who_reaches_a_node() {
     assert_eq!(set.status, 200, "{}", set.json());
     let reach = local.get("/api/v1/cluster/policy/reach?node=3").await;
     let from = json!([
-        { "nodes": { "count": 1, "names": ["laptop"] }, "what": ["443"] },
-        { "nodes": { "count": 1, "names": ["web-2"] }, "what": ["5432"] },
+        { "nodes": { "count": 1, "names": ["laptop"], "sets": [0] }, "what": ["443"] },
+        { "nodes": { "count": 1, "names": ["web-2"], "sets": [1] }, "what": ["5432"] },
     ]);
     assert_eq!(reach["from"], from);
-    assert_eq!(reach["to"], json!([{ "nodes": { "count": 1, "names": ["web-2"] }, "what": ["5432"] }]));
+    assert_eq!(reach["to"], json!([{ "nodes": { "count": 1, "names": ["web-2"], "sets": [1] }, "what": ["5432"] }]));
     assert_eq!(local.ask("GET", "/api/v1/cluster/policy/reach", &[], "").await.status, 400);
 }
 

@@ -293,13 +293,13 @@ impl HeadscaleService for Service {
     async fn set_policy(&self, request: Request<proto::SetPolicyRequest>) -> Answer<proto::SetPolicyResponse> {
         let (api, caller, call) = self.open(request)?;
         let Reply(WithWarnings { reply, .. }) =
-            policy::set(api, caller, Json(policy::SetPolicyRequest { policy: call.policy })).await?;
+            policy::set(api, caller, Json(policy::SetPolicyRequest { policy: call.policy, etag: None })).await?;
         Ok(Response::new(proto::SetPolicyResponse { policy: reply.policy, updated_at: moment(reply.updated_at) }))
     }
 
     async fn check_policy(&self, request: Request<proto::CheckPolicyRequest>) -> Answer<proto::CheckPolicyResponse> {
         let (api, _, call) = self.open(request)?;
-        let Reply(_) = policy::check(api, Json(policy::SetPolicyRequest { policy: call.policy })).await?;
+        let Reply(_) = policy::check(api, Json(policy::SetPolicyRequest { policy: call.policy, etag: None })).await?;
         Ok(Response::new(proto::CheckPolicyResponse {}))
     }
 

@@ -1,47 +1,66 @@
 //! `/api/v1/cluster/policy`: questions about policies that Headscale has no path for.
 //!
-//! `why`, `reach` and `impact` answer from one model of what clients do with their maps: `network` for routes and peers,
-//! `inbound` for packet filters and SSH rules, `services` and `domains` for destinations that are not nodes.
+//! All answers come from one model of what clients do with their maps: `network` for routes and peers,
+//! `inbound` for packet filters and SSH rules, `services` and `domains` for destinations that are not nodes. `flows` lists
+//! the access between two subjects for `review`, `matrix` and `coverage`, and `labels` names nodes as a policy does.
 
+mod connection;
+mod coverage;
 mod delivery;
 mod difference;
 mod domains;
+mod flows;
 mod groups;
 mod impact;
 mod inbound;
+mod labels;
 mod link;
+mod matrix;
 mod network;
 mod places;
 mod reach;
+mod review;
 mod rules;
 mod service_notes;
 mod services;
+mod source_index;
+mod subject;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod why;
 
 use api::{
-    policy::{AccessExplanation, PolicyCheckReply, PolicyImpact},
+    policy::{
+        AccessExplanation, PolicyCheckReply, PolicyImpact,
+        review::{AccessMatrix, AccessReview},
+    },
     types::{Policy, WithWarnings},
 };
-use axum::{Extension, Json as Reply};
+use axum::{
+    Extension, Json as Reply,
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, State};
-use tokio::{
-    runtime::{Handle, RuntimeFlavor},
-    sync::Semaphore,
-};
 
-pub(crate) use self::network::compiled_in_force;
-use self::{network::Network, reach::NodeReach};
-use super::v1;
+use self::reach::NodeReach;
+pub(crate) use self::{
+    connection::{Connection, Path},
+    network::compiled_in_force,
+};
+use super::{
+    offload::{LONG, SHORT},
+    v1,
+};
 use crate::{
     Api,
     auth::Caller,
     nodes,
+    openapi::{Output, Signature},
     policies::warnings::policy_warnings,
-    request::{Json, PolicyJson, Query, Shared, StrictJson},
+    request::{Json, PolicyJson, Query, Shared, StrictJson, StrictPolicyJson},
     status::ApiError,
 };
 
@@ -58,8 +77,8 @@ pub(crate) async fn check(
     Json(request): PolicyJson<PolicyRequest>,
 ) -> Result<Reply<PolicyCheckReply>, ApiError> {
     let state = api.current().await?;
-    let parsed = v1::judge(&request.policy, &state)?;
-    Ok(Reply(PolicyCheckReply { warnings: policy_warnings(&parsed, &state) }))
+    let warnings = SHORT.run(|| v1::judge(&request.policy, &state).map(|it| policy_warnings(&it, &state))).await?;
+    Ok(Reply(PolicyCheckReply { warnings }))
 }
 
 /// Errors of the current policy, for the cluster status.
@@ -80,9 +99,9 @@ pub(crate) fn warnings(state: &State) -> Vec<String> {
 /// The connection to explain.
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct WhyQuery {
-    /// A node or an address.
+    /// A node, an address, a user, a tag or a group.
     src: String,
-    /// A node, an address, a service or a domain of an app connector, with or without a port.
+    /// The same, a service or a domain of an app connector, with or without a port.
     dst: String,
     proto: Option<String>,
 }
@@ -93,7 +112,7 @@ pub(crate) async fn why(
     query: Query<WhyQuery>,
 ) -> Result<Reply<AccessExplanation>, ApiError> {
     let state = api.read(&query).await?;
-    let answer = why::answer(&state, &Network::of(&state), &query.src, &query.dst, query.proto.as_deref());
+    let answer = LONG.run(|| coverage::explain(&state, &query.src, &query.dst, query.proto.as_deref())).await;
     answer.map(Reply).map_err(ApiError::invalid)
 }
 
@@ -107,11 +126,83 @@ pub(crate) struct ReachQuery {
 /// `GET /policy/reach`: who reaches a node, and whom it reaches.
 pub(crate) async fn reach(Shared(api): Shared<Api>, query: Query<ReachQuery>) -> Result<Reply<NodeReach>, ApiError> {
     let state = api.read(&query).await?;
-    Ok(Reply(reach::of(&state, nodes::find(&state, &query.node)?.id)))
+    let node = nodes::find(&state, &query.node)?.id;
+    Ok(Reply(SHORT.run(|| reach::of(&state, node)).await))
 }
 
-/// One at a time: in a large tailnet each takes a core for seconds.
-static COMPARISONS: Semaphore = Semaphore::const_new(1);
+/// Whose access to show, and under which policy.
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct ReviewRequest {
+    /// A node, user, group, tag, service, address, subnet, host or IP set, or `*` for everything.
+    subject: String,
+    /// A draft. By default, the current policy.
+    policy: Option<String>,
+}
+
+/// `POST /policy/access`.
+pub(crate) async fn review(
+    Shared(api): Shared<Api>,
+    query: Query,
+    Json(request): StrictPolicyJson<ReviewRequest>,
+) -> Result<Reply<AccessReview>, ApiError> {
+    under(&*api.read(&query).await?, request.policy, |state| review::of(state, &request.subject)).await.map(Reply)
+}
+
+pub(crate) struct Csv(String);
+
+impl IntoResponse for Csv {
+    fn into_response(self) -> Response {
+        ([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], self.0).into_response()
+    }
+}
+
+impl Output for Csv {
+    fn describe(signature: &mut Signature<'_>) {
+        signature.reply::<String>(StatusCode::OK, "text/csv");
+    }
+}
+
+/// `POST /policy/access/csv`.
+pub(crate) async fn export(
+    Shared(api): Shared<Api>,
+    query: Query,
+    Json(request): StrictPolicyJson<ReviewRequest>,
+) -> Result<Csv, ApiError> {
+    under(&*api.read(&query).await?, request.policy, |it| review::of(it, &request.subject)?.to_csv()).await.map(Csv)
+}
+
+/// The policy to show.
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct MatrixRequest {
+    /// A draft. By default, the current policy.
+    policy: Option<String>,
+}
+
+/// `POST /policy/matrix`.
+pub(crate) async fn matrix(
+    Shared(api): Shared<Api>,
+    query: Query,
+    Json(request): StrictPolicyJson<MatrixRequest>,
+) -> Result<Reply<AccessMatrix>, ApiError> {
+    under(&*api.read(&query).await?, request.policy, matrix::of).await.map(Reply)
+}
+
+/// Answers from the state as it would be with the draft.
+async fn under<T>(
+    state: &State,
+    draft: Option<String>,
+    answer: impl FnOnce(&State) -> Result<T, String>,
+) -> Result<T, ApiError> {
+    LONG.run(|| {
+        let Some(text) = draft else { return answer(state).map_err(ApiError::invalid) };
+        match state.preview(Command::SetPolicy { text: text.as_str().into(), author: "draft".into() }) {
+            Ok(state) => answer(&state).map_err(ApiError::invalid),
+            // The same checks, with hints.
+            Err(refusal) => v1::judge(&text, state).and(Err(refusal.into())),
+        }
+    })
+    .await
+}
 
 /// `POST /policy/impact`: who would gain and lose what against the policy in force.
 pub(crate) async fn impact(
@@ -119,7 +210,7 @@ pub(crate) async fn impact(
     Json(request): PolicyJson<PolicyRequest>,
 ) -> Result<Reply<PolicyImpact>, ApiError> {
     let state = api.current().await?;
-    v1::judge(&request.policy, &state)?;
+    SHORT.run(|| v1::judge(&request.policy, &state)).await?;
     compare(&state, &request.policy).await.map(Reply).map_err(ApiError::invalid)
 }
 
@@ -129,11 +220,7 @@ pub async fn nodes_losing_access(state: &state_machine::State, policy: &str) -> 
 }
 
 async fn compare(state: &state_machine::State, policy: &str) -> Result<PolicyImpact, String> {
-    if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
-        return impact::of(state, policy);
-    }
-    let _turn = COMPARISONS.acquire().await;
-    tokio::task::block_in_place(|| impact::of(state, policy))
+    LONG.run(|| impact::of(state, policy)).await
 }
 
 /// The policy version to restore.

@@ -8,7 +8,7 @@ use api::{
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, State};
+use state_machine::State;
 
 use crate::{
     Api,
@@ -70,6 +70,8 @@ pub(crate) async fn history(
 #[serde(default)]
 pub(crate) struct SetPolicyRequest {
     pub policy: String,
+    /// Not in Headscale: the policy is set only if the current one has this ETag.
+    pub etag: Option<String>,
 }
 
 /// `PUT /policy`.
@@ -78,11 +80,8 @@ pub(crate) async fn set(
     Extension(caller): Extension<Caller>,
     Json(request): StrictPolicyJson<SetPolicyRequest>,
 ) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
-    refuse_in_file_mode(&api)?;
-    let state = api.current().await?;
-    let warnings = policy_warnings(&judge(&request.policy, &state)?, &state);
-    api.propose(&caller, Command::SetPolicy { text: request.policy.as_str().into(), author: caller.by.clone() })
-        .await?;
+    let seen = request.etag.as_deref().map(crate::etag::bare);
+    let warnings = super::v2::replace(&api, &caller, &request.policy, seen).await?;
     in_force(&api, request.policy, warnings)
 }
 

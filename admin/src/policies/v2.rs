@@ -17,6 +17,7 @@ use state_machine::{Command, ObjectKind, Refusal, State};
 use super::{
     document::PolicyDocument,
     v1::{judge, refuse_in_file_mode},
+    warnings::policy_warnings,
 };
 use crate::{
     Api,
@@ -68,12 +69,12 @@ impl Output for PolicyReply {
     }
 }
 
-fn text(state: &State) -> &str {
+pub(super) fn text(state: &State) -> &str {
     state.policy().map_or(DEFAULT_POLICY, |version| &version.text)
 }
 
 /// `gitops-pusher` computes the same from its file, to tell its own writes from those of others.
-fn etag(text: &str) -> String {
+pub(super) fn etag(text: &str) -> String {
     etag_of_bytes(hujson::format(text).as_deref().unwrap_or(text))
 }
 
@@ -115,22 +116,34 @@ pub async fn set(
     refuse_query(&uri)?;
     // A provider sends nothing for the default (`reset_acl_on_destroy`).
     let requested = if requested.trim().is_empty() { DEFAULT_POLICY.to_owned() } else { requested };
-    refuse_in_file_mode(&api)?;
+    let seen = headers.get(header::IF_MATCH).and_then(|value| value.to_str().ok()).map(crate::etag::bare);
+    replace(&api, &caller, &requested, seen).await?;
+    let as_hujson = says(&headers, header::ACCEPT)
+        || (!headers.contains_key(header::ACCEPT) && says(&headers, header::CONTENT_TYPE));
+    written(&requested, as_hujson)
+}
+
+/// Sets the policy, unless its ETag differs from the one that the caller has `seen`. Returns warnings.
+pub(super) async fn replace(
+    api: &Api,
+    caller: &Caller,
+    requested: &str,
+    seen: Option<&str>,
+) -> Result<Vec<String>, ApiError> {
+    refuse_in_file_mode(api)?;
     let state = api.current().await?;
     let over = state.policy().map_or(0, |version| version.number);
-    let seen = headers.get(header::IF_MATCH).and_then(|value| value.to_str().ok()).map(crate::etag::bare);
     let fits = match seen {
         None | Some("") => true,
         // Also after a reset, so that what was destroyed can be created again.
         Some(DEFAULT_ETAG) => text(&state) == DEFAULT_POLICY,
         Some(tag) => tag == etag(text(&state)) || tag == etag_of_bytes(text(&state)),
     };
-    if fits {
-        judge(&requested, &state)?;
-    } else if caller.may_skip_log() {
+    let parsed = fits.then(|| judge(requested, &state)).transpose()?;
+    if !fits && caller.may_skip_log() {
         return Err(Refusal::Changed { what: ObjectKind::Policy }.into());
     }
-    let (text, author) = (requested.as_str().into(), caller.by.clone());
+    let (text, author) = (requested.into(), caller.by.clone());
     let command = match seen {
         // Apply refuses this and remembers it, so that a delayed copy of the request cannot succeed later.
         _ if !fits => Command::ReplacePolicy { over: u64::MAX, text: "".into(), author },
@@ -138,10 +151,8 @@ pub async fn set(
         Some(_) => Command::ReplacePolicy { over, text, author },
         None => Command::SetPolicy { text, author },
     };
-    api.propose(&caller, command).await?;
-    let as_hujson = says(&headers, header::ACCEPT)
-        || (!headers.contains_key(header::ACCEPT) && says(&headers, header::CONTENT_TYPE));
-    written(&requested, as_hujson)
+    api.propose(caller, command).await?;
+    Ok(parsed.map(|parsed| policy_warnings(&parsed, &state)).unwrap_or_default())
 }
 
 /// The result of a validation. Empty if the policy is valid.

@@ -20,7 +20,7 @@ use crate::{
 
 /// The new role.
 #[derive(Default, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["role"]))]
 pub(crate) struct SetRoleRequest {
     #[schemars(with = "state_machine::Role")]
@@ -29,6 +29,8 @@ pub(crate) struct SetRoleRequest {
     pub users: Vec<String>,
     /// The tags that a delegated administrator manages.
     pub tags: BTreeSet<String>,
+    /// Further tags that the managed nodes may have, such as `tag:web` beside `tag:testing`.
+    pub role_tags: BTreeSet<String>,
 }
 
 /// `POST /cluster/users/{user}/role`.
@@ -42,7 +44,11 @@ pub(crate) async fn set_role(
     let before = api.current().await?;
     let user = users::find(&before, &name)?;
     let managed = request.users.iter().map(|name| users::find(&before, name)).collect::<Result<Vec<_>, _>>()?;
-    let delegation = Delegation { users: managed.iter().map(|user| user.id).collect(), tags: request.tags };
+    let delegation = Delegation {
+        users: managed.iter().map(|user| user.id).collect(),
+        tags: request.tags,
+        role_tags: request.role_tags.clone(),
+    };
     api.propose(&caller, Command::SetUserRole { user: user.id, role, delegation }).await?;
     let after = api.written().with_origins();
     let mut warnings = new_policy_warnings(&before, &after);
@@ -50,6 +56,10 @@ pub(crate) async fn set_role(
     warnings.extend(
         with_role.map(|other| format!("{} has a role, and can be managed only while that role is member", other.name)),
     );
+    let has_rights = |tag: &&String| after.policy_in_force().is_some_and(|policy| policy.gives_rights_to(tag));
+    warnings.extend(request.role_tags.iter().filter(has_rights).map(|tag| {
+        format!("the policy gives {tag} access or approvals of its own, so {} can manage nodes that have it, but cannot assign it", user.name)
+    }));
     if user.role_from_provider && role.is_member() {
         warnings
             .push(format!("the next sign-in will assign the role {} again, unless you change oidc.console", user.role));

@@ -42,6 +42,7 @@ pub(crate) fn view(user: &state_machine::User) -> User {
         manages: (user.role == Role::DelegatedAdmin).then(|| Managed {
             users: user.delegation.users.iter().map(ToString::to_string).collect(),
             tags: user.delegation.tags.iter().cloned().collect(),
+            role_tags: user.delegation.role_tags.iter().cloned().collect(),
         }),
         suspended: user.suspended,
         provider_check: None,

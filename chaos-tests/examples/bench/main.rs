@@ -3,6 +3,7 @@
 //! `make bench` runs `failover`, `capacity`, `load`, `services` and `relay`. `bench state` and `bench proposals` need nothing else; the others
 //! start real members and want the `hsraft` program (beside this one, or named by HSRAFT_BIN).
 
+mod access;
 mod ageing;
 mod handover;
 mod lists;
@@ -51,6 +52,8 @@ enum Benchmark {
     Product(product::Arguments),
     /// The first byte of a list of ten thousand nodes, and the last: REST and command line.
     Lists(lists::Arguments),
+    /// Access reviews and policy impact with 1,000 rules, and what they do to writes and maps.
+    Access(access::Arguments),
     /// The gap in which nothing can be written when the leader is killed.
     Kills(product::KillArguments),
     /// What writers and clients notice when members are stopped, drained, or hand their lead over.
@@ -82,6 +85,7 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
         Benchmark::Proposals(arguments) => runtime.block_on(proposals::run(arguments)),
         Benchmark::Member(arguments) => runtime.block_on(proposals::member(arguments)),
         Benchmark::Product(arguments) => runtime.block_on(product::run(arguments)),
+        Benchmark::Access(arguments) => runtime.block_on(access::run(arguments)),
         Benchmark::Lists(arguments) => runtime.block_on(lists::run(arguments)),
         Benchmark::Ageing(arguments) => one_thread()?.block_on(ageing::run(arguments)),
         Benchmark::Placement(arguments) => one_thread()?.block_on(placement::run(arguments)),
@@ -96,7 +100,9 @@ fn all(runtime: &tokio::runtime::Runtime) -> Result<()> {
         uplink::run_in_own_network([what.into()])?;
     }
     // The last three leave this process on one core.
-    for what in ["state", "proposals", "product", "lists", "kills", "handover", "ageing", "load", "services", "relay"] {
+    for what in
+        ["state", "proposals", "product", "lists", "access", "kills", "handover", "ageing", "load", "services", "relay"]
+    {
         println!("\n== {what}");
         run(Arguments::parse_from(["bench", what]).what, runtime)?;
     }

@@ -16,6 +16,7 @@
 //! | [`ssh`] | `/machine/ssh/action/…`: SSH connections that wait for approval |
 //! | [`c2n`] | `/machine/c2n/…`: health reports that the server requests from nodes |
 //! | [`offered_services`] | the same for the services that a node offers |
+//! | [`live_questions`] | the same for the pings and questions of `hsraft diagnose` |
 //! | [`host_loss`] | notices at once that a service host was stopped |
 //! | [`route_pacing`] | limits how often an app connector's routes are written |
 //! | [`relay_hosts`] | `/machine/relay/…`: admits relay hosts, and sends them the keys of the nodes |
@@ -39,6 +40,7 @@ pub mod first_maps;
 mod host_loss;
 pub mod isolation;
 pub mod key;
+pub(crate) mod live_questions;
 pub(crate) mod login_url;
 mod map;
 pub(crate) mod member_loss;
@@ -115,6 +117,7 @@ pub struct Control {
     urls: Vec<String>,
     net: Arc<dyn world::Net>,
     relay_reports: relay_hosts::ReportLimiter,
+    open_questions: live_questions::OpenQuestions,
     route_pacing: route_pacing::RoutePacing,
     pub(crate) proxies: Arc<TrustedProxies>,
     refused_keys: refused_keys::RefusedPreAuthKeys,
@@ -213,6 +216,7 @@ impl Control {
             has_probes: parts.has_probes,
             urls: parts.urls,
             relay_reports: relay_hosts::ReportLimiter::default(),
+            open_questions: live_questions::OpenQuestions::default(),
             net: parts.net,
             route_pacing: route_pacing::RoutePacing::default(),
             proxies: Arc::new(TrustedProxies::new(parts.trusted_proxies)),

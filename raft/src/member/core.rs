@@ -92,6 +92,7 @@ pub struct MemberCore {
     pub relay_pin: watch::Sender<Option<state_machine::CertificatePin>>,
     /// What other members forward for this member's relay.
     pub relay_packets: broadcast::Sender<bytes::Bytes>,
+    pub client_questions: std::sync::OnceLock<super::client_questions::Handler>,
     pub statuses: watch::Receiver<RaftStatus>,
     pub fatal: FatalSignal,
     pub closed: DatabaseClosed,

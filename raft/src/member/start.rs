@@ -340,6 +340,7 @@ fn new_core(
         relay_pin: watch::Sender::default(),
         relay_addresses: watch::Sender::default(),
         needed_timing: watch::Sender::new(options.timing),
+        client_questions: Default::default(),
         relay_packets: tokio::sync::broadcast::Sender::new(crate::transport::RELAY_PACKETS_MAX),
         statuses,
         fatal: FatalSignal::default(),

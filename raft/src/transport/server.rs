@@ -152,6 +152,10 @@ impl Peers for PeerService {
             PeerMethod::Probe => encode(&self.0.answer_probe(from)),
             PeerMethod::Discard => encode(&()),
             PeerMethod::DialBack => encode(&address::dial_back(&self.0, &decode(&data).map_err(malformed)?).await),
+            PeerMethod::AskClient => {
+                let handler = self.0.client_questions.get().ok_or_else(|| unavailable("this member is starting"))?;
+                handler(data).await.map_err(malformed)?
+            }
             PeerMethod::Renew => encode(&self.0.renew_here().await),
             PeerMethod::TakeSealingKey => {
                 let successor = decode(&data).map_err(malformed)?;

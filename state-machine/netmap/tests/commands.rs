@@ -39,6 +39,7 @@ const EXEMPT: &[(&str, &[&str])] = &[
         "changes the same rows as refresh_user and deny_user, if any",
         &["begin_user_check", "finish_user_check", "offboard_users"],
     ),
+    ("only adds to the audit log", &["diagnose_connection"]),
     ("concerns drills", &["drill_write", "record_drill"]),
     ("concerns webhooks", &["create_webhook", "delete_webhook", "webhook_told"]),
     ("is answered in a request of its own", &["begin_ssh_check", "approve_ssh_check", "reject_ssh_check"]),

@@ -16,7 +16,7 @@ use crate::{
         bit_set::BitSet,
         classes::{ClassChange, NodeClasses},
         connectors::{self, PermittedApps},
-        explain::{self, AccessVerdict, RuleExplanation},
+        explain::{self, AccessVerdict, RuleExplanation, RuleId},
         filter::{Capabilities, FilterBuilder, FilterRule, FilterTemplate},
         indexed::{Destination, IndexedDocument},
         relations::{ClassRelations, SourceSet},
@@ -229,14 +229,37 @@ impl CompiledPolicy {
     }
 
     /// The packet filter of a node, split by the rules of the policy that it comes from.
-    pub fn filter_by_rule(&self, node: u64) -> Vec<(RuleExplanation, Vec<FilterRule>)> {
+    pub fn filter_by_rule(&self, node: u64) -> Vec<(RuleId, Vec<FilterRule>)> {
         let Some((class, node)) = self.class_of(node).zip(self.0.tailnet.nodes.get(&node)) else { return Vec::new() };
-        let program = &self.0.program;
-        let parts = program.rules.iter().enumerate().filter_map(|(number, rule)| {
+        let rules = self.0.table.rules.iter().enumerate();
+        let rules = rules.filter(|(_, it)| it.reached.contains(class as usize) || it.named.contains(class as usize));
+        let parts = rules.filter_map(|(number, _)| {
             let part = self.template_of_rules(class, number..number + 1).filter(node);
-            (!part.is_empty()).then(|| (explain::describe(program.written(rule)), part))
+            (!part.is_empty()).then_some((RuleId::Network(number), part))
         });
         parts.collect()
+    }
+
+    /// The SSH rules of a node, each with the rule of the policy that it comes from.
+    pub fn ssh_by_rule(&self, node: u64) -> Vec<(RuleId, SshRule)> {
+        self.class_of(node).map(|class| self.ssh_compiler().by_rule(class as usize)).unwrap_or_default()
+    }
+
+    /// The rule, and the names of its postures.
+    pub fn describe(&self, rule: RuleId) -> (RuleExplanation, Vec<String>) {
+        let program = &self.0.program;
+        let (explanation, postures) = match rule {
+            RuleId::Network(number) => {
+                let rule = program.written(&program.rules[number]);
+                (explain::describe(rule), rule.map(|rule| &rule.postures))
+            }
+            RuleId::Ssh(number) => {
+                let rule = &program.document.ssh[number];
+                (explain::describe_ssh(number, rule), Some(&rule.postures))
+            }
+        };
+        let postures = postures.into_iter().flat_map(BitSet::iter);
+        (explanation, postures.map(|posture| program.document.names.postures.list[posture].name.clone()).collect())
     }
 
     /// The addresses and prefixes in the sources and destinations of the rules.

@@ -50,7 +50,7 @@ pub use attribute_effects::{
 pub use checks::TESTS_FAILED;
 pub use compile::{
     connectors::PermittedApps,
-    explain::{AccessVerdict, RuleExplanation},
+    explain::{AccessVerdict, RuleExplanation, RuleId},
     filter::{Capabilities, FILE_SEND, FilterRule, FilterTemplate},
     sources::{SourceList, tailnet_addresses},
     ssh::SshRule,

@@ -235,6 +235,48 @@ impl Policy {
         self.document.names.tag_owners.keys().map(String::as_str)
     }
 
+    /// The users of each group.
+    pub fn group_members(&self, tailnet: &Tailnet) -> BTreeMap<String, BTreeSet<u64>> {
+        let mut users_of: BTreeMap<Alias, Vec<u64>> = BTreeMap::new();
+        for user in tailnet.users.values() {
+            let domain = user.domain().map(|domain| Alias::Domain(domain.to_lowercase()));
+            let groups = user.groups.iter().cloned().map(Alias::OidcGroup);
+            for alias in user.called().map(Alias::User).chain(domain).chain(groups) {
+                users_of.entry(alias).or_default().push(user.id);
+            }
+        }
+        let users = |member: &Alias| match member {
+            Alias::User(name) => users_of.get(&Alias::User(name_key(name))),
+            Alias::Domain(domain) => users_of.get(&Alias::Domain(domain.to_lowercase())),
+            other => users_of.get(other),
+        };
+        let groups = self.document.names.groups.iter();
+        groups.map(|(name, all)| (name.clone(), all.iter().filter_map(users).flatten().copied().collect())).collect()
+    }
+
+    /// The addresses of a host or an IP set.
+    pub fn addresses_named(&self, name: &str) -> Option<&[IpNet]> {
+        self.document.names.hosts.get(name).map(std::slice::from_ref).or_else(|| self.ip_set(name))
+    }
+
+    /// Whether a node gains more from the tag than that others may connect to it.
+    pub fn gives_rights_to(&self, tag: &str) -> bool {
+        let (document, alias, tag) = (&self.document, Alias::Tag(tag.to_owned()), tag.to_owned());
+        let in_rule = |rule: &Rule| {
+            let is_target = rule.targets.iter().any(|target| target.alias == alias);
+            rule.sources.contains(&alias) || rule.via.contains(&tag) || (is_target && !rule.app.is_empty())
+        };
+        let mut lists = (document.names.tag_owners.values())
+            .chain(document.approvers.iter().map(|(_, approvers)| approvers))
+            .chain([&document.exit_approvers])
+            .chain(document.service_approvers.values())
+            .chain(document.node_attributes.iter().map(|entry| &entry.targets));
+        document.rules.iter().any(in_rule)
+            || document.ssh.iter().any(|rule| rule.sources.contains(&alias) || rule.recorders.contains(&tag))
+            || document.apps.iter().any(|app| app.connectors.contains(&tag) || app.targets.contains(&alias))
+            || lists.any(|list| list.contains(&alias))
+    }
+
     /// Whether a user may give the tag: an owner, a member of an owning group, or an owner of an owning tag.
     pub fn may_own_tag(&self, user: &PolicyUser, tag: &str) -> bool {
         self.owns_tag(&Owner::User(user), tag)
@@ -334,6 +376,12 @@ impl Policy {
         };
         let entries = self.document.node_attributes.iter().filter(|entry| !entry.pools.is_empty());
         entries.filter(|entry| self.means(&entry.targets, &owner)).flat_map(|entry| entry.pools.clone()).collect()
+    }
+
+    /// The entries of `nodeAttrs` that have pools: their targets, and the pools.
+    pub fn pools_by_target(&self) -> impl Iterator<Item = (Vec<String>, &[IpNet])> {
+        let entries = self.document.node_attributes.iter().filter(|entry| !entry.pools.is_empty());
+        entries.map(|entry| (entry.targets.iter().map(ToString::to_string).collect(), &entry.pools[..]))
     }
 
     /// All pools there are.

@@ -41,6 +41,12 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         }
 
         Command::SetNodeNote { node, .. } => check.node(*node, Effect::Restricts),
+        Command::DiagnoseConnection { source, receiver, .. } => {
+            check.node(*source, Effect::Restricts).and_then(|()| match receiver {
+                Some(node) => check.node(*node, Effect::Restricts),
+                None => check.scope(Scope::Devices),
+            })
+        }
         Command::SetNodeApproval { node, approved } => {
             check.node(*node, if *approved { Effect::Admits } else { Effect::Restricts })
         }
@@ -273,6 +279,7 @@ impl Check<'_> {
     fn node_tags(&self, id: NodeId, tags: &BTreeSet<String>) -> Checked {
         self.node(id, Effect::Reassigns)?;
         require("node-tags", self.forbidden_tags(Scope::Devices, tags).is_empty(), || Denial::NodeTags)?;
+        self.new_role_tags(tags.iter().filter(|tag| !self.find_node(id).is_some_and(|node| node.tags.contains(*tag))))?;
         // Without tags the node is its user's again.
         let user = self.find_node(id).and_then(|node| node.user).filter(|_| tags.is_empty());
         user.map_or(Ok(()), |user| self.act_for(Scope::Devices, user))
@@ -316,13 +323,23 @@ impl Check<'_> {
     /// Those of the tags that the caller may not hand out.
     fn forbidden_tags(&self, scope: Scope, tags: &BTreeSet<String>) -> Vec<String> {
         let Rights { delegation, write, .. } = self.rights;
+        let is_delegated = self.rights.manages_tags(tags);
         let is_allowed = |tag: &String| match self.rights.restricting_tags() {
             Some(own) => self.state.tags_include_or_own(own, tag),
-            None => write.has(scope) || delegation.as_ref().is_some_and(|it| it.tags.contains(tag)),
+            None => write.has(scope) || delegation.as_ref().is_some_and(|it| it.tags.contains(tag) || is_delegated),
         };
         // The tags are not validated yet, and an answer has a limited size.
         let shown = |tag: &String| tag[..tag.floor_char_boundary(255)].to_owned();
         tags.iter().filter(|tag| !is_allowed(tag)).take(tailcfg::TAGS_MAX).map(shown).collect()
+    }
+
+    /// Rules cannot require two tags at once, so what they give to a role tag holds in every environment.
+    fn new_role_tags<'t>(&self, mut tags: impl Iterator<Item = &'t String>) -> Checked {
+        let Some((delegation, policy)) = self.rights.delegation.as_ref().zip(self.state.policy_in_force()) else {
+            return Ok(());
+        };
+        let tag = tags.find(|tag| delegation.role_tags.contains(*tag) && policy.gives_rights_to(tag));
+        tag.map_or(Ok(()), |tag| Err(Denial::RoleTagWithRights { tag: tag.clone() }))
     }
 
     fn key_tags(&self, scope: Scope, tags: &BTreeSet<String>) -> Checked {
@@ -456,6 +473,7 @@ impl Check<'_> {
             return self_service::check_new_key(self.state, self.now, key).map(|()| ground);
         }
         self.key_tags(Scope::AuthKeys, &key.tags)?;
+        self.new_role_tags(key.tags.iter())?;
         key.user.map_or(Ok(()), |user| self.act_for(Scope::AuthKeys, user)).map(|()| ground)
     }
 

@@ -73,6 +73,11 @@ pub enum Denial {
     KeyNotDelegated { tags: Vec<String> },
     #[error("this API key can create only untagged pre-auth keys for its own user")]
     KeyNotOwn,
+    #[error(
+        "the policy gives {tag} access or approvals of its own, which are not limited to the nodes that you manage; ask \
+         an administrator to assign it"
+    )]
+    RoleTagWithRights { tag: String },
     #[error("you do not have the scope {scope}, so you cannot grant it")]
     ClientScope { scope: String },
     #[error("only an administrator can create a personal key for another user")]

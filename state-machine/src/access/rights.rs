@@ -129,7 +129,7 @@ impl Rights {
     }
 
     pub fn manages_tags(&self, tags: &BTreeSet<String>) -> bool {
-        self.delegation.as_ref().is_some_and(|it| tags.is_subset(&it.tags))
+        self.delegation.as_ref().is_some_and(|it| it.includes(tags))
     }
 
     fn manages_user_id(&self, state: &State, user: UserId) -> bool {

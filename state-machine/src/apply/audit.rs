@@ -81,6 +81,12 @@ impl State {
         if let Command::RecordDrill { drill, verdict } = &entry.command {
             push(&mut changes, "drill", drill.clone(), None, Some(&vec![("verdict", Json::Text(verdict.clone()))]));
         }
+        if let Command::DiagnoseConnection { source, receiver, destination } = &entry.command {
+            let name = |id| self.node(id).map(|node| node.given_name.clone()).unwrap_or_default();
+            let mut facts = vec![("destination", Json::Text(destination.clone()))];
+            facts.extend(receiver.map(|node| ("receiver", Json::Text(name(node)))));
+            push(&mut changes, "diagnosis", name(*source), None, Some(&facts));
+        }
         if changes.is_empty() {
             return;
         }

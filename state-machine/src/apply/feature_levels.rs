@@ -163,6 +163,10 @@ pub enum Feature {
     IdentityLinks,
     /// The issuer of a federated identity with stored keys need not be a URL.
     PlainIssuers,
+    /// A delegation can include nodes that also have tags which it shares with others.
+    RoleTags,
+    /// Members question clients for each other, and the audit log records that.
+    LiveDiagnosis,
 }
 
 impl Feature {
@@ -235,6 +239,8 @@ impl Feature {
             | Feature::Offboarding
             | Feature::IdentityLinks
             | Feature::PlainIssuers
+            | Feature::RoleTags
+            | Feature::LiveDiagnosis
             | Feature::DrillWrites => 8,
         }
     }
@@ -261,6 +267,8 @@ impl Command {
             }
             Command::UpdateApiKey { federation: Some(rules), .. } => level_of_federation(rules),
             Command::UpdateApiKey { .. } => Feature::ApiKeyUpdates.level(),
+            Command::DiagnoseConnection { .. } => Feature::LiveDiagnosis.level(),
+            Command::SetUserRole { delegation, .. } if !delegation.role_tags.is_empty() => Feature::RoleTags.level(),
             Command::SetUserRole { .. }
             | Command::SuspendUser { .. }
             | Command::RestoreUser { .. }
@@ -386,6 +394,7 @@ fn level_if(is_used: bool, feature: Feature) -> u32 {
 fn level_of_user(user: &User) -> u32 {
     let has_role = !user.role.is_member() || user.role_from_provider || !user.delegation.is_empty();
     level_if(has_role || user.suspended, Feature::UserRoles)
+        .max(level_if(!user.delegation.role_tags.is_empty(), Feature::RoleTags))
         .max(level_if(user.renamed, Feature::UniqueUserNames))
         .max(level_if(user.suspended_by_delegate, Feature::CallersInLog))
 }

@@ -79,6 +79,11 @@ impl State {
         self.replace_node(&node.clone(), Node { note, ..node })
     }
 
+    pub(super) fn diagnose_connection(&self, source: NodeId, destination: &str) -> CommandResult {
+        self.known_node(source)?;
+        check_text(ObjectKind::Node, "destination", destination, NOTE_BYTES_MAX).map(|_| Outcome::Done)
+    }
+
     pub(super) fn delete_node(&mut self, id: NodeId) -> CommandResult {
         self.known_node(id)?;
         self.drop_node(id);

@@ -25,7 +25,11 @@ impl State {
             let why = reason::role_and_delegation();
             return Err(invalid(ObjectKind::User, why));
         }
-        self.check_tags(&delegation.tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
+        let Delegation { tags, role_tags, .. } = delegation;
+        if (tags.is_empty() && !role_tags.is_empty()) || !tags.is_disjoint(role_tags) {
+            return Err(invalid(ObjectKind::User, reason::role_tags_alone()));
+        }
+        self.check_tags(tags).and_then(|()| self.check_tags(role_tags)).map_err(|why| invalid(ObjectKind::Tag, why))?;
         delegation.users.iter().try_for_each(|user| self.known_user(*user).map(drop))
     }
 

@@ -83,11 +83,20 @@ impl FromStr for Role {
 pub struct Delegation {
     pub users: BTreeSet<UserId>,
     pub tags: BTreeSet<String>,
+    /// Tags that a managed node may have beside one of `tags`.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub role_tags: BTreeSet<String>,
 }
 
 impl Delegation {
+    /// Whether it includes an object with these tags.
+    pub fn includes(&self, tags: &BTreeSet<String>) -> bool {
+        (tags.is_empty() || !tags.is_disjoint(&self.tags))
+            && tags.difference(&self.tags).all(|tag| self.role_tags.contains(tag))
+    }
+
     pub fn is_empty(&self) -> bool {
-        self.users.is_empty() && self.tags.is_empty()
+        self.users.is_empty() && self.tags.is_empty() && self.role_tags.is_empty()
     }
 }
 

@@ -84,6 +84,10 @@ impl Generator {
                 1 if state.revision().0 % 3 == 1 => {
                     Command::DrillWrite { drill: "d".into(), writer: 0, serial: self.rng.below(5) as u32 }
                 }
+                1 if state.revision().0 % 6 == 2 => {
+                    let source = state.nodes().keys().next().copied().unwrap_or_default();
+                    Command::DiagnoseConnection { source, receiver: Some(NodeId(2)), destination: "web:443".into() }
+                }
                 1 if state.revision().0 % 3 == 2 => Command::RecordDrill { drill: "d".into(), verdict: "PASS".into() },
                 1 => Command::RelayHealth { member: self.member(state), responds: self.rng.often(40) },
                 188..198 if state.has(Feature::Offboarding) => self.identity_command(state),

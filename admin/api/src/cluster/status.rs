@@ -124,6 +124,9 @@ pub struct ClusterSummary {
     pub backup_at: Option<Timestamp>,
     /// Warnings that do not stop the cluster from working.
     pub warnings: Vec<String>,
+    /// Those of `warnings` that say that something is down, such as a service, an app or the identity provider.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outages: Vec<String>,
     /// Problems with individual members, each with the recommended action.
     pub advice: Vec<String>,
 }

@@ -147,6 +147,16 @@ impl fmt::Display for Access {
 }
 
 impl Access {
+    /// Whether it lets traffic of a protocol through: to this port, or to any.
+    pub fn allows(&self, protocol: &str, port: Option<u16>) -> bool {
+        let has_port = |span: &str| {
+            let (first, last) = span.split_once('-').unwrap_or((span, span));
+            span == "*" || port.is_none() || (first.parse().ok()..=last.parse().ok()).contains(&port)
+        };
+        let is_listed = self.protocols.iter().any(|it| it == protocol) && self.ports.split(',').any(has_port);
+        self.kind == AccessKind::Traffic && (is_listed || protocol.contains("icmp"))
+    }
+
     fn ssh_words(&self) -> Vec<String> {
         let mut words = vec![if self.check { "ssh after a check as" } else { "ssh as" }.to_owned()];
         words.push(if self.name == "*" { "any user but root".to_owned() } else { self.name.clone() });

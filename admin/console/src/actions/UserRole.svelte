@@ -23,6 +23,8 @@
   let role = $state<Role>(user.role ?? 'member');
   let names = $state(managed.map(({ name }) => name));
   let tags = $state(user.manages?.tags ?? []);
+  let roleTags = $state(user.manages?.roleTags ?? []);
+  let roleInput = $state<TagInput>();
   let nameInput = $state<TagInput>();
   let tagInput = $state<TagInput>();
   let isEmpty = $state(false);
@@ -30,12 +32,20 @@
   const isDelegated = $derived(role === 'delegated-admin');
   const listed = (flag: string, words: string[]) => (isDelegated && words.length > 0 ? [flag, words.join(',')] : []);
   const line = $derived(
-    command('users', 'set-role', user.id, role, ...listed('--users', names), ...listed('--tags', tags)),
+    command(
+      'users',
+      'set-role',
+      user.id,
+      role,
+      ...listed('--users', names),
+      ...listed('--tags', tags),
+      ...listed('--role-tags', roleTags),
+    ),
   );
 
   function isValid(): boolean {
     if (!isDelegated) return true;
-    if (!nameInput?.finish() || !tagInput?.finish()) return false;
+    if (!nameInput?.finish() || !tagInput?.finish() || !roleInput?.finish()) return false;
     isEmpty = names.length + tags.length === 0;
     return !isEmpty;
   }
@@ -47,7 +57,9 @@
     const notice = { text: t.users.roleDone(user.name, t.roles.names[role]), command: line };
     // By id, because a name of digits would be read as one.
     const users = names.map((name) => [...managed, ...members].find((one) => one.name === name)?.id ?? name);
-    const { warnings = [] } = await set(isDelegated ? { role, users, tags } : { role });
+    const { warnings = [] } = await set(
+      isDelegated ? { role, users, tags, ...(roleTags.length > 0 && { roleTags }) } : { role },
+    );
     // One's own rights may be gone, and a role that is set here no longer follows the login provider.
     const undo = isSelf || user.roleFromProvider ? {} : { undo: () => set({ role: user.role, ...user.manages }) };
     changes.tell({ ...notice, details: warnings, ...undo });
@@ -95,6 +107,18 @@
         placeholder="tag:staging"
         check={(word) => tagProblem(t, word, null)}
       />
+    </div>
+    <div class="managed">
+      <strong>{t.users.roleTags}</strong>
+      <TagInput
+        bind:this={roleInput}
+        bind:values={roleTags}
+        known={(facets.value?.tags ?? []).map(({ name }) => name)}
+        label={t.users.roleTags}
+        placeholder="tag:web"
+        check={(word) => tagProblem(t, word, null)}
+      />
+      <span class="soft">{t.users.roleTagsHint}</span>
     </div>
     {#if isEmpty && names.length + tags.length === 0}<p class="bad" role="alert">{t.add.needOwner}</p>{/if}
   {/if}

@@ -87,6 +87,41 @@ export interface AccessChange {
 }
 
 /**
+ * What one rule allows each source at each destination other than itself.
+ */
+export interface AccessEntry {
+  /**
+   * All with the same `to`.
+   */
+  access: Access[];
+  /**
+   * Nodes or services. For a subnet or the internet, the routers.
+   */
+  destinations: NodeGroup;
+  /**
+   * Where the packets come from: the sources themselves, or addresses behind them.
+   */
+  from: Place;
+  /**
+   * The rule's line, or 0 if the policy has no rules.
+   */
+  line: number;
+  /**
+   * A source must meet one of these postures. Nodes that meet none are not among the sources.
+   */
+  postures: string[];
+  /**
+   * The rule's location, such as `grants[3]` or `ssh[0]`.
+   */
+  rule: string;
+  sources: NodeGroup;
+  /**
+   * `access` as English text.
+   */
+  what: string[];
+}
+
+/**
  * An explanation of whether a source can reach a destination.
  */
 export interface AccessExplanation {
@@ -103,6 +138,11 @@ export interface AccessExplanation {
    * The application capabilities that the source has at the destination, such as that of Taildrop.
    */
   capabilities: string[];
+  /**
+   * The answer for all nodes, if an end is a user, tag or group. The other fields concern one pair: the first nodes of
+   * users and tags, or with a group a pair that is not allowed, if there is one.
+   */
+  coverage?: Coverage | null;
   destination: ConnectionEnd;
   /**
    * Conditions outside the policy that affect the connection, such as offline nodes, expired keys and routes that no
@@ -136,6 +176,57 @@ export type AccessKind =
   'traffic' | 'ssh' | 'app' | 'route' | 'peer' | 'attribute' | 'approval' | 'hosting' | 'connector';
 
 /**
+ * The access between the nodes of groups and tags.
+ */
+export interface AccessMatrix {
+  access: Access[];
+  /**
+   * The pairs that have any access.
+   */
+  cells: MatrixCell[];
+  /**
+   * The number of nodes for each of `names`.
+   */
+  counts: number[];
+  /**
+   * The groups and tags that have nodes, and `autogroup:member`.
+   */
+  names: string[];
+  /**
+   * `access` as English text.
+   */
+  what: string[];
+}
+
+/**
+ * The access to and from a subject.
+ */
+export interface AccessReview {
+  /**
+   * Who reaches the subject.
+   */
+  inbound: AccessEntry[];
+  /**
+   * How many of its nodes can connect.
+   */
+  nodes: number;
+  /**
+   * The subject's nodes that are expired, suspended or awaiting approval, and so have no access.
+   */
+  omitted: NodeGroup;
+  /**
+   * What the subject reaches. Empty for `*`, whose `inbound` has all access.
+   */
+  outbound: AccessEntry[];
+  sets: NodeSet[];
+  subject: string;
+  /**
+   * The subject's users without a node that can connect. Their access is not listed.
+   */
+  usersWithoutNodes: string[];
+}
+
+/**
  * An injected fault.
  */
 export interface ActiveFault {
@@ -147,6 +238,14 @@ export interface ActiveFault {
  * IPv4 or IPv6.
  */
 export type AddressFamily = 'ipv4' | 'ipv6';
+
+/**
+ * An `ipPool` of `nodeAttrs`.
+ */
+export interface AddressPool {
+  ranges: IpNet[];
+  targets: string[];
+}
 
 /**
  * A group of nodes and the traffic that is allowed from or to them.
@@ -207,6 +306,24 @@ export interface ApiKeys {
    * Not in Headscale: the value to pass as `after` for the next page, if there is one.
    */
   next?: string;
+}
+
+/**
+ * A connector of an app.
+ */
+export interface AppConnectorNode {
+  id: string;
+  name: string;
+  online: boolean;
+}
+
+/**
+ * An app of app connectors.
+ */
+export interface AppOverview {
+  connectors: AppConnectorNode[];
+  domains: string[];
+  name: string;
 }
 
 /**
@@ -482,6 +599,10 @@ export interface ClusterSummary {
    */
   leadingSecs: number;
   /**
+   * Those of `warnings` that say that something is down, such as a service, an app or the identity provider.
+   */
+  outages?: string[];
+  /**
    * The number of voters that a write requires.
    */
   quorum: number;
@@ -512,6 +633,29 @@ export interface ClusterSummary {
 export type ClusterVerdict = 'healthy' | 'degraded' | 'no_quorum';
 
 /**
+ * The checks, in their order.
+ */
+export type ConnectionCheck = 'registration' | 'policy' | 'map' | 'settings' | 'route' | 'ping' | 'refusals';
+
+/**
+ * The result of checking a connection with its clients.
+ */
+export interface ConnectionDiagnosis {
+  /**
+   * The index of the finding that sums it up: the first failure, a refusal by a firewall, or the result of the ping.
+   */
+  conclusion: number;
+  /**
+   * In the order of the checks, at least one for each.
+   */
+  findings: ConnectionFinding[];
+  /**
+   * The rules, for callers who may read the policy.
+   */
+  policy: AccessExplanation | null;
+}
+
+/**
  * One end of a connection.
  */
 export interface ConnectionEnd {
@@ -525,9 +669,57 @@ export interface ConnectionEnd {
   name: string;
 }
 
+/**
+ * One result of a check.
+ */
+export interface ConnectionFinding {
+  check: ConnectionCheck;
+  /**
+   * A stable name, such as `shieldsUp`. Later versions may add others.
+   */
+  code: string;
+  /**
+   * A command for the remedy. May be empty.
+   */
+  command: string;
+  /**
+   * A value that belongs to the code, such as a route, or a path with its latency.
+   */
+  detail: string;
+  /**
+   * The node that it concerns.
+   */
+  node: string;
+  /**
+   * What to do, in English. May be empty.
+   */
+  remedy: string;
+  status: FindingStatus;
+  /**
+   * What was found, in English.
+   */
+  text: string;
+}
+
 export interface Count {
   count: number;
   name: string;
+}
+
+/**
+ * Which nodes of a user, tag or group the policy allows a connection.
+ */
+export interface Coverage {
+  allowed: AccessEntry[];
+  /**
+   * Only `sources` and `destinations` are set, and only for ends that are nodes.
+   */
+  denied: AccessEntry[];
+  /**
+   * The nodes that are expired, suspended or awaiting approval.
+   */
+  omitted: NodeGroup;
+  sets: NodeSet[];
 }
 
 /**
@@ -613,6 +805,32 @@ export interface DrillStatus {
    * With `token=true`.
    */
   token: string | null;
+}
+
+/**
+ * A policy after an edit. Nothing has been set.
+ */
+export interface EditedPolicy {
+  /**
+   * The number of rules in `acls`, which only the text shows.
+   */
+  acls: number;
+  /**
+   * The lines in which it differs from the current policy.
+   */
+  diff: string;
+  /**
+   * The ETag of the current policy.
+   */
+  etag: string;
+  grants: ListedGrant[];
+  groups: NamedList[];
+  /**
+   * Whether this member reads the policy from a file, in which the change must be made.
+   */
+  managedInFile: boolean;
+  policy: string;
+  tagOwners: NamedList[];
 }
 
 /**
@@ -711,6 +929,22 @@ export interface Finding {
 }
 
 /**
+ * How a check ended.
+ */
+export type FindingStatus = 'ok' | 'warning' | 'failed' | 'notChecked';
+
+/**
+ * The lists of a grant. In an edit, null keeps a list and an empty list removes it.
+ */
+export interface GrantFields {
+  dst: string[] | null;
+  ip: string[] | null;
+  src: string[] | null;
+  srcPosture: string[] | null;
+  via: string[] | null;
+}
+
+/**
  * A node's home DERP region.
  */
 export interface HomeRelay {
@@ -785,9 +1019,24 @@ export interface KeyCreator {
 export type LinkState = 'up' | 'broken' | 'unknown';
 
 /**
+ * A grant of the policy.
+ */
+export interface ListedGrant {
+  /**
+   * The names of its application capabilities, which an edit leaves as they are.
+   */
+  apps: string[];
+  fields: GrantFields;
+}
+
+/**
  * The users and tags that a delegated administrator manages.
  */
 export interface Managed {
+  /**
+   * Further tags that the managed nodes may have.
+   */
+  roleTags?: string[];
   tags: string[];
   /**
    * The ids of the managed users.
@@ -841,6 +1090,32 @@ export interface MatchedRule {
    */
   rule: string;
   shown: string;
+}
+
+/**
+ * The access from one group or tag to another.
+ */
+export interface MatrixCell {
+  /**
+   * What a rule allows from all nodes of the source to all nodes of the destination, as indexes of `access`.
+   */
+  all: number[];
+  /**
+   * An index of `names`.
+   */
+  destination: number;
+  /**
+   * The lines of the rules.
+   */
+  lines: number[];
+  /**
+   * What rules allow between some of those nodes.
+   */
+  some: number[];
+  /**
+   * An index of `names`.
+   */
+  source: number;
 }
 
 /**
@@ -1018,6 +1293,14 @@ export interface MemberVersion {
  */
 export interface Named {
   id: string;
+  name: string;
+}
+
+/**
+ * A group with its members, or a tag with its owners.
+ */
+export interface NamedList {
+  members: string[];
   name: string;
 }
 
@@ -1213,9 +1496,17 @@ export interface NodeDetailsReply {
 export interface NodeGroup {
   count: number;
   /**
+   * Further indexes, of nodes to leave out. An access review has none.
+   */
+  except?: number[];
+  /**
    * The names of the first 20 nodes.
    */
   names: string[];
+  /**
+   * All nodes, as indexes of the reply's `sets`, which may overlap.
+   */
+  sets?: number[];
 }
 
 /**
@@ -1263,6 +1554,7 @@ export interface NodeReach {
    * The services that the node may use.
    */
   services: UsableService[];
+  sets: NodeSet[];
   to: AllowedServices[];
 }
 
@@ -1313,6 +1605,36 @@ export interface NodeRow {
    * The number of warnings that the client reports.
    */
   warnings: number;
+}
+
+/**
+ * Nodes under the name by which a policy knows them, or one service.
+ */
+export interface NodeSet {
+  /**
+   * A group, a user, a tag, several tags joined by `+`, `autogroup:member`, `*` or a service.
+   */
+  name: string;
+  /**
+   * The names of the nodes. Empty for a service.
+   */
+  nodes: string[];
+  /**
+   * For a tag: the other tags of its nodes, with the number of nodes that have each.
+   */
+  otherTags: {
+    [k: string]: number;
+  };
+  /**
+   * How many nodes the name stands for. More than `nodes` has if only some are meant.
+   */
+  total: number;
+  /**
+   * The users of the nodes, with the number of nodes of each.
+   */
+  users: {
+    [k: string]: number;
+  };
 }
 
 /**
@@ -1456,6 +1778,24 @@ export interface PolicyImpact {
    * The nodes that were not compared because they are expired, suspended or awaiting approval.
    */
   omitted: NodeGroup;
+  /**
+   * The groups, tags and users that `sets` of the changes refer to.
+   */
+  sets: NodeSet[];
+}
+
+/**
+ * The groups, address pools and apps of the current policy.
+ */
+export interface PolicyOverview {
+  apps: AppOverview[];
+  /**
+   * The groups of each user who is in any, by the user's id.
+   */
+  groupsOfUsers: {
+    [k: string]: string[];
+  };
+  pools: AddressPool[];
 }
 
 /**
@@ -2253,6 +2593,24 @@ export interface UserCount {
   count: number;
   id: string;
   name: string;
+}
+
+/**
+ * The address ranges for a user's new nodes.
+ */
+export interface UserRanges {
+  /**
+   * Prefixes such as `100.64.8.0/24`. Empty means the whole address space of the tailnet.
+   */
+  ranges: string[];
+  user: string;
+}
+
+/**
+ * A list of the users that have address ranges.
+ */
+export interface UserRangesList {
+  users: UserRanges[];
 }
 
 /**

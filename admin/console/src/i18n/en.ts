@@ -87,6 +87,7 @@ export const en = {
     switched: (member: string) => `Switched to ${member}. Nothing was lost.`,
     openAt: 'Open this page on',
     slowChange: 'Still sending. A member is not responding, so the others are being tried.',
+    access: 'Access',
   },
 
   verdict: {
@@ -108,7 +109,7 @@ export const en = {
     notes: 'Recommendations',
     silent: (name: string, span: string) => `${name} has not responded for ${span}`,
     replace:
-      'Start the member or check its network. If it is permanently lost, run this command to admit a replacement:',
+      'Start the member or check its network. If it is permanently lost, run this command, and on the new host the join line that it prints, with --replace:',
     neverHeard: (name: string) => `${name} has not been seen since the current leader took over`,
     diskFull: (name: string, free: string) =>
       `The disk of ${name} is almost full (${free} free): it accepts no changes`,
@@ -140,6 +141,7 @@ export const en = {
       process_hangs: (name: string) => `The process of ${name} is not responding`,
       stale: (name: string) => `${name} is too far behind to serve clients`,
     },
+    outages: (count: number) => s(count, 'problem'),
   },
 
   machines: {
@@ -477,6 +479,8 @@ export const en = {
     restoreText: 'The user’s machines, keys and role work again, and the user can sign in. Expired keys stay expired.',
     restoreSubmit: 'Restore',
     restored: (name: string) => `${name} is restored`,
+    roleTags: 'Role tags',
+    roleTagsHint: 'Further tags that a machine may have beside a managed tag.',
   },
 
   keys: {
@@ -662,6 +666,9 @@ export const en = {
     toApprove: 'Awaiting approval only',
     empty: 'No routes',
     emptyNext: 'To advertise a subnet, run this command on a machine in that subnet:',
+    app: (name: string) => `App: ${name}`,
+    noConnector: 'No connector is online',
+    learned: (count: number) => `Show the addresses that connectors have learned (${count})`,
   },
 
   access: {
@@ -706,10 +713,11 @@ export const en = {
     tabAsk: 'Access',
     tabHistory: 'History',
     effectNone: 'Nobody gains or loses access.',
+    except: 'except',
     effectIntro: 'For the current machines:',
     gains: 'Gained:',
     loses: 'Lost:',
-    askFrom: 'From (machine, user, tag or address)',
+    askFrom: 'From (machine, user, group, tag or address)',
     askTo: 'To (optionally with a port, such as web1:443 or svc:web:443)',
     ask: 'Check access',
     allowed: (source: string, destination: string) => `${source} can reach ${destination}`,
@@ -738,6 +746,13 @@ export const en = {
     tryOnly: 'Edit the text to see who would gain and lose access. Your role cannot apply it.',
     omitted: 'These machines were not compared because they are expired, suspended or awaiting approval:',
     through: (names: string) => `Through ${names}`,
+    example: 'For example:',
+    condition: (condition: string, actual: string) => `Requires ${condition} (actual: ${actual})`,
+    draftAccess: 'See all access under this draft',
+    showChange: 'Show change…',
+    inFile: 'The policy is managed in a file',
+    inFileNext: 'Make this change in the file of policy.path, then run: hsraft settings reload',
+    download: 'Download the new file',
   },
 
   /** The editor's own words, by its English ones. */
@@ -756,6 +771,79 @@ export const en = {
     'Go to line': 'Go to line',
     go: 'go',
     '$ unchanged lines': '$ unchanged lines',
+  },
+
+  ranges: {
+    title: 'Address ranges',
+    hint: 'New machines get their addresses here. Tagged machines do not use the range of a user.',
+    source: 'Set by',
+  },
+
+  review: {
+    subject: 'Machine, user, group, tag, service or subnet',
+    show: 'Show access',
+    draft: 'Use my unapplied draft',
+    everything: 'All access',
+    inbound: (name: string) => `Who reaches ${name}`,
+    outbound: (name: string) => `What ${name} reaches`,
+    from: 'From',
+    to: 'To',
+    rule: 'Rule',
+    none: 'No access',
+    someOf: (count: number, total: number) => `${count} of ${s(total, 'machine')}`,
+    posture: (names: string) => `only with ${names}`,
+    omitted: 'No access (expired, suspended or awaiting approval):',
+    withoutMachines: (names: string) => `Not listed, because they have no machine that can connect: ${names}`,
+    graph: 'Graph',
+    graphHint: 'The tables below have the same access as text, with the machines that each rule concerns.',
+    matrix: 'Matrix',
+    matrixHint: 'Select a cell to see its ports and rules, or a name to see its graph.',
+    rows: 'From (rows)',
+    columns: 'To (columns)',
+    all: 'All machines',
+    some: 'Some machines',
+    refresh: 'Refresh',
+    csv: 'Export CSV',
+  },
+
+  forms: {
+    tab: 'Forms',
+    section: 'Section',
+    filter: 'Filter',
+    groups: 'Groups',
+    tagOwners: 'Tag owners',
+    grants: 'Grants',
+    create: 'New…',
+    members: 'Members',
+    owners: 'Owners',
+    ports: 'Ports, such as tcp:22, 8000-8100 or *',
+    via: 'Through routers with these tags (optional)',
+    postures: 'Required postures, any one of them (optional)',
+    submit: 'Update draft',
+    hint: 'This changes the text. Nothing takes effect until you apply it.',
+    outdated: 'The policy changed in the meantime, so this edit was not made. Please repeat it.',
+    acls: (count: number) => `The text also has ${s(count, 'rule')} in acls.`,
+  },
+
+  diagnosis: {
+    title: 'Diagnose a connection',
+    intro: 'Asks both machines for their settings and sends a real ping. The log records each diagnosis.',
+    protocol: 'Protocol',
+    run: 'Diagnose',
+    running: 'Waiting for the machines, up to 15 seconds…',
+    remedy: (text: string) => `Remedy: ${text}`,
+    check: 'Check',
+    result: 'Result',
+    checks: {
+      registration: 'Registration',
+      policy: 'Policy',
+      map: 'Network map',
+      settings: 'Settings',
+      route: 'Route',
+      ping: 'Ping',
+      refusals: 'Refusals',
+    },
+    statuses: { ok: 'OK', warning: 'Warning', failed: 'Failed', notChecked: 'Not checked' },
   },
 
   settings: {
@@ -1079,6 +1167,7 @@ export const en = {
       attribute: 'Machine attribute',
       webhook: 'Webhook',
       drill: 'Drill',
+      diagnosis: 'Diagnosis',
       'relay host': 'Relay host',
       'relay region': 'Relay region',
       settings: 'Settings',

@@ -9,17 +9,18 @@
     prominent?: boolean;
     /** Something in it is still to come, so there is nothing to copy. */
     isPreview?: boolean;
+    isWhole?: boolean;
   }
-  let { text, title = '', prominent = false, isPreview = false }: Props = $props();
+  let { text, title = '', prominent = false, isPreview = false, isWhole = false }: Props = $props();
   const LINES = 4;
   const lines = $derived(text.split('\n'));
-  const shown = $derived(lines.length > LINES ? [...lines.slice(0, LINES - 1), '…'] : lines);
+  const shown = $derived(lines.length > LINES && !isWhole ? [...lines.slice(0, LINES - 1), '…'] : lines);
 </script>
 
 <div class="command" class:prominent class:soft={isPreview}>
   {#if title}<span class="title">{title}</span>{/if}
   <!-- svelte-ignore a11y_no_noninteractive_tabindex -->
-  <pre tabindex="0" aria-label={title || lang.t.common.command}>{shown.join('\n')}</pre>
+  <pre tabindex="0" class:whole={isWhole} aria-label={title || lang.t.common.command}>{shown.join('\n')}</pre>
   {#if !isPreview}<Copy {text} small={!prominent} />{/if}
 </div>
 
@@ -50,6 +51,10 @@
     white-space: pre-wrap;
     overflow-wrap: anywhere;
     scrollbar-width: thin;
+  }
+
+  .whole {
+    max-height: none;
   }
 
   .prominent {

@@ -15,7 +15,7 @@
   const RECORDS = '/api/v1/cluster/dns/records';
   const t = $derived(lang.t);
   const mayChange = $derived(session.may.write('dns'));
-  const found = resource(async () => (await client.get<ExtraRecords>(RECORDS)).records, ['settings']);
+  const found = resource(() => client.get<ExtraRecords>(RECORDS), ['settings']);
 
   /** The records that the open form replaces: none, or one. */
   let replaced = $state.raw<ExtraRecord[] | null>(null);
@@ -34,7 +34,7 @@
     curl('PATCH', session.serverUrl + RECORDS, { remove, add });
 
   async function change(remove: ExtraRecord[], add: ExtraRecord[], text: string) {
-    const before = found.value ?? [];
+    const before = found.value?.records ?? [];
     const { records } = await send(remove, add);
     // Undo must not remove a record that was there already.
     const isSame = (one: ExtraRecord, other: ExtraRecord) => one.name === other.name && one.value === other.value;
@@ -52,7 +52,8 @@
     {#if mayChange}<Deed onclick={() => begin()}>{t.records.add}</Deed>{/if}
   </header>
   <Loading of={found}>
-    {#snippet children(records)}
+    {#snippet children({ records: addresses, aliases = {} })}
+      {@const records = [...addresses, ...Object.entries(aliases).map(([name, value]) => ({ name, value }))]}
       {#if records.length === 0}
         <Empty title={t.records.none} />
       {:else}
@@ -67,12 +68,13 @@
               </thead>
               <tbody>
                 {#each rows as record, index (index)}
+                  {@const isAlias = index >= addresses.length}
                   <tr>
                     <td class="mono"><bdi>{record.name}</bdi></td>
-                    <td data-label={t.keys.kind}>{record.value.includes(':') ? 'AAAA' : 'A'}</td>
+                    <td data-label={t.keys.kind}>{isAlias ? 'CNAME' : record.value.includes(':') ? 'AAAA' : 'A'}</td>
                     <td data-label={t.machines.address}><span class="mono">{record.value}</span></td>
                     <td class="does">
-                      {#if mayChange}
+                      {#if isAlias}<span class="soft mono">dns.extra_records</span>{:else if mayChange}
                         <Deed isSmall label="{t.common.edit} {record.name}" onclick={() => begin(record)}>
                           {t.common.edit}
                         </Deed>

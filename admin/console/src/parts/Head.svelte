@@ -108,7 +108,7 @@
   }
 
   nav a {
-    padding: 0.72rem 0.5rem;
+    padding: 0.72rem 0.38rem;
     border-bottom: 2px solid transparent;
     color: var(--soft);
     white-space: nowrap;

@@ -11,15 +11,19 @@
   let { children }: { children: Snippet } = $props();
   const t = $derived(lang.t);
   const status = $derived(cluster.status);
+  const outages = $derived(status?.summary.outages ?? []);
+  const notes = $derived(status?.summary.warnings.filter((warning) => !outages.includes(warning)) ?? []);
   const found = $derived(status ? reasons(t, status) : []);
   const others = $derived((status?.members ?? []).filter((member) => member.clientUrl && !member.me));
 </script>
 
 <Popup className="health">
-  {#snippet button()}{@render children()}{/snippet}
+  {#snippet button()}{@render children()}{#if outages.length > 0}<span class="tag warn outages">
+        ▲ {t.verdict.outages(outages.length)}
+      </span>{/if}{/snippet}
   <div class="sheet">
     {#if cluster.isUnreachable}<p>{t.verdict.tryingMembers}</p>{/if}
-    {#if found.length > 0}
+    {#if found.length + outages.length > 0}
       <h2>{t.verdict.reasons}</h2>
       <ul>
         {#each found as { text, detail, command, hint } (text)}
@@ -29,12 +33,13 @@
             {#if command}<Command text={command} title={hint ?? ''} />{/if}
           </li>
         {/each}
+        {#each outages as outage, index (index)}<li lang="en">{outage}</li>{/each}
       </ul>
     {/if}
-    {#if status && status.summary.warnings.length > 0}
+    {#if notes.length > 0}
       <h2>{t.verdict.notes}</h2>
       <ul class="soft">
-        {#each status.summary.warnings as warning (warning)}<li lang="en">{warning}</li>{/each}
+        {#each notes as warning (warning)}<li lang="en">{warning}</li>{/each}
       </ul>
     {/if}
     {#if status}
@@ -52,6 +57,17 @@
 </Popup>
 
 <style>
+  @media (max-width: 700px) {
+    :global(button):has(> .outages) {
+      flex-wrap: wrap;
+      justify-content: start;
+    }
+  }
+
+  .outages {
+    flex: none;
+  }
+
   .sheet {
     display: grid;
     gap: 0.6rem;

@@ -1,11 +1,11 @@
 <script lang="ts">
-  import type { AllowedServices } from '../api/types';
+  import type { AllowedServices, NodeSet } from '../api/types';
   import { lang } from '../i18n/index.svelte';
+  import NodeSets from './NodeSets.svelte';
 
   /** Groups of machines that the policy does not tell apart, and what of it they may reach. */
-  let { of }: { of: AllowedServices[] } = $props();
+  let { of, sets = [] }: { of: AllowedServices[]; sets?: NodeSet[] } = $props();
   const t = $derived(lang.t);
-  const NAMES = 6;
 </script>
 
 {#if of.length === 0}
@@ -14,12 +14,7 @@
   <ul>
     {#each of as { nodes, what }, index (index)}
       <li>
-        <span title={nodes.names.join(', ')}>
-          <bdi>{nodes.names.slice(0, NAMES).join(', ')}</bdi>
-          {#if nodes.count > NAMES}<span class="soft">
-              {t.common.andMore(nodes.count - Math.min(NAMES, nodes.names.length))}
-            </span>{/if}
-        </span>
+        <NodeSets group={nodes} {sets} />
         <span class="mono soft">{what.map((one) => (one === '*' ? t.machine.allPorts : one)).join(', ')}</span>
       </li>
     {/each}

@@ -14,7 +14,9 @@
   const id = $props.id();
   let typed = $state('');
   let wrong = $state('');
-  const offered = $derived(known.filter((word) => !values.includes(word)).slice(0, 200));
+  const offered = $derived(
+    known.filter((word) => !values.includes(word) && word.toLowerCase().includes(typed.toLowerCase())).slice(0, 200),
+  );
 
   export function finish(): boolean {
     const word = typed.trim();
@@ -65,9 +67,11 @@
     autocomplete="off"
     spellcheck="false"
     {onkeydown}
-    oninput={() => {
+    oninput={(event) => {
       wrong = '';
-      if (known.includes(typed)) finish();
+      // Only when it is picked from the list: whoever types tag:prod may be on the way to tag:prod-web.
+      const isPicked = !(event instanceof InputEvent) || event.inputType === 'insertReplacementText';
+      if (isPicked && known.includes(typed)) finish();
     }}
     onblur={finish}
   />

@@ -48,6 +48,7 @@ const PAGES: Partial<Record<string, Scope>> = {
   routes: 'devices:routes',
   services: 'services',
   policy: 'policy_file',
+  access: 'policy_file',
   settings: 'feature_settings',
   cluster: 'cluster',
   log: 'cluster',
@@ -95,6 +96,7 @@ export class Rights {
     if (page === 'users') return this.seeOthers;
     // It also lists what waits for approval.
     if (page === 'add') return this.addMachines || this.read('devices:core');
+    if (page === 'diagnose') return this.write('devices:core') || this.manages !== null;
     const scope = PAGES[page];
     return !scope || this.read(scope);
   }
@@ -138,7 +140,7 @@ export class Rights {
 
   /** The only tags that it may hand out; null: any. */
   tags(scope: 'devices:core' | 'auth_keys'): string[] | null {
-    return this.write(scope) ? null : (this.manages?.tags ?? []);
+    return this.write(scope) ? null : [...(this.manages?.tags ?? []), ...(this.manages?.roleTags ?? [])];
   }
 
   /** Whoever gives a user a machine or a key gets that user's access, and so needs the rights of the user's role. */
@@ -228,7 +230,9 @@ export class Rights {
   /** A delegation reaches no user who has a role. Of those, the server shows it only the objects of its own user. */
   #managesObject(user: string | undefined, tags: string[]): boolean {
     const { manages } = this;
-    if (!manages || !tags.every((tag) => manages.tags.includes(tag))) return false;
+    if (!manages) return false;
+    const roles = tags.some((tag) => manages.tags.includes(tag)) ? manages.roleTags : [];
+    if (!tags.every((tag) => manages.tags.includes(tag) || roles?.includes(tag))) return false;
     return user === undefined || (user !== this.own && manages.users.includes(user));
   }
 }

@@ -1,5 +1,5 @@
 /** What a policy gives or takes, in the language of the page. */
-import type { Access, Place } from '../api/types';
+import type { Access, AccessEntry, NodeGroup, NodeSet, Place } from '../api/types';
 import type { Messages } from '../i18n/en';
 
 /** Empty for all addresses of the machine itself. */
@@ -55,4 +55,20 @@ function sshText(t: Messages, { name, except, check, recorders, enforced, enviro
   ]
     .filter(Boolean)
     .join(' ');
+}
+
+export const setsOf = (group: NodeGroup, all: NodeSet[]): NodeSet[] =>
+  (group.sets ?? []).flatMap((at) => all[at] ?? []);
+
+/** One machine out of several goes by its own name. */
+export function setLabel(t: Messages, { name, nodes, total }: NodeSet): { title: string; text: string } {
+  if (nodes.length === total) return { title: name, text: total <= 2 ? nodes.join(', ') : t.common.machines(total) };
+  return nodes.length === 1
+    ? { title: nodes[0]!, text: name }
+    : { title: name, text: t.review.someOf(nodes.length, total) };
+}
+
+export function entryTexts(t: Messages, { access, what, postures }: AccessEntry): string[] {
+  const posture = postures.length > 0 ? [t.review.posture(postures.join(' / '))] : [];
+  return [...what.map((english, index) => accessText(t, access[index], english)), ...posture];
 }

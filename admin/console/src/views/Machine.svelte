@@ -91,6 +91,9 @@
           </h1>
           {#if may.changeNode(node)}<Deed onclick={() => (isRenaming = true)}>{t.common.rename}</Deed>{/if}
           {#if may.administerNode(node)}<Deed onclick={() => (isEditingNote = true)}>{t.machine.note}…</Deed>{/if}
+          {#if may.administerNode(node)}<a class="button" href={hashOf('diagnose', '', { from: node.name })}>
+              {t.diagnosis.run}
+            </a>{/if}
           <NodeActions nodes={[node]} ondone={(isGone) => isGone && router.go('machines')} />
         </header>
         {#if node.note}<p class="note"><bdi>{node.note}</bdi></p>{/if}
@@ -235,16 +238,17 @@
           <section class="card">
             <header>
               <h2>{t.machine.reach}</h2>
+              <a href={hashOf('access', '', { of: node.name })}>{t.review.graph}</a>
               <a href={hashOf('policy', '', { to: node.name })}>{t.policy.ask}</a>
             </header>
             <div class="inner columns">
               <div>
                 <h3>{t.machine.reachFrom}</h3>
-                <Kinds of={reach.value.from} />
+                <Kinds sets={reach.value.sets} of={reach.value.from} />
               </div>
               <div>
                 <h3>{t.machine.reachTo}</h3>
-                <Kinds of={reach.value.to} />
+                <Kinds sets={reach.value.sets} of={reach.value.to} />
               </div>
               <!-- Older members send no services. -->
               {#if reach.value.services?.length}
@@ -261,7 +265,7 @@
               {#each new Set(reach.value.hosted?.map(({ service }) => service)) as name (name)}
                 <div>
                   <h3>{t.machine.reachHosted(name)}</h3>
-                  <Kinds of={reach.value.hosted.filter(({ service }) => service === name)} />
+                  <Kinds sets={reach.value.sets} of={reach.value.hosted.filter(({ service }) => service === name)} />
                 </div>
               {/each}
             </div>

@@ -2,7 +2,7 @@
   import { onMount, untrack } from 'svelte';
   import { asProblem, Problem } from '../api/problem';
   import type {
-    AccessExplanation,
+    EditedPolicy,
     NodePage,
     Policy,
     PolicyCheckReply,
@@ -11,11 +11,12 @@
     PolicyVersion,
   } from '../api/types';
   import { lang } from '../i18n/index.svelte';
+  import PolicyForms from '../parts/access/PolicyForms.svelte';
+  import PolicyQuestion from '../parts/access/PolicyQuestion.svelte';
   import Command from '../parts/Command.svelte';
   import Deed from '../parts/Deed.svelte';
   import type { Mark, PolicyEditor } from '../parts/editor';
   import Effect from '../parts/Effect.svelte';
-  import Field from '../parts/Field.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
   import Moment from '../parts/Moment.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
@@ -23,16 +24,17 @@
   import { capital, changes } from '../state/changes.svelte';
   import { cluster } from '../state/cluster.svelte';
   import { allUsers, NODES } from '../state/nodes';
+  import { askPolicy, DRAFT } from '../state/policy';
   import { resource } from '../state/resource.svelte';
   import { router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
   import { remember, remembered } from '../state/storage';
   import { command } from '../text/commands';
+  import { saveFile } from '../text/csv';
   import { BYTES_MAX, EXAMPLE, namesIn, placeOf, SECTIONS } from '../text/policy';
 
   const PATH = '/api/v2/tailnet/-/acl';
   const CHECK_AFTER = 350;
-  const DRAFT = 'policy';
   const DRAFT_ETAG = 'policy-etag';
   const t = $derived(lang.t);
   const mayChange = $derived(session.may.write('policy_file'));
@@ -47,7 +49,9 @@
   let warnings = $state.raw<{ mark: Mark | null; text: string }[]>([]);
   let isChecking = $state(false);
   let comparedWith = $state<number | 'mine' | null>(null);
-  let tab = $state<'effect' | 'ask' | 'history'>(router.route.query.has('to') ? 'ask' : 'effect');
+  let tab = $state<'effect' | 'forms' | 'ask' | 'history'>(
+    router.route.query.has('to') ? 'ask' : router.route.query.has('forms') ? 'forms' : 'effect',
+  );
   let isSaving = $state(false);
   let rollingBack = $state.raw<PolicyVersion | null>(null);
 
@@ -63,7 +67,7 @@
 
   let host: HTMLElement;
   let editor: PolicyEditor | undefined;
-  let names: { users: string[]; tags: string[] } = { users: [], tags: [] };
+  let names = $state.raw<{ users: string[]; tags: string[] }>({ users: [], tags: [] });
 
   async function read() {
     const { data, headers } = await client.send<string>({ path: PATH, headers: { Accept: 'application/hujson' } });
@@ -79,7 +83,7 @@
       // Whoever has typed nothing sees the new one; whoever has keeps their own and is told.
       if (!wasEdited || text === next.text) {
         base = next;
-        editor?.replace(next.text);
+        setText(next.text);
       }
     } catch (error) {
       problem = asProblem(error);
@@ -122,6 +126,8 @@
         phrases: t.editor,
         onchange: (next) => (text = next),
       });
+      const line = Number(router.route.query.get('line'));
+      if (Number.isInteger(line) && line > 0) editor.go({ line, column: 1 });
       const [users, page] = await Promise.all([allUsers(), client.get<NodePage>(`${NODES}?limit=1&facets=true`)]);
       names = { users: users.map(({ name }) => name), tags: (page.facets?.tags ?? []).map(({ name }) => name) };
     }
@@ -177,16 +183,8 @@
     editor?.mark([refusal, ...warnings].flatMap((one) => (one?.mark ? [one.mark] : [])));
   }
 
-  const impactOf = (policy: string) =>
-    client
-      .send<PolicyImpact>({
-        path: '/api/v1/cluster/policy/impact',
-        method: 'POST',
-        json: { policy },
-        slowAfter: 15_000,
-        patience: 60_000,
-      })
-      .then(({ data }) => data);
+  const impactOf = (policy: string) => askPolicy<PolicyImpact>('impact', { policy });
+  const isInFile = resource(async () => (await askPolicy<EditedPolicy>('edit', {})).managedInFile, []);
 
   let impact = $state.raw<PolicyImpact | null>(null);
   let impactProblem = $state.raw<Problem | null>(null);
@@ -218,7 +216,7 @@
     [base, inForce] = [after, after];
     // Somebody else may have been quick.
     const isMine = after.text === wanted;
-    editor?.replace(after.text);
+    setText(after.text);
     compare(null);
     changes.tell({
       text: t.policy.saved,
@@ -262,26 +260,14 @@
   function discard() {
     compare(null);
     base = inForce;
-    editor?.replace(inForce?.text ?? '');
+    setText(inForce?.text ?? '');
   }
 
-  let source = $state(router.route.query.get('from') ?? '');
-  let destination = $state(router.route.query.get('to') ?? '');
-  let answer = $state.raw<AccessExplanation | null>(null);
-  let askProblem = $state.raw<Problem | null>(null);
-
-  async function ask(event: SubmitEvent) {
-    event.preventDefault();
-    [answer, askProblem] = [null, null];
-    const query = new URLSearchParams({ src: source, dst: destination });
-    try {
-      answer = await client.get<AccessExplanation>(`/api/v1/cluster/policy/why?${query}`);
-    } catch (error) {
-      askProblem = asProblem(error);
-    }
+  /** The editor has only one kind of line ending, and must not change the others in a text that nobody has typed in. */
+  function setText(next: string): void {
+    editor?.replace(next);
+    text = next;
   }
-
-  const end = ({ name, address }: { name: string; address: string }) => name || address;
 </script>
 
 {#snippet finding({ mark, text: said }: { mark: Mark | null; text: string }, kind: 'bad' | 'warn')}
@@ -319,7 +305,7 @@
         disabled={!isEdited || isChecking || refusal !== null || isOvertaken}
         onclick={() => (isSaving = true)}
       >
-        {t.policy.save}
+        {isInFile.value ? t.policy.showChange : t.policy.save}
       </button>
     {/if}
   </header>
@@ -354,7 +340,7 @@
 
     <section class="side">
       <div role="tablist" class="tabs">
-        {#each [['effect', t.policy.tabEffect], ['ask', t.policy.tabAsk], ['history', t.policy.tabHistory]] as const as [name, label] (name)}
+        {#each [['effect', t.policy.tabEffect], ['forms', t.forms.tab], ['ask', t.policy.tabAsk], ['history', t.policy.tabHistory]] as const as [name, label] (name)}
           <button
             type="button"
             role="tab"
@@ -372,50 +358,12 @@
           {#if !isEdited}<p class="soft">{mayChange ? t.policy.unchanged : t.policy.tryOnly}</p>
           {:else if refusal}<p class="soft">{refusal.text}</p>
           {:else if impactProblem}<ProblemText problem={impactProblem} />
-          {:else if impact}<Effect {impact} />
+          {:else if impact}<Effect {impact} /><a href="#/access?draft=yes">{t.policy.draftAccess}</a>
           {:else}<p class="soft">{t.common.loading}</p>{/if}
         {:else if tab === 'ask'}
-          <form onsubmit={ask}>
-            <Field label={t.policy.askFrom}>
-              <input bind:value={source} required autocapitalize="off" autocomplete="off" spellcheck="false" />
-            </Field>
-            <Field label={t.policy.askTo}>
-              <input bind:value={destination} required autocapitalize="off" autocomplete="off" spellcheck="false" />
-            </Field>
-            <div><button class="main">{t.policy.ask}</button></div>
-          </form>
-          {#if askProblem}<ProblemText problem={askProblem} />{/if}
-          {#if answer}
-            {@const { allowed, rules, notes } = answer}
-            <p class={allowed ? 'good' : 'bad'}>
-              <State
-                kind={allowed ? 'good' : 'bad'}
-                text={(allowed ? t.policy.allowed : t.policy.refused)(end(answer.source), end(answer.destination))}
-              />
-            </p>
-            {#if answer.through?.length}<p>{t.policy.through(answer.through.join(', '))}</p>{/if}
-            {#if rules.length > 0}
-              <p class="soft">{allowed ? t.policy.becauseRule : t.policy.nearest}</p>
-              <ul class="rules">
-                {#each rules as rule (rule.rule)}
-                  <li>
-                    {#if rule.line > 0}<button
-                        type="button"
-                        class="quiet small"
-                        onclick={() => editor?.go({ line: rule.line, column: 1 })}
-                      >
-                        {t.policy.line(rule.line)}
-                      </button>{/if}
-                    <span class="mono">{rule.shown}</span>
-                    {#if rule.misses.length > 0}<span class="bad" lang="en">{rule.misses.join(', ')}</span>{/if}
-                  </li>
-                {/each}
-              </ul>
-            {/if}
-            {#each notes as note (note)}<p class="soft" lang="en"><bdi>{capital(note)}</bdi></p>{/each}
-          {/if}
-          <p class="soft">{t.policy.askNote}</p>
-          <Command text={command('policy', 'why', source || 'FROM', destination || 'TO')} title={t.common.command} />
+          <PolicyQuestion goTo={(line) => editor?.go({ line, column: 1 })} />
+        {:else if tab === 'forms'}
+          {#if base}<PolicyForms {text} {names} onchange={setText} />{/if}
         {:else}
           <ol class="versions">
             {#each versions.value ?? [] as version, index (version.number)}
@@ -449,14 +397,22 @@
 
 {#if isSaving}
   <FormDialog
-    title={t.policy.saveTitle}
-    submit={t.policy.saveSubmit}
+    title={isInFile.value ? t.policy.inFile : t.policy.saveTitle}
+    submit={isInFile.value ? t.policy.download : t.policy.saveSubmit}
     isWide
     isReady={!isOvertaken && (impact !== null || impactProblem !== null)}
-    action={save}
+    action={isInFile.value ? () => Promise.resolve(saveFile('policy.hujson', text)) : save}
     onclose={() => (isSaving = false)}
-    command={command('policy', 'set', '--file', 'policy.hujson')}
+    command={isInFile.value ? '' : command('policy', 'set', '--file', 'policy.hujson')}
   >
+    {#if isInFile.value}
+      {#await askPolicy<EditedPolicy>('edit', { policy: text }) then { diff }}<Command
+          isWhole
+          text={diff}
+          title={t.policy.inFileNext}
+        />
+      {:catch error}<ProblemText problem={asProblem(error)} />{/await}
+    {/if}
     {#if isOvertaken && isEdited}<p class="warn">{t.policy.conflict}</p>{/if}
     {#if impactProblem}<ProblemText problem={impactProblem} />
     {:else if impact}<Effect {impact} />
@@ -587,12 +543,6 @@
     align-content: start;
   }
 
-  form {
-    display: grid;
-    gap: 0.7rem;
-  }
-
-  .rules,
   .versions {
     list-style: none;
     display: grid;

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import type { RouteInfo, RouteList, RouteNode } from '../api/types';
+  import type { AppOverview, RouteInfo, RouteList, RouteNode } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Command from '../parts/Command.svelte';
   import Deed from '../parts/Deed.svelte';
@@ -8,6 +8,7 @@
   import Paged from '../parts/Paged.svelte';
   import State from '../parts/State.svelte';
   import { changeNodes } from '../state/nodes';
+  import { policyOverview } from '../state/policy';
   import { resource } from '../state/resource.svelte';
   import { hashOf, router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
@@ -20,6 +21,15 @@
   );
   const isWaitingOnly = $derived(router.route.query.get('show') === 'waiting');
   const waits = (route: RouteInfo) => route.nodes.some((node) => node.offered && !node.approved);
+
+  const overview = resource(policyOverview, ['policy', 'node', 'presence']);
+  const apps = $derived(overview.value?.apps ?? []);
+  let showsLearned = $state(false);
+  /** A connector does not report for which of its apps it has learned an address. */
+  const appsOf = ({ prefix, nodes }: RouteInfo): AppOverview[] =>
+    prefix.endsWith(prefix.includes(':') ? '/128' : '/32')
+      ? apps.filter(({ connectors }) => connectors.some(({ id }) => nodes.some((node) => node.id === id)))
+      : [];
 
   function stateOf(route: RouteInfo, node: RouteNode): { kind: 'good' | 'off' | 'warn' | 'bad'; text: string } {
     if (!node.approved) return { kind: 'warn', text: t.routes.notApproved };
@@ -69,9 +79,43 @@
     </label>
   </header>
   <p class="soft">{t.routes.intro}</p>
+  {#if apps.length > 0 && !isWaitingOnly}
+    <div class="routes">
+      {#each apps as app, index (index)}
+        <section class="card">
+          <header>
+            <div>
+              <h2>{t.routes.app(app.name)}</h2>
+              <p class="mono soft">{app.domains.join(', ')}</p>
+            </div>
+            {#if !app.connectors.some(({ online }) => online)}<span class="bad">
+                <State kind="bad" text={t.routes.noConnector} />
+              </span>{/if}
+          </header>
+          <ul>
+            {#each app.connectors as { id, name, online } (id)}
+              <li>
+                <a href={hashOf('machines', id)}>{name}</a><State
+                  kind={online ? 'good' : 'off'}
+                  text={online ? t.routes.ready : t.routes.offline}
+                />
+              </li>
+            {/each}
+          </ul>
+        </section>
+      {/each}
+    </div>
+    <label class="tick">
+      <input type="checkbox" bind:checked={showsLearned} />{t.routes.learned(
+        routes.value?.filter((route) => appsOf(route).length > 0).length ?? 0,
+      )}
+    </label>
+  {/if}
   <Loading of={routes}>
     {#snippet children(all)}
-      {@const shown = all.filter((route) => !isWaitingOnly || waits(route))}
+      {@const shown = all.filter(
+        (route) => waits(route) || (!isWaitingOnly && (showsLearned || appsOf(route).length === 0)),
+      )}
       {#if shown.length === 0}
         <section class="card">
           <Empty title={t.routes.empty} text={t.routes.emptyNext}>
@@ -87,6 +131,9 @@
               <section class="card">
                 <header>
                   <h2 class:mono={!route.exit}>{route.exit ? t.routes.exitNodes : route.prefix}</h2>
+                  {#each appsOf(route) as { name, domains }, index (index)}<span class="tag" title={domains.join(', ')}>
+                      {t.routes.app(name)}
+                    </span>{/each}
                   {#if wrong}<span class="warn"><State kind="warn" text={wrong} /></span>{/if}
                 </header>
                 <ul>
@@ -116,11 +163,16 @@
 </div>
 
 <style>
+  ul:empty {
+    display: none;
+  }
+
   .routes {
     display: grid;
     grid-template-columns: repeat(auto-fill, minmax(min(100%, 27rem), 1fr));
     gap: 0.9rem;
     align-items: start;
+    overflow-wrap: anywhere;
   }
 
   ul {

@@ -2,6 +2,7 @@
   import type { AuditPage, AuditRecord, DnsConfiguration, Resolver, TailnetSettings } from '../api/types';
   import { asProblem, type Problem } from '../api/problem';
   import { lang } from '../i18n/index.svelte';
+  import AddressRanges from '../parts/AddressRanges.svelte';
   import DnsRecords from '../parts/DnsRecords.svelte';
   import Field from '../parts/Field.svelte';
   import Loading from '../parts/Loading.svelte';
@@ -248,6 +249,7 @@
   </Loading>
 
   <DnsRecords />
+  <AddressRanges />
   {#if session.may.write('cluster')}<Webhooks />{/if}
 
   {#if origins.length > 0}

@@ -14,6 +14,7 @@
   import State from '../parts/State.svelte';
   import { changes } from '../state/changes.svelte';
   import { allUsers, NODES } from '../state/nodes';
+  import { policyOverview } from '../state/policy';
   import { resource } from '../state/resource.svelte';
   import { hashOf, router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
@@ -35,6 +36,8 @@
     const { facets } = await client.get<NodePage>(`${NODES}?limit=1&facets=true`);
     return new Map((facets?.users ?? []).map(({ id, count }) => [id, count]));
   }, ['node', 'user']);
+  const overview = resource(policyOverview, ['policy', 'user']);
+  const groupsOf = ({ id }: User): string[] => overview.value?.groupsOfUsers[id] ?? [];
   const search = $derived(router.route.query.get('search') ?? '');
   const fits = (user: User) =>
     [
@@ -42,13 +45,20 @@
       user.displayName,
       user.email,
       roleName(user),
+      ...groupsOf(user),
       user.suspended ? t.users.suspended : '',
       user.providerCheck ? t.users.checks[user.providerCheck.state] : '',
     ].some((text) => text.toLowerCase().includes(search.trim().toLowerCase()));
 
   const names = $derived(new Map(users.value?.map(({ id, name }) => [id, name])));
   const managed = ({ manages }: User) =>
-    manages ? [...manages.users.flatMap((id) => names.get(id) ?? []), ...manages.tags].join(', ') : '';
+    manages
+      ? [
+          ...manages.users.flatMap((id) => names.get(id) ?? []),
+          ...manages.tags,
+          ...(manages.roleTags ?? []).map((tag) => `+${tag}`),
+        ].join(', ')
+      : '';
 
   type Form = 'add' | 'rename' | 'delete' | 'role' | 'suspend' | 'restore';
   let open = $state.raw<{ what: Form; user?: User } | null>(null);
@@ -116,6 +126,7 @@
       aria-label={t.users.search}
       oninput={(event) => router.refine({ search: event.currentTarget.value })}
     />
+    {#if may.write('policy_file')}<a class="button" href="#/policy?forms=yes">{t.forms.groups}</a>{/if}
     {#if may.write('users')}<Deed kind="main" onclick={() => begin('add')}>{t.users.add}</Deed>{/if}
   </header>
   <section class="card">
@@ -146,6 +157,11 @@
                         <strong><bdi>{user.name}</bdi></strong>{#if user.displayName}{' '}<span class="soft">
                             <bdi>{user.displayName}</bdi>
                           </span>{/if}
+                        <div>
+                          {#each groupsOf(user) as of (of)}<a class="tag short" href={hashOf('access', '', { of })}>
+                              <bdi>{of}</bdi>
+                            </a>{' '}{/each}
+                        </div>
                         {#if user.suspended}<div class="bad"><State kind="bad" text={t.users.suspended} /></div>{/if}
                       </td>
                       {#if may.hasRoles}

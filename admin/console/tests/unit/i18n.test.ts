@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { en } from '../../src/i18n/en';
+import { FINDINGS } from '../../src/i18n/findings';
 import { isolate, isolating } from '../../src/i18n/isolate';
 import { zh } from '../../src/i18n/zh';
 
@@ -51,7 +52,7 @@ test('every message is used', () => {
   const text = sources('src').replace(/\s+\./g, '.');
   // Read by the editor, or by names of the server.
   const computed =
-    /^(code|codes|editor\.|log\.(verbs|kinds|fields)|oauth\.scopeNames|webhooks\.(formats|eventNames)|services\.(approvals|statuses)|settings\.fields|cluster\.sources|relayHosts\.states|frame\.(machines|users|keys|routes|policy|settings|cluster|log)$|machines\.(all|online|offline|expired|expiring|unapproved|routes|warnings)$|drill\.|verdict\.causes|roles\.|users\.(keyKinds|checks)|machine\.by)/;
+    /^(code|codes|editor\.|log\.(verbs|kinds|fields)|oauth\.scopeNames|webhooks\.(formats|eventNames)|services\.(approvals|statuses)|settings\.fields|cluster\.sources|relayHosts\.states|frame\.(machines|users|keys|routes|policy|settings|cluster|log)$|machines\.(all|online|offline|expired|expiring|unapproved|routes|warnings)$|drill\.|diagnosis\.(checks|statuses)|verdict\.causes|roles\.|users\.(keyKinds|checks)|machine\.by)/;
   const unused = [...shape(en).keys()].filter((key) => !computed.test(key) && !text.includes(`t.${key}`));
   expect(unused).toEqual([]);
 });
@@ -66,4 +67,9 @@ test('names of users do not turn sentences around', () => {
   });
   expect(hello('שלום')).toBe('Hello \u2068שלום\u2069!');
   expect(deep.twice(4)).toBe(8);
+});
+
+test('every finding of a diagnosis is translated', () => {
+  const rows = readFileSync('../src/diagnosis/findings.rs', 'utf8').matchAll(/^ +[A-Z_]+: \w+ \w+ "(\w+)"/gm);
+  expect(Object.keys(FINDINGS)).toEqual([...rows].map((row) => row[1]));
 });

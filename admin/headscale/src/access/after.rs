@@ -44,6 +44,7 @@ impl After {
     pub fn filter(&mut self, sets: &mut AddressSets, node: u64, compared: SetId, logins: &[Rc<str>]) -> Filter {
         let mut filter = Filter::new();
         for (rule, parts) in self.compiled.filter_by_rule(node) {
+            let (rule, _) = self.compiled.describe(rule);
             let rule: Rc<str> = if rule.at == 0 { NO_RULES.into() } else { rule.rule.into() };
             for part in parts {
                 let FilterRule::Network { sources, destinations, protocol } = part else { continue };

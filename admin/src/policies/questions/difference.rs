@@ -118,7 +118,7 @@ impl<'a> Permissions<'a> {
         })
     }
 
-    fn logins_beyond(&self, other: &Permissions) -> Vec<Access> {
+    pub fn logins_beyond(&self, other: &Permissions) -> Vec<Access> {
         let beyond = |user: &str| self.login(user).filter(|login| other.login(user).as_ref() != Some(login));
         let named = self.ssh_rules.iter().chain(&other.ssh_rules).flat_map(|rule| rule.users.keys());
         let anybody = beyond("*");

@@ -32,6 +32,11 @@ pub(super) struct Origin {
 
 /// Groups the clients of networks that have the same nodes.
 pub(super) fn groups(state: &State, networks: &[&Network]) -> Vec<Group> {
+    groups_by(state, networks, |_| ())
+}
+
+/// The same, but clients with different keys are in different groups.
+pub(super) fn groups_by<K: Ord>(state: &State, networks: &[&Network], key: impl Fn(&Client) -> K) -> Vec<Group> {
     let named: BTreeSet<IpNet> = networks.iter().flat_map(|network| network.compiled.named_prefixes()).collect();
     let lengths: BTreeSet<u8> = named.iter().map(IpNet::prefix_len).collect();
     let tailnet = policy::tailnet_addresses();
@@ -45,7 +50,10 @@ pub(super) fn groups(state: &State, networks: &[&Network]) -> Vec<Group> {
         let versions = || networks.iter().map(|network| &network.clients[id]);
         let classes: Vec<u32> = versions().map(|client| client.class).collect();
         let router = versions().any(|client| client.router.is_some()).then_some(*id);
-        groups.entry((classes, router, client.ipv4.map(position), client.ipv6.map(position))).or_default().push(*id);
+        groups
+            .entry((classes, router, client.ipv4.map(position), client.ipv6.map(position), key(client)))
+            .or_default()
+            .push(*id);
     }
     groups.into_values().map(|nodes| Group { names: named_nodes(state, nodes.iter().copied()), nodes }).collect()
 }
@@ -66,7 +74,11 @@ pub(super) fn named_nodes(state: &State, nodes: impl IntoIterator<Item = u64>) -
 /// Nodes or services by the order of their names.
 pub(super) fn named(mut names: Vec<&str>) -> NodeGroup {
     names.sort_unstable();
-    NodeGroup { count: names.len(), names: names.into_iter().take(NAMES_MAX).map(str::to_owned).collect() }
+    NodeGroup {
+        count: names.len(),
+        names: names.into_iter().take(NAMES_MAX).map(str::to_owned).collect(),
+        ..NodeGroup::default()
+    }
 }
 
 /// The nodes of several groups.
@@ -82,7 +94,15 @@ pub(super) fn joined<'a>(groups: impl IntoIterator<Item = &'a Group>) -> NodeGro
             first.truncate(NAMES_MAX);
         }
     }
-    NodeGroup { count, names: first.into_iter().cloned().collect() }
+    NodeGroup { count, names: first.into_iter().cloned().collect(), ..NodeGroup::default() }
+}
+
+/// The union of two sorted lists of groups.
+pub(super) fn merged(one: &[u32], other: &[u32]) -> Vec<u32> {
+    let mut all = [one, other].concat();
+    all.sort();
+    all.dedup();
+    all
 }
 
 impl Origin {

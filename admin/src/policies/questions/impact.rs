@@ -5,16 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::policy::{Access, AccessChange, AccessKind, Place, PlaceKind, PolicyImpact};
 use ipnet::IpNet;
 use policy::Ranges;
-use state_machine::{Command, State};
+use state_machine::{Command, NodeId, State};
 
 use super::{
     difference::Permissions,
     groups::{self, AddressCells, Group, Origin},
     inbound::{FilterReader, named_values},
+    labels::{Labels, group_members},
     link::{Link, Peering},
     network::{Client, Network, union},
     places,
     services::{ServiceLink, ServiceReader, ServiceView},
+    source_index::SourceIndex,
 };
 
 /// Bounds the time of a comparison to some seconds. A step is about as long as one look at two classes.
@@ -54,7 +56,12 @@ pub(super) fn within(state: &State, text: &str, steps: usize) -> Result<PolicyIm
     let omitted = state.nodes().keys().map(|id| id.0).filter(|id| !old.clients.contains_key(id));
     let omitted = groups::named_nodes(state, omitted);
     let nodes_losing_access = comparison.nodes_losing_access();
-    Ok(PolicyImpact { nodes_losing_access, changes: comparison.into_changes(state), kinds: groups.len(), omitted })
+    // The name of a group whose members change would be ambiguous.
+    let (before, mut members) = (group_members(state, &old), group_members(&after, &new));
+    members.retain(|name, users| before.get(name).is_none_or(|old| old == users));
+    let mut labels = Labels::new(state, &old, members).with_exceptions();
+    let changes = comparison.into_changes(&mut labels)?;
+    Ok(PolicyImpact { nodes_losing_access, changes, kinds: groups.len(), omitted, sets: labels.sets })
 }
 
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,6 +81,8 @@ impl Difference {
     }
 }
 
+type Change = (Vec<u32>, Place, Difference);
+
 /// The sources that have one difference at one node.
 #[derive(Default)]
 struct Sources {
@@ -92,12 +101,14 @@ struct Comparison<'a> {
     /// For each group, the sources behind it.
     behind: Vec<Vec<Origin>>,
     reader: FilterReader,
+    /// Of `firsts`.
+    index: SourceIndex,
     /// A bit for each pair of groups between which access changes, in either direction.
     changed_pairs: Vec<u64>,
     /// Groups with the services at which their access changes.
     explained: BTreeSet<(usize, &'a str)>,
     /// Sources and their difference → destinations.
-    changes: BTreeMap<(Vec<u32>, Place, Difference), Vec<usize>>,
+    changes: BTreeMap<Change, Vec<u32>>,
     /// The same for services. Nodes of one group may have different hosts, so the sources are nodes.
     service_changes: BTreeMap<(Vec<u64>, Place, Difference), Vec<&'a str>>,
     /// A difference without destinations → the groups that have it.
@@ -111,6 +122,7 @@ impl<'a> Comparison<'a> {
         let mut comparison = Comparison {
             networks,
             groups,
+            index: SourceIndex::new(firsts.iter().map(|[old, _]| *old)),
             firsts,
             behind: Vec::new(),
             reader: FilterReader::default(),
@@ -132,8 +144,10 @@ impl<'a> Comparison<'a> {
     }
 
     fn nodes_losing_access(&self) -> usize {
+        let mut loses = vec![false; self.groups.len()];
         let groups = self.changes.keys().filter(|(.., it)| !it.lost.is_empty()).flat_map(|(groups, ..)| groups);
-        let nodes = BTreeSet::from_iter(groups).into_iter().flat_map(|group| &self.groups[*group as usize].nodes);
+        groups.for_each(|group| loses[*group as usize] = true);
+        let nodes = self.groups.iter().zip(loses).filter(|(_, loses)| *loses).flat_map(|(group, _)| &group.nodes);
         let of_services =
             self.service_changes.keys().filter(|(.., it)| !it.lost.is_empty()).flat_map(|(nodes, ..)| nodes);
         BTreeSet::from_iter(nodes.chain(of_services)).len()
@@ -158,7 +172,7 @@ impl<'a> Comparison<'a> {
             true => self.groups[group].other_than(others[0].id).map(|id| self.networks.map(|it| &it.clients[&id]))?,
             false => self.firsts[group],
         };
-        (0..2).any(|side| self.networks[side].are_peers(nodes[side], others[side])).then_some(nodes)
+        (0..2).any(|side| self.networks[side].are_peers(others[side], nodes[side])).then_some(nodes)
     }
 
     /// The word and the bit in `changed_pairs`.
@@ -177,17 +191,35 @@ impl<'a> Comparison<'a> {
         let mut compared: BTreeMap<_, Option<usize>> = BTreeMap::new();
         let mut found: Vec<(Difference, Sources)> = Vec::new();
         let mut numbers: BTreeMap<Difference, usize> = BTreeMap::new();
-        for sender in 0..self.groups.len() {
+        let (signatures, matches) = self.index.signatures(&inbound);
+        self.spend(matches * RULE_STEPS)?;
+        let mut known: BTreeMap<_, Option<usize>> = BTreeMap::new();
+        for (sender, signature) in signatures.into_iter().enumerate() {
+            if signature == [0; 2] && self.behind[sender].is_empty() {
+                continue;
+            }
             let Some(from) = self.peer_of(sender, receiver) else { continue };
+            let (word, bit) = self.pair_bit(sender, receiver);
+            let traits = |side: usize| {
+                Some((from[side].traits_towards(to[side])?, networks[side].are_peers(to[side], from[side])))
+            };
+            let key = traits(0).zip(traits(1)).map(|traits| (signature, traits));
+            if let Some(number) = key.and_then(|key| known.get(&key)) {
+                if let Some(number) = number {
+                    found[*number].1.own.push(sender);
+                    self.changed_pairs[word] |= bit;
+                }
+                continue;
+            }
             let peerings = [0, 1].map(|side| Peering::of(networks[side], from[side], to[side]));
             let routers = [from[1], to[1]].into_iter().filter_map(|node| node.router.as_ref());
             let mut steps =
                 routers.map(|router| router.routes.len() + router.rivals.len()).sum::<usize>() * ROUTE_STEPS;
             if has_same_rules && peerings[0] == peerings[1] {
+                known.extend(key.map(|key| (key, None)));
                 self.spend(steps + RULE_STEPS)?;
                 continue;
             }
-            let (word, bit) = self.pair_bit(sender, receiver);
             for origin in [&Origin::own(from[1])].into_iter().chain(&self.behind[sender]) {
                 steps += LINK_STEPS + rules * RULE_STEPS;
                 let links: [Link; 2] = [0, 1].map(|side| {
@@ -209,6 +241,7 @@ impl<'a> Comparison<'a> {
                         })
                     })
                 });
+                known.extend(key.map(|key| (key, number)));
                 let Some((_, sources)) = number.map(|number| &mut found[number]) else { continue };
                 match origin.kind {
                     PlaceKind::Node => sources.own.push(sender),
@@ -234,15 +267,20 @@ impl<'a> Comparison<'a> {
         let mut compared: BTreeMap<_, Difference> = BTreeMap::new();
         let mut found: BTreeMap<(Place, Difference), Vec<u64>> = BTreeMap::new();
         let rules: usize = service.iter().map(|it| it.filters[0].rules.len()).sum();
+        let has_equal_hosts = service.iter().all(|it| it.has_equal_hosts());
+        let serving = BTreeSet::from_iter(self.networks.iter().flat_map(|it| it.serving_hosts(service[0].name())));
         for sender in 0..self.groups.len() {
             let from = self.firsts[sender];
             if ![0, 1].into_iter().any(|side| service[side].is_open_to(from[side])) {
                 continue;
             }
             let mut by_hosts: BTreeMap<[Option<u64>; 2], Vec<u64>> = BTreeMap::new();
-            for id in &self.groups[sender].nodes {
-                let host = |side: usize| service[side].host_for(&self.networks[side].clients[id]).map(|host| host.id);
-                by_hosts.entry([0, 1].map(host)).or_default().push(*id);
+            let nodes = &self.groups[sender].nodes;
+            let are_alike = has_equal_hosts && !nodes.iter().any(|id| serving.contains(&NodeId(*id)));
+            for alike in nodes.chunks(if are_alike { nodes.len() } else { 1 }) {
+                let host =
+                    |side: usize| service[side].host_for(&self.networks[side].clients[&alike[0]]).map(|it| it.id);
+                by_hosts.entry([0, 1].map(host)).or_default().extend(alike);
             }
             let links = by_hosts.len() * (1 + self.behind[sender].len());
             self.spend(self.groups[sender].nodes.len() * LINK_STEPS + links * (LINK_STEPS + rules * RULE_STEPS))?;
@@ -290,6 +328,11 @@ impl<'a> Comparison<'a> {
         let (networks, to) = (self.networks, self.firsts[peer]);
         let mut found: BTreeMap<Difference, Vec<usize>> = BTreeMap::new();
         for viewer in 0..self.groups.len() {
+            let sees =
+                |side: usize| networks[side].compiled.class_sees(to[side].class, self.firsts[viewer][side].class);
+            if to.iter().all(|it| it.router.is_none()) && sees(0) == sees(1) {
+                continue;
+            }
             let (word, bit) = self.pair_bit(viewer, peer);
             let Some(from) = self.peer_of(viewer, peer).filter(|_| self.changed_pairs[word] & bit == 0) else {
                 continue;
@@ -342,10 +385,10 @@ impl<'a> Comparison<'a> {
 
     fn add(&mut self, senders: &[usize], from: Place, difference: Difference, receiver: usize) {
         let senders = senders.iter().map(|group| *group as u32).collect();
-        self.changes.entry((senders, from, difference)).or_default().push(receiver);
+        self.changes.entry((senders, from, difference)).or_default().push(receiver as u32);
     }
 
-    fn into_changes(self, state: &State) -> Vec<AccessChange> {
+    fn into_changes(self, labels: &mut Labels) -> Result<Vec<AccessChange>, String> {
         let texts = |all: &[Access]| all.iter().map(ToString::to_string).collect();
         let own = self.own_changes.into_iter().map(|(it, groups)| ((groups, Place::default(), it), Vec::new()));
         let change = |sources, from, destinations, Difference { gained, lost }| AccessChange {
@@ -357,19 +400,31 @@ impl<'a> Comparison<'a> {
             gained,
             lost,
         };
-        let at_nodes = self.changes.into_iter().chain(own).map(|((senders, from, difference), receivers)| {
-            let sources = groups::joined(senders.iter().map(|group| &self.groups[*group as usize]));
-            change(sources, from, groups::joined(receivers.iter().map(|group| &self.groups[*group])), difference)
-        });
-        let at_services = self.service_changes.into_iter().map(|((senders, from, difference), services)| {
-            change(groups::named_nodes(state, senders), from, groups::named(services), difference)
-        });
-        let mut changes: Vec<AccessChange> = at_nodes.chain(at_services).collect();
+        let mut changes = Vec::new();
+        for ((senders, from, difference), receivers) in join_single_nodes(self.groups, self.changes).chain(own) {
+            let sources = labels.of_groups(self.groups, &senders)?;
+            changes.push(change(sources, from, labels.of_groups(self.groups, &receivers)?, difference));
+        }
+        for ((senders, from, difference), services) in self.service_changes {
+            changes.push(change(labels.of_nodes(&senders)?, from, labels.of_services(services), difference));
+        }
         changes.sort_by(|a, b| {
             (a.from.kind, &a.destinations, &a.sources).cmp(&(b.from.kind, &b.destinations, &b.sources))
         });
-        changes
+        Ok(changes)
     }
+}
+
+/// A node does not connect to itself, so "from all others" is the same change at each group of one node.
+fn join_single_nodes(all: &[Group], changes: BTreeMap<Change, Vec<u32>>) -> impl Iterator<Item = (Change, Vec<u32>)> {
+    let mut joined: BTreeMap<Change, (Vec<u32>, Vec<u32>)> = BTreeMap::new();
+    for ((senders, from, difference), receivers) in changes {
+        let is_single = matches!(receivers[..], [only] if all[only as usize].nodes.len() == 1);
+        let with_itself = groups::merged(&senders, if is_single { &receivers } else { &[] });
+        let ends = joined.entry((with_itself, from, difference)).or_default();
+        *ends = (groups::merged(&ends.0, &senders), groups::merged(&ends.1, &receivers));
+    }
+    joined.into_iter().map(|((_, from, difference), (senders, receivers))| ((senders, from, difference), receivers))
 }
 
 fn routes_beyond(kind: AccessKind, routes: &[IpNet], others: &[IpNet]) -> Vec<Access> {

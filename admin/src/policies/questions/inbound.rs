@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
-use policy::{Capabilities, CompiledPolicy, FilterRule, PolicyPorts, Ranges, RuleExplanation, SourceList, SshRule};
+use policy::{
+    Capabilities, CompiledPolicy, FilterRule, PolicyPorts, Ranges, RuleExplanation, RuleId, SourceList, SshRule,
+};
 
 use super::{delivery::Packet, network::union};
 
@@ -15,15 +17,19 @@ pub(super) const ICMPV6: u8 = 58;
 const DNS_MARKERS: [&str; 2] = ["0.0.0.0", "2000::"];
 
 /// What a node accepts.
-#[derive(PartialEq)]
+#[derive(Default, PartialEq)]
 pub(super) struct Inbound {
     pub rules: Vec<InboundRule>,
     pub ssh: Arc<[SshRule]>,
+    /// For each of `ssh`, from [`FilterReader::by_rule`].
+    pub ssh_origins: Vec<RuleId>,
 }
 
 /// A rule of a packet filter.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(super) struct InboundRule {
+    /// From [`FilterReader::by_rule`].
+    pub origin: Option<RuleId>,
     pub sources: Arc<Ranges>,
     /// Each service with the destinations where it is allowed.
     pub allows: Vec<(Service, Ranges)>,
@@ -43,11 +49,35 @@ pub(super) enum Service {
 pub(super) struct FilterReader {
     /// By the list's address in memory, which holding the list keeps from being used again.
     sources: BTreeMap<usize, (Arc<SourceList>, Arc<Ranges>)>,
+    is_by_rule: bool,
 }
 
 impl FilterReader {
+    /// Keeps apart what comes from different rules of the policy.
+    pub fn by_rule() -> FilterReader {
+        FilterReader { is_by_rule: true, ..FilterReader::default() }
+    }
+
     pub fn inbound(&mut self, compiled: &CompiledPolicy, node: u64) -> Inbound {
-        Inbound { rules: compiled.filter(node).iter().map(|rule| self.rule(rule)).collect(), ssh: compiled.ssh(node) }
+        let (ssh_origins, ssh) = match self.is_by_rule {
+            true => {
+                let (origins, rules): (_, Vec<_>) = compiled.ssh_by_rule(node).into_iter().unzip();
+                (origins, rules.into())
+            }
+            false => (Vec::new(), compiled.ssh(node)),
+        };
+        Inbound { rules: self.filter(compiled, node), ssh, ssh_origins }
+    }
+
+    pub fn filter(&mut self, compiled: &CompiledPolicy, node: u64) -> Vec<InboundRule> {
+        if !self.is_by_rule {
+            return compiled.filter(node).iter().map(|rule| self.rule(rule)).collect();
+        }
+        let mut rules = Vec::new();
+        for (origin, part) in compiled.filter_by_rule(node) {
+            rules.extend(part.iter().map(|rule| InboundRule { origin: Some(origin), ..self.rule(rule) }));
+        }
+        rules
     }
 
     /// The rules of the policy by which a node's filter accepts a packet.
@@ -59,7 +89,7 @@ impl FilterReader {
                 protocols.iter().any(|protocol| rule.accepts(packet.from, packet.to, *protocol, packet.port))
             })
         });
-        rules.into_iter().map(|(rule, _)| rule).collect()
+        rules.into_iter().map(|(rule, _)| compiled.describe(rule).0).collect()
     }
 
     pub fn rule(&mut self, rule: &FilterRule) -> InboundRule {
@@ -79,8 +109,9 @@ impl FilterReader {
                 sources
             }
         };
-        let read = || (sources.clone(), Arc::new(Ranges::of_words(sources.words())));
+        let read = || (sources.clone(), Arc::new(sources.ranges()));
         InboundRule {
+            origin: None,
             sources: self.sources.entry(Arc::as_ptr(sources).addr()).or_insert_with(read).1.clone(),
             allows: allows.into_iter().map(|(service, destinations)| (service, union(destinations))).collect(),
         }

@@ -1,6 +1,6 @@
 //! All that decides what one source may do at one node.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr, ops::Range};
 
 use api::policy::PlaceKind;
 use policy::{Ranges, SshRule};
@@ -61,6 +61,17 @@ impl Peering {
 }
 
 impl Link {
+    /// For each rule of the policy that matches the source: its part of the filter, and a link to that part alone.
+    pub fn by_rule(&self, inbound: &Inbound) -> impl Iterator<Item = (Range<usize>, Link)> {
+        let mut end = 0;
+        inbound.rules.chunk_by(|one, next| one.origin == next.origin).filter_map(move |chunk| {
+            let part = end..end + chunk.len();
+            end = part.end;
+            let rules = self.rules.get(part.clone()).filter(|all| all.iter().any(|it| it.ipv4 || it.ipv6))?.to_vec();
+            Some((part, Link { rules, ssh_rules: Vec::new(), receiver: self.receiver.clone(), standby: self.standby }))
+        })
+    }
+
     /// Where the receiver's filter allows each service, whether or not the sender has a route there.
     pub fn services<'a>(&self, inbound: &'a Inbound) -> BTreeMap<&'a Service, Ranges> {
         let mut services: BTreeMap<&Service, Vec<Ranges>> = BTreeMap::new();

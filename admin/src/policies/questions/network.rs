@@ -118,10 +118,16 @@ impl Network {
 
     /// What the map of `viewer` leads to `node`; `None` if they are not peers.
     pub fn peer(&self, viewer: &Client, node: &Client) -> Option<Peer> {
-        self.are_peers(viewer, node).then(|| Peer {
+        self.are_peers(viewer, node).then(|| self.as_peer(viewer, node, true))
+    }
+
+    /// The same for nodes whose classes see each other.
+    pub fn as_peer(&self, viewer: &Client, node: &Client, with_routes: bool) -> Peer {
+        let router = node.router.as_ref().filter(|_| with_routes);
+        Peer {
             own: node.families_at(viewer),
-            routed: node.router.as_ref().map(|router| self.routed(viewer, node, router)).unwrap_or_default(),
-        })
+            routed: router.map(|it| self.routed(viewer, node, it)).unwrap_or_default(),
+        }
     }
 
     /// Whether the map of `viewer` has a service.
@@ -156,7 +162,7 @@ impl Network {
             addresses(route).without(&Ranges::of(&longer.copied().collect::<Vec<_>>()))
         };
         Routed {
-            now: union(self.routes(viewer, node).iter().map(unless_taken)),
+            now: union(self.compiled.routes_for_class(viewer.class, node.id).iter().map(unless_taken)),
             at_most: union(permitted.iter().map(addresses)),
         }
     }
@@ -183,6 +189,15 @@ impl Client {
     pub fn families_at(&self, viewer: &Client) -> Families {
         let only_ipv6 = self.ipv6.is_some() && (self.hides_ipv4 || viewer.hides_ipv4);
         Families { ipv4: self.ipv4.is_some() && !only_ipv6, ipv6: self.ipv6.is_some() }
+    }
+
+    /// All that decides its access at a peer, other than the rules that it matches. `None` if routes do too.
+    pub fn traits_towards(&self, peer: &Client) -> Option<[bool; 3]> {
+        (self.router.is_none() && peer.router.is_none()).then_some([
+            self.ipv4.is_some(),
+            self.ipv6.is_some(),
+            self.hides_ipv4,
+        ])
     }
 
     pub fn uses_ipv4(&self) -> bool {

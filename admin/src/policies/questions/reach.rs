@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::policy::NodeGroup;
+use api::policy::{NodeGroup, review::NodeSet};
 use schemars::JsonSchema;
 use serde::Serialize;
 use state_machine::{NodeId, State};
@@ -11,6 +11,7 @@ use super::{
     difference::Permissions,
     groups::{self, Group, Origin},
     inbound::{FilterReader, Inbound},
+    labels::{Labels, group_members},
     link::{Link, Peering},
     network::{Client, Network},
     services::{ServiceReader, ServiceView},
@@ -25,6 +26,7 @@ pub(crate) struct NodeReach {
     services: Vec<UsableService>,
     /// Who may use the services that the node hosts, whichever host serves them now.
     hosted: Vec<ServiceUsers>,
+    sets: Vec<NodeSet>,
 }
 
 /// A service and the traffic that is allowed to it.
@@ -71,7 +73,12 @@ pub(super) fn of(state: &State, node: NodeId) -> NodeReach {
             }
         }
     }
-    let mut reach = NodeReach { from: listed(state, from), to: listed(state, to), ..NodeReach::default() };
+    let mut labels = Labels::new(state, &network, group_members(state, &network)).with_exceptions();
+    let mut reach = NodeReach {
+        from: listed(state, &mut labels, from),
+        to: listed(state, &mut labels, to),
+        ..NodeReach::default()
+    };
     let hosts = &network.compiled.tailnet().nodes[&node.id].hosts;
     for service in ServiceReader::new(&network).views() {
         let name = || service.name().to_owned();
@@ -82,18 +89,21 @@ pub(super) fn of(state: &State, node: NodeId) -> NodeReach {
             reach.services.push(UsableService { service: name(), host, what });
         }
         if hosts.iter().any(|hosted| hosted == service.name()) {
-            let users = listed(state, users_of(&network, &groups, &service, node)).into_iter();
+            let users = listed(state, &mut labels, users_of(&network, &groups, &service, node)).into_iter();
             reach.hosted.extend(users.map(|it| ServiceUsers { service: name(), nodes: it.nodes, what: it.what }));
         }
     }
-    reach
+    NodeReach { sets: labels.sets, ..reach }
 }
 
 /// What is allowed → the nodes.
 type NodesByAccess = BTreeMap<Vec<String>, Vec<u64>>;
 
-fn listed(state: &State, nodes: NodesByAccess) -> Vec<AllowedServices> {
-    let named = |(what, nodes): (_, Vec<u64>)| AllowedServices { nodes: groups::named_nodes(state, nodes), what };
+fn listed(state: &State, labels: &mut Labels, nodes: NodesByAccess) -> Vec<AllowedServices> {
+    let named = |(what, nodes): (_, Vec<u64>)| AllowedServices {
+        nodes: labels.of_nodes(&nodes).unwrap_or_else(|_| groups::named_nodes(state, nodes)),
+        what,
+    };
     let mut groups: Vec<AllowedServices> = nodes.into_iter().map(named).collect();
     groups.sort_by_key(|group| std::cmp::Reverse(group.nodes.count));
     groups

@@ -4,14 +4,25 @@ use api::policy::{FailedCondition, FailedPosture, MatchedRule};
 use policy::{AttributeValue, Policy, PostureAttributes, PostureFailure, RuleExplanation};
 use state_machine::{Node, State};
 
+/// Where the lines of the policy end.
+pub(super) struct Lines(Vec<usize>);
+
+impl Lines {
+    pub fn of(state: &State) -> Lines {
+        Lines(state.policy_in_force().map_or("", Policy::text).match_indices('\n').map(|(at, _)| at).collect())
+    }
+
+    /// 0 for the rule that a policy without rules has.
+    pub fn of_rule(&self, rule: &RuleExplanation) -> usize {
+        if rule.rule.contains('[') { self.0.partition_point(|end| *end < rule.at as usize) + 1 } else { 0 }
+    }
+}
+
 pub(super) fn located(state: &State, rules: Vec<RuleExplanation>, source: Option<&Node>) -> Vec<MatchedRule> {
-    let text = state.policy_in_force().map_or("", Policy::text);
+    let lines = Lines::of(state);
     let attributes = source.map(|node| state.posture_attributes(node)).unwrap_or_default();
     let locate = |rule: RuleExplanation| MatchedRule {
-        line: match rule.rule.contains('[') {
-            true => text.bytes().take(rule.at as usize).filter(|byte| *byte == b'\n').count() + 1,
-            false => 0,
-        },
+        line: lines.of_rule(&rule),
         rule: rule.rule,
         shown: rule.shown,
         misses: rule.misses.into_iter().map(ToOwned::to_owned).collect(),

@@ -6,7 +6,7 @@ use policy::{CompiledPolicy, PolicyNode, PolicyService, Ranges};
 
 use super::{
     groups::Origin,
-    inbound::{FilterReader, Inbound},
+    inbound::{FilterReader, Inbound, InboundRule},
     link::{Link, Peering},
     network::{Client, Network, Peer},
 };
@@ -65,10 +65,17 @@ impl<'a> ServiceReader<'a> {
         services.enumerate().map(move |(number, service)| self.view(number, service))
     }
 
+    /// Some services, with the rules of the policy kept apart.
+    pub fn views_by_rule(mut self, is_wanted: impl Fn(&str) -> bool) -> Vec<ServiceView<'a>> {
+        self.reader = FilterReader::by_rule();
+        let services = self.network.compiled.tailnet().services.values().enumerate();
+        services.filter(|(_, it)| is_wanted(&it.name)).map(|(number, service)| self.view(number, service)).collect()
+    }
+
     fn view(&mut self, number: usize, service: &'a PolicyService) -> ServiceView<'a> {
         let destination = Client::of_service(service);
         let addresses = destination.addresses();
-        let mut filter_of = |host| concerning(self.reader.inbound(&self.with_stand_ins, host), &addresses);
+        let mut filter_of = |host| concerning(self.reader.filter(&self.with_stand_ins, host), &addresses);
         let (mut filters, mut hosts) = (vec![filter_of(stand_in(number))], Vec::new());
         for host in self.network.serving_hosts(&service.name) {
             let filter = filter_of(host.0);
@@ -80,18 +87,28 @@ impl<'a> ServiceReader<'a> {
     }
 }
 
-fn concerning(mut inbound: Inbound, addresses: &Ranges) -> Inbound {
-    for rule in &mut inbound.rules {
+fn concerning(mut rules: Vec<InboundRule>, addresses: &Ranges) -> Inbound {
+    for rule in &mut rules {
         rule.allows.iter_mut().for_each(|(_, destinations)| *destinations = destinations.both(addresses));
         rule.allows.retain(|(_, destinations)| !destinations.is_empty());
     }
-    inbound.rules.retain(|rule| !rule.allows.is_empty());
-    Inbound { ssh: Arc::from([]), ..inbound }
+    rules.retain(|rule| !rule.allows.is_empty());
+    Inbound { rules, ..Inbound::default() }
 }
 
 impl<'a> ServiceView<'a> {
     pub fn name(&self) -> &'a str {
         self.name
+    }
+
+    /// Whether a node has the same access at whichever host serves it.
+    pub fn has_equal_hosts(&self) -> bool {
+        let facts = |(id, filter): &(u64, usize)| (self.network.clients.get(id).map(|host| host.hides_ipv4), *filter);
+        self.hosts.windows(2).all(|pair| facts(&pair[0]) == facts(&pair[1]))
+    }
+
+    pub fn is_served_by(&self, node: &Client) -> bool {
+        self.hosts.iter().any(|(id, _)| *id == node.id)
     }
 
     /// Whether the policy shows the service to a node.

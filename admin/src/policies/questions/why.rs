@@ -103,6 +103,7 @@ impl Question<'_> {
             apps: apps.into_iter().collect(),
             capabilities: capabilities.into_iter().collect(),
             until: None,
+            coverage: None,
             notes,
         })
     }
@@ -144,7 +145,7 @@ impl Question<'_> {
 }
 
 /// A node, service or address that the user named.
-enum AccessParty<'a> {
+pub(super) enum AccessParty<'a> {
     Node(&'a Node),
     /// With the address by which it was named, if any.
     Service(&'a Service, Option<IpAddr>),
@@ -194,29 +195,37 @@ fn find_target<'a>(state: &'a State, word: &str) -> Result<Target<'a>, String> {
     })
 }
 
-/// A node or service by address, name or full name; a node by id; the first node of a user or tag; else an address outside.
-fn find<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
+/// A node or service by address, name or full name; a node by id; else an address outside.
+pub(super) fn find_one<'a>(state: &'a State, word: &str) -> Option<AccessParty<'a>> {
     let word = word.trim().trim_matches(['[', ']']);
     if let Ok(address) = word.parse::<IpAddr>() {
         if let Some(service) = service_at(state, address) {
-            return Ok(AccessParty::Service(service, Some(address)));
+            return Some(AccessParty::Service(service, Some(address)));
         }
         // A requested address is used as it is.
-        return Ok(node_at(state, address)
-            .filter(|node| node.ipv4.is_none() || node.ipv6.is_none())
-            .map_or(AccessParty::Address(address), AccessParty::Node));
+        return Some(
+            node_at(state, address)
+                .filter(|node| node.ipv4.is_none() || node.ipv6.is_none())
+                .map_or(AccessParty::Address(address), AccessParty::Node),
+        );
     }
     let name = word.trim_end_matches('.').to_lowercase();
     let label = name.strip_suffix(&format!(".{}", state.settings().base_domain)).unwrap_or(&name);
     if let Some(node) = state.node_by_name(label) {
-        return Ok(AccessParty::Node(node));
+        return Some(AccessParty::Node(node));
     }
     if let Some(service) = state.service_by_label(api::services::label(label)) {
-        return Ok(AccessParty::Service(service, None));
+        return Some(AccessParty::Service(service, None));
     }
-    if let Some(node) = word.parse().ok().and_then(|id| state.node(state_machine::NodeId(id))) {
-        return Ok(AccessParty::Node(node));
+    Some(AccessParty::Node(state.node(state_machine::NodeId(word.parse().ok()?))?))
+}
+
+/// The same, or the first node of a user or tag.
+fn find<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
+    if let Some(party) = find_one(state, word) {
+        return Ok(party);
     }
+    let word = word.trim().trim_matches(['[', ']']);
     if let Some(node) = state.nodes().values().find(|node| word.starts_with("tag:") && node.tags.contains(word)) {
         return Ok(AccessParty::Node(node));
     }
@@ -242,13 +251,15 @@ fn find<'a>(state: &'a State, word: &str) -> Result<AccessParty<'a>, String> {
 }
 
 /// `host`, `host:port`, `[v6]:port`; several colons without brackets are an address.
-fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
+pub(super) fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
     let text = text.trim();
     if text.parse::<IpAddr>().is_ok() {
         return Ok((text, None));
     }
     let (host, port) = match text.rsplit_once(':') {
-        Some((host, port)) if !text.ends_with(']') && host != "tag" && host != "svc" => (host, port),
+        Some((host, port)) if !text.ends_with(']') && !["tag", "svc", "group", "autogroup"].contains(&host) => {
+            (host, port)
+        }
         _ => return Ok((text, None)),
     };
     if port == "*" {
@@ -257,13 +268,11 @@ fn split_port(text: &str) -> Result<(&str, Option<u16>), String> {
     match port.parse() {
         Ok(0) => Err("the port must be at least 1".to_owned()),
         Ok(port) => Ok((host, Some(port))),
-        // `tag:web` and the like.
-        Err(_) if host == "tag" || host == "autogroup" || host == "group" => Ok((text, None)),
         Err(_) => Err(format!("{port:?} is not a port; use a destination such as {host}:443")),
     }
 }
 
-fn read_protocol(word: &str) -> Result<u8, String> {
+pub(super) fn read_protocol(word: &str) -> Result<u8, String> {
     match word.to_lowercase().as_str() {
         "tcp" => Ok(6),
         "udp" => Ok(17),

@@ -16,7 +16,7 @@ use tailcfg::PingRequest;
 use super::{
     Control, NoisePeer,
     body::{ControlResponse, empty, error_response},
-    offered_services,
+    live_questions, offered_services,
 };
 
 /// Clients know the question from here on (1.90; `ipn/ipnlocal/c2n.go`, `/debug/health`).
@@ -76,7 +76,7 @@ pub async fn answered(
     let (id, what) = (words.next().and_then(|id| id.parse().ok()).map(NodeId), words.next());
     let state = control.state_with(|state| id.is_some_and(|id| state.node(id).is_some())).await;
     let node = id.and_then(|id| state.node(id)).filter(|node| node.machine_key == peer.machine_key);
-    let (Some(node), Some(topic @ ("health" | offered_services::TOPIC))) = (node, what) else {
+    let (Some(node), Some(topic @ ("health" | live_questions::TOPIC | offered_services::TOPIC))) = (node, what) else {
         return error_response(StatusCode::NOT_FOUND, &codes::NOT_FOUND, "no such request was sent to this node");
     };
     peer.slot.proved();
@@ -84,6 +84,7 @@ pub async fn answered(
         offered_services::TOPIC => {
             offered_services::take_answer(control, node.id, words.next().unwrap_or_default(), &body).await;
         }
+        live_questions::TOPIC => control.open_questions.take_answer(node.id, words.next().unwrap_or_default(), &body),
         _ => take_health(control, &state, node, &body).await,
     }
     empty(StatusCode::NO_CONTENT)
@@ -102,10 +103,14 @@ async fn take_health(control: &Control, state: &State, node: &Node, response: &[
 }
 
 /// The body of a successful HTTP response, as the client put it into one piece.
-pub fn json_of<T: DeserializeOwned>(response: &[u8]) -> Option<T> {
+pub fn body_of(response: &[u8]) -> Option<&[u8]> {
     let end = response.windows(4).position(|four| four == b"\r\n\r\n")?;
     let is_good = response.starts_with(b"HTTP/1.1 200 ") || response.starts_with(b"HTTP/1.0 200 ");
-    serde_json::from_slice(&response[end + 4..]).ok().filter(|_| is_good)
+    is_good.then(|| &response[end + 4..])
+}
+
+pub fn json_of<T: DeserializeOwned>(response: &[u8]) -> Option<T> {
+    serde_json::from_slice(body_of(response)?).ok()
 }
 
 /// The warnings in a response (`health.State`).

@@ -127,7 +127,12 @@ fn stream(
     let leaving = peer.leaving.child_token();
     let id = SessionId(control.entropy.u64());
     let node_changed = Arc::new(Notify::new());
-    let open = OpenStream { link: peer.link.clone(), leaving: leaving.clone(), node_changed: node_changed.clone() };
+    let open = OpenStream {
+        link: peer.link.clone(),
+        leaving: leaving.clone(),
+        node_changed: node_changed.clone(),
+        frames: (frames.downgrade(), coding(&request)),
+    };
     let Some(entry) = control.streams.add(node.id, id, open) else {
         let message =
             "too many machines use this node's keys; stop tailscaled, delete tailscaled.state and log in again";

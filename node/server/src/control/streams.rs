@@ -7,11 +7,17 @@ use std::{
 };
 
 use state_machine::{NodeId, SessionId};
-use tokio::{sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, mpsc},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
 use world::Entropy;
 
-use super::connection::ClientLink;
+use super::{
+    connection::ClientLink,
+    wire::{EncodedFrame, FrameEncoding},
+};
 
 /// Streams of one node. It has several while a dead one is not noticed yet, or when its machine was cloned.
 const STREAMS_PER_NODE_MAX: usize = 16;
@@ -41,7 +47,11 @@ pub struct OpenStream {
     pub leaving: CancellationToken,
     /// Notified when the node's row has changed.
     pub node_changed: Arc<Notify>,
+    pub frames: FrameSink,
 }
+
+/// Takes frames without keeping the stream open.
+pub type FrameSink = (mpsc::WeakSender<EncodedFrame>, FrameEncoding);
 
 /// Lists a stream until it is dropped.
 pub struct StreamEntry {
@@ -66,6 +76,10 @@ impl OpenStreams {
 
     pub fn link(&self, node: NodeId, id: SessionId) -> Option<ClientLink> {
         self.table().streams.get(&(node, id)).map(|stream| stream.link.clone())
+    }
+
+    pub fn frames(&self, node: NodeId, id: SessionId) -> Option<FrameSink> {
+        self.table().streams.get(&(node, id)).map(|stream| stream.frames.clone())
     }
 
     /// Any stream, by chance; none if there is none.
@@ -157,8 +171,12 @@ mod tests {
     use super::*;
 
     fn add(streams: &OpenStreams, node: u64, id: u64) -> Option<StreamEntry> {
-        let stream =
-            OpenStream { link: ClientLink::new(true), leaving: CancellationToken::new(), node_changed: Arc::default() };
+        let stream = OpenStream {
+            link: ClientLink::new(true),
+            leaving: CancellationToken::new(),
+            node_changed: Arc::default(),
+            frames: (mpsc::channel(1).0.downgrade(), FrameEncoding::Zstd),
+        };
         streams.add(NodeId(node), SessionId(id), stream)
     }
 

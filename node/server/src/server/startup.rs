@@ -109,6 +109,7 @@ impl ServerParts {
         self.run("isolation", crate::control::isolation::run(control.clone()));
         self.run("duplicated nodes", duplicated_nodes::run(control.clone()));
         self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
+        crate::control::live_questions::serve(&control);
         self.run("map delivery", crate::control::delivery::run(control.clone()));
         self.run("login URLs", crate::control::login_url::report_unserved(control.clone()));
         if has_probes {
@@ -308,7 +309,11 @@ impl ServerParts {
         let ServerParts { options, world, .. } = self;
         let (entropy, clock) = (world.entropy.clone(), world.clock.clone());
         let sender = sender(&control.cluster, world, options);
+        let (asking, ids) = (control.cluster.clone(), control.entropy.clone());
         let router = admin::RouterOptions {
+            ask_client: Arc::new(move |node, question| {
+                Box::pin(crate::control::live_questions::ask(asking.clone(), ids.u64(), node, question))
+            }),
             send_test_event: Arc::new(move |webhook, by| {
                 let sender = sender.clone();
                 Box::pin(async move { webhooks::test(&sender, &webhook, &by).await })

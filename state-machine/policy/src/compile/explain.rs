@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::indexed::IndexedDocument;
 use crate::{
-    language::document::Rule,
+    language::document::{Rule, SshRule},
     posture::{PostureFailure, admits},
     subjects::{Connection, PolicySubject, RuleMatch, ViaRequirement, match_rule},
     tailnet::Tailnet,
@@ -16,6 +16,14 @@ pub struct AccessVerdict {
     pub allowed: bool,
     /// The rules that allow it, in order; without any, up to three that nearly do.
     pub rules: Vec<RuleExplanation>,
+}
+
+/// A rule of one compiled policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RuleId {
+    /// A grant or an ACL.
+    Network(usize),
+    Ssh(usize),
 }
 
 /// A rule, and which parts of it match.
@@ -108,6 +116,12 @@ pub(crate) fn describe(rule: Option<&Rule>) -> RuleExplanation {
         }
     };
     RuleExplanation { rule, at, shown, misses: Vec::new(), posture_failures: Vec::new() }
+}
+
+pub(crate) fn describe_ssh(index: usize, rule: &SshRule) -> RuleExplanation {
+    let lists =
+        [&rule.sources, &rule.targets].map(|all| Vec::from_iter(all.iter().map(ToString::to_string)).join(", "));
+    RuleExplanation { rule: format!("ssh[{index}]"), at: rule.at, shown: lists.join(" → "), ..describe(None) }
 }
 
 fn shown(rule: &Rule) -> String {

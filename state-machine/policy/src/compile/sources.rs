@@ -1,6 +1,6 @@
 //! The sources of filter rules: a list of addresses, prefixes and ranges, rendered once for all nodes that need it.
 
-use std::{collections::BTreeSet, sync::OnceLock};
+use std::{collections::BTreeSet, net::IpAddr, sync::OnceLock};
 
 use ipnet::IpNet;
 
@@ -16,15 +16,18 @@ const TAILNET: [&str; 3] = ["100.64.0.0-100.115.91.255", "100.115.94.0-100.127.2
 /// A list of sources.
 #[derive(Debug, Default)]
 pub struct SourceList {
-    /// `*`, an address, a prefix without host bits, or `first-last`.
-    words: Vec<String>,
+    /// The entries before and after the addresses of nodes, which become text only when that is asked for.
+    before: Vec<String>,
+    nodes: Vec<IpAddr>,
+    after: Vec<String>,
+    words: OnceLock<Vec<String>>,
     json: OnceLock<String>,
 }
 
 impl PartialEq for SourceList {
     fn eq(&self, other: &SourceList) -> bool {
-        // One comparison of bytes, instead of one for each of thousands of addresses.
-        std::ptr::eq(self, other) || (self.words.len() == other.words.len() && self.json() == other.json())
+        let has_same_parts = || (&self.before, &self.nodes, &self.after) == (&other.before, &other.nodes, &other.after);
+        std::ptr::eq(self, other) || (self.len() == other.len() && (has_same_parts() || self.json() == other.json()))
     }
 }
 
@@ -37,7 +40,7 @@ impl SourceList {
     ) -> SourceList {
         let mut words: Vec<String> = Vec::new();
         if set.anything {
-            return SourceList { words: vec!["*".to_owned()], json: OnceLock::new() };
+            return SourceList { before: vec!["*".to_owned()], ..SourceList::default() };
         }
         if set.tailnet {
             words.extend(TAILNET.map(str::to_owned));
@@ -54,25 +57,41 @@ impl SourceList {
             members.into_iter().filter_map(|member| tailnet.nodes.get(&member)).flat_map(|node| node.addresses())
         };
         let inside = addresses(&set.partly).filter(|address| set.within.contains(*address));
-        words.extend(addresses(&set.classes).chain(inside).map(|address| address.to_string()));
-        words.extend(set.nets.iter().map(word_of));
-        if set.tailnet && !set.nets.is_empty() {
-            words.sort_unstable();
-            words.dedup();
+        let (nodes, after) = (addresses(&set.classes).chain(inside).collect(), set.nets.iter().map(word_of).collect());
+        let list = SourceList { before: words, nodes, after, ..SourceList::default() };
+        match set.tailnet && !set.nets.is_empty() {
+            true => {
+                SourceList { before: BTreeSet::from_iter(list.texts()).into_iter().collect(), ..SourceList::default() }
+            }
+            false => list,
         }
-        SourceList { words, json: OnceLock::new() }
+    }
+
+    fn len(&self) -> usize {
+        self.before.len() + self.nodes.len() + self.after.len()
+    }
+
+    fn texts(&self) -> Vec<String> {
+        let nodes = self.nodes.iter().map(ToString::to_string);
+        self.before.iter().cloned().chain(nodes).chain(self.after.iter().cloned()).collect()
+    }
+
+    /// The addresses of all entries.
+    pub fn ranges(&self) -> Ranges {
+        let nodes = Ranges::of(&Vec::from_iter(self.nodes.iter().map(|address| IpNet::from(*address))));
+        nodes.with(&[Ranges::of_words(&self.before), Ranges::of_words(&self.after)])
     }
 
     /// The entries: `*`, an address, a prefix without host bits, or `first-last`.
     pub fn words(&self) -> &[String] {
-        &self.words
+        self.words.get_or_init(|| self.texts())
     }
 
     /// The entries as a JSON list, rendered once. No entry needs an escape.
     pub fn json(&self) -> &str {
-        self.json.get_or_init(|| match self.words.is_empty() {
+        self.json.get_or_init(|| match self.len() == 0 {
             true => "[]".to_owned(),
-            false => format!("[\"{}\"]", self.words.join("\",\"")),
+            false => format!("[\"{}\"]", self.words().join("\",\"")),
         })
     }
 }

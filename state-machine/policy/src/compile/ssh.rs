@@ -7,7 +7,8 @@ use std::{
 
 use super::{
     bit_set::BitSet,
-    classes::NodeClasses,
+    classes::{ClassKey, NodeClasses},
+    explain::RuleId,
     indexed::{IndexedDocument, IndexedSshRule},
 };
 use crate::{
@@ -51,17 +52,26 @@ pub(crate) struct SshCompiler<'a> {
 impl SshCompiler<'_> {
     /// The rules for all nodes of a class. Rules with a check come first, because the first match decides.
     pub fn of_class(&self, class: usize) -> Vec<SshRule> {
-        let mut rules = Vec::new();
-        for (code, rule) in self.program.ssh.iter().zip(&self.program.document.ssh) {
-            self.rule(class, code, rule, &mut rules);
+        self.by_rule(class).into_iter().map(|(_, rule)| rule).collect()
+    }
+
+    pub fn by_rule(&self, class: usize) -> Vec<(RuleId, SshRule)> {
+        let (mut rules, mut part) = (Vec::new(), Vec::new());
+        for (number, (code, rule)) in self.program.ssh.iter().zip(&self.program.document.ssh).enumerate() {
+            self.rule(class, code, rule, &mut part);
+            rules.extend(part.drain(..).map(|rule| (RuleId::Ssh(number), rule)));
         }
-        rules.sort_by_key(|rule: &SshRule| !rule.check);
+        rules.sort_by_key(|(_, rule)| !rule.check);
         rules
     }
 
     /// Classes that match one of the aliases.
     fn meant(&self, words: &BitSet) -> BitSet {
-        let meant = self.classes.list.iter().enumerate().filter(|(_, class)| class.role.words.intersects(words));
+        if words.is_empty() { BitSet::default() } else { self.matching(|role| role.words.intersects(words)) }
+    }
+
+    fn matching(&self, is_meant: impl Fn(&ClassKey) -> bool) -> BitSet {
+        let meant = self.classes.list.iter().enumerate().filter(|(_, class)| is_meant(&class.role));
         meant.map(|(number, _)| number).collect()
     }
 
@@ -71,14 +81,18 @@ impl SshCompiler<'_> {
         if !is_target && !code.own && !code.local_parts {
             return;
         }
-        let sources = self.meant(&code.sources);
-        let sources: BitSet =
-            sources.iter().filter(|class| self.classes.list[*class].role.meets(code.requirement)).collect();
+        let is_source = |it: &ClassKey| it.words.intersects(&code.sources) && it.meets(code.requirement);
         let user = Some(role.user).filter(|_| !role.tagged);
-        let own = user.and_then(|user| self.of_user.get(&user)).map(|own| own.both(&sources)).unwrap_or_default();
+        let own = user.and_then(|user| self.of_user.get(&user)).into_iter().flat_map(BitSet::iter);
+        let own: BitSet = own.filter(|class| is_source(&self.classes.list[*class].role)).collect();
         if code.own && !role.tagged {
             self.rules_of(&own, user, code, rule, rules);
         }
+        // With `autogroup:self` alone, each user is a class, and none of them needs the others.
+        if !is_target && !code.local_parts {
+            return;
+        }
+        let sources = self.matching(is_source);
         if is_target {
             match code.local_parts {
                 true => self.add_rules_by_user(&sources, code, rule, rules),

@@ -57,6 +57,7 @@ impl AuditFields for User {
             ("role", shown(Some(self.role).filter(|role| !role.is_member()))),
             ("manages_users", list(&self.delegation.users)),
             ("manages_tags", list(&self.delegation.tags)),
+            ("role_tags", list(&self.delegation.role_tags)),
             ("suspended", flag(self.suspended)),
         ]
     }

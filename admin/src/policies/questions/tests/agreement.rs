@@ -87,7 +87,7 @@ pub struct Case {
 }
 
 impl Case {
-    fn new(seed: u64, generator: &mut Generator) -> Case {
+    pub fn new(seed: u64, generator: &mut Generator) -> Case {
         let (mut old, first) = (generator.tailnet(), generator.policy());
         if !generator.one_in(10) {
             old.set_policy(&first);

@@ -83,7 +83,10 @@ fn the_internet_is_one_destination() {
     assert_eq!(changes(&tailnet, &browse), ["laptop → exit: +internet tcp:443"]);
     tailnet.set_policy(&browse);
     let reach = serde_json::to_value(reach::of(&tailnet.state, LAPTOP)).unwrap();
-    assert_eq!(reach["to"], json!([{"nodes": {"count": 1, "names": ["exit"]}, "what": ["internet tcp:443"]}]));
+    assert_eq!(
+        reach["to"],
+        json!([{"nodes": {"count": 1, "names": ["exit"], "sets": [0]}, "what": ["internet tcp:443"]}])
+    );
     assert_eq!(ask(&tailnet, "laptop", "1.1.1.1:443").through, ["exit"]);
 }
 
@@ -227,4 +230,26 @@ fn ten_thousand_nodes_get_their_first_policy() {
     let change = changes.next().unwrap();
     assert_eq!((change.sources.count, change.destinations.count), (10_003 - 10, 10));
     assert_eq!((change.sources.names.len(), change.loses.as_slice()), (20, &["*".to_owned()][..]));
+}
+
+#[test]
+fn all_users_but_one_are_not_listed_one_by_one() {
+    let mut tailnet = Tailnet::new();
+    for number in 0..30 {
+        let user = tailnet.user(&format!("u{number}"));
+        for node in 0..=number / 28 {
+            tailnet.register(&format!("n{number}-{node}"), Some(user), &[], &[]);
+        }
+    }
+    let peers = json!(reach::of(&tailnet.state, LAPTOP));
+    assert_eq!((&peers["from"][0]["nodes"]["except"], &peers["sets"][1]["name"]), (&json!([1]), &json!("u0@")));
+
+    let only_own = policy(json!([{"src": ["autogroup:member"], "dst": ["autogroup:self"], "ip": ["*"]}]));
+    let impact = impact::of(&tailnet.state, &only_own.to_string()).unwrap();
+    let names = |sets: &[usize]| Vec::from_iter(sets.iter().map(|at| impact.sets[*at].name.as_str())).join(" ");
+    let rows = impact.changes.iter().filter(|it| it.destinations.count > 0).map(|it| {
+        let (from, to) = (&it.sources, it.destinations.count);
+        format!("{} except [{}] ({}) → {to}", names(&from.sets), names(&from.except), from.count)
+    });
+    assert_eq!(Vec::from_iter(rows), ["* except [u28@] (30) → 2", "* except [u29@] (30) → 2", "* except [] (32) → 28"]);
 }

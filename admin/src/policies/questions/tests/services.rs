@@ -21,14 +21,14 @@ fn addresses(service: &Service) -> impl Iterator<Item = IpAddr> {
 }
 
 /// The node that gets such packets, whichever it is.
-fn receiver(clients: &Clients, path: Path, traffic: (u8, u16)) -> Option<u64> {
+pub fn receiver(clients: &Clients, path: Path, traffic: (u8, u16)) -> Option<u64> {
     let mut others = clients.0.keys().copied().filter(|id| *id != path.sender);
     others.find(|receiver| clients.deliver(Path { receiver: *receiver, ..path })(traffic))
 }
 
 impl Case {
     /// From each source address to each address of each service. The receiver is left open.
-    fn service_paths(&self) -> Vec<(String, Path)> {
+    pub fn service_paths(&self) -> Vec<(String, Path)> {
         let sources: BTreeSet<(u64, IpAddr)> = self.paths.iter().map(|path| (path.sender, path.from)).collect();
         let mut paths = Vec::new();
         for service in self.tailnets[1].state.services().values() {

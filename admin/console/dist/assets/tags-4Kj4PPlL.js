@@ -1,0 +1,1 @@
+function e(e,t,n){return/^tag:[^\s\p{Cc}"\\]+$/u.test(t)&&new TextEncoder().encode(t).length<=255?!n||n.includes(t)?``:e.actions.tagsOnly(n.join(`, `)):function(e,t){return e.actions.tagsBad(t)}(e,t)}export{e as t};

@@ -1,0 +1,24 @@
+//! Runs long computations so that maps and heartbeats keep their threads.
+
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    sync::Semaphore,
+};
+
+/// For work that grows with the pairs of nodes, and in the worst case takes seconds.
+pub(crate) static LONG: Queue = Queue(Semaphore::const_new(1));
+/// For work that grows with the nodes or the policy.
+pub(crate) static SHORT: Queue = Queue(Semaphore::const_new(1));
+
+pub(crate) struct Queue(Semaphore);
+
+impl Queue {
+    pub async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
+        // The simulation has one thread.
+        if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
+            return work();
+        }
+        let _turn = self.0.acquire().await;
+        tokio::task::block_in_place(work)
+    }
+}

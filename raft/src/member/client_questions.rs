@@ -1,0 +1,47 @@
+//! Carries questions to Tailscale clients between members, outside the log.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use serde::{Serialize, de::DeserializeOwned};
+use state_machine::MemberId;
+
+use super::cluster::Cluster;
+use crate::{
+    encoding::{DecodeError, PeerMethod, decode, encode},
+    transport::{self, link::Lane},
+};
+
+pub type Handler = Box<dyn Fn(Bytes) -> BoxFuture<'static, Result<Vec<u8>, DecodeError>> + Send + Sync>;
+
+impl Cluster {
+    /// Sets what answers [`Cluster::ask_client_at`] here. It must not keep the cluster alive.
+    pub fn serve_client_questions<Q: DeserializeOwned, A: Serialize + 'static>(
+        &self,
+        answer: impl Fn(Q) -> BoxFuture<'static, A> + Send + Sync + 'static,
+    ) {
+        self.core.client_questions.get_or_init(|| {
+            Box::new(move |data| {
+                let answer = decode(&data).map(&answer);
+                Box::pin(async move { Ok(encode(&answer?.await)) })
+            })
+        });
+    }
+
+    /// The member may be this one. `None` if it does not respond in time.
+    pub async fn ask_client_at<A: DeserializeOwned>(
+        &self,
+        member: MemberId,
+        question: &impl Serialize,
+        within: Duration,
+    ) -> Option<A> {
+        let data = encode(question);
+        if member == self.core.me {
+            let answer = tokio::time::timeout(within, self.core.client_questions.get()?(data.into())).await;
+            return decode(&answer.ok()?.ok()?).ok();
+        }
+        // These calls are long, and must not use up the streams of heartbeats.
+        transport::call(self.core.dialer.shared(member, Lane::Log), PeerMethod::AskClient, data, within).await.ok()
+    }
+}
