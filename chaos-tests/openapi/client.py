@@ -52,7 +52,7 @@ class Client:
         self.schema[path][method].validate_response(response)
         if status == 200:
             self.succeeded.add(operation)
-        return response.json()
+        return response.text if response.headers["Content-Type"].startswith("text/csv") else response.json()
 
     def events(self, after: int) -> Iterator[str]:
         """The names of all kinds of events as they arrive, after their data was validated."""

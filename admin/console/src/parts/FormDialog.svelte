@@ -48,6 +48,11 @@
 
   $effect(() => dialog.showModal());
 
+  /** Leaving a list field adds its typed word, which can move the button away before the click is complete. */
+  function keepFocus(event: MouseEvent) {
+    if (document.activeElement?.matches('input[list]')) event.preventDefault();
+  }
+
   async function go(event: SubmitEvent) {
     event.preventDefault();
     if (isBusy || !isReady || changes.barred || !isValid()) return;
@@ -73,9 +78,10 @@
     {#if changes.barred}<p class="warn">{changes.barred}</p>
     {:else if isBusy && changes.slow > 0}<p class="warn" role="status">{t.frame.slowChange}</p>{/if}
     <footer>
-      <button type="button" onclick={() => dialog.close()}>{cancel || t.common.cancel}</button>
+      <button type="button" onmousedown={keepFocus} onclick={() => dialog.close()}>{cancel || t.common.cancel}</button>
       {#if submit}<button
           class="main"
+          onmousedown={keepFocus}
           class:danger={isDangerous}
           disabled={isBusy || !isReady || changes.barred !== ''}
         >

@@ -486,7 +486,7 @@ describe('roles', () => {
         await page.keyboard.press('Escape');
       }
       await see(page, 'header .role', t.roles.names[role]);
-      expect(await page.locator('header nav a').count()).toBe(readsAll ? 9 : role === 'member' ? 2 : 3);
+      expect(await page.locator('header nav a').count()).toBe(readsAll ? 10 : role === 'member' ? 2 : 3);
 
       const machine = role === 'member' ? role : 'staging';
       await show(`machines/${ids[machine]}`, 'article h1', machine);
