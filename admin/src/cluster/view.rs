@@ -306,8 +306,7 @@ pub(super) fn name_of(state: &State, id: MemberId) -> String {
     state.member(id).map_or_else(|| format!("member {id}"), |member| member.name.clone())
 }
 
-/// Warnings that stay until their cause is gone.
-/// All warnings, and those among them about something that does not work now.
+/// Warnings that stay until their cause is gone, and those among them about something that does not work now.
 fn warnings(state: &State, raft_view: &RaftView) -> (Vec<String>, Vec<String>) {
     let mut warnings = Vec::new();
     let backups: Vec<(MemberId, &BackupStatus)> =
