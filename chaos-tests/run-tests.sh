@@ -45,6 +45,7 @@ prepare_slow_tier() {
     export HSRAFT_TEST_RUST_CLIENT
     [ -n "${TAILSCALED:-}" ] || chaos-tests/tailscale/build.sh
     chaos-tests/tailscale/build.sh oldest
+    chaos-tests/tailscale/lock/build.sh
     chaos-tests/porcupine/check.sh /dev/stdin <<<"[]"
     deploy/build/tool.sh helm
     deploy/build/python-tools.sh schemathesis chaos-tests/openapi/requirements.txt

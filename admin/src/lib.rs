@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `users`, `nodes`, `services`, `logins`, `keys`, `policies`, `settings` | the resources of the tailnet |
 //! | `cluster`, [`health`] | members, join tokens, backups, the audit log and events; health checks |
+//! | `lock` | tailnet lock |
 //! | `diagnosis` | checks one connection with its clients |
 //! | [`transfer`] | rows of a Headscale into the cluster and back |
 //! | [`route`], [`v2`] | how a route is declared; the router and the errors of Tailscale's API |
@@ -47,6 +48,7 @@ mod grpc;
 mod health;
 mod idempotency;
 mod keys;
+mod lock;
 mod logins;
 pub mod nodes;
 mod openapi;
@@ -74,6 +76,7 @@ pub use cluster::view::{Verdict, verdict};
 pub use console::{files::ConsoleFiles, session};
 pub use diagnosis::clients::{AskClient, ClientQuestion, PingKind};
 pub use federation::IssuerClient;
+pub use policies::offload;
 pub use policies::questions::nodes_losing_access;
 pub use token_keys::TokenKeys;
 

@@ -2,7 +2,7 @@
 
 mod document;
 mod forms;
-pub(crate) mod offload;
+pub mod offload;
 mod overview;
 pub(crate) mod questions;
 pub(crate) mod v1;

@@ -54,10 +54,11 @@ macro_rules! routes {
 }
 pub(crate) use routes;
 
-const TABLES: [&[Route]; 9] = [
+const TABLES: [&[Route]; 10] = [
     users::ROUTES,
     nodes::ROUTES,
     services::ROUTES,
+    crate::lock::ROUTES,
     logins::ROUTES,
     keys::ROUTES,
     policies::ROUTES,

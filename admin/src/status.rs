@@ -64,7 +64,7 @@ pub fn of_refusal(refusal: &Refusal) -> (StatusCode, GrpcCode) {
         Refusal::RotationUnderWay { .. } => (StatusCode::CONFLICT, GrpcCode::FailedPrecondition),
         Refusal::SecretsChanged => (StatusCode::CONFLICT, GrpcCode::FailedPrecondition),
         Refusal::Changed { .. } => (StatusCode::PRECONDITION_FAILED, GrpcCode::FailedPrecondition),
-        Refusal::AlreadyFounded => (StatusCode::CONFLICT, GrpcCode::FailedPrecondition),
+        Refusal::AlreadyFounded | Refusal::Lock(_) => (StatusCode::CONFLICT, GrpcCode::FailedPrecondition),
         Refusal::NotFounded => (StatusCode::SERVICE_UNAVAILABLE, GrpcCode::Unavailable),
         Refusal::LoginOver => (StatusCode::NOT_FOUND, GrpcCode::NotFound),
         Refusal::PolicyRejected { .. } => (StatusCode::BAD_REQUEST, GrpcCode::InvalidArgument),

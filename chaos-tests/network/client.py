@@ -128,6 +128,10 @@ class Client:
     def tailscale(self, *arguments: str) -> str:
         return run(*self._tailscale, *arguments)
 
+    def attempt(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        """A command of `tailscale` that may fail."""
+        return attempt(*self._tailscale, *arguments)
+
     def run(self, *command: str, stdin: str = "") -> str:
         """Runs a command in the network of its host."""
         return run(*self._in_namespace, *command, stdin=stdin)

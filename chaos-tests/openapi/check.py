@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 
 from client import Client
-from examples import NEEDS_CLIENT, call_every_operation
+from examples import NEEDS_CLIENT, call_every_operation, lock
 
 URL = "http://127.0.0.1:8080"
 # These could end the key of the run, so they come last.
@@ -23,6 +23,7 @@ def main(program: str, options: list[str]) -> int:
             started.check_returncode()
             client = Client(URL, re.findall(r"hskey-api-\S+", started.stdout)[0])
             call_every_operation(client)
+            lock(client, owner_key(program, folder))
             missing = client.operations.keys() - client.succeeded - NEEDS_CLIENT
             if missing:
                 print(f"examples.py has no successful call of: {', '.join(sorted(missing))}")
@@ -34,6 +35,13 @@ def main(program: str, options: list[str]) -> int:
             return status or generate_requests(key, folder, ["--include-operation-id-regex", ENDS_KEYS, *options])
         finally:
             subprocess.run([program, "lab", "down", *lab], stdout=subprocess.DEVNULL, check=True)
+
+
+def owner_key(program: str, folder: str) -> str:
+    """Only a member's Unix socket can appoint an owner."""
+    member = [program, "--config", f"{folder}/lab/hs1/config.yaml"]
+    commands = ("users create olga", "users set-role olga owner", "apikeys create --role personal --user olga")
+    return [subprocess.check_output([*member, *words.split()], text=True) for words in commands][-1].strip()
 
 
 def generate_requests(key: str, folder: str, options: list[str]) -> int:

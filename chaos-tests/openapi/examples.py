@@ -8,8 +8,8 @@ from typing import Any
 
 from client import Client
 
-# These succeed only with a pending SSH connection, or with a member that serves TLS.
-NEEDS_CLIENT = {"AuthApprove", "ApproveSshCheck", "RejectSshCheck", "GiveCertificate"}
+# These succeed only with a pending SSH connection, a member that serves TLS, or an enabled tailnet lock.
+NEEDS_CLIENT = {"AuthApprove", "ApproveSshCheck", "RejectSshCheck", "GiveCertificate", "ResetLock"}
 
 POLICY = {
     "groups": {"group:ops": ["ann@"]},
@@ -241,6 +241,15 @@ def drills(api: Client) -> None:
     api.call("ListDrillWrites", "example")
     api.call("RecordDrill", "example", body={"verdict": "PASS"})
     api.call("DeliveryStatus")
+
+
+def lock(api: Client, owner_key: str) -> None:
+    api.call("AllowLock", status=403)
+    admin_key, api.key = api.key, owner_key
+    for operation in ("AllowLock", "LockStatus", "DisallowLock"):
+        api.call(operation)
+    api.call("ResetLock", status=409)
+    api.key = admin_key
 
 
 def cluster(api: Client) -> None:

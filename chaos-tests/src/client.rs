@@ -17,7 +17,8 @@ use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use tailcfg::{DiscoKey, NodeKey};
+use state_machine::tailnet_lock::{UpdateHash, testing::Signer};
+use tailcfg::{Blob, DiscoKey, NlKey, NodeKey};
 use tokio::task::JoinSet;
 use world::{BoxStream, Entropy, World};
 
@@ -27,7 +28,9 @@ pub use stream::MapStream;
 pub const CAPABILITY_VERSION: u16 = 113;
 
 /// The largest answer to a request that is not a stream.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const ANSWER_BYTES_MAX: usize = 4 << 20;
+/// These are asked with GET.
+const LOCK_PATHS: &str = "/machine/tka/";
 
 /// Dial, handshake and any answer that is not held (`controlhttp`: ten seconds for dial and handshake).
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -43,6 +46,7 @@ pub struct Identity {
     /// `Hostinfo.ServicesHash`; empty if it hosts no service.
     pub services_hash: String,
     pub advertised_routes: Vec<String>,
+    pub lock_head: Option<UpdateHash>,
 }
 
 impl Identity {
@@ -55,6 +59,7 @@ impl Identity {
             hostname: hostname.to_string(),
             services_hash: String::new(),
             advertised_routes: Vec::new(),
+            lock_head: None,
         }
     }
 
@@ -176,7 +181,7 @@ impl Connection {
             "Version": CAPABILITY_VERSION,
             "NodeKey": identity.node_key.to_string(),
             "OldNodeKey": NodeKey::default().to_string(),
-            "NLKey": format!("nlpub:{}", "0".repeat(64)),
+            "NLKey": NlKey(UpdateHash::of(&identity.machine_private).0).to_string(),
             "Expiry": "0001-01-01T00:00:00Z",
             "Followup": "",
             "Hostinfo": identity.hostinfo(),
@@ -221,6 +226,7 @@ impl Connection {
             "DiscoKey": identity.disco_key.to_string(),
             "Stream": false,
             "OmitPeers": true,
+            "TKAHead": identity.lock_head,
             "Hostinfo": hostinfo,
             "Endpoints": endpoints,
             "EndpointTypes": vec![1; endpoints.len()],
@@ -240,6 +246,7 @@ impl Connection {
             "DiscoKey": identity.disco_key.to_string(),
             "Stream": true,
             "OmitPeers": false,
+            "TKAHead": identity.lock_head,
             "Hostinfo": identity.hostinfo(),
         });
         let response = tokio::time::timeout(self.timeout(), self.send("/machine/map", &request))
@@ -258,6 +265,29 @@ impl Connection {
         let status = sent.await.context("the answer was not taken in time")??.status();
         ensure!(status.is_success(), "the answer was refused with {status}");
         Ok(())
+    }
+
+    /// A request of tailnet lock, such as `sign`.
+    pub async fn lock(&self, identity: &Identity, path: &str, mut request: Value) -> Result<Value> {
+        request["NodeKey"] = identity.node_key.to_string().into();
+        self.post_for_json(&format!("{LOCK_PATHS}{path}"), &request).await
+    }
+
+    /// `tailscale lock init`; returns the head.
+    pub async fn enable_lock(&self, identity: &Identity, signer: &Signer) -> Result<UpdateHash> {
+        let genesis = signer.genesis(1, &[]);
+        let needed = self.lock(identity, "init/begin", json!({ "GenesisAUM": genesis })).await?;
+        let mut signatures = serde_json::Map::new();
+        for node in needed["NeedSignatures"].as_array().context("no list of nodes")? {
+            let rotation_key: Blob = serde_json::from_value(node["RotationPubkey"].clone())?;
+            let signature = signer.sign_node(
+                serde_json::from_value(node["NodePublic"].clone())?,
+                Some(NlKey(rotation_key[..].try_into()?)),
+            );
+            signatures.insert(node["NodeID"].to_string(), json!(signature.encode()));
+        }
+        self.lock(identity, "init/finish", json!({ "Signatures": signatures })).await?;
+        Ok(UpdateHash::of(&genesis))
     }
 
     async fn post_for_json(&self, path: &str, request: &Value) -> Result<Value> {
@@ -283,7 +313,8 @@ impl Connection {
     }
 
     async fn send_bytes(&self, path: &str, body: Bytes) -> Result<Response<h2::RecvStream>> {
-        let mut head = Request::post(format!("https://{}{path}", self.authority)).body(())?;
+        let method = if path.starts_with(LOCK_PATHS) { "GET" } else { "POST" };
+        let mut head = Request::builder().method(method).uri(format!("https://{}{path}", self.authority)).body(())?;
         if self.is_go {
             head.headers_mut().insert(http::header::USER_AGENT, http::HeaderValue::from_static("Go-http-client/2.0"));
         }

@@ -1,6 +1,8 @@
 //! What people and nodes do while things go wrong.
 
 pub mod device;
+#[path = "../../state-machine/tests/common/lock_commands.rs"]
+pub(crate) mod lock_commands;
 pub mod operator;
 pub mod relay_traffic;
 pub mod services;
@@ -27,6 +29,8 @@ pub struct SimulationContext {
     /// Members that run, by number.
     pub up: RefCell<BTreeMap<u64, RunningMember>>,
     pub relay_traffic: bool,
+    /// Operators also send the commands of tailnet lock.
+    pub uses_lock: bool,
     pub history: RefCell<History>,
     pub objects: RefCell<SharedObjects>,
     pub devices: RefCell<BTreeMap<u64, device::DeviceState>>,

@@ -40,12 +40,31 @@ fn console_dist_is_current() {
 
 #[test]
 fn console_works_in_a_browser() {
-    let Some(mut npm) = npm("console_works_in_a_browser") else { return };
+    let Some(mut npm) = npm_with_browser("console_works_in_a_browser") else { return };
+    succeeds(npm.args(["run", "walk"]));
+}
+
+#[test]
+fn console_works_in_a_browser_with_a_real_client() {
+    let test = "console_works_in_a_browser_with_a_real_client";
+    let Some(mut npm) = npm_with_browser(test) else { return };
+    let mut probe = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tailscale/isolate.sh"));
+    if !probe.args(["--interface", "true"]).status().unwrap().success() {
+        return skip(test, "cannot create a network namespace");
+    }
+    let client = programs::tailscale().unwrap();
+    succeeds(npm.args(["run", "clients"]).env("TAILSCALED", client.daemon).env("TAILSCALE", client.cli));
+}
+
+fn npm_with_browser(test: &str) -> Option<Command> {
+    let mut npm = npm(test)?;
     let chromium = std::env::var_os("CHROMIUM").map_or_else(|| PathBuf::from("/usr/bin/chromium"), PathBuf::from);
     if !chromium.exists() {
-        return skip("console_works_in_a_browser", "Chromium is not installed");
+        skip(test, "Chromium is not installed");
+        return None;
     }
-    succeeds(npm.args(["run", "walk"]).env("HSRAFT_BIN", programs::hsraft().unwrap()));
+    npm.env("HSRAFT_BIN", programs::hsraft().unwrap());
+    Some(npm)
 }
 
 fn folder() -> PathBuf {

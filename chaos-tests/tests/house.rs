@@ -31,7 +31,8 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     (SHARED_FEATURES, &["failpoint", "mutants"]),
     ("world", &["dial", "failpoint", "permission"]),
     ("bucket", &["world"]),
-    ("state-machine", &["mutants", "policy", "tailcfg"]),
+    ("tailnet-lock", &["tailcfg"]),
+    ("state-machine", &["mutants", "policy", "tailcfg", "tailnet-lock"]),
     ("netmap", &["policy", "state-machine", "tailcfg"]),
     ("raft", &["state-machine", "world"]),
     ("derp", &["tailcfg", "world"]),
@@ -80,7 +81,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
 ];
 
 /// Crates without input and output: their whole dependency tree is checked.
-const PURE: &[&str] = &["tailcfg", "policy", "state-machine", "netmap"];
+const PURE: &[&str] = &["tailcfg", "tailnet-lock", "policy", "state-machine", "netmap"];
 const OUTSIDE: &[&str] = &[
     "async-std",
     "axum",

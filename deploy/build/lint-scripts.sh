@@ -37,7 +37,7 @@ for script in "${python[@]}"; do
     esac
 done
 
-(cd chaos-tests/porcupine && go vet . && ! gofmt -l . | grep .)
+(cd chaos-tests/porcupine && go vet . && ! gofmt -l . ../tailscale/lock | grep .)
 
 actionlint=$(deploy/build/tool.sh actionlint)
 "$actionlint" .github/workflows/*.yml

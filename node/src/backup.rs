@@ -1,6 +1,7 @@
 //! `snapshot`: backups in files, folders and buckets, on a machine where no member needs to run.
 
 mod location;
+mod lock;
 mod plan;
 mod recover;
 mod restore;

@@ -266,8 +266,19 @@ fn check_noise_key(ctx: &CommandContext, file: &Path, place: &ImportTarget) -> R
 /// Writes what the cluster holds into a file for Headscale.
 pub async fn export(args: ExportArgs, ctx: &CommandContext) -> Result<(), Problem> {
     let holdings: ExportedTailnet = ctx.client.post("/api/v1/cluster/export", json!({})).await?;
+    let locked = holdings.rows.nodes.iter().filter(|node| node.lock_head.is_some() || !node.key_signature.is_empty());
+    if let count @ 1.. = locked.count() {
+        ctx.output.warn(&[format!(
+            "Headscale has no tailnet lock, so {} would lose all peers there. First run tailscale lock disable SECRET, \
+             and let every node connect to this cluster once more; see docs/tailnet/lock.md",
+            counted(count, "node")
+        )]);
+        if !ctx.require_confirmation("Export anyway?")? {
+            return Err(Problem::of(&codes::LOCK_REFUSED, "nothing was exported"));
+        }
+    }
     let left = write::file(&args.db, &holdings, ctx.now).map_err(|why| Problem::of(&codes::EXPORT_FAILED, why))?;
-    let nodes = holdings.rows.nodes.iter().filter(|node| !node.is_excluded()).count();
+    let nodes = holdings.rows.nodes.iter().filter(|node| node.may_serve()).count();
     let report = json!({
         "users": holdings.rows.users.len(),
         "nodes": nodes,

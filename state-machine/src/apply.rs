@@ -16,6 +16,7 @@ mod feature_levels;
 mod identity_links;
 mod import;
 mod learned_routes;
+mod lock;
 mod login;
 mod members;
 mod nodes;
@@ -85,7 +86,7 @@ impl State {
             None => self.apply(stamp, entry.command.clone()),
         };
         if let (Some(before), Ok(_)) = (&before, &answer) {
-            self.audit(&before.tables, entry);
+            self.audit(before, entry);
             self.record_settings(before, audit::actor(&entry.by).0);
         }
         if let Some(id) = entry.request {
@@ -248,6 +249,14 @@ impl State {
             Command::DeleteService { name } => self.delete_service(&name),
             Command::SetServiceApproval { name, node, approved } => self.set_service_approval(&name, node, approved),
             Command::RebalanceService { name } => self.rebalance_service(&name),
+
+            Command::AllowLock { allowed } => self.allow_lock(allowed),
+            Command::BeginLock { node, genesis } => self.begin_lock(node, genesis),
+            Command::EnableLock { node, signatures } => self.enable_lock(node, signatures),
+            Command::UpdateLock { node, updates, at_head } => self.update_lock(node, &updates, at_head),
+            Command::SignNode { node, signature } => self.sign_node(node, signature),
+            Command::DisableLock { node, head, secret, value } => self.disable_lock(node, head, secret, value),
+            Command::ResetLock => self.reset_lock(),
 
             Command::SetPolicy { text, author } => self.set_policy(text, author),
             Command::ReplacePolicy { over, text, author } => self.replace_policy(over, text, author),

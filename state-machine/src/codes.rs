@@ -95,6 +95,7 @@ table! {
 
     CERT_DNS_SILENT 1404, "the DNS server did not accept the node's TXT record", "the DNS server is down, is unreachable from the leader, or refused the update, or the cluster has no leader", "check the leader's log and hsraft_cert_dns_failures_total, then retry on the client; see docs/tailnet/https-certificates.md";
     NODE_DUPLICATED 1405, "too many machines use the same node's keys", "a machine was cloned together with its tailscaled.state file", "on each clone, stop tailscaled, delete tailscaled.state, start tailscaled and log in again";
+    LOCK_REFUSED 1406, "a request of tailnet lock was refused", "the message names the rule or the signature that failed", "see docs/tailnet/lock.md";
 
     NO_QUORUM 2001, "the cluster has no quorum", "too many members are down or cannot reach each other; nothing was changed", "find the unreachable members and start them: hsraft status; if they are permanently lost, see docs/incidents/disaster-recovery.md";
     UNKNOWN_RESULT 2002, "the request timed out with an unknown result", "the leader failed while processing it, so the change may or may not have been applied", "check whether the change was applied before you try again";
@@ -263,6 +264,7 @@ impl Refusal {
             Refusal::RotationUnderWay { .. } => &ROTATION_UNDER_WAY,
             Refusal::SecretsChanged => &SECRETS_CHANGED,
             Refusal::Changed { .. } => &CHANGED,
+            Refusal::Lock(_) => &LOCK_REFUSED,
             Refusal::AlreadyFounded => &ALREADY_FOUNDED,
             Refusal::NotFounded => &NOT_FOUNDED,
             Refusal::LoginOver => &LOGIN_OVER,

@@ -12,7 +12,8 @@ use std::{
 use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tailcfg::{DiscoKey, MachineKey, NlKey, NodeKey};
+use tailcfg::{Blob, DiscoKey, MachineKey, NlKey, NodeKey};
+use tailnet_lock::UpdateHash;
 
 use crate::{Version, access::Credential, model::*};
 
@@ -521,6 +522,42 @@ pub enum Command {
         name: String,
     },
 
+    // tailnet lock; `node` is the one that sends the request
+    AllowLock {
+        allowed: bool,
+    },
+    /// The first step of `tailscale lock init`; clients notice nothing yet.
+    BeginLock {
+        node: NodeId,
+        genesis: Blob,
+    },
+    EnableLock {
+        node: NodeId,
+        signatures: Vec<Blob>,
+    },
+    /// Changes the trusted keys.
+    UpdateLock {
+        node: NodeId,
+        updates: Vec<Blob>,
+        /// The updates must not begin a fork.
+        at_head: bool,
+    },
+    /// The signature says for which node it is.
+    SignNode {
+        node: NodeId,
+        signature: Blob,
+    },
+    /// Publishes a disablement secret to all nodes.
+    DisableLock {
+        node: NodeId,
+        head: UpdateHash,
+        secret: Blob,
+        /// Derived from the secret, which is too slow for apply. Clients derive it again.
+        value: [u8; 32],
+    },
+    /// Discards the lock without a secret. Nodes that still enforce it lose all peers.
+    ResetLock,
+
     // policy
     SetPolicy {
         text: Arc<str>,
@@ -671,6 +708,9 @@ pub struct ClientRegistration {
     /// Zero when the client has none.
     pub old_node_key: NodeKey,
     pub nl_key: NlKey,
+    /// From a renewal or a signed auth key, while tailnet lock is enabled.
+    #[serde(skip_serializing_if = "Blob::is_empty")]
+    pub key_signature: Blob,
     pub hostname: String,
     pub hostinfo: Hostinfo,
     pub capability_version: u16,
@@ -710,6 +750,11 @@ pub struct NodeReport {
     pub services: Option<OfferedServices>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login_url: Option<String>,
+    /// `MapRequest.TKAHead`; empty if the client enforces no tailnet lock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lock_head: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nl_key: Option<NlKey>,
 }
 
 /// A map stream was opened or closed.

@@ -23,7 +23,7 @@ impl Indexes {
         let status = pair.map(|(service, node)| self.status_of_host(tables, service, node));
         let is_host = status.is_some_and(|status| {
             use HostStatus::*;
-            !matches!(status, NotOffered | NotTagged | NotApproved | Excluded)
+            !matches!(status, NotOffered | NotTagged | NotApproved | Excluded | LockedOut)
         });
         let key = (id, name.to_owned());
         match (self.hosts.contains_key(&key), is_host) {
@@ -54,6 +54,7 @@ impl Indexes {
             _ if !node.is_tagged() => HostStatus::NotTagged,
             _ if self.approval_of_host(service, node) == HostApproval::NotApproved => HostStatus::NotApproved,
             _ if node.is_excluded() => HostStatus::Excluded,
+            _ if node.locked_out => HostStatus::LockedOut,
             _ if self.expired.contains_key(&node.id) => HostStatus::Expired,
             (_, None) => HostStatus::Offline,
             (Some(offer), _) if !offer.active => HostStatus::Drained,

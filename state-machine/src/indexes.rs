@@ -64,6 +64,7 @@ pub(crate) struct Indexes {
     pub sign_ins_by_age: OrdMap<(Timestamp, String), ()>,
     pub sign_ins_by_subject: OrdMap<(SignInSubject, Timestamp, String), ()>,
     pub policy: CurrentPolicy,
+    pub lock: Option<Arc<tailnet_lock::Chain>>,
     pub service_names: OrdMap<ServiceId, String>,
     /// What the policy compiler reads of the services.
     pub policy_services: OrdMap<String, Arc<policy::PolicyService>>,
@@ -75,7 +76,7 @@ pub(crate) struct Indexes {
     pub eligible_hosts: OrdMap<(String, bool, NodeId), u32>,
     /// The nodes that are online, by [`Affinity::since`].
     pub arrivals: OrdMap<(Revision, NodeId), ()>,
-    /// Nodes that advertise themselves as app connectors and are not excluded.
+    /// Nodes that advertise themselves as app connectors and may serve.
     pub connectors: OrdMap<NodeId, ()>,
     /// The deadlines for [`Command::Elapse`](crate::Command::Elapse), in order.
     pub deadlines: OrdMap<(Timestamp, ScheduledEvent), ()>,
@@ -122,6 +123,7 @@ impl Indexes {
             indexes.freed_by_age[usize::from(freed.ephemeral)].insert((freed.at, *address));
         }
         indexes.policy = CurrentPolicy::read(tables);
+        indexes.lock = tailnet_lock::Chain::from_verified(tables.lock_updates.values()).ok().map(Arc::new);
         for token in tables.join_tokens.values() {
             indexes.join_token(None, Some(token));
         }
@@ -237,10 +239,10 @@ impl Indexes {
         let due = |node: &Node| deadlines::attribute_deadline(node).map(|due| (due, ()));
         replace(&mut self.deadlines, old.and_then(due), new.and_then(due));
 
-        let inputs = |node: &Node| (node.hostinfo.raw.clone(), node.is_excluded());
+        let inputs = |node: &Node| (node.hostinfo.raw.clone(), node.may_serve());
         if old.map(inputs) != new.map(inputs) {
             let was = self.connectors.contains_key(&id);
-            let is = new.is_some_and(|node| !node.is_excluded() && node.hostinfo.is_app_connector());
+            let is = new.is_some_and(|node| node.may_serve() && node.hostinfo.is_app_connector());
             replace(&mut self.connectors, was.then_some((id, ())), is.then_some((id, ())));
         }
     }

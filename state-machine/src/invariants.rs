@@ -24,6 +24,7 @@ impl State {
         tables.nodes.iter().for_each(|(id, node)| check_node(tables, *id, node));
         check_presences(tables);
         check_primaries(self);
+        check_lock(self);
         check_logins(tables);
         check_requests(tables);
         check_ssh_checks(tables);
@@ -70,6 +71,18 @@ fn check_cluster(tables: &Tables) {
         assert!(*number >= 1 && *number <= facts.last_policy, "policy {number} was counted");
     }
     assert!(tables.policies.len() <= 100, "the history of policies is bounded");
+}
+
+fn check_lock(state: &State) {
+    assert_eq!(state.lock().is_none(), state.tables.lock_updates.is_empty(), "the updates of the lock form a chain");
+    assert!(state.lock().is_none() || state.is_lock_allowed(), "an owner has allowed the lock");
+    for (id, node) in state.nodes() {
+        assert_eq!(node.locked_out, state.locks_out(node), "node {id} is locked out unless a trusted key signed it");
+        let is_own = state.lock().and(node.signature()).is_some_and(|signature| signature.node_key() == node.node_key);
+        assert!(node.key_signature.is_empty() || is_own, "the signature of node {id} is for its key");
+        let serves = || state.is_service_host(*id) || state.primaries().values().any(|primary| primary == id);
+        assert!(!node.locked_out || !serves(), "node {id} serves nothing while it is locked out");
+    }
 }
 
 fn check_users(tables: &Tables) {

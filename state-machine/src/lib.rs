@@ -20,6 +20,7 @@
 //! | [`upgrade_losses`] | who loses access at the next feature level |
 //! | [`revocations`] | who would regain access by a restore |
 //! | [`offboarding`] | which user is checked with the identity provider next, and with what result |
+//! | [`lock`] | tailnet lock: who is signed, and what each node is told |
 //! | [`deadlines`] | what happens without a request, and when |
 //! | [`rows`], [`snapshot`], [`codec`] | storage formats, with versions |
 //! | [`dns_names`] | what extra records and aliases mean |
@@ -41,6 +42,7 @@ mod freed_addresses;
 mod hosts;
 mod indexes;
 mod invariants;
+mod lock;
 pub mod model;
 mod names;
 mod offboarding;
@@ -81,6 +83,7 @@ pub use revocations::Revocation;
 pub use service_ports::ports_include;
 pub use settings_history::SettingsVersion;
 pub use state::State;
+pub use tailnet_lock;
 pub use text::{counted, shell_word};
 pub use upgrade_losses::UpgradeLoss;
 pub use version::Version;

@@ -159,6 +159,8 @@ pub enum Refusal {
     NameIsAlias {
         name: String,
     },
+    /// By a rule of tailnet lock.
+    Lock(Reason),
 }
 
 impl Refusal {
@@ -310,6 +312,7 @@ impl fmt::Display for Refusal {
             Refusal::NameIsAlias { name } => {
                 write!(f, "{name} is an alias; remove its CNAME entry from the configuration first")
             }
+            Refusal::Lock(reason) => write!(f, "tailnet lock: {reason}"),
             Refusal::AlreadyFounded => f.write_str("the cluster already exists"),
             Refusal::NotFounded => f.write_str("the cluster has not been created yet"),
             Refusal::LoginOver => f.write_str("the login is no longer valid"),

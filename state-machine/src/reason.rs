@@ -259,6 +259,20 @@ reasons! {
         released "the issuer must be the https:// URL in the iss claim of its tokens, without a user name, query or fragment";
     issuer_over_http() => "the issuer's keys cannot be fetched safely over http://; use https://, or give the keys with --jwks";
 
+    lock_verification(why) => "{why}";
+    lock_not_allowed() => "it is not allowed in this tailnet; an owner can allow it with: hsraft lock allow";
+    lock_needs_administrator() => "this requires an untagged node of a user with the role owner or admin; see: hsraft users set-role";
+    lock_enabled() => "it is enabled; to disable it, run on a node: tailscale lock disable SECRET";
+    lock_not_enabled() => "it is not enabled on the server; see: hsraft lock status";
+    lock_changed() => "it was changed at the same time from another node; run the command again";
+    lock_node_inactive() => "this node has expired, is awaiting approval or belongs to a suspended user; use another one";
+    not_a_signing_node() => "the server does not know this node as a signing node; if it is one, restart tailscaled";
+    fork_has_lost() => "the update has too few votes to replace the stored history, so nothing was revoked; add signatures with: tailscale lock revoke-keys --cosign";
+    signed_key_unknown() => "no node has this node key; for the current keys, see: hsraft lock status";
+    signature_of_other_key() => "the signature is for another node key";
+    rotation_of_other_machine() => "the signature replaces a node key that does not belong to this machine";
+    wrong_disablement_secret() => "the disablement secret is wrong";
+
     // The policy language defines these names.
     service_name_syntax(why) => "{why}";
     attribute_syntax(why) => "{why}";

@@ -51,6 +51,8 @@ macro_rules! every_table {
             31 "drill_writers" drill_writers;
             32 "relay_hosts" relay_hosts;
             33 "user_checks" user_checks;
+            34 "lock_updates" lock_updates;
+            35 "disabled_locks" disabled_locks;
         }
     };
 }
@@ -110,7 +112,11 @@ impl State {
         for (key, value) in rows {
             read_row(&mut tables, key.as_ref(), value.as_ref())?;
         }
-        Ok(State::of(tables))
+        let state = State::of(tables);
+        match state.lock().is_some() || state.tables.lock_updates.is_empty() {
+            true => Ok(state),
+            false => Err(DecodeError::Misplaced { table: "lock_updates" }),
+        }
     }
 
     /// A hash of the rows, which members compare. With [`Feature::HashOmitsAnswers`] it leaves out stored answers:
@@ -331,6 +337,8 @@ macro_rules! rows_without_ids {
 rows_without_ids! {
     Arc<Presence>: NodeId;
     Arc<UserCheck>: UserId;
+    tailcfg::Blob: u64;
+    Arc<DisabledLock>: u64;
     Arc<SealedSecret>: String;
     Arc<ServicePlacement>: String;
     Arc<ManagedCertificate>: String;

@@ -69,6 +69,9 @@ pub(crate) struct Tables {
     pub drill_writers: OrdMap<String, Arc<crate::DrillWriter>>,
     pub relay_hosts: OrdMap<String, Arc<RelayHost>>,
     pub user_checks: OrdMap<UserId, Arc<UserCheck>>,
+    /// The chain of tailnet lock, by position; empty while it is off.
+    pub lock_updates: OrdMap<u64, tailcfg::Blob>,
+    pub disabled_locks: OrdMap<u64, Arc<DisabledLock>>,
 }
 
 /// The position in the log, and the time.
@@ -112,6 +115,10 @@ pub(crate) struct ClusterRow {
     /// The id before the first restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_id: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lock_allowed: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pending_lock: Option<PendingLock>,
 }
 
 /// Region ids up to this one are for external relays.
@@ -136,6 +143,8 @@ impl Default for ClusterRow {
             old_tokens_until: None,
             restored_at: None,
             first_id: None,
+            lock_allowed: false,
+            pending_lock: None,
         }
     }
 }

@@ -37,6 +37,8 @@ impl State {
         let mut subset = State::of(tables);
         // Without their indexes, which only apply reads.
         subset.tables.logins = self.tables.logins.clone();
+        subset.tables.disabled_locks = self.tables.disabled_locks.clone();
+        subset.indexes.lock.clone_from(&self.indexes.lock);
         subset.is_subset = true;
         subset
     }

@@ -102,6 +102,10 @@ impl State {
     pub(crate) fn put_node(&mut self, mut node: Node) {
         node.suspended = !node.is_tagged() && node.user.and_then(|id| self.user(id)).is_some_and(|user| user.suspended);
         let id = node.id;
+        if self.lock().is_none() {
+            node.key_signature = tailcfg::Blob::default();
+        }
+        node.locked_out = self.locks_out(&node);
         if !node.offered.is_empty() && node.hostinfo.services_hash().is_empty() {
             node.offered = OfferedServices::default();
         }
@@ -112,10 +116,30 @@ impl State {
         let node = Arc::new(node);
         let old = self.tables.nodes.insert(id, node.clone());
         self.reindex_node(id, old.as_deref(), Some(&node));
+        self.record_signature_change(old.as_deref(), &node);
         if let Some(old) = old.filter(|old| old.expiry != node.expiry) {
             self.record_expiry_change(&old, &node);
         }
         self.indexes.node_deadlines(due, deadlines::node_deadline(&self.tables, id));
+    }
+
+    /// Replaces the chain of tailnet lock. The nodes get their new signatures in the same step, so that no route moves.
+    pub(crate) fn put_lock(&mut self, chain: Option<tailnet_lock::Chain>, signed: Vec<Node>) {
+        let rows = &mut self.tables.lock_updates;
+        let count = chain.as_ref().map_or(0, |chain| chain.updates().len());
+        (count..rows.len()).for_each(|position| _ = rows.remove(&(position as u64)));
+        for (position, update) in (0..).zip(chain.iter().flat_map(|chain| chain.updates())) {
+            if rows.get(&position) != Some(update) {
+                rows.insert(position, update.clone());
+            }
+        }
+        self.indexes.lock = chain.map(Arc::new);
+        signed.into_iter().for_each(|node| self.put_node(node));
+        for node in self.nodes().clone().values() {
+            if count == 0 || node.locked_out != self.locks_out(node) {
+                self.put_node(Node::clone(node));
+            }
+        }
     }
 
     /// What was granted to a machine in one owner's hands does not pass to the next. A node that only loses a tag loses
@@ -170,7 +194,7 @@ impl State {
             self.elect(before.union(&after).copied());
         }
         let is_same_node = was_expired == self.is_expired(id)
-            && old.zip(new).is_some_and(|(old, new)| old.tags == new.tags && old.is_excluded() == new.is_excluded());
+            && old.zip(new).is_some_and(|(old, new)| old.tags == new.tags && old.may_serve() == new.may_serve());
         let [before, after] = [old, new].map(|node| node.map(|node| &node.offered.services));
         let names = before.into_iter().chain(after).flat_map(|offers| offers.keys());
         let differs = |name: &String| before.and_then(|it| it.get(name)) != after.and_then(|it| it.get(name));

@@ -9,6 +9,8 @@ use sha2::{Digest, Sha256};
 pub const API: &str = "hskey-api-";
 /// What a pre-auth key starts with.
 pub const AUTH: &str = "hskey-auth-";
+/// The same as `tailscale lock sign` needs it.
+pub const TAILSCALE_AUTH: &str = "tskey-auth-";
 /// What the id of a pending login starts with.
 pub const LOGIN: &str = "hskey-authreq-";
 
@@ -51,7 +53,8 @@ pub fn with_prefix(kind: &str, prefix: String, random: &dyn Fn(&mut [u8])) -> Ne
 ///
 /// Headscale's keys may contain dashes and underscores anywhere, so only the lengths separate the parts.
 pub fn split<'a>(kind: &str, text: &'a str) -> Option<(&'a str, &'a str)> {
-    let Some(rest) = text.strip_prefix(kind) else { return split_old(kind, text) };
+    let alias = || text.strip_prefix(TAILSCALE_AUTH).filter(|_| kind == AUTH);
+    let Some(rest) = text.strip_prefix(kind).or_else(alias) else { return split_old(kind, text) };
     let (prefix, rest) = rest.split_at_checked(PREFIX_LEN)?;
     let secret = rest.strip_prefix('-')?;
     (is_word(prefix) && is_word(secret) && secret.len() == SECRET_LEN).then_some((prefix, secret))

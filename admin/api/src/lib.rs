@@ -5,6 +5,7 @@
 //! | [`types`] | the objects of REST v1, with Headscale's names |
 //! | [`cluster`], [`certificates`], [`policy`], [`transfer`] | our own objects below `/api/v1/cluster` |
 //! | [`services`], [`posture`] | services and their hosts; the attributes of a node |
+//! | [`lock`] | the state of tailnet lock, and the nodes that need attention |
 //! | [`relays`], [`urls`] | relay hosts and their tokens; the URLs that nodes use |
 //! | [`identities`], [`issuers`] | users at the identity provider; issuers of workload tokens that have many customers |
 //! | [`diagnosis`] | the findings about one connection |
@@ -26,6 +27,7 @@ mod formats;
 pub mod identities;
 pub mod issuers;
 pub mod key_format;
+pub mod lock;
 pub mod policy;
 pub mod posture;
 pub mod problem;

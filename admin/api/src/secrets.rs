@@ -105,6 +105,7 @@ pub const PRIVATE_KEY: &str = "privkey:";
 pub const PREFIXES: &[(&str, SecretShape)] = &[
     (key_format::API, SecretShape::Key),
     (key_format::AUTH, SecretShape::Key),
+    (key_format::TAILSCALE_AUTH, SecretShape::Word),
     (OAUTH_CLIENT, SecretShape::Key),
     (TAILSCALE_OAUTH_CLIENT, SecretShape::Key),
     // Whoever has the id of a waiting login can finish it.
@@ -121,6 +122,7 @@ pub const PREFIXES: &[(&str, SecretShape)] = &[
     // Keys of Tailscale's own service and of tailnet lock.
     ("tskey-", SecretShape::Word),
     ("nlpriv:", SecretShape::Word),
+    ("disablement-secret:", SecretShape::Word),
     // Schemes of the header `Authorization`.
     ("Bearer ", SecretShape::Word),
     ("Basic ", SecretShape::Word),

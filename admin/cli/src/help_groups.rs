@@ -6,7 +6,7 @@ use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Set up a member", &["init", "join", "serve", "configtest", "check"]),
-    ("Manage the tailnet", &["users", "nodes", "services", "preauthkeys", "auth", "ssh", "policy", "settings"]),
+    ("Manage the tailnet", &["users", "nodes", "services", "preauthkeys", "auth", "ssh", "policy", "lock", "settings"]),
     ("Connect other programs", &["apikeys", "oauth-clients", "federated-identities", "webhooks"]),
     ("Monitor and troubleshoot", &["status", "members", "health", "diagnose", "audit", "verify", "explain", "debug"]),
     (

@@ -29,6 +29,7 @@ pub mod join;
 mod lab;
 mod lab_command;
 mod language;
+mod lock;
 mod logins;
 mod nodes;
 mod oauth_clients;
@@ -158,6 +159,9 @@ pub enum CliCommand {
     /// Manage services, which have their own name and are served by any healthy host
     #[command(subcommand, aliases = ["service", "svc"])]
     Services(services::ServiceCommand),
+    /// Allow and inspect tailnet lock, with which nodes accept only signed peers
+    #[command(subcommand)]
+    Lock(lock::LockCommand),
     /// Manage pre-auth keys, which register nodes without a login
     #[command(subcommand, name = "preauthkeys", aliases = ["preauthkey", "authkey", "pre"])]
     PreAuthKeys(pre_auth_keys::PreAuthKeyCommand),
@@ -455,6 +459,7 @@ async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result
         CliCommand::Users(command) => users::run(command, ctx).await,
         CliCommand::Nodes(command) => nodes::run(command, ctx).await,
         CliCommand::Services(command) => services::run(command, ctx).await,
+        CliCommand::Lock(command) => lock::run(command, ctx).await,
         CliCommand::PreAuthKeys(command) => pre_auth_keys::run(command, ctx).await,
         CliCommand::ApiKeys(command) => api_keys::run(command, ctx).await,
         CliCommand::OauthClients(command) => oauth_clients::run(command, ctx).await,

@@ -258,6 +258,9 @@ pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem>
         NodeCommand::Delete { node } => {
             let path = format!("/api/v1/node/{}", escape(&node.identifier));
             let shown: OneNode = ctx.client.get(&path).await?;
+            if !ctx.force {
+                crate::lock::warn_of_deletion(ctx, &shown.node.given_name).await;
+            }
             if !ctx.is_confirmed(&format!("Do you want to remove the node {}?", shown.node.given_name)) {
                 return declined(ctx, "Node not deleted");
             }

@@ -27,6 +27,7 @@ const ROOTS = [
   'DrillStatus',
   'EmptyWithWarnings',
   'ExtraRecords',
+  'LockStatus',
   'NewJoinToken',
   'NewRelayHost',
   'NewWebhook',

@@ -254,6 +254,13 @@ fn insert_nodes(
             ));
             continue;
         }
+        if node.locked_out {
+            left.push(format!(
+                "node {} is locked out by tailnet lock, which Headscale does not support: it is not exported",
+                node.id
+            ));
+            continue;
+        }
         // There a node belongs to a user or to its tags.
         let user = node.user.filter(|_| !node.is_tagged()).map(|user| user.0 as i64);
         let method = match node.register_method {

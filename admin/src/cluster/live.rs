@@ -272,6 +272,7 @@ fn reported(before: &State, after: &State) -> BTreeSet<NodeId> {
         old.home_derp != new.home_derp
             || old.debug_flags != new.debug_flags
             || old.health != new.health
+            || old.lock_head != new.lock_head
             || (&old.hostinfo.routable_ips, &old.hostinfo.os, &old.hostinfo.ipn_version)
                 != (&new.hostinfo.routable_ips, &new.hostinfo.os, &new.hostinfo.ipn_version)
     };

@@ -24,6 +24,7 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         )
         .chain(crate::users::checks::warnings(state, raft_view.now))
         .chain(crate::federation::rules::warnings(state, raft_view.now))
+        .chain(crate::lock::warnings(state))
         .chain(upkeep(state))
         .collect()
 }
@@ -71,7 +72,7 @@ pub(crate) fn apps(state: &State) -> Vec<String> {
         return Vec::from_iter(inactive_connectors(policy, state));
     }
     let nodes = state.nodes().values().filter(|node| node.hostinfo.is_app_connector() && !state.is_expired(node.id));
-    let working = nodes.filter(|node| state.is_online(node.id) && state.responds(node.id));
+    let working = nodes.filter(|node| node.may_serve() && state.responds(node.id));
     let working: Vec<_> = working.filter_map(|node| state.in_inventory(node)).collect();
     let unserved = policy.connector_apps().iter().filter(|app| !working.iter().any(|node| app.has_connector(node)));
     first_few(unserved.map(|app| {

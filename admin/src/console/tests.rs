@@ -304,7 +304,7 @@ async fn nodes_are_found_sorted_and_counted() {
     }
     let page = local.get("/api/v1/cluster/nodes?state=routes&os=linux&limit=1&facets=true").await;
     assert_eq!((&page["total"], page["nodes"].as_array().unwrap().len()), (&json!(2), 1));
-    let counts = json!({ "all": 3, "online": 1, "offline": 2, "expired": 0, "expiring": 0, "unapproved": 0, "routes": 2, "warnings": 0 });
+    let counts = json!({ "all": 3, "online": 1, "offline": 2, "expired": 0, "expiring": 0, "unapproved": 0, "unsigned": 0, "routes": 2, "warnings": 0 });
     assert_eq!(page["counts"], counts);
     let users = json!([{ "id": "1", "name": "ann", "count": 1 }, { "id": "2", "name": "bob", "count": 1 }]);
     let systems = json!([{ "name": "linux", "count": 3 }, { "name": "iOS", "count": 1 }]);

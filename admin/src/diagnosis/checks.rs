@@ -222,6 +222,8 @@ fn registration(state: &State, node: &Node) -> ConnectionFinding {
         Node { suspended: true, user: Some(user), .. } => USER_SUSPENDED.with(node, user),
         _ if state.is_expired(node.id) => KEY_EXPIRED.at(node),
         Node { unapproved: true, .. } => NOT_APPROVED.at(node),
+        Node { locked_out: true, .. } => LOCKED_OUT.with(node, node.sign_command()),
+        Node { lock_head: Some(_), .. } if state.lock().is_none() => UNKNOWN_LOCK.at(node),
         _ => REGISTERED.at(node),
     }
 }

@@ -48,6 +48,10 @@ findings! {
         "approve it", "hsraft nodes approve --identifier {id}";
     USER_SUSPENDED: Registration Failed "userSuspended", "the user of {node} is suspended",
         "restore the user", "hsraft users restore --identifier {detail}";
+    LOCKED_OUT: Registration Failed "lockedOut", "{node} is locked out by tailnet lock",
+        "if you trust it, sign it on a signing node", "{detail}";
+    UNKNOWN_LOCK: Registration Failed "unknownLock", "{node} enforces a tailnet lock that the cluster does not have",
+        "disable that lock on an administrator's node", "tailscale lock disable SECRET";
     ALLOWED: Policy Ok "allowed", "the policy allows the connection", "", "";
     NO_RULE: Policy Failed "noRule", "no rule of the policy allows the connection",
         "add a grant, or add the user to a group that has one", "";

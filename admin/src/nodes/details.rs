@@ -41,6 +41,7 @@ struct NodeDetails {
     relay: Option<Relay>,
     endpoints: Vec<EndpointInfo>,
     warning_texts: Vec<String>,
+    lock: Option<api::lock::LockedNode>,
 }
 
 /// A node's home DERP region.
@@ -100,7 +101,8 @@ fn details(state: &State, node: &Node, row: NodeRow) -> NodeDetails {
                 kind: ENDPOINT_KINDS.get(usize::from(endpoint.kind)).unwrap_or(&ENDPOINT_KINDS[0]),
             })
             .collect(),
-        warning_texts: warnings::of(state, node),
+        warning_texts: warnings::without_lock(state, node),
+        lock: crate::lock::problem_of(state, node),
     }
 }
 

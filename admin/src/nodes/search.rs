@@ -56,6 +56,10 @@ pub(crate) struct NodeRow {
     unapproved: bool,
     /// Whether the node's user is suspended.
     suspended: bool,
+    /// Whether tailnet lock is enabled, and no trusted key has signed the node.
+    locked_out: bool,
+    /// Whether the node has a trusted key of tailnet lock.
+    signing: bool,
     offered_routes: BTreeSet<IpNet>,
     approved_routes: BTreeSet<IpNet>,
     served_routes: BTreeSet<IpNet>,
@@ -91,6 +95,8 @@ impl NodeRow {
             ephemeral: node.ephemeral,
             unapproved: node.unapproved,
             suspended: node.suspended,
+            locked_out: node.locked_out,
+            signing: crate::lock::is_signing(state, node),
             offered_routes: node.hostinfo.routable_ips.clone(),
             approved_routes: node.approved_routes.clone(),
             served_routes: if expired { BTreeSet::new() } else { primary.chain(exit).collect() },
@@ -126,6 +132,7 @@ struct NodeCounts {
     expired: usize,
     expiring: usize,
     unapproved: usize,
+    unsigned: usize,
     routes: usize,
     warnings: usize,
 }
@@ -138,6 +145,7 @@ impl NodeCounts {
             NodeState::Expired => &mut self.expired,
             NodeState::Expiring => &mut self.expiring,
             NodeState::Unapproved => &mut self.unapproved,
+            NodeState::Unsigned => &mut self.unsigned,
             NodeState::Routes => &mut self.routes,
             NodeState::Warnings => &mut self.warnings,
         }
@@ -174,6 +182,8 @@ enum NodeState {
     Expired,
     Expiring,
     Unapproved,
+    /// The node is locked out by tailnet lock.
+    Unsigned,
     /// The node advertises routes that are not approved.
     Routes,
     Warnings,
@@ -186,6 +196,7 @@ fn states(state: &State, node: &Node, now: Timestamp) -> impl Iterator<Item = No
         (NodeState::Expired, expired),
         (NodeState::Expiring, !expired && node.expiry.is_some_and(|expiry| expiry <= now.after(EXPIRES_SOON))),
         (NodeState::Unapproved, node.unapproved),
+        (NodeState::Unsigned, node.locked_out),
         (NodeState::Routes, node.hostinfo.routable_ips.iter().any(|route| !node.approved_routes.contains(route))),
         (NodeState::Warnings, !node.debug_flags.is_empty() || !node.health.is_empty()),
     ]

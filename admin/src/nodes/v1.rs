@@ -138,9 +138,11 @@ pub(crate) async fn delete(
     Path(id): Path<String>,
 ) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let before = api.current().await?;
-    let node = find(&before, &id)?.id;
-    api.propose(&caller, Command::DeleteNode { node }).await?;
-    Ok(Reply(WithWarnings { reply: Empty {}, warnings: new_policy_warnings(&before, &api.written()) }))
+    let node = find(&before, &id)?;
+    api.propose(&caller, Command::DeleteNode { node: node.id }).await?;
+    let after = api.written();
+    let warnings = [new_policy_warnings(&before, &after), crate::lock::after_deletion(&after, node)].concat();
+    Ok(Reply(WithWarnings { reply: Empty {}, warnings }))
 }
 
 /// The complete list of tags for the node.

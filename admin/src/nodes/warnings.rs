@@ -36,6 +36,10 @@ fn in_words(flag: &str) -> &str {
 
 /// A sentence each.
 pub fn of(state: &State, node: &Node) -> Vec<String> {
+    crate::lock::problem_of(state, node).map(|it| it.text()).into_iter().chain(without_lock(state, node)).collect()
+}
+
+pub(super) fn without_lock(state: &State, node: &Node) -> Vec<String> {
     // Everything with a flag is also in the client's own list of warnings.
     let is_new = |name: &str| !node.debug_flags.contains(&format!("warn-{name}"));
     let health = node.health.iter().filter(|(name, _)| is_new(name)).map(|(_, text)| text.clone());

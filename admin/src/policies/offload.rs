@@ -6,13 +6,19 @@ use tokio::{
 };
 
 /// For work that grows with the pairs of nodes, and in the worst case takes seconds.
-pub(crate) static LONG: Queue = Queue(Semaphore::const_new(1));
+pub(crate) static LONG: Queue = Queue::new();
 /// For work that grows with the nodes or the policy.
-pub(crate) static SHORT: Queue = Queue(Semaphore::const_new(1));
+pub(crate) static SHORT: Queue = Queue::new();
 
-pub(crate) struct Queue(Semaphore);
+/// Runs one computation at a time.
+pub struct Queue(Semaphore);
 
 impl Queue {
+    #[expect(clippy::new_without_default, reason = "only statics are created")]
+    pub const fn new() -> Queue {
+        Queue(Semaphore::const_new(1))
+    }
+
     pub async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
         // The simulation has one thread.
         if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {

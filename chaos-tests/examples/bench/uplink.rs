@@ -83,6 +83,9 @@ struct MethodArguments {
     /// How long packets wait for an uplink before they are dropped.
     #[arg(long, default_value_t = 200)]
     queue_ms: u32,
+    /// With tailnet lock, and all nodes signed.
+    #[arg(long)]
+    lock: bool,
     /// A step that takes longer ends its run.
     #[arg(long, default_value_t = 300)]
     limit_secs: u64,
@@ -164,9 +167,15 @@ impl<'a> UplinkRun<'a> {
         }
         run_on_core(1).await?;
         eprintln!("  registering {} nodes", size.nodes);
-        let clients = Clients::register(&ControlServer::of(&cluster), tls, size.nodes, method.limit_secs).await?;
+        let mut clients = Clients::register(&ControlServer::of(&cluster), tls, size.nodes, method.limit_secs).await?;
         network.set_round_trip(method.round_trip_ms).await?;
         sleep(SETTLE).await;
+        if method.lock {
+            cluster.allow_lock("user0").await?;
+            let begun = Instant::now();
+            clients.enable_lock().await?;
+            eprintln!("  tailnet lock was initialized in {:.1?}", begun.elapsed());
+        }
         Ok(UplinkRun { network, method, size, cluster, clients })
     }
 

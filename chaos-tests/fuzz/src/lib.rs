@@ -7,6 +7,7 @@ pub mod backups;
 pub mod derp_frames;
 pub mod http2_frames;
 pub mod hujson;
+pub mod lock;
 pub mod noise;
 pub mod policy;
 pub mod stun;
@@ -26,7 +27,8 @@ macro_rules! targets {
 }
 
 /// Each has a program `examples/fuzz_NAME.rs`, so that libFuzzer scans the counters of one parser only.
-pub const TARGETS: &[FuzzTarget] = targets![hujson, policy, derp_frames, stun, noise, http2_frames, tokens, backups];
+pub const TARGETS: &[FuzzTarget] =
+    targets![hujson, policy, derp_frames, stun, noise, http2_frames, tokens, backups, lock];
 
 /// The same bytes in every run, so that a failure can be repeated.
 fn fixed_entropy() -> world::Entropy {

@@ -52,6 +52,11 @@ impl ServicesStayHidden {
         let addresses = self.addresses.get(service).into_iter().flatten();
         let quoted = addresses.flat_map(|address| [format!("\"{address}\""), format!("\"{address}/")]);
         let text = if owner_of(device).is_none() { &text.replace(service, "") } else { text };
+        // Base64 can contain any word.
+        let parts = text.split(r#""KeySignature":""#).enumerate();
+        let text = String::from_iter(
+            parts.map(|(at, part)| if at == 0 { part } else { part.trim_start_matches(|c| c != '"') }),
+        );
         quoted.chain([service.trim_start_matches("svc:").to_owned()]).find(|word| text.contains(word))
     }
 

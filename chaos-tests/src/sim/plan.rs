@@ -146,6 +146,11 @@ impl SimulationPlan {
         self.script.as_ref().map_or(by_seed, |script| script.restarts)
     }
 
+    /// Seven shares no factor with the numbers that choose classes and backups.
+    pub fn uses_lock(&self) -> bool {
+        self.script.is_none() && self.seed % 7 == 3
+    }
+
     /// Whether the cluster has an object store for backups.
     pub fn backups(&self) -> bool {
         self.script.as_ref().map_or(self.seed % 4 == 1, |script| script.backups)

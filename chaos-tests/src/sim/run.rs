@@ -157,6 +157,7 @@ impl Simulation<'_> {
         let shared = Rc::new(SimulationContext {
             backups,
             relay_traffic: plan.script.as_ref().is_some_and(|script| script.relay_traffic),
+            uses_lock: plan.uses_lock(),
             snapshot_every: plan.snapshot_every(),
             ..SimulationContext::default()
         });

@@ -11,7 +11,7 @@ use state_machine::{
 use tailcfg::{MachineKey, NodeKey};
 use world::Entropy;
 
-use super::{AuthKey, OWNERS, SimulationContext, pause, services};
+use super::{AuthKey, OWNERS, SimulationContext, lock_commands, pause, services};
 use crate::history::{Existence, ExpectedUser, OperationKind};
 
 /// Milliseconds between two things that an operator does, at most and for each member that votes: five operators do as
@@ -56,6 +56,12 @@ impl Operator {
             }
             names += 1;
             let name = format!("user-{}-{}-{names}", self.member, self.life);
+            if self.shared.uses_lock && self.entropy.below(6) == 0 {
+                self.ask_and_count(lock_commands::next(&self.cluster.latest(), false, |bound| {
+                    self.entropy.below(bound)
+                }))
+                .await;
+            }
             match self.entropy.below(116) {
                 0..17 => self.create_user(name, &mut mine).await,
                 17..25 => self.rename_user(name, &mine).await,
@@ -127,6 +133,10 @@ impl Operator {
 
     async fn change_services(&self) {
         let Some(command) = services::command(&self.cluster.latest(), &self.shared, &self.entropy) else { return };
+        self.ask_and_count(command).await;
+    }
+
+    async fn ask_and_count(&self, command: Command) {
         let name = command.name().replace('_', " ");
         if let Some(Ok(_)) = self.ask(command).await {
             self.shared.count_feature(name);

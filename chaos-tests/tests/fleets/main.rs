@@ -4,6 +4,7 @@ mod concurrent_changes;
 mod devices;
 mod drills;
 mod lists;
+mod lock;
 mod partition;
 mod policy;
 mod revoked_keys;

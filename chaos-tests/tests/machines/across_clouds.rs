@@ -25,7 +25,7 @@ fn clients_outlast_a_vanished_leader_at_70_ms_behind_nat() {
     let status = run
         .arg("--work")
         .arg(work.path())
-        .args(["--subnet", &subnet.to_string(), "smoke", "diagnosis"])
+        .args(["--subnet", &subnet.to_string(), "smoke", "diagnosis", "lock"])
         .status()
         .unwrap();
     work.disable_cleanup(!status.success());

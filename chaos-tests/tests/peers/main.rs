@@ -3,6 +3,7 @@
 mod app_connectors;
 mod daemon;
 mod federation;
+mod lock_chains;
 mod posture;
 mod proxies;
 mod schemathesis;

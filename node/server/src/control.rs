@@ -20,6 +20,7 @@
 //! | [`host_loss`] | notices at once that a service host was stopped |
 //! | [`route_pacing`] | limits how often an app connector's routes are written |
 //! | [`relay_hosts`] | `/machine/relay/…`: admits relay hosts, and sends them the keys of the nodes |
+//! | [`lock`] | `/machine/tka/…`: tailnet lock |
 //! | [`login_url`] | which of the server's URLs a node uses |
 //! | [`misc`] | the rest of `/machine/…` |
 //! | [`atlas`], [`rounds`] | recompute the atlas, and pass it on to the map streams that it concerns |
@@ -41,6 +42,7 @@ mod host_loss;
 pub mod isolation;
 pub mod key;
 pub(crate) mod live_questions;
+mod lock;
 pub(crate) mod login_url;
 mod map;
 pub(crate) mod member_loss;
@@ -119,6 +121,8 @@ pub struct Control {
     relay_reports: relay_hosts::ReportLimiter,
     open_questions: live_questions::OpenQuestions,
     route_pacing: route_pacing::RoutePacing,
+    /// When a disablement secret of tailnet lock may be checked again.
+    next_disablement: tokio::sync::Mutex<tokio::time::Instant>,
     pub(crate) proxies: Arc<TrustedProxies>,
     refused_keys: refused_keys::RefusedPreAuthKeys,
     /// Cancelled when the member shuts down.
@@ -219,6 +223,7 @@ impl Control {
             open_questions: live_questions::OpenQuestions::default(),
             net: parts.net,
             route_pacing: route_pacing::RoutePacing::default(),
+            next_disablement: tokio::time::Instant::now().into(),
             proxies: Arc::new(TrustedProxies::new(parts.trusted_proxies)),
             refused_keys: refused_keys::RefusedPreAuthKeys::default(),
             name: parts.name,
@@ -261,6 +266,9 @@ impl Control {
             (Method::POST, path) if path.starts_with("/machine/relay/") => {
                 ("relay", Box::pin(relay_hosts::answer(&self, peer, path, request)))
             }
+            (Method::GET, path) if path.starts_with(lock::PREFIX) => {
+                ("lock", Box::pin(lock::answer(&self, peer, path, request)))
+            }
             (method, path) => ("other", Box::pin(misc::answer(&self, peer, method, path, request))),
         };
         let has_stream =
@@ -292,22 +300,7 @@ impl Control {
 
     /// A whole body within the limits.
     async fn read_body(&self, request: Request<RecvStream>) -> Result<bytes::Bytes, ControlResponse> {
-        let body = body::collect(request.into_body(), self.limits.body_bytes_max);
-        match tokio::time::timeout(self.limits.handshake, body).await {
-            Ok(Ok(Some(body))) => Ok(body),
-            Ok(Ok(None)) => {
-                let text_max = format!("request body larger than {} bytes", self.limits.body_bytes_max);
-                Err(error_response(StatusCode::PAYLOAD_TOO_LARGE, &codes::TOO_LARGE, text_max))
-            }
-            Ok(Err(_)) => {
-                Err(error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "request body incomplete"))
-            }
-            Err(_) => Err(error_response(
-                StatusCode::REQUEST_TIMEOUT,
-                &codes::CLIENT_UNREADABLE,
-                "timed out reading the request body",
-            )),
-        }
+        body::read(request, (self.limits.body_bytes_max, self.limits.handshake)).await
     }
 }
 

@@ -51,7 +51,13 @@ pub async fn restore(
     }
     let revocations = match at {
         Some(_) => super::revocations::choose(location, &state, &keep_revocations, output, world).await?,
-        None => Vec::new(),
+        None => {
+            // The end of continuous backups is only seconds old; a file may be from any time.
+            if state.is_lock_allowed() || Path::new(&location.name).is_file() {
+                output.warn(super::lock::warning(&state, None).as_slice());
+            }
+            Vec::new()
+        }
     };
     let (upto, changed_at) = (state.revision(), state.now());
     let next = systemd::start_restored(&state.settings().server_url);

@@ -27,7 +27,9 @@ pub async fn choose(
     output: &Output,
     world: &World,
 ) -> Result<Vec<Command>, Problem> {
-    let latest = match latest_state(location, state, world).await {
+    let latest = latest_state(location, state, world).await;
+    output.warn(super::lock::warning(state, latest.as_ref().ok()).as_slice());
+    let latest = match latest {
         Ok(latest) => latest,
         Err(problem) if kept.iter().any(|kind| *kind != RevocationKind::None) => return Err(problem),
         Err(problem) => {

@@ -28,7 +28,7 @@ pub fn is_served(version: u16) -> bool {
 /// The capabilities of every node: to use SSH and, where it is enabled, Taildrop.
 pub(crate) fn of_all(settings: &Settings) -> Capabilities {
     let mut capabilities = default_set(settings.auto_update, settings.taildrop);
-    // With the capability, `tailscale lock` asks this server, and shows its answer that there is no tailnet lock.
+    // A node without it never enforces tailnet lock, so it cannot serve as the permission to enable that.
     capabilities.insert("https://tailscale.com/cap/tailnet-lock".to_owned(), vec![]);
     // Clients require it before they serve HTTPS (`tailcfg.go, CapabilityHTTPS`).
     if !settings.node_certificates.is_off() {

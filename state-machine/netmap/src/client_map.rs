@@ -60,6 +60,7 @@ impl ClientMap {
                 "PingRequest" => self.pings.push(page),
                 "Peers" | "PeersRemoved" | "PeersChanged" | "PeersChangedPatch" | "UserProfiles" | "PacketFilters" => {}
                 "ControlTime" | "PopBrowserURL" => {}
+                "TKAInfo" if page["Disabled"] == true => _ = self.pages.remove(&name),
                 "DisplayMessages" => self.patch_messages(&page),
                 "Health" => {
                     let texts = list(Some(&page)).filter_map(Value::as_str);

@@ -46,7 +46,7 @@ impl Connector {
         let hides_ipv4 = node_routes::hides_ipv4(row.ipv6.is_some(), &policy.attributes(row.id.0));
         let ipv4 = row.ipv4.filter(|_| !hides_ipv4).map(|address| resolver_url(address.into(), port4));
         let ipv6 = row.ipv6.map(|address| resolver_url(address.into(), port6));
-        let health = match state.is_online(row.id) {
+        let health = match state.is_online(row.id) && row.may_serve() {
             false => ConnectorHealth::Offline,
             true if state.responds(row.id) && port4.or(port6).is_some() => ConnectorHealth::Responding,
             true => ConnectorHealth::Doubtful,

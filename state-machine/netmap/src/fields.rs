@@ -16,7 +16,8 @@ use crate::{
     node::RenderedNode,
     self_node::SelfNodeField,
     simple_fields::{
-        AutoUpdateField, CollectServicesField, DebugField, DerpMapField, DialPlanField, DomainField, SshPolicyField,
+        AutoUpdateField, CollectServicesField, DebugField, DerpMapField, DialPlanField, DomainField, LockField,
+        SshPolicyField,
     },
     viewer_dns::DnsField,
     wire::FrameBuilder,
@@ -97,6 +98,7 @@ fields! {
     messages: MessagesField,
     client_version: ClientVersionField,
     auto_update: AutoUpdateField,
+    lock: LockField,
 }
 
 /// The fields of a class in two atlases, compared once for all its viewers.

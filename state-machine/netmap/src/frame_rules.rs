@@ -105,7 +105,7 @@ fn check_page(name: &str, page: &JsonTree) -> CheckResult {
         "SSHPolicy" => each(page.need("rules", name)?, name, |rule, at| {
             ["principals", "sshUsers", "action"].iter().try_for_each(|key| rule.need(key, at).map(drop))
         }),
-        "Debug" | "PopBrowserURL" | "Health" | "DisplayMessages" | "ClientVersion" => Ok(()),
+        "Debug" | "PopBrowserURL" | "Health" | "DisplayMessages" | "ClientVersion" | "TKAInfo" => Ok(()),
         _ => Err(bad(name, "is not a page that clients know or that we send")),
     }
 }
@@ -191,6 +191,7 @@ fn check_patch(patch: &JsonTree, at: &str) -> CheckResult {
             "Endpoints" => endpoints(value, at),
             "Key" => key(value, "nodekey", at),
             "DiscoKey" => key(value, "discokey", at),
+            "KeySignature" => Ok(()),
             "Online" => value.flag(at),
             "LastSeen" | "KeyExpiry" => value.time(at),
             _ => Err(bad(at, format!("{name} cannot be patched"))),

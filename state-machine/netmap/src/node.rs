@@ -139,8 +139,17 @@ impl RenderedNode {
     fn unpatchable_differs(&self, new: &RenderedNode) -> bool {
         let facts = NodeInfo { online: new.facts.online, last_seen: new.facts.last_seen, ..self.facts.clone() };
         let Node { home_derp, capability_version, node_key, disco_key, expiry, .. } = *new.row;
-        let endpoints = new.row.endpoints.clone();
-        let row = Node { home_derp, capability_version, node_key, disco_key, expiry, endpoints, ..(*self.row).clone() };
+        let (endpoints, key_signature) = (new.row.endpoints.clone(), new.row.key_signature.clone());
+        let row = Node {
+            home_derp,
+            capability_version,
+            node_key,
+            disco_key,
+            expiry,
+            endpoints,
+            key_signature,
+            ..(*self.row).clone()
+        };
         (facts != new.facts || row != *new.row) && peer(&row, &facts, &new.hostinfo, &PeerView::default()) != new.json
     }
 
@@ -159,6 +168,9 @@ impl RenderedNode {
         }
         if old_row.node_key != new_row.node_key {
             patch.key = Some(new_row.node_key);
+        }
+        if old_row.key_signature != new_row.key_signature {
+            patch.key_signature = Some(new_row.key_signature.clone()).filter(|signature| !signature.is_empty())?;
         }
         if old_row.disco_key != new_row.disco_key {
             patch.disco_key = Some(Some(new_row.disco_key).filter(|key| !key.is_zero())?);
@@ -215,6 +227,7 @@ pub(crate) fn node<'a>(
         name: facts.name.clone(),
         user: facts.owner,
         key: row.node_key,
+        key_signature: row.key_signature.clone(),
         key_expiry: row.expiry.map(time),
         machine: Some(row.machine_key),
         disco_key: row.disco_key,

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use ::policy::{Capabilities, CompiledPolicy, PolicyNode, PostureFailure, UserRole, is_exit_route};
 use imbl::ordmap::DiffItem;
 use ipnet::IpNet;
-use state_machine::{Affinity, Feature, Node, NodeId, State, Timestamp};
+use state_machine::{Affinity, Feature, LockInfo, Node, NodeId, State, Timestamp};
 
 use crate::{
     atlas::changed_keys,
@@ -49,6 +49,8 @@ node_info! { |state, policy, row|
     /// Only for nodes that are offline.
     last_seen: Option<Timestamp>, from [Presence, Expiry] = last_seen(state, row.id);
     expired: bool, from [Expiry] = state.is_expired(row.id);
+    /// What it is told about tailnet lock.
+    lock: Option<LockInfo>, from [Row, Lock] = state.lock_info(row);
     /// Advertised and approved routes.
     routes: Vec<IpNet>, from [Row] = row.enabled_routes().collect::<Vec<_>>();
     /// The subnet routes for which it is the primary.
@@ -91,6 +93,7 @@ enum Input {
     Services,
     BaseDomain,
     FeatureLevel,
+    Lock,
     Policy,
 }
 
@@ -118,7 +121,8 @@ impl Input {
             }
             Input::BaseDomain if old.settings().base_domain == new.settings().base_domain => {}
             Input::FeatureLevel if old.feature_level() == new.feature_level() => {}
-            Input::BaseDomain | Input::FeatureLevel => nodes.extend(new.nodes().keys()),
+            Input::Lock if old.has_same_lock(new) => {}
+            Input::BaseDomain | Input::FeatureLevel | Input::Lock => nodes.extend(new.nodes().keys()),
             // The compiled policy names them when it is updated; after it is compiled again, `holds_under` does.
             Input::Policy => {}
         }

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use ::policy::SshRule;
+use state_machine::LockInfo;
 
 use crate::{
     SharedChunk,
@@ -164,4 +165,33 @@ impl Field for AutoUpdateField {
 
     /// It is the default for new clients only.
     fn write_change(_: Option<bool>, _: Option<bool>, _: &mut FrameBuilder) {}
+}
+
+/// `TKAInfo`. It makes a client verify all peers again, so it is not repeated.
+#[derive(PartialEq)]
+pub(crate) struct LockField;
+
+impl Field for LockField {
+    type Value<'a> = Option<LockInfo>;
+
+    fn of(_: &FieldInputs, _: &Viewer) -> Self {
+        LockField
+    }
+
+    fn value(&self, viewer: &RenderedNode) -> Option<LockInfo> {
+        viewer.facts.lock
+    }
+
+    fn write(info: Option<LockInfo>, frame: &mut FrameBuilder) {
+        match info {
+            Some(LockInfo::Head(head)) => frame.page("TKAInfo", format!(r#"{{"Head":"{head}"}}"#).as_bytes()),
+            Some(LockInfo::Disabled) => frame.page("TKAInfo", br#"{"Disabled":true}"#),
+            None => {}
+        }
+    }
+
+    /// Only in a first frame does its absence mean that the lock is off.
+    fn write_change(known: Option<LockInfo>, info: Option<LockInfo>, frame: &mut FrameBuilder) {
+        Self::write(info.or(Some(LockInfo::Disabled)).filter(|info| Some(*info) != known), frame);
+    }
 }

@@ -35,6 +35,13 @@ pub fn ping(ping: &PingRequest, moment: &FrameTime) -> Vec<u8> {
     frame.finish(moment)
 }
 
+/// A frame that makes a client synchronize its tailnet lock again.
+pub fn lock_info(info: state_machine::LockInfo, moment: &FrameTime) -> Vec<u8> {
+    let mut frame = FrameBuilder::new(256);
+    <crate::simple_fields::LockField as crate::fields::Field>::write(Some(info), &mut frame);
+    frame.finish(moment)
+}
+
 /// A frame with a new dial plan.
 pub fn dial_plan(plan: &ControlDialPlan, moment: &FrameTime) -> Vec<u8> {
     let mut frame = FrameBuilder::new(256);

@@ -49,7 +49,7 @@ const EXEMPT: &[(&str, &[&str])] = &[
 #[test]
 fn every_command_is_generated_or_exempt() {
     let mut generated = BTreeSet::new();
-    for seed in 1..=16 {
+    for seed in 1..=40 {
         let mut tailnet = Tailnet::new(seed);
         (0..250).for_each(|_| tailnet.live());
         generated.extend(tailnet.accepted);

@@ -77,7 +77,10 @@ const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
     ),
     (Nothing("approve hosts with autoApprovers.services or hsraft services approve"), &["service-host"]),
     (Nothing("this server cannot receive flow logs"), &["log-exit-flows"]),
-    (Nothing("tailnet lock is not supported"), &["https://tailscale.com/cap/tailnet-lock"]),
+    (
+        Nothing("every node has it; allow tailnet lock with hsraft lock allow"),
+        &["https://tailscale.com/cap/tailnet-lock"],
+    ),
     (Nothing("Mullvad exit nodes exist only in Tailscale's own service"), &["mullvad"]),
     (Nothing("name recorders in the field recorder of SSH rules"), &["ssh-aggregator"]),
     (Nothing("set auto_update.enabled in the configuration"), &["default-auto-update"]),

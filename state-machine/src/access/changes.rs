@@ -104,6 +104,9 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         Command::EditDnsRecords { .. } => check.scope(Scope::Dns),
         Command::ReplaceSettings { seen, settings } => check.settings(seen, settings),
         Command::Import { batch } => check.import(batch),
+        Command::AllowLock { .. } | Command::ResetLock => {
+            check.scope(Scope::Cluster).and_then(|()| require("owner", rights.owner, || Denial::LockForOwners))
+        }
 
         // The cluster itself, and what only members and clients send.
         Command::Found { .. }
@@ -163,6 +166,11 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::SetTextRecord { .. }
         | Command::AcknowledgeTextRecord { .. }
         | Command::ForgetTextRecord { .. }
+        | Command::BeginLock { .. }
+        | Command::EnableLock { .. }
+        | Command::UpdateLock { .. }
+        | Command::SignNode { .. }
+        | Command::DisableLock { .. }
         | Command::Elapse => check.scope(Scope::Cluster),
     }
     .map(|()| Ground::Administrator)

@@ -67,6 +67,8 @@ pub enum Denial {
     SuspendedByAdministrator { user: String },
     #[error("only an owner can do this, or an operator on a member's host with: hsraft users set-role")]
     OwnersOnly,
+    #[error("only an owner can do this, or an operator on a member's host with: hsraft lock")]
+    LockForOwners,
     #[error("you do not have all permissions of the role {role}, so you cannot grant it")]
     UserRole { role: Role },
     #[error("you can manage pre-auth keys only for your managed users and the tags [{}]", tags.join(", "))]

@@ -63,7 +63,8 @@ impl State {
     }
 
     /// Logs the changes of an entry, if there are any.
-    pub(super) fn audit(&mut self, before: &Tables, entry: &LogEntry) {
+    pub(super) fn audit(&mut self, earlier: &State, entry: &LogEntry) {
+        let before = &earlier.tables;
         // An app connector learns hundreds of routes, which would displace everything else.
         let omits_learned = self.has(Feature::AppConnectors)
             && !matches!(entry.command, Command::ApproveRoutes { .. } | Command::EditRoutes { .. });
@@ -73,7 +74,17 @@ impl State {
             let as_connector = || ::policy::PolicyNode { app_connector: true, ..policy_input::owner(node) };
             policy.is_some_and(|policy| node.hostinfo.is_app_connector() && policy.is_connector(&as_connector()))
         };
-        let mut changes = changes(before, &self.tables, &learns_routes);
+        let mut changes = Vec::new();
+        if !earlier.has_same_lock(self) || earlier.is_lock_allowed() != self.is_lock_allowed() {
+            push(
+                &mut changes,
+                "tailnet lock",
+                String::new(),
+                Some(&fields::of_lock(earlier)),
+                Some(&fields::of_lock(self)),
+            );
+        }
+        changes.extend(self::changes(before, &self.tables, &learns_routes));
         if let Command::RebalanceService { name } = &entry.command {
             let [old, new] = [before, &self.tables].map(|tables| tables.placements.get(name).map(|row| row.facts()));
             push(&mut changes, "service", name.clone(), old.as_ref(), new.as_ref());

@@ -167,6 +167,8 @@ pub enum Feature {
     RoleTags,
     /// Members question clients for each other, and the audit log records that.
     LiveDiagnosis,
+    /// Tailnet lock can be enabled, and nodes record which one they enforce.
+    TailnetLock,
 }
 
 impl Feature {
@@ -241,6 +243,7 @@ impl Feature {
             | Feature::PlainIssuers
             | Feature::RoleTags
             | Feature::LiveDiagnosis
+            | Feature::TailnetLock
             | Feature::DrillWrites => 8,
         }
     }
@@ -279,6 +282,18 @@ impl Command {
             | Command::EditRoutes { .. }
             | Command::EditDnsRecords { .. }
             | Command::RollBackPolicy { .. } => Feature::CallersInLog.level(),
+            Command::AllowLock { .. }
+            | Command::BeginLock { .. }
+            | Command::EnableLock { .. }
+            | Command::UpdateLock { .. }
+            | Command::SignNode { .. }
+            | Command::DisableLock { .. }
+            | Command::ResetLock => Feature::TailnetLock.level(),
+            Command::RegisterWithKey { client, .. } | Command::BeginLogin { client, .. }
+                if !client.key_signature.is_empty() =>
+            {
+                Feature::TailnetLock.level()
+            }
             Command::PruneSpentKeys => Feature::SpentKeyRemoval.level(),
             Command::ResetClock => Feature::ClockReset.level(),
             Command::DrillWrite { .. } | Command::RecordDrill { .. } => Feature::DrillWrites.level(),
@@ -414,6 +429,7 @@ fn level_of_node(node: &Node) -> u32 {
 fn level_of_report(report: &NodeReport) -> u32 {
     level_if(report.debug_flags.is_some() || report.health.is_some(), Feature::ClientDiagnostics)
         .max(level_if(report.login_url.is_some(), Feature::ExtraUrls))
+        .max(level_if(report.lock_head.is_some() || report.nl_key.is_some(), Feature::TailnetLock))
         .max(level_if(report.services.is_some(), Feature::Services))
 }
 

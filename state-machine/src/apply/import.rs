@@ -125,8 +125,12 @@ impl State {
 
     /// `used_keys` are those that have let a node in.
     fn import_node(&mut self, node: Node, used_keys: &mut BTreeSet<PreAuthKeyId>) -> Result<bool, Refusal> {
+        // Only a signing node can admit a node to a locked tailnet.
+        let unsigned =
+            |node| Node { key_signature: tailcfg::Blob::default(), locked_out: false, lock_head: None, ..node };
+        let node = unsigned(node);
         if let Some(known) = self.node(node.id) {
-            return unchanged_or_taken(**known == node, ObjectKind::Node, node.id);
+            return unchanged_or_taken(unsigned(Node::clone(known)) == node, ObjectKind::Node, node.id);
         }
         self.check_import_of_node(&node, used_keys)?;
         used_keys.extend(node.pre_auth_key);

@@ -233,6 +233,7 @@ impl State {
             machine_key: client.machine_key,
             node_key: client.node_key,
             nl_key: client.nl_key,
+            key_signature: self.take_signature(client, None),
             ipv4: chosen.ipv4,
             ipv6: chosen.ipv6,
             hostname: client.hostname.clone(),
@@ -282,6 +283,7 @@ impl State {
         if changes_hands && !self.has(Feature::ApprovalOrigins) {
             next.approved_routes.clear();
         }
+        next.key_signature = self.take_signature(client, Some(node));
         self.copy_client_fields(&mut next, client);
         self.put_node(self.with_approvals(next));
         self.mark_seen_if_ephemeral(node.id);
@@ -301,7 +303,7 @@ impl State {
 
     /// Updates a registered node that repeats its registration.
     pub(super) fn refresh(&mut self, node: &Node, client: &ClientRegistration) {
-        let mut next = node.clone();
+        let mut next = Node { key_signature: self.take_signature(client, Some(node)), ..node.clone() };
         self.copy_client_fields(&mut next, client);
         let next = self.with_approvals(next);
         if next != *node {

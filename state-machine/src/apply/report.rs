@@ -67,6 +67,10 @@ impl State {
         if let Some(url) = report.login_url.filter(|url| check_text(ObjectKind::Node, "login URL", url, 512).is_ok()) {
             node.login_url = url;
         }
+        if let Some(head) = report.lock_head {
+            node.lock_head = head.parse().ok();
+        }
+        node.nl_key = report.nl_key.unwrap_or(node.nl_key);
         if let Some(offered) = report.services {
             // Answers may overtake each other: an earlier list does not replace the current one.
             let (offered, hash) = (offered.bounded(), node.hostinfo.services_hash());

@@ -34,10 +34,13 @@ impl State {
             return refuse(reason::webhook_url());
         }
         // An older program can read a command with newer events, and refuses it with these words.
-        let known = match self.has(Feature::WebhookAlerts) {
+        let mut known = match self.has(Feature::WebhookAlerts) {
             true => Vec::from_iter(Webhook::all_events()),
             false => Webhook::DEFAULT_EVENTS.to_vec(),
         };
+        if !self.has(Feature::TailnetLock) {
+            known.retain(|name| !NodeEventKind::OF_LOCK.map(NodeEventKind::name).contains(name));
+        }
         if let Some(unknown) = events.iter().find(|event| !known.contains(&event.as_str())) {
             let known = known.join(", ");
             return refuse(reason::unknown_event(unknown, known));

@@ -1,7 +1,7 @@
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
-use tailcfg::{MachineKey, NlKey, NodeKey};
+use tailcfg::{Blob, MachineKey, NlKey, NodeKey};
 
 use super::{
     ids::{LoginId, NodeId},
@@ -18,6 +18,8 @@ pub struct Login {
     /// Zero unless an existing node logs in again.
     pub old_node_key: NodeKey,
     pub nl_key: NlKey,
+    #[serde(default, skip_serializing_if = "Blob::is_empty")]
+    pub key_signature: Blob,
     pub hostname: String,
     pub hostinfo: Hostinfo,
     pub capability_version: u16,

@@ -7,6 +7,7 @@ mod certificate;
 mod derp;
 mod federation;
 mod ids;
+mod lock;
 mod login;
 mod member;
 mod node;
@@ -35,6 +36,8 @@ pub use certificate::{
 pub use derp::{DerpNode, DerpRegion};
 pub use federation::Federation;
 pub use ids::{ApiKeyId, LoginId, MemberId, NodeId, PreAuthKeyId, RequestId, Revision, ServiceId, SessionId, UserId};
+pub use lock::LockInfo;
+pub(crate) use lock::{DisabledLock, PendingLock};
 pub use login::{Login, LoginResult};
 pub use member::{JoinToken, Member, MemberRole, MemberState, RelayInfo, SealedSecret};
 pub use node::{Endpoint, Hostinfo, Node, Presence, RegisterMethod, Session};

@@ -7,7 +7,8 @@ use std::{
 use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tailcfg::{DiscoKey, MachineKey, NlKey, NodeKey};
+use tailcfg::{Blob, DiscoKey, MachineKey, NlKey, NodeKey};
+use tailnet_lock::{NodeSignature, UpdateHash};
 
 use super::{
     attribute::CustomAttribute,
@@ -102,6 +103,17 @@ pub struct Node {
     /// The URL of this server that the client uses. Empty if it has not connected to a known one at feature level 8.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub login_url: String,
+    /// The signature of the node key, in base64; only with tailnet lock. Its signer may no longer be trusted.
+    #[serde(skip_serializing_if = "Blob::is_empty")]
+    #[schemars(with = "String")]
+    pub key_signature: Blob,
+    /// Whether tailnet lock is enabled, and no trusted key has signed the node. The state machine keeps this up to date.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub locked_out: bool,
+    /// The last update of tailnet lock that the client reports; absent if it enforces no lock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub lock_head: Option<UpdateHash>,
 }
 
 impl Node {
@@ -123,6 +135,23 @@ impl Node {
     /// Whether it has no peers and serves no routes: it waits for approval, or its user is suspended.
     pub fn is_excluded(&self) -> bool {
         self.unapproved || self.suspended
+    }
+
+    /// Whether it can be a router, host or connector. A locked-out node stays in the maps, but its peers ignore it.
+    pub fn may_serve(&self) -> bool {
+        !self.is_excluded() && !self.locked_out
+    }
+
+    pub fn signature(&self) -> Option<NodeSignature> {
+        NodeSignature::decode(&self.key_signature).ok()
+    }
+
+    /// What signs it for tailnet lock. With the second key, the signature outlasts renewals of the node key.
+    pub fn sign_command(&self) -> String {
+        match self.nl_key.is_zero() {
+            true => format!("tailscale lock sign {}", self.node_key),
+            false => format!("tailscale lock sign {} {}", self.node_key, self.nl_key.for_people()),
+        }
     }
 
     /// Whether the node has passed to another owner: another user, from a user to tags or back, or to tags of which it
@@ -153,9 +182,9 @@ impl Node {
         fields.any(|field| field.to_lowercase().contains(&text))
     }
 
-    /// Routes that are advertised and approved; none for an excluded node.
+    /// Routes that are advertised and approved; none unless it [may serve](Node::may_serve).
     pub fn enabled_routes(&self) -> impl Iterator<Item = IpNet> + '_ {
-        let approved = |route: &IpNet| !self.is_excluded() && self.approved_routes.contains(route);
+        let approved = |route: &IpNet| self.may_serve() && self.approved_routes.contains(route);
         self.hostinfo.routable_ips.iter().copied().filter(approved)
     }
 }

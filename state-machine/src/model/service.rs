@@ -198,6 +198,8 @@ pub enum HostStatus {
     Expired,
     /// The node itself is awaiting approval.
     Excluded,
+    /// No trusted key of tailnet lock has signed the node.
+    LockedOut,
 }
 
 /// A node that offers a service or is approved for it.

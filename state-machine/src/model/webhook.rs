@@ -117,6 +117,9 @@ pub struct NodeEvent {
     pub name: String,
     /// When its key expires.
     pub expiry: Option<Timestamp>,
+    /// The command that signs a node which is locked out.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub sign_command: String,
 }
 
 impl NodeEvent {
@@ -133,17 +136,24 @@ pub enum NodeEventKind {
     KeyExpiringInSevenDays,
     KeyExpiringInOneDay,
     KeyExpired,
+    NeedsSignature,
+    Signed,
 }
 
 impl NodeEventKind {
     /// Every kind.
-    pub const ALL: [NodeEventKind; 5] = [
+    pub const ALL: [NodeEventKind; 7] = [
         NodeEventKind::Offline,
         NodeEventKind::Online,
         NodeEventKind::KeyExpiringInSevenDays,
         NodeEventKind::KeyExpiringInOneDay,
         NodeEventKind::KeyExpired,
+        NodeEventKind::NeedsSignature,
+        NodeEventKind::Signed,
     ];
+
+    /// Those of tailnet lock.
+    pub(crate) const OF_LOCK: [NodeEventKind; 2] = [NodeEventKind::NeedsSignature, NodeEventKind::Signed];
 
     /// The event type that webhooks subscribe to.
     pub fn name(self) -> &'static str {
@@ -153,6 +163,8 @@ impl NodeEventKind {
             NodeEventKind::KeyExpiringInSevenDays => "nodeKeyExpiringInSevenDays",
             NodeEventKind::KeyExpiringInOneDay => "nodeKeyExpiringInOneDay",
             NodeEventKind::KeyExpired => "nodeKeyExpired",
+            NodeEventKind::NeedsSignature => "nodeNeedsSignature",
+            NodeEventKind::Signed => "nodeSigned",
         }
     }
 }

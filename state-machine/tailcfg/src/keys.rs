@@ -117,6 +117,13 @@ public_key!(
     ChallengeKey, "chalpub"
 );
 
+impl NlKey {
+    /// As `tailscale lock` shows it.
+    pub fn for_people(&self) -> String {
+        format!("tlpub:{}", hex::encode(self.0))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

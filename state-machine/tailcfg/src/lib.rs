@@ -5,15 +5,16 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`keys`] [`time`] [`text`] | keys, timestamps, strings without escapes |
+//! | [`keys`] [`time`] [`text`] [`blob`] | keys, timestamps, strings without escapes, bytes |
 //! | [`lenient`] | parses messages of clients: [`from_client_json`] |
-//! | [`map_request`] [`register`] [`hostinfo`] [`requests`] | requests of clients, and short answers |
+//! | [`map_request`] [`register`] [`hostinfo`] [`requests`] [`lock`] | requests of clients, and short answers |
 //! | [`node`] [`derp_map`] [`dns`] [`filter`] [`ssh`] [`signals`] | the fields of a map |
 //! | [`early`] | the first bytes of a Noise connection |
 //!
 //! Output follows the stricter of two readers. Go's is lenient; the Rust client accepts no `null`, no missing field and
 //! no escaped string. The types here ensure what concerns a single value; `netmap::frame_rules` checks whole frames.
 
+mod blob;
 mod derp_map;
 mod dns;
 mod early;
@@ -23,6 +24,7 @@ mod hostinfo_limits;
 mod hostinfo_roles;
 mod keys;
 mod lenient;
+mod lock;
 mod map_request;
 mod node;
 mod register;
@@ -32,6 +34,7 @@ mod ssh;
 mod text;
 mod time;
 
+pub use blob::Blob;
 pub use derp_map::{DerpHomeParams, DerpMap, DerpNode, DerpRegion};
 pub use dns::{DnsConfig, DnsRecord, DnsResolver};
 pub use early::{EARLY_PAYLOAD_MAGIC, EarlyNoise};
@@ -43,6 +46,7 @@ pub use hostinfo_limits::{
 pub use hostinfo_roles::{is_app_connector, peer_api_port, peer_api_ports, services_hash};
 pub use keys::{ChallengeKey, DiscoKey, KeyError, MachineKey, NlKey, NodeKey};
 pub use lenient::{ClientMessage, DecodeError, FieldKind, MESSAGE_BYTES_MAX, MessageFields, from_client_json};
+pub use lock::LockRequest;
 pub use map_request::{ENDPOINTS_MAX, MapRequest, MapRequestKind, ReportedEndpoint};
 pub use node::{CapMap, Node, PeerChange, UserProfile};
 pub use register::{Login, OverTlsPublicKeyResponse, RegisterAuth, RegisterRequest, RegisterResponse, User};

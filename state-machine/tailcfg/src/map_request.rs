@@ -34,6 +34,9 @@ pub struct MapRequest {
     pub read_only: bool,
     pub omit_peers: bool,
     pub debug_flags: Vec<String>,
+    /// The last update of tailnet lock that the client has; empty if it enforces no lock.
+    #[serde(rename = "TKAHead")]
+    pub lock_head: String,
 }
 
 /// An address at which peers can reach a node directly, and how the node found it.
@@ -116,6 +119,7 @@ impl ClientMessage for MapRequest {
             ("ReadOnly", FieldKind::Bool),
             ("OmitPeers", FieldKind::Bool),
             ("DebugFlags", FieldKind::Texts),
+            ("TKAHead", FieldKind::Text),
         ],
         keep_unknown: false,
     };

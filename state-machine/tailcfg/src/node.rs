@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use crate::{
-    DiscoKey, MachineKey, NodeKey, Time,
+    Blob, DiscoKey, MachineKey, NodeKey, Time,
     text::{serialize_plain, serialize_plain_list},
 };
 
@@ -57,6 +57,8 @@ pub struct Node<'a> {
     #[serde(skip_serializing_if = "is_zero")]
     pub cap: u16,
     pub key: NodeKey,
+    #[serde(skip_serializing_if = "Blob::is_empty")]
+    pub key_signature: Blob,
     /// Only in the node's own entry: clients do not use the machine keys of peers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machine: Option<MachineKey>,
@@ -86,6 +88,8 @@ pub struct PeerChange {
     pub endpoints: Option<Vec<SocketAddr>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<NodeKey>,
+    #[serde(skip_serializing_if = "Blob::is_empty")]
+    pub key_signature: Blob,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disco_key: Option<DiscoKey>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Hostinfo, MachineKey, NlKey, NodeKey, Time,
+    Blob, Hostinfo, MachineKey, NlKey, NodeKey, Time,
     hostinfo::HOSTINFO,
     lenient::{ClientMessage, FieldKind, MessageFields},
     text::serialize_plain,
@@ -23,6 +23,8 @@ pub struct RegisterRequest {
     pub old_node_key: NodeKey,
     #[serde(rename = "NLKey")]
     pub nl_key: NlKey,
+    /// For tailnet lock; may be empty.
+    pub node_key_signature: Blob,
     pub auth: Option<RegisterAuth>,
     /// The expiry that the client asks for; one in the past is a logout.
     #[serde(deserialize_with = "time::unless_zero")]
@@ -62,6 +64,7 @@ impl ClientMessage for RegisterRequest {
             ("NodeKey", FieldKind::Text),
             ("OldNodeKey", FieldKind::Text),
             ("NLKey", FieldKind::Text),
+            ("NodeKeySignature", FieldKind::Text),
             ("Auth", FieldKind::Object(&MessageFields { known: &[("AuthKey", FieldKind::Text)], keep_unknown: false })),
             ("Expiry", FieldKind::Text),
             ("Followup", FieldKind::Text),
@@ -73,7 +76,7 @@ impl ClientMessage for RegisterRequest {
     };
 }
 
-/// The answer to a registration. All keys are always written: the Rust client requires them.
+/// The answer to a registration. Empty values are written too: the Rust client requires them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct RegisterResponse {
@@ -89,6 +92,9 @@ pub struct RegisterResponse {
     /// An error message for the user; empty for none.
     #[serde(serialize_with = "serialize_plain")]
     pub error: String,
+    /// The signature of the old node key, which the client must renew for a new one. Written only then.
+    #[serde(skip_serializing_if = "Blob::is_empty")]
+    pub node_key_signature: Blob,
 }
 
 /// `tailcfg.User`.

@@ -29,6 +29,7 @@ fn the_noise_key_comes_with_a_zero_legacy_key() {
 fn a_node_leaves_out_what_it_lacks() {
     let hostinfo = RawValue::from_string(r#"{"OS":"linux"}"#.into()).unwrap();
     let node = Node {
+        key_signature: Default::default(),
         stable_tailnet_id: String::new(),
         id: 7,
         stable_id: "7".into(),

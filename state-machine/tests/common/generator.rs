@@ -2,6 +2,8 @@
 
 #[path = "generator_extras.rs"]
 mod extras;
+#[path = "lock_commands.rs"]
+mod lock_commands;
 
 use std::collections::BTreeSet;
 
@@ -90,6 +92,9 @@ impl Generator {
                 }
                 1 if state.revision().0 % 3 == 2 => Command::RecordDrill { drill: "d".into(), verdict: "PASS".into() },
                 1 => Command::RelayHealth { member: self.member(state), responds: self.rng.often(40) },
+                174..188 if state.has(Feature::TailnetLock) => {
+                    lock_commands::next(state, true, |bound| self.rng.below(bound))
+                }
                 188..198 if state.has(Feature::Offboarding) => self.identity_command(state),
                 198.. => relay_host_command(state, self.rng.below(6) as u8, Timestamp(self.now + 86_400_000)),
                 2 => Command::EditNodeTags { node: self.node(state), add: self.tags(), remove: self.tags() },

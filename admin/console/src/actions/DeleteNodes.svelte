@@ -21,6 +21,7 @@
   const word = nodes.length < TYPED_FROM ? '' : String(nodes.length);
   let typed = $state('');
   const served = [...new Set(nodes.flatMap((node) => node.servedRoutes))];
+  const signing = nodes.filter((node) => node.signing).map((node) => node.name);
   const line = commands(
     nodes.map(({ id }) => id),
     (id) => ['nodes', 'delete', '--identifier', id, '--force'],
@@ -49,6 +50,7 @@
   {/if}
   <p>{t.actions.deleteText}</p>
   {#if served.length > 0}<p class="warn">{t.actions.deleteRoutes(served.slice(0, SHOWN).join(', '))}</p>{/if}
+  {#if signing.length > 0}<p class="warn">{t.lock.deleteSigning(signing.join(', '))}</p>{/if}
   {#if word}
     <Field label={t.actions.deleteType(word)}>
       <input bind:value={typed} inputmode="numeric" autocomplete="off" />

@@ -971,7 +971,8 @@ export type HostStatus =
   | 'offline'
   | 'unresponsive'
   | 'expired'
-  | 'excluded';
+  | 'excluded'
+  | 'locked_out';
 
 /**
  * An IPv4 or IPv6 prefix, such as 10.0.0.0/24.
@@ -1027,6 +1028,74 @@ export interface ListedGrant {
    */
   apps: string[];
   fields: GrantFields;
+}
+
+/**
+ * A trusted key.
+ */
+export interface LockKey {
+  /**
+   * The prefix of the pre-auth key for which it was created, if any.
+   */
+  authKey: string | null;
+  key: string;
+  /**
+   * The names of the nodes that report it as their own.
+   */
+  nodes: string[];
+  /**
+   * The number of nodes whose signature depends on it.
+   */
+  signedNodes: number;
+  votes: number;
+}
+
+/**
+ * What is wrong with a node.
+ */
+export type LockProblem =
+  'unknownLock' | 'lockedOut' | 'noRotationKey' | 'cannotRenew' | 'longSignature' | 'notCurrent';
+
+/**
+ * The state of tailnet lock.
+ */
+export interface LockStatus {
+  /**
+   * Whether an owner has allowed `tailscale lock init`.
+   */
+  allowed: boolean;
+  enabled: boolean;
+  /**
+   * The number of nodes that last reported that they enforce a lock.
+   */
+  enforcingNodes: number;
+  /**
+   * The hash of the last update, as in `tailscale lock log`. Empty unless the lock is enabled.
+   */
+  head: string;
+  keys: LockKey[];
+  /**
+   * The nodes that need attention, the most urgent first.
+   */
+  nodes: LockedNode[];
+  /**
+   * The number of trusted keys that are on a node which is approved, and neither expired nor suspended.
+   */
+  signingNodes: number;
+  warnings: string[];
+}
+
+/**
+ * A node that needs attention because of tailnet lock.
+ */
+export interface LockedNode {
+  /**
+   * The command that solves the problem, or shows more.
+   */
+  command: string;
+  id: string;
+  name: string;
+  problem: LockProblem;
 }
 
 /**
@@ -1417,6 +1486,7 @@ export interface NodeCounts {
   online: number;
   routes: number;
   unapproved: number;
+  unsigned: number;
   warnings: number;
 }
 
@@ -1443,6 +1513,11 @@ export interface NodeDetails {
   hostname: string;
   id: string;
   lastSeen: string | null;
+  lock: LockedNode | null;
+  /**
+   * Whether tailnet lock is enabled, and no trusted key has signed the node.
+   */
+  lockedOut: boolean;
   machineKey: string;
   /**
    * The member that the node is connected to.
@@ -1460,6 +1535,10 @@ export interface NodeDetails {
   registerMethod: NodeRegisterMethod;
   relay: HomeRelay | null;
   servedRoutes: IpNet[];
+  /**
+   * Whether the node has a trusted key of tailnet lock.
+   */
+  signing: boolean;
   ssh: boolean;
   /**
    * Whether the node's user is suspended.
@@ -1581,11 +1660,19 @@ export interface NodeRow {
   hostname: string;
   id: string;
   lastSeen: string | null;
+  /**
+   * Whether tailnet lock is enabled, and no trusted key has signed the node.
+   */
+  lockedOut: boolean;
   name: string;
   offeredRoutes: IpNet[];
   online: boolean;
   os: string;
   servedRoutes: IpNet[];
+  /**
+   * Whether the node has a trusted key of tailnet lock.
+   */
+  signing: boolean;
   /**
    * Whether the node's user is suspended.
    */

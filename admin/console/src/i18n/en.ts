@@ -160,6 +160,7 @@ export const en = {
     expired: 'Key expired',
     expiring: 'Key expires soon',
     unapproved: 'Awaiting approval',
+    unsigned: 'Locked out',
     routes: 'Routes to approve',
     warnings: 'With warnings',
     owner: 'Owner',
@@ -620,6 +621,7 @@ export const en = {
       unresponsive: 'not responding',
       expired: 'key expired',
       excluded: 'suspended or awaiting approval',
+      locked_out: 'locked out',
     },
   },
 
@@ -929,6 +931,8 @@ export const en = {
       nodeKeyExpiringInSevenDays: 'Key expires in 7 days',
       nodeKeyExpiringInOneDay: 'Key expires in 1 day',
       nodeKeyExpired: 'Key expired',
+      nodeNeedsSignature: 'Machine needs a signature',
+      nodeSigned: 'Machine signed',
       policyUpdate: 'Policy changed',
       userCreated: 'User created',
       userDeleted: 'User deleted',
@@ -941,6 +945,38 @@ export const en = {
     tested: (host: string, status: number) => `${host} accepted the test event (HTTP ${status})`,
     deleteTitle: (host: string) => `Delete the webhook to ${host}?`,
     deleteText: 'Events that were not delivered yet are dropped. This cannot be undone.',
+  },
+
+  lock: {
+    title: 'Tailnet lock',
+    hint: 'Machines accept only peers that a trusted machine has signed.',
+    enabled: 'Enabled',
+    off: 'Not enabled',
+    allow: 'An owner can allow it',
+    init: 'It is allowed. Read the manual, then run on a machine of an administrator',
+    few: (count: number): string =>
+      count === 0
+        ? 'No usable signing machine is left, so no machine can be signed.'
+        : 'Only one usable signing machine is left. Add another with tailscale lock add.',
+    key: 'Trusted key',
+    holder: 'Held by',
+    noHolder: 'No known machine',
+    authKey: (prefix: string) => `Auth key ${prefix}`,
+    signed: 'Signed machines',
+    signing: 'This is a signing machine of tailnet lock.',
+    lockedOut: 'No trusted key of tailnet lock has signed this machine, so other machines ignore it.',
+    deleteSigning: (names: string) =>
+      `Signing machines of tailnet lock: ${names}. Make sure that two others remain. A key stays trusted until you run tailscale lock remove.`,
+    problems: {
+      unknownLock:
+        'It enforces a lock that the cluster does not know. If this persists after a restore, run on a machine of an administrator',
+      lockedOut:
+        'Locked out. Compare the keys with tailscale lock status on the machine, then run on a signing machine',
+      noRotationKey: 'Its key for tailnet lock is not known yet. Run on the machine',
+      cannotRenew: 'It will be locked out when it renews its key. Run on a signing machine',
+      longSignature: 'Its signature has grown long with key renewals. Run on a signing machine',
+      notCurrent: 'It does not enforce the current lock. If this persists, run on the machine',
+    },
   },
 
   relayHosts: {
@@ -1168,6 +1204,7 @@ export const en = {
       webhook: 'Webhook',
       drill: 'Drill',
       diagnosis: 'Diagnosis',
+      'tailnet lock': 'Tailnet lock',
       'relay host': 'Relay host',
       'relay region': 'Relay region',
       settings: 'Settings',
@@ -1187,6 +1224,12 @@ export const en = {
       machine_key: 'Machine key',
       node_key: 'Node key',
       waits_for_approval: 'Awaiting approval',
+      signed_by: 'Signed by',
+      locked_out: 'Locked out',
+      allowed: 'Allowed',
+      head: 'Head',
+      trusted_keys: 'Trusted keys',
+      disabled_locks: 'Disabled locks',
       note: 'Note',
       description: 'Description',
       prefix: 'Prefix',

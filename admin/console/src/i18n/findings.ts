@@ -6,6 +6,8 @@ export const FINDINGS: Record<string, [text: string, remedy?: string]> = {
   keyExpired: ['{node} 的密钥已过期', '在 {node} 上重新登录'],
   notApproved: ['{node} 正在等待批准', '批准该设备'],
   userSuspended: ['{node} 的用户已被停用', '恢复该用户'],
+  lockedOut: ['{node} 没有 tailnet lock 的有效签名', '如果信任该设备，请在签名设备上为它签名'],
+  unknownLock: ['{node} 执行的 tailnet lock 不在集群中', '在管理员的设备上停用该锁'],
   allowed: ['策略允许此连接 {detail}'],
   noRule: ['策略中没有规则允许此连接', '添加授权规则，或把用户加入已获授权的组'],
   postureFailed: ['{node} 不满足规则要求的设备安全状况 {detail}', '让 {node} 满足要求，或修改规则'],

@@ -17,6 +17,7 @@ export function problemBadge(t: Messages, node: NodeRow): Badge[] {
   if (node.suspended) return [{ kind: 'bad', text: t.machines.suspended }];
   if (node.unapproved) return [{ kind: 'warn', text: t.machines.unapproved }];
   if (node.expired) return [{ kind: 'bad', text: t.machines.expired }];
+  if (node.lockedOut) return [{ kind: 'bad', text: t.machines.unsigned, title: t.lock.lockedOut }];
   if (node.duplicated) return [{ kind: 'bad', text: t.machines.duplicated, title: t.machine.duplicated }];
   if (node.unresponsive) return [{ kind: 'bad', text: t.machines.unresponsive, title: t.machine.unresponsive }];
   return node.warnings > 0 ? [{ kind: 'warn', text: t.machines.warnings }] : [];

@@ -6,6 +6,7 @@
   import RenameNode from '../actions/RenameNode.svelte';
   import { lang } from '../i18n/index.svelte';
   import Badges from '../parts/Badges.svelte';
+  import Command from '../parts/Command.svelte';
   import Copy from '../parts/Copy.svelte';
   import Deed from '../parts/Deed.svelte';
   import Empty from '../parts/Empty.svelte';
@@ -102,6 +103,9 @@
         {#if node.expired}<p class="bad"><State kind="bad" text={t.machine.expired} /></p>{/if}
         {#if node.duplicated}<p class="bad"><State kind="bad" text={t.machine.duplicated} /></p>{/if}
         {#if node.unresponsive}<p class="bad"><State kind="bad" text={t.machine.unresponsive} /></p>{/if}
+        {#if node.lockedOut}<p class="bad"><State kind="bad" text={t.lock.lockedOut} /></p>{/if}
+        {#if node.lock}<Command title={t.lock.problems[node.lock.problem]} text={node.lock.command} prominent />{/if}
+        {#if node.signing}<p><State kind="good" text={t.lock.signing} /></p>{/if}
         {#if node.warningTexts.length > 0}
           <section class="card">
             <div class="inner">

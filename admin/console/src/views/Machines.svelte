@@ -42,6 +42,7 @@
     'online',
     'offline',
     'unapproved',
+    'unsigned',
     'routes',
     'expiring',
     'expired',

@@ -7,6 +7,7 @@
   import Field from '../parts/Field.svelte';
   import Loading from '../parts/Loading.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
+  import TailnetLock from '../parts/TailnetLock.svelte';
   import UnappliedEdits from '../parts/UnappliedEdits.svelte';
   import Webhooks from '../parts/Webhooks.svelte';
   import { changes } from '../state/changes.svelte';
@@ -250,6 +251,7 @@
 
   <DnsRecords />
   <AddressRanges />
+  {#if session.may.read('devices:core')}<TailnetLock />{/if}
   {#if session.may.write('cluster')}<Webhooks />{/if}
 
   {#if origins.length > 0}

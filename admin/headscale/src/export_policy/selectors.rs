@@ -54,7 +54,7 @@ impl<'a> Selectors<'a> {
         }
         let from_provider = tailnet.users.values().filter(|user| !user.provider_id.is_empty());
         theirs.extend(from_provider.map(|user| (user.provider_id.clone(), vec![user.id])));
-        let excluded = exported.rows.nodes.iter().filter(|node| node.is_excluded()).map(|node| (node.ipv4, node.ipv6));
+        let excluded = exported.rows.nodes.iter().filter(|node| !node.may_serve()).map(|node| (node.ipv4, node.ipv6));
         let vacated = excluded.chain(exported.services.iter().map(|service| (service.ipv4, service.ipv6)));
         let vacated = vacated.flat_map(|(ipv4, ipv6)| [ipv4.map(IpAddr::V4), ipv6.map(IpAddr::V6)]).flatten();
         let vacated = Ranges::of(&vacated.map(IpNet::from).collect::<Vec<_>>());
@@ -198,7 +198,7 @@ fn tailnet(exported: &ExportedTailnet) -> Tailnet {
     if exported.feature_level >= Feature::UniqueUserNames.level() {
         tailnet.resolve_shared_names();
     }
-    let nodes = exported.rows.nodes.iter().filter(|node| !node.is_excluded());
+    let nodes = exported.rows.nodes.iter().filter(|node| node.may_serve());
     tailnet.nodes = nodes.map(|node| (node.id.0, Arc::new(state_machine::policy_input::node(node, true)))).collect();
     tailnet
 }

@@ -78,6 +78,8 @@ pub(super) fn condition(state: &State, node: &Node) -> Option<String> {
         Some(format!("{name} is awaiting approval, so other nodes do not see it"))
     } else if state.is_expired(node.id) {
         Some(format!("the key of {name} has expired, so other nodes do not see it"))
+    } else if node.locked_out {
+        Some(format!("{name} is locked out by tailnet lock, so other nodes ignore it"))
     } else {
         (!state.is_online(node.id)).then(|| format!("{name} is not connected"))
     }

@@ -86,6 +86,15 @@ impl Clients {
         Ok(Clients { shared, identities, limit: Duration::from_secs(limit_secs), streams: JoinSet::new() })
     }
 
+    pub async fn enable_lock(&mut self) -> Result<()> {
+        let (shared, first) = (&self.shared, &self.identities[0]);
+        let stream = shared.tls.connect(&shared.members[0]).await?;
+        let connection = Connection::over(stream, &shared.members[0], &shared.server_key, first).await?;
+        let head = connection.enable_lock(first, &state_machine::tailnet_lock::testing::Signer::new(1)).await?;
+        self.identities.iter_mut().for_each(|identity| identity.lock_head = Some(head));
+        Ok(())
+    }
+
     pub fn connect(&mut self, numbers: Range<usize>) {
         for number in numbers {
             self.streams.spawn(self.shared.clone().follow(number, self.identities[number].clone()));

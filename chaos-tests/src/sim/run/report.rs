@@ -62,6 +62,13 @@ impl Simulation<'_> {
         if self.plan.class == SeedClass::Patient {
             owed.push(("map frames after the watchdog", self.frames_after_watchdog(), HEARD_AFTER_WATCHDOG));
         }
+        if self.plan.uses_lock() {
+            owed.push((
+                "enabled tailnet locks",
+                self.shared.features.borrow().get("enable lock").copied().unwrap_or(0),
+                1,
+            ));
+        }
         if self.plan.restarts() {
             owed.push(("planned restarts", self.rolling.restarted, SimulationPlan::FOUNDERS));
         }

@@ -74,6 +74,12 @@ impl ProcessCluster {
         self.word(member, &[words, &["--socket", &socket]].concat()).await
     }
 
+    /// Lets the nodes of this user enable tailnet lock.
+    pub async fn allow_lock(&self, user: &str) -> Result<()> {
+        self.ask_by_command(0, &["users", "set-role", user, "owner"]).await?;
+        self.ask_by_command(0, &["lock", "allow"]).await.map(drop)
+    }
+
     /// Runs a command with variables, however it ends: exit status, stdout, stderr.
     pub async fn run_command_with(
         &self,

@@ -105,6 +105,29 @@ pub fn with_type(status: StatusCode, content_type: &'static str, bytes: Bytes) -
     answer
 }
 
+/// A whole body within the limits, or the answer that refuses it.
+pub(super) async fn read(
+    request: http::Request<h2::RecvStream>,
+    (bytes_max, time_max): (usize, std::time::Duration),
+) -> Result<Bytes, ControlResponse> {
+    let body = collect(request.into_body(), bytes_max);
+    match tokio::time::timeout(time_max, body).await {
+        Ok(Ok(Some(body))) => Ok(body),
+        Ok(Ok(None)) => {
+            let text_max = format!("request body larger than {bytes_max} bytes");
+            Err(error_response(StatusCode::PAYLOAD_TOO_LARGE, &codes::TOO_LARGE, text_max))
+        }
+        Ok(Err(_)) => {
+            Err(error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "request body incomplete"))
+        }
+        Err(_) => Err(error_response(
+            StatusCode::REQUEST_TIMEOUT,
+            &codes::CLIENT_UNREADABLE,
+            "timed out reading the request body",
+        )),
+    }
+}
+
 /// The body of a request; none if it is longer than `bytes_max`.
 pub(super) async fn collect(mut body: h2::RecvStream, bytes_max: usize) -> Result<Option<Bytes>, h2::Error> {
     let mut all = Vec::new();

@@ -179,7 +179,8 @@ fn stream(
 }
 
 fn reported_alike(one: &Node, other: &Node) -> bool {
-    let reported = |node: &Node| (node.node_key, node.disco_key, node.home_derp, node.capability_version);
+    let reported =
+        |node: &Node| (node.node_key, node.disco_key, node.home_derp, node.capability_version, node.lock_head);
     reported(one) == reported(other) && one.endpoints == other.endpoints && one.hostinfo == other.hostinfo
 }
 

@@ -19,16 +19,11 @@ use super::{
 };
 
 /// What is asked for and not done here, by the beginning of its path, with what to do instead. Clients cut longer texts.
-const UNSUPPORTED: [(&str, &str); 6] = [
+const UNSUPPORTED: [(&str, &str); 5] = [
     (
         "/machine/id-token",
         "this server does not issue identity tokens; authenticate to the other service with that service's own \
          credentials",
-    ),
-    (
-        "/machine/tka/",
-        "this server does not support tailnet lock; to review every new node, set node.approval: true and use `hsraft \
-         nodes approve`",
     ),
     (
         "/machine/webclient/",

@@ -17,6 +17,7 @@ use tailcfg::{Login, MachineKey, RegisterRequest, RegisterResponse, Time, User, 
 use super::{
     CAPABILITY_VERSION_MIN, Control, NoisePeer,
     body::{ControlResponse, error_response, json},
+    lock::registration as lock,
     reports::hostinfo_from_wire,
     too_old_text,
 };
@@ -62,7 +63,7 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
         Ok(body) => body,
         Err(answer) => return answer,
     };
-    let request: RegisterRequest = match from_client_json(&body) {
+    let mut request: RegisterRequest = match from_client_json(&body) {
         Ok(request) => request,
         Err(error) => {
             return error_response(
@@ -84,15 +85,38 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
         |state: &State| plan(state, control.now(), peer.machine_key, &request, followed_login(&request.followup));
     let mut state = control.cluster.latest();
     let mut planned = decide(&state);
-    if must_be_certain(&planned, &state) {
+    let is_new_key = state.node_by_key(&request.node_key).is_none();
+    // A key or a node may have been signed a moment ago.
+    if must_be_certain(&planned, &state) || (is_new_key && state.is_lock_allowed()) {
         state = control.cluster.confirm().await.unwrap_or(state);
         planned = decide(&state);
     }
+    lock::learn_rotation_key(control, &state, peer.machine_key, &request);
+    // A client makes a new key only once for each attempt, so it gets its signature together with the expiry.
+    let old_key = match &planned {
+        RegistrationPlan::Expired => Some(request.node_key),
+        RegistrationPlan::StartLogin | RegistrationPlan::Propose(Command::RegisterWithKey { .. }) => {
+            (is_new_key && request.node_key_signature.is_empty()).then_some(request.old_node_key)
+        }
+        _ => None,
+    };
+    let renewal = old_key.map(|key| lock::to_renew(&state, peer.machine_key, &key, &request));
+    if let Some(node_key_signature) = renewal.filter(|signature| !signature.is_empty()) {
+        return respond(&RegisterResponse { node_key_signature, ..key_expired() });
+    }
+    request.node_key_signature = match lock::signature(&state, peer.machine_key, &request) {
+        Ok(signature) => signature,
+        Err(refusal) => return refused(&refusal),
+    };
     let key_refused = |refusal: &Refusal| {
         control.refused_keys.record(&peer, request.auth_key().unwrap_or_default(), refusal);
         refused(refusal)
     };
     match planned {
+        // For a known node this begins no login; it stores the signature of a signed auth key.
+        RegistrationPlan::Known(_) if !request.node_key_signature.is_empty() => {
+            begin(control, &peer, &request, version).await
+        }
         RegistrationPlan::Known(node) => {
             peer.slot.proved();
             registered(&state, node)
@@ -244,6 +268,7 @@ fn registration(control: &Control, peer: &NoisePeer, request: &RegisterRequest, 
         node_key: request.node_key,
         old_node_key: request.old_node_key,
         nl_key: request.nl_key,
+        key_signature: request.node_key_signature.clone(),
         hostname: hostinfo.map(|hostinfo| hostinfo.hostname.clone()).unwrap_or_default(),
         hostinfo: hostinfo.map(hostinfo_from_wire).unwrap_or_default(),
         capability_version: version,

@@ -102,14 +102,12 @@ async fn batch(cluster: Cluster, by: String, metrics: Metrics, mut waiting: mpsc
 
 /// What the cluster can hold of a report while older programs may still be members; `None`: nothing.
 fn holds(cluster: &Cluster, mut report: NodeReport) -> Option<NodeReport> {
-    if report.debug_flags.is_none() && report.health.is_none() && report.services.is_none() {
-        return Some(report);
-    }
     let state = cluster.latest();
     if !state.has(Feature::ClientDiagnostics) {
         (report.debug_flags, report.health) = (None, None);
     }
     report.services = report.services.filter(|_| state.has(Feature::Services));
+    report.lock_head = report.lock_head.filter(|_| state.has(Feature::TailnetLock));
     let nothing = NodeReport { node: report.node, node_key: report.node_key, ..NodeReport::default() };
     (report != nothing).then_some(report)
 }
@@ -152,6 +150,10 @@ pub fn changed_fields(node: &Node, request: &MapRequest) -> Option<NodeReport> {
             report.hostname = Some(hostinfo.hostname.clone());
         }
         report.home_derp = hostinfo.preferred_derp.filter(|region| *region != node.home_derp);
+    }
+    let lock_head = request.lock_head.parse().ok();
+    if lock_head != node.lock_head {
+        report.lock_head = Some(lock_head.map(String::from).unwrap_or_default());
     }
     // Others tell how a client was built.
     let is_warning = |flag: &&String| flag.starts_with("warn-") && flag.len() <= FLAG_BYTES_MAX;

@@ -7,7 +7,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use netmap::{Atlas, Delta, MapFrame};
-use state_machine::{NodeId, SessionId, State, mutants};
+use state_machine::{LockInfo, NodeId, SessionId, State, mutants};
 use tokio::{
     sync::{Notify, mpsc, oneshot},
     time::Instant,
@@ -20,6 +20,7 @@ use super::{
     connection::ClientLink,
     first_maps::{Priority, Ticket},
     host_loss,
+    lock::reminder::LockReminder,
     offered_services::ServicePolls,
     streams::StreamEntry,
     wire::{EncodedFrame, FrameEncoding},
@@ -136,8 +137,12 @@ impl Session {
         };
         let (priority, is_connected) = self.standing();
         let announced = is_connected.then(announce);
+        let mut lock = LockReminder::default();
         let rounds = match Box::pin(self.first_map(revision, priority)).await {
-            Ok(first) => self.control.rounds.subscribe(self.node, self.id, first),
+            Ok(first) => {
+                lock.follow(first.state(), self.node);
+                self.control.rounds.subscribe(self.node, self.id, first)
+            }
             Err(ended) => return ended,
         };
         let (_open, mut presence_state) = announced.unwrap_or_else(announce);
@@ -163,6 +168,7 @@ impl Session {
                     true => WakeReason::Atlas,
                     false => return SessionEnd::Stopped,
                 },
+                info = lock.due() => WakeReason::Lock(info),
                 () = &mut keep_alive_at => WakeReason::KeepAlive,
             };
             if let Some(ended) = self.check_presence(&mut presence_state, wake, &rounds) {
@@ -176,7 +182,8 @@ impl Session {
                     services_due.set(self.until_node_changed_or(service_polls.again_at()));
                     sent
                 }
-                WakeReason::Atlas => self.next_delta(&rounds).await,
+                WakeReason::Atlas => self.next_delta(&rounds, &mut lock).await,
+                WakeReason::Lock(info) => self.repeat_lock_info(info).await,
             };
             match sent {
                 Ok(true) => keep_alive_at.as_mut().reset(next_keep_alive()),
@@ -240,9 +247,10 @@ impl Session {
     }
 
     /// Waits until the client can take a frame, then compares with whatever is newest by then.
-    async fn next_delta(&self, rounds: &Subscription) -> Result<bool, SessionEnd> {
+    async fn next_delta(&self, rounds: &Subscription, lock: &mut LockReminder) -> Result<bool, SessionEnd> {
         let permit = self.permit().await?;
         let Some((known, latest)) = rounds.advance() else { return Ok(false) };
+        lock.follow(latest.state(), self.node);
         if mutants::is_active("delta-dropped") && latest.revision().0 > known.revision().0 + 40 {
             return Ok(false);
         }
@@ -279,6 +287,12 @@ impl Session {
             return Ok(true);
         }
         self.hand_over(permit, self.coding.keep_alive().into(), "keep_alive");
+        Ok(true)
+    }
+
+    async fn repeat_lock_info(&self, info: LockInfo) -> Result<bool, SessionEnd> {
+        let permit = self.permit().await?;
+        self.send(permit, &netmap::wire::lock_info(info, &self.control.moment()).into(), "delta")?;
         Ok(true)
     }
 
@@ -405,6 +419,7 @@ enum WakeReason {
     Presence,
     Services,
     Atlas,
+    Lock(LockInfo),
     KeepAlive,
 }
 

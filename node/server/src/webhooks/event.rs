@@ -41,7 +41,7 @@ impl WebhookEvent {
         (index, events)
     }
 
-    /// An event of presence or key expiry.
+    /// An event of presence, key expiry or tailnet lock.
     pub fn of_node(state: &State, event: &NodeEvent) -> WebhookEvent {
         let (name, index) = (&event.name, event.index.0);
         let expiry = event.expiry.map(|expiry| Timestamp(expiry.0 / 1000 * 1000)).unwrap_or_default();
@@ -53,10 +53,18 @@ impl WebhookEvent {
             }
             NodeEventKind::KeyExpiringInOneDay => format!("The key of node {name} expires within a day, at {expiry}"),
             NodeEventKind::KeyExpired => format!("The key of node {name} has expired"),
+            NodeEventKind::NeedsSignature => format!(
+                "Node {name} is locked out by tailnet lock; if you trust it, run on a signing node: {}",
+                event.sign_command
+            ),
+            NodeEventKind::Signed => format!("Node {name} is signed, and no longer locked out"),
         };
         let mut data = node_facts(state, &event.node.to_string(), &json!({ "name": name }));
         data["tags"] = state.node(event.node).iter().flat_map(|node| node.tags.iter().cloned()).collect();
         data["expiration"] = event.expiry.map(|expiry| expiry.to_string()).into();
+        if !event.sign_command.is_empty() {
+            data["signCommand"] = json!(event.sign_command);
+        }
         let origin = Some((index, format!("{index}.n{}", event.number)));
         WebhookEvent {
             kind: event.kind.name(),

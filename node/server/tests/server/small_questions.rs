@@ -29,7 +29,7 @@ async fn a_person_hears_what_to_do_and_an_operator_what_is_wrong() {
     assert!(answer["Text"].as_str().unwrap().contains("--http=80"), "{answer}");
     let mut unauthenticated_from = bob.dial(&member).await;
     assert_eq!(unauthenticated_from.post("/machine/feature/query", &question).await.0, StatusCode::NOT_FOUND);
-    for path in ["/machine/id-token", "/machine/tka/init/begin", "/machine/webclient/init/1/to/2"] {
+    for path in ["/machine/id-token", "/machine/webclient/init/1/to/2"] {
         let (status, text) = connection.post(path, &json!({})).await;
         assert_eq!(status, StatusCode::NOT_IMPLEMENTED, "{path}");
         assert!(text.contains(';') && !text.contains("not implemented"), "{path}: {text}");

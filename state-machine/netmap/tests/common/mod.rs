@@ -3,6 +3,8 @@
 
 mod cluster_commands;
 mod feature_commands;
+#[path = "../../../tests/common/lock_commands.rs"]
+mod lock_commands;
 pub mod naive;
 mod naive_cluster;
 #[path = "../../../policy/tests/common/naive.rs"]
@@ -25,6 +27,7 @@ pub struct Tailnet {
     pub accepted: BTreeSet<String>,
     /// Whether policies may have `disable-ipv4`, which the Rust client cannot read.
     pub hides_ipv4: bool,
+    uses_lock: bool,
     revision: u64,
     rng: u64,
     counter: u64,
@@ -39,6 +42,7 @@ impl Tailnet {
             now: Timestamp::parse("2026-01-01T00:00:00Z").unwrap(),
             accepted: BTreeSet::new(),
             hides_ipv4: false,
+            uses_lock: seed.is_multiple_of(4),
             revision: 0,
             rng: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
             counter: 0,
@@ -207,6 +211,10 @@ impl Tailnet {
         };
         let row = self.state.node(node).unwrap().clone();
         let fresh = self.fresh();
+        if self.uses_lock && self.roll(5) == 0 {
+            let command = lock_commands::next(&self.latest(), true, |bound| self.roll(bound));
+            return drop(self.apply(command));
+        }
         if self.state.has(Feature::Services) && self.roll(5) < 2 {
             return self.feature_command(node);
         }

@@ -186,8 +186,11 @@ fn resolvers(state: &State, connectors: &[&Node], is_ipv6: impl Fn(&Node) -> boo
     let port = |node: &Node, at: usize| {
         serde_json::from_str::<Value>(&node.hostinfo.raw).unwrap()["Services"][at]["Port"].as_u64()
     };
-    let tests: [&dyn Fn(&Node) -> bool; 3] =
-        [&|node| state.responds(node.id) && port(node, 0).is_some(), &|node| state.is_online(node.id), &|_| true];
+    let tests: [&dyn Fn(&Node) -> bool; 3] = [
+        &|node| !node.locked_out && state.responds(node.id) && port(node, 0).is_some(),
+        &|node| !node.locked_out && state.is_online(node.id),
+        &|_| true,
+    ];
     let is_listed = tests.into_iter().find(|test| connectors.iter().any(|node| test(node))).unwrap();
     let url = |node: &&Node| match is_ipv6(node) {
         true => format!("http://[{}]:{}/dns-query", node.ipv6.unwrap(), port(node, 1).unwrap_or(9)),
@@ -304,7 +307,7 @@ fn tailnet(state: &State) -> policy::Tailnet {
             tags: row.tags.iter().cloned().collect(),
             ipv4: row.ipv4,
             ipv6: row.ipv6,
-            routes: routes.into_iter().collect(),
+            routes: routes.into_iter().filter(|_| !row.locked_out).collect(),
             online: state.presence(*id).is_some_and(|presence| presence.online)
                 && (!state.has(Feature::ExpiredRoutersOffline) || !row.is_expired(state.now())),
             hosts: state.hosts().keys().filter(|(host, _)| host == id).map(|(_, name)| name.clone()).collect(),
@@ -361,6 +364,9 @@ fn node(state: &State, row: &Node, only_ipv6: bool, routes: &[IpNet], primary: &
     }
     if !row.disco_key.is_zero() {
         set("DiscoKey", json!(row.disco_key.to_string()));
+    }
+    if state.lock().is_some() && !row.key_signature.is_empty() {
+        set("KeySignature", json!(row.key_signature));
     }
     if row.home_derp != 0 {
         set("HomeDERP", json!(row.home_derp));
@@ -483,6 +489,10 @@ fn pages(state: &State, viewer: NodeId, dns: Value, ssh_policy: Vec<Value>) -> V
         "DERPMap": {"HomeParams": {"RegionScore": {}}, "Regions": regions, "omitDefaultRegions": true}, "SSHPolicy": ssh_policy,
         "ControlDialPlan": {"Candidates": naive_cluster::dial_candidates(state, viewer)},
     });
+    let must_leave = state.nodes()[&viewer].lock_head.is_some_and(|head| state.disablement_secret(&head).is_some());
+    if let Some(chain) = state.lock().filter(|_| !must_leave) {
+        pages["TKAInfo"] = json!({"Head": chain.head()});
+    }
     // Clients here run 1.92 (`hostinfo`).
     if settings.latest_client == "9.1" {
         pages["ClientVersion"] = json!({"LatestVersion": "9.1.0"});

@@ -45,6 +45,16 @@ fn short_hash(value: impl AsRef<[u8]>) -> String {
     Sha256::digest(value).iter().take(4).map(|byte| format!("{byte:02x}")).collect()
 }
 
+pub fn of_lock(state: &crate::State) -> FieldList {
+    let keys = state.lock().into_iter().flat_map(|chain| &chain.authority().keys);
+    vec![
+        ("allowed", flag(state.is_lock_allowed())),
+        ("head", shown(state.lock().map(|chain| chain.head()))),
+        ("trusted_keys", list(keys.map(|key| key.public.for_people()))),
+        ("disabled_locks", number(state.tables.disabled_locks.len() as u64)),
+    ]
+}
+
 impl AuditFields for User {
     fn facts(&self) -> FieldList {
         vec![
@@ -84,6 +94,8 @@ impl AuditFields for Node {
             ("registered_by", text(method(self.register_method))),
             ("waits_for_approval", flag(self.unapproved)),
             ("note", text(&self.note)),
+            ("signed_by", shown(self.signature().map(|signature| signature.signer.for_people()))),
+            ("locked_out", flag(self.locked_out)),
         ]
     }
 }

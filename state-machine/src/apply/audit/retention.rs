@@ -28,6 +28,11 @@ pub(super) fn is_routine(before: &Tables, entry: &LogEntry) -> bool {
         | Command::Logout { .. }
         | Command::ExpireSooner { .. }
         | Command::Elapse => true,
+        Command::SignNode { signature, .. } => {
+            let key = tailnet_lock::NodeSignature::decode(signature).map(|signature| signature.node_key());
+            // Anybody can send a known signature again. The one that admits a lasting node is what an auditor looks for.
+            !before.nodes.values().any(|node| node.locked_out && !node.ephemeral && key == Ok(node.node_key))
+        }
         Command::CreatePreAuthKey { key } => is_program || is_for_one_job(key),
         Command::ExpirePreAuthKey { id } | Command::DeletePreAuthKey { id } => {
             is_program || before.pre_auth_keys.get(id).is_some_and(|key| is_for_one_job(key))

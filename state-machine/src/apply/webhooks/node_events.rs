@@ -1,4 +1,4 @@
-//! The queue of [`NodeEvent`]s: nodes that go offline or return, and keys that expire.
+//! The queue of [`NodeEvent`]s: nodes that go offline or return or need a signature, and keys that expire.
 //!
 //! They are kept apart from the audit log, where they would displace the changes made by people. The entry that causes
 //! an event stores it, and only if a webhook subscribes to it; it is deleted when the last subscriber has received it.
@@ -27,6 +27,16 @@ impl State {
     /// After `online` of a node has changed.
     pub(crate) fn record_presence_event(&mut self, node: &Node, online: bool) {
         self.record_node_event(if online { NodeEventKind::Online } else { NodeEventKind::Offline }, node);
+    }
+
+    /// After a node was added or has changed. A new node key needs another command, so it is reported again.
+    pub(crate) fn record_signature_change(&mut self, old: Option<&Node>, new: &Node) {
+        let unsigned_key = |node: &Node| node.locked_out.then_some(node.node_key);
+        match (old.and_then(unsigned_key), unsigned_key(new)) {
+            (before, Some(key)) if before != Some(key) => self.record_node_event(NodeEventKind::NeedsSignature, new),
+            (Some(_), None) if self.lock().is_some() => self.record_node_event(NodeEventKind::Signed, new),
+            _ => {}
+        }
     }
 
     /// After a node has changed. A key that is valid for less than a warning's period from the start gets no such
@@ -88,13 +98,14 @@ impl State {
 
     /// Ephemeral nodes come and go by design. Below `Feature::WebhookAlerts` no webhook can subscribe.
     fn record_node_event(&mut self, kind: NodeEventKind, node: &Node) {
-        if node.ephemeral || !self.is_subscribed(kind) {
+        if (node.ephemeral && !NodeEventKind::OF_LOCK.contains(&kind)) || !self.is_subscribed(kind) {
             return;
         }
         let number = self.tables.cluster.last_node_event + 1;
         self.cluster_mut().last_node_event = number;
         let (index, at, name) = (self.revision(), self.now(), node.given_name.clone());
-        let event = NodeEvent { number, index, at, kind, node: node.id, name, expiry: node.expiry };
+        let sign_command = if kind == NodeEventKind::NeedsSignature { node.sign_command() } else { String::new() };
+        let event = NodeEvent { number, index, at, kind, node: node.id, name, expiry: node.expiry, sign_command };
         self.tables.node_events.insert(number, Arc::new(event));
         if self.tables.node_events.len() > NodeEvent::STORED_MAX
             && let Some((oldest, _)) = self.tables.node_events.get_min().cloned()

@@ -96,10 +96,12 @@ pub(super) fn is_urgent(before: &State, after: &State) -> bool {
             debug_flags,
             hostinfo: new.hostinfo.clone(),
             login_url: new.login_url.clone(),
+            lock_head: new.lock_head,
             ..old.clone()
         }
     };
     before.policy().map(Arc::as_ptr) != after.policy().map(Arc::as_ptr)
+        || !before.has_same_lock(after)
         || before.expired().diff(after.expired()).next().is_some()
         || before.primaries().diff(after.primaries()).next().is_some()
         || before.users().diff(after.users()).any(|change| !matches!(change, DiffItem::Add(..)))
