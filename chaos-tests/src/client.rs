@@ -31,6 +31,7 @@ pub const CAPABILITY_VERSION: u16 = 113;
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 /// These are asked with GET.
 const LOCK_PATHS: &str = "/machine/tka/";
+const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Dial, handshake and any answer that is not held (`controlhttp`: ten seconds for dial and handshake).
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -305,7 +306,8 @@ impl Connection {
             }
             Ok(body)
         };
-        tokio::time::timeout(self.timeout(), answer).await.with_context(|| format!("{path} did not answer in time"))?
+        let limit = if path.starts_with(LOCK_PATHS) { LOCK_TIMEOUT } else { self.timeout() };
+        tokio::time::timeout(limit, answer).await.with_context(|| format!("{path} did not answer in time"))?
     }
 
     async fn send(&self, path: &str, request: &Value) -> Result<Response<h2::RecvStream>> {

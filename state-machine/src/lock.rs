@@ -37,6 +37,10 @@ impl State {
         self.node(self.tables.cluster.pending_lock.as_ref()?.node)
     }
 
+    pub fn pending_genesis(&self) -> Option<UpdateHash> {
+        self.tables.cluster.pending_lock.as_ref().map(|pending| UpdateHash::of(&pending.genesis))
+    }
+
     /// The nodes that report a trusted key as their own.
     pub fn signing_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         let of =

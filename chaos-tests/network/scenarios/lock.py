@@ -1,6 +1,5 @@
 """Every `tailscale lock` command, with clients at different members; the same while leaders die; and restores."""
 
-import json
 import re
 import secrets
 import shlex
@@ -177,19 +176,8 @@ def _renewals(net: LockedTailnet) -> None:
     client.kill()
     net.member.run("hsraft nodes expire --identifier c4")
     client.restart()
-
-    def log_in() -> str | None:
-        for login in json.loads(net.member.run("hsraft auth list -o json")) or []:
-            net.member.run(f"hsraft auth register --user alice --auth-id {login['id']}")
-        return None if up.done() else "it waits"
-
-    with ThreadPoolExecutor() as pool:
-        up = pool.submit(client.tailscale, "up")
-        try:
-            wait_until("c4 has logged in", log_in, 60, every_secs=2)
-        except ScenarioError:
-            client.kill()
-            raise
+    wait_until("c4 asks for a login", lambda: None if client.status()["AuthURL"] else "it does not", 60)
+    net.member.run(f"hsraft auth register --user alice --auth-id {client.status()['AuthURL'].rpartition('/')[2]}")
     _await_ping(client, net.clients[0])
     if client.tailscale("lock", "status").count("SigKind: rotation") < 2:
         raise ScenarioError("c4 has not renewed its signature twice")

@@ -48,6 +48,6 @@ test('the commands that the console shows allow the lock and sign a machine', as
   expect((await machines('laptop'))[0]!.lockedOut).toBe(false);
 
   const signer = await visit(`machines/${(await machines('signer'))[0]!.id}`);
-  await press(signer, 'Delete');
+  await press(signer, 'Delete…');
   await see(signer, DIALOG, 'Signing machines of tailnet lock');
 });

@@ -28,6 +28,7 @@ pub(super) const PREFIX: &str = "/machine/tka/";
 /// `init/finish` has 250 bytes for each node; the signatures of 20,000 fit into one log entry. Clients wait a minute.
 const INIT_LIMITS: (usize, Duration) = (5 << 20, Duration::from_secs(50));
 const NODES_MAX: usize = 20_000;
+const LATE_INIT_WAIT: Duration = Duration::from_secs(40);
 /// A client uses no new map while it waits for its answer.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 /// Between two checks of a secret, so that guesses keep no core busy.
@@ -94,9 +95,7 @@ impl Handler<'_> {
                 "a member that knew a disablement secret could disable the lock; run the command again without \
                  --gen-disablement-for-support",
             )),
-            "init/finish" => {
-                self.write(Command::EnableLock { node, signatures: request.signatures.into_values().collect() }).await
-            }
+            "init/finish" => self.finish(request.signatures.into_values().collect()).await,
             "bootstrap" if request.head.is_empty() => Ok(json!({ "GenesisAUM": self.state.enabled_lock()?.start() })),
             "bootstrap" => {
                 let secret = self.state.disablement_secret(&request.head.parse()?).ok_or_else(unknown_lock)?;
@@ -131,6 +130,19 @@ impl Handler<'_> {
         Ok(
             json!({ "NeedSignatures": Vec::from_iter(state.nodes().values().filter(|node| !node.unapproved).map(entry)) }),
         )
+    }
+
+    /// The client prints its disablement secrets only after a success, so a write that is late must not look like a failure.
+    async fn finish(&self, signatures: Vec<Blob>) -> Result<Value, Failure> {
+        let own = self
+            .state
+            .pending_genesis()
+            .filter(|_| self.state.lock_initiator().is_some_and(|it| it.id == self.node.id));
+        let result = self.write(Command::EnableLock { node: self.node.id, signatures }).await;
+        let (Err(Failure(StatusCode::SERVICE_UNAVAILABLE, ..)), Some(genesis)) = (&result, own) else { return result };
+        let mut states = self.control.cluster.watch();
+        let enabled = states.wait_for(|state| state.lock().is_some_and(|chain| chain.contains(&genesis)));
+        if matches!(tokio::time::timeout(LATE_INIT_WAIT, enabled).await, Ok(Ok(_))) { Ok(json!({})) } else { result }
     }
 
     async fn update(&self, LockRequest { head, updates, interactive, .. }: LockRequest) -> Result<Value, Failure> {
