@@ -149,7 +149,8 @@ fn messages(field: &MessagesField, viewer: &RenderedNode) -> Messages {
         return messages;
     }
     let facts = &viewer.facts;
-    if !facts.expired {
+    // Its client shows the true cause in both cases.
+    if !facts.expired && !node.locked_out {
         feature_messages::add_postures(&mut messages, &facts.posture_failures);
         feature_messages::add_offers(&mut messages, viewer, &field.services);
     }

@@ -129,12 +129,13 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         let usable: Vec<&Node> = connectors.iter().map(|id| &**state.node(NodeId(*id)).unwrap()).collect();
         let is_ipv6 = |connector: &Node| only_ipv6 || hides_ipv4(&tailnet.nodes[&connector.id.0]);
         add_app(&mut dns, domains_of(text.as_ref().unwrap(), &name), resolvers(state, &usable, is_ipv6));
-        titles.extend((!usable.iter().any(|node| state.is_online(node.id))).then_some("App connector is unavailable"));
+        let is_available = usable.iter().any(|node| !node.locked_out && state.is_online(node.id));
+        titles.extend((!is_available).then_some("App connector is unavailable"));
     }
     if registered.is_some_and(|node| node.app_connector && !naive.is_connector(node)) {
         titles.insert("This machine is not a connector of any app");
     }
-    if let Some(eye) = eye {
+    if let Some(eye) = eye.filter(|_| !own.locked_out) {
         titles
             .extend((!naive.posture_failures(eye).is_empty()).then_some("This machine does not meet a device posture"));
         titles.extend(offer_messages(own, &hosted, &accessible));
