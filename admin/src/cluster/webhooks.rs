@@ -132,14 +132,15 @@ fn choose_format(url: &url::Url, format: Option<WebhookFormat>) -> Result<Webhoo
 fn expand_events(mut events: BTreeSet<String>, state: &State) -> Result<BTreeSet<String>, ApiError> {
     let all = Webhook::all_events();
     if events.remove("all") {
-        events.extend(all.iter().map(|event| (*event).to_owned()));
+        let level = state.feature_level().max(Feature::WebhookAlerts.level());
+        events.extend(all.iter().filter(|event| Webhook::level_of(event) <= level).map(|event| (*event).to_owned()));
     }
     if events.remove("default") && !events.is_empty() {
         events.extend(Webhook::DEFAULT_EVENTS.map(str::to_owned));
     }
-    let is_newer = |event: &String| all.contains(event.as_str()) && !Webhook::DEFAULT_EVENTS.contains(&event.as_str());
-    if events.iter().any(is_newer) && !state.has(Feature::WebhookAlerts) {
-        return Err(Refusal::LevelTooLow { needs: Feature::WebhookAlerts.level(), at: state.feature_level() }.into());
+    let needs = all.iter().filter(|event| events.contains(**event)).map(|event| Webhook::level_of(event)).max();
+    if let Some(needs) = needs.filter(|needs| *needs > state.feature_level()) {
+        return Err(Refusal::LevelTooLow { needs, at: state.feature_level() }.into());
     }
     Ok(events)
 }

@@ -5,7 +5,7 @@ mod node_events;
 
 use super::{check_text, invalid, not_found, secrets::check_secret};
 use crate::{
-    Feature, Reason,
+    Reason,
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     reason,
@@ -34,13 +34,9 @@ impl State {
             return refuse(reason::webhook_url());
         }
         // An older program can read a command with newer events, and refuses it with these words.
-        let mut known = match self.has(Feature::WebhookAlerts) {
-            true => Vec::from_iter(Webhook::all_events()),
-            false => Webhook::DEFAULT_EVENTS.to_vec(),
-        };
-        if !self.has(Feature::TailnetLock) {
-            known.retain(|name| !NodeEventKind::OF_LOCK.map(NodeEventKind::name).contains(name));
-        }
+        let known = Vec::from_iter(
+            Webhook::all_events().into_iter().filter(|event| self.feature_level() >= Webhook::level_of(event)),
+        );
         if let Some(unknown) = events.iter().find(|event| !known.contains(&event.as_str())) {
             let known = known.join(", ");
             return refuse(reason::unknown_event(unknown, known));

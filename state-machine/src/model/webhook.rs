@@ -46,6 +46,15 @@ impl Webhook {
         Webhook::DEFAULT_EVENTS.into_iter().chain(of_nodes).chain(["userRestored", "userSuspended"]).collect()
     }
 
+    /// The feature level that one of them needs.
+    pub fn level_of(event: &str) -> u32 {
+        match event {
+            _ if Webhook::DEFAULT_EVENTS.contains(&event) => 0,
+            _ if NodeEventKind::OF_LOCK.iter().any(|kind| kind.name() == event) => crate::Feature::TailnetLock.level(),
+            _ => crate::Feature::WebhookAlerts.level(),
+        }
+    }
+
     /// The name of a webhook's secret among the sealed secrets.
     pub fn secret(id: &str) -> String {
         format!("webhook.{id}")
