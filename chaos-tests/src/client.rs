@@ -6,7 +6,9 @@
 pub mod dial;
 pub mod go;
 pub mod noise;
+pub mod profile;
 pub mod stream;
+pub mod tls;
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -48,6 +50,8 @@ pub struct Identity {
     pub services_hash: String,
     pub advertised_routes: Vec<String>,
     pub lock_head: Option<UpdateHash>,
+    /// Absent: it reports as little as it can, as version 1.80.
+    pub profile: Option<profile::MachineProfile>,
 }
 
 impl Identity {
@@ -61,14 +65,22 @@ impl Identity {
             services_hash: String::new(),
             advertised_routes: Vec::new(),
             lock_head: None,
+            profile: None,
         }
     }
 
+    fn version(&self) -> u16 {
+        if self.profile.is_some() { profile::CAPABILITY_VERSION } else { CAPABILITY_VERSION }
+    }
+
     fn hostinfo(&self) -> Value {
-        let mut hostinfo = json!({
-            "IPNVersion": "1.80.0", "OS": "linux", "OSVersion": "6.1", "Hostname": self.hostname,
-            "GoArch": "amd64", "Services": [], "RequestTags": [], "NetInfo": null,
-        });
+        let mut hostinfo = match &self.profile {
+            Some(profile) => profile.hostinfo(&self.hostname),
+            None => json!({
+                "IPNVersion": "1.80.0", "OS": "linux", "OSVersion": "6.1", "Hostname": self.hostname,
+                "GoArch": "amd64", "Services": [], "RequestTags": [], "NetInfo": null,
+            }),
+        };
         if !self.advertised_routes.is_empty() {
             hostinfo["RoutableIPs"] = json!(self.advertised_routes);
         }
@@ -122,7 +134,7 @@ impl Connection {
         identity: &Identity,
     ) -> Result<Connection> {
         let (handshake, initiation) =
-            noise::Handshake::initiate(&identity.machine_private, control_key, CAPABILITY_VERSION)?;
+            noise::Handshake::initiate(&identity.machine_private, control_key, identity.version())?;
 
         let mut tasks = JoinSet::new();
         let upgraded = upgrade(stream, server, &initiation, &mut tasks).await.context("could not upgrade")?;
@@ -179,7 +191,7 @@ impl Connection {
     /// Registers, with a pre-auth key or without.
     pub async fn register(&self, identity: &Identity, auth_key: Option<&str>) -> Result<RegisterOutcome> {
         let mut request = json!({
-            "Version": CAPABILITY_VERSION,
+            "Version": identity.version(),
             "NodeKey": identity.node_key.to_string(),
             "OldNodeKey": NodeKey::default().to_string(),
             "NLKey": NlKey(UpdateHash::of(&identity.machine_private).0).to_string(),
@@ -210,7 +222,7 @@ impl Connection {
     /// As `tailscale logout` does: with an expiry in the past.
     pub async fn log_out(&self, identity: &Identity) -> Result<()> {
         let node_key = identity.node_key.to_string();
-        let request = json!({ "Version": CAPABILITY_VERSION, "NodeKey": node_key, "Expiry": "1970-01-01T00:02:03Z" });
+        let request = json!({ "Version": identity.version(), "NodeKey": node_key, "Expiry": "1970-01-01T00:02:03Z" });
         let answer = self.post_for_json("/machine/register", &request).await?;
         ensure!(answer["Error"].as_str().is_none_or(str::is_empty), "the logout was refused: {answer}");
         Ok(())
@@ -219,9 +231,10 @@ impl Connection {
     /// Reports endpoints and the home relay; returns once the server has stored them.
     pub async fn update(&self, identity: &Identity, endpoints: &[SocketAddr], home_derp: u32) -> Result<()> {
         let mut hostinfo = identity.hostinfo();
-        hostinfo["NetInfo"] = json!({ "PreferredDERP": home_derp, "WorkingUDP": true });
+        hostinfo["NetInfo"]["PreferredDERP"] = home_derp.into();
+        hostinfo["NetInfo"]["WorkingUDP"] = true.into();
         let request = json!({
-            "Version": CAPABILITY_VERSION,
+            "Version": identity.version(),
             "Compress": "zstd",
             "NodeKey": identity.node_key.to_string(),
             "DiscoKey": identity.disco_key.to_string(),
@@ -240,7 +253,7 @@ impl Connection {
     /// Opens the map stream. `compress`: as Go does; otherwise plain, as the Rust client does.
     pub async fn stream(&self, identity: &Identity, compress: bool) -> Result<MapStream> {
         let request = json!({
-            "Version": CAPABILITY_VERSION,
+            "Version": identity.version(),
             "Compress": if compress { "zstd" } else { "" },
             "KeepAlive": true,
             "NodeKey": identity.node_key.to_string(),
@@ -372,11 +385,4 @@ async fn upgrade(
     let response = requests.send_request(request).await?;
     ensure!(response.status() == StatusCode::SWITCHING_PROTOCOLS, "/ts2021 answered {}", response.status());
     Ok(hyper::upgrade::on(response).await?)
-}
-
-/// Go's wait before the next attempt: n² · 10 ms up to 30 s, give or take half (`util/backoff`).
-pub fn back_off(failures: u32, entropy: &Entropy) -> Duration {
-    let failures = u64::from(failures);
-    let wait = (failures * failures * 10).min(30_000);
-    Duration::from_millis(wait / 2 + entropy.below(wait + 1))
 }

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use chaos_tests::{
-    client::{Connection, Identity},
+    client::{Identity, dial::DnsName, go::GoClient},
     lab_cluster::api::ApiClient,
     torture::{
         cluster_network::ClusterNetwork,
@@ -23,9 +23,8 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
 };
-use world::World;
 
-use crate::product::percentile;
+use crate::{failures::Failures, product::percentile};
 
 /// What to measure.
 #[derive(clap::Args)]
@@ -77,6 +76,7 @@ struct Gap {
 struct Observations {
     writes: Vec<Write>,
     gaps: Vec<Gap>,
+    failures: Failures,
 }
 
 type Log = Arc<std::sync::Mutex<Observations>>;
@@ -91,10 +91,13 @@ pub async fn run(arguments: Arguments) -> Result<()> {
         let apis = (0..count).map(|member| cluster.api(member)).collect();
         tasks.spawn(write(number, number % count, apis, log.clone(), stopped.clone()));
     }
-    let servers: Arc<Vec<String>> = Arc::new(cluster.members.iter().map(|process| process.address()).collect());
+    let servers: Vec<String> = cluster.members.iter().map(|process| process.address()).collect();
     for number in 0..arguments.clients {
-        let (world, key) = (cluster.world.clone(), cluster.auth_key.clone());
-        tasks.spawn(poll(number, world, key, servers.clone(), log.clone(), stopped.clone()));
+        let identity = Identity::new(&cluster.world.entropy, &format!("poller-{number}"));
+        let name = DnsName::starting_at(servers.clone(), number % count);
+        let client = GoClient::new(cluster.world.clone(), identity.clone(), name);
+        client.connection().await?.register_with(&identity, &cluster.auth_key).await?;
+        tasks.spawn(poll(client, identity, log.clone()));
     }
     // All writers and clients are connected before anything is measured.
     sleep(WINDOW).await;
@@ -114,10 +117,12 @@ pub async fn run(arguments: Arguments) -> Result<()> {
                 back.extend(gaps.map(|gap| (gap.again - begun).as_secs_f64() * 1e3));
             }
             recover(*way, &mut cluster, leader).await?;
-            *log.lock().expect("no panic while locked") = Observations::default();
+            log.lock().expect("no panic while locked").writes.clear();
             sleep(Duration::from_secs(1)).await;
         }
         print(*way, arguments.times, &mut stalls, &errors, &mut ends, &mut back);
+        let seen = std::mem::take(&mut log.lock().expect("no panic while locked").failures);
+        println!("  failed attempts of clients: {seen}");
     }
     let _ = stop.send(true);
     tasks.abort_all();
@@ -216,49 +221,19 @@ fn is_unsent(error: &anyhow::Error) -> bool {
         .any(|error| error.is_canceled() || error.is_closed())
 }
 
-/// Holds a map stream; where it ends, the next begins at the next member that takes it.
-async fn poll(
-    number: usize,
-    world: World,
-    key: String,
-    servers: Arc<Vec<String>>,
-    log: Log,
-    stopped: watch::Receiver<bool>,
-) {
-    let identity = Identity::new(&world.entropy, &format!("poller-{number}"));
-    let mut at = number % servers.len();
-    let mut known = false;
-    let mut ended: Option<Instant> = None;
-    while !*stopped.borrow() {
-        let opened = open(&world, &servers[at], &identity, (!known).then_some(key.as_str())).await;
-        let Ok((_connection, mut stream)) = opened else {
-            at = (at + 1) % servers.len();
-            sleep(Duration::from_millis(10)).await;
-            continue;
-        };
-        known = true;
-        if stream.next().await.is_err() {
-            continue;
-        }
-        if let Some(ended) = ended.take() {
-            let gap = Gap { ended, again: Instant::now() };
-            log.lock().expect("no panic while locked").gaps.push(gap);
-        }
+/// Holds a map stream, and records the gaps between two of them.
+async fn poll(client: GoClient, identity: Identity, log: Log) {
+    let ended = std::sync::Mutex::new(None);
+    let hold = || async {
+        let connection = client.connection().await?;
+        let mut stream = connection.stream(&identity, true).await?;
+        stream.next().await?;
+        client.received_map();
+        let gap = ended.lock().expect("no panic while locked").map(|ended| Gap { ended, again: Instant::now() });
+        log.lock().expect("no panic while locked").gaps.extend(gap);
         while stream.next().await.is_ok() {}
-        ended = Some(Instant::now());
-    }
-}
-
-async fn open(
-    world: &World,
-    server: &str,
-    identity: &Identity,
-    key: Option<&str>,
-) -> Result<(Connection, chaos_tests::client::MapStream)> {
-    let connection = Connection::open(world, server, identity).await?;
-    if let Some(key) = key {
-        connection.register_with(identity, key).await?;
-    }
-    let stream = connection.stream(identity, true).await.with_context(|| server.to_owned())?;
-    Ok((connection, stream))
+        *ended.lock().expect("no panic while locked") = Some(Instant::now());
+        Ok(())
+    };
+    client.keep_polling(hold, |error| log.lock().expect("no panic while locked").failures.add(&error)).await
 }

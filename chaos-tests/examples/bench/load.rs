@@ -9,15 +9,20 @@ mod services;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{Result, ensure};
-use chaos_tests::client::{Identity, fetch_key};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
-use crate::{product::percentile, table::ResultTable, usage::run_on_core};
-use clients::{ClientContext, LoadClient, Received};
+use crate::{
+    nodes::{Fleet, keep_roaming},
+    product::percentile,
+    shape::rule,
+    table::ResultTable,
+    usage::run_on_core,
+};
+use clients::{Counters, LoadClient, Received};
 use server::ControlServer;
 use services::Offer;
 
@@ -25,6 +30,9 @@ use services::Offer;
 const QUIET: Duration = Duration::from_millis(1500);
 const REST: Duration = Duration::from_secs(5);
 const SETTLE: Duration = Duration::from_secs(10);
+/// Longer than a member collects changes of endpoints.
+const ENDPOINTS_SENT: Duration = Duration::from_secs(11);
+const ROAMING: Duration = Duration::from_secs(60);
 const REGISTRATIONS_AT_ONCE: usize = 16;
 const POLL: Duration = Duration::from_millis(50);
 
@@ -124,7 +132,8 @@ pub async fn run_services(arguments: ServicesArguments) -> Result<()> {
 struct LoadRun<'a> {
     arguments: &'a MethodArguments,
     server: &'a ControlServer,
-    context: Arc<ClientContext>,
+    fleet: Arc<Fleet>,
+    counters: Counters,
     table: &'a mut ResultTable,
     /// The figures by which two runs are compared.
     costs: Vec<(String, f64)>,
@@ -137,27 +146,25 @@ impl<'a> LoadRun<'a> {
         table: &'a mut ResultTable,
     ) -> Result<Self> {
         run_on_core(1).await?;
-        let world = world::real::world();
-        let server_key = fetch_key(&world, &server.addresses[0]).await?;
-        let context = Arc::new(ClientContext { world, server_key, received: Default::default() });
-        Ok(LoadRun { arguments, server, context, table, costs: Vec::new() })
+        let fleet = Fleet::new(server.addresses.clone(), server.tls.clone()).await?;
+        Ok(LoadRun { arguments, server, fleet, counters: Counters::default(), table, costs: Vec::new() })
     }
 
     async fn measure(&mut self, nodes: usize, connected: usize) -> Result<()> {
-        let (server, context) = (self.server, self.context.clone());
+        let (server, fleet, counters) = (self.server, self.fleet.clone(), self.counters.clone());
         let (processes, keys) = (&server.processes, server.populate().await?);
         let service_count = if server.has_services { services::count(nodes) } else { 0 };
-        let client = |number: usize| LoadClient {
-            context: context.clone(),
-            identity: Identity::new(&context.world.entropy, &format!("node-{number}")),
-            server: server.addresses[number % server.addresses.len()].clone(),
-            auth_key: keys[number % keys.len()].clone(),
-            offer: Offer::of(number, service_count).map(Arc::new),
+        let register = async |number: usize| {
+            let node = fleet.register(number, &keys[number % keys.len()]).await?;
+            let offer = Offer::of(number, service_count).map(Arc::new);
+            anyhow::Ok(LoadClient { counters: counters.clone(), node, offer })
         };
-        let mut clients: Vec<LoadClient> = (0..nodes).map(client).collect();
         let before = processes.cpu_secs();
-        let registrations = stream::iter(clients.clone()).map(LoadClient::register);
-        registrations.buffer_unordered(REGISTRATIONS_AT_ONCE).try_collect::<()>().await?;
+        let registrations = stream::iter(0..nodes).map(async |number| {
+            let client = register(number).await?;
+            client.report().await.map(|()| client)
+        });
+        let mut clients: Vec<LoadClient> = registrations.buffered(REGISTRATIONS_AT_ONCE).try_collect().await?;
         self.table.record(
             "CPU time per registration",
             format!("{:.2} ms", (processes.cpu_secs() - before) * 1e3 / nodes as f64),
@@ -178,28 +185,29 @@ impl<'a> LoadRun<'a> {
 
         // Everybody sees the first node.
         let mover = &clients[0];
-        let report = async |round: usize| {
-            let endpoint = ([192, 0, 2, 1], 2000 + round as u16).into();
-            mover.connect().await?.update(&mover.identity, &[endpoint], 901).await
+        let roam = async |_| {
+            mover.node.roam().await;
+            Ok(())
         };
-        report(0).await?;
-        self.change("Endpoint change", rest, &report).await?;
-        let (last, limit_secs) = (self.arguments.rounds, self.arguments.limit_secs);
-        self.change("No-op update", rest, async |_| report(last).await).await?;
+        self.change("Endpoint change", rest, ENDPOINTS_SENT, roam).await?;
+        self.change("No-op update", rest, Duration::ZERO, async |_| mover.report().await).await?;
+        self.keep_roaming(&clients).await;
+        let limit_secs = self.arguments.limit_secs;
         let join = async |round: usize| {
-            let joiner = client(nodes + round);
-            joiner.clone().register().await?;
+            let joiner = register(nodes + round).await?;
             streams.spawn(joiner.clone().follow());
             // As `tailscaled`, which finds its relay when it has a map.
             let begun = Instant::now();
-            while context.received().first_maps.is_empty() {
+            while counters.received().first_maps.is_empty() {
                 ensure!(begun.elapsed().as_secs() < limit_secs, "a new node gets no map");
                 sleep(POLL).await;
             }
-            joiner.connect().await?.update(&joiner.identity, &[([192, 0, 2, 2], 41641).into()], 901).await
+            joiner.report().await
         };
-        self.change("New node", rest, join).await?;
-        self.change("New policy rule", rest, async |round| server.set_policy(round).await).await?;
+        self.change("New node", rest, Duration::ZERO, join).await?;
+        let rules = |count| (0..count).map(|at| rule("group:g1", &[format!("tag:t2:{}", 8000 + at)]));
+        self.change("New policy rule", rest, Duration::ZERO, async |round| server.set_policy(rules(round)).await)
+            .await?;
         let memory = processes.memory_kb()?;
         let each = (memory - memory_before) / clients.len() as f64;
         self.table
@@ -220,15 +228,30 @@ impl<'a> LoadRun<'a> {
         Ok(())
     }
 
+    /// Measures from when the server collects changes at a steady rate.
+    async fn keep_roaming(&mut self, clients: &[LoadClient]) {
+        let mut roaming = Box::pin(keep_roaming(clients.iter().map(|client| client.node.clone()).collect()));
+        let _ = timeout(ENDPOINTS_SENT, &mut roaming).await;
+        *self.counters.received() = Received::default();
+        let (share, _) = tokio::join!(self.server.processes.cpu_share(ROAMING), timeout(ROAMING, roaming));
+        let Received { frames, bytes, .. } = std::mem::take(&mut *self.counters.received());
+        self.table.record(
+            "1% change endpoints in a minute: CPU use; map updates sent; their size",
+            format!("{:.1} %; {frames}; {:.2} MB", share * 100.0, bytes as f64 / 1e6),
+        );
+        self.costs.push(("1% change endpoints in a minute: CPU use (%)".into(), share * 100.0));
+        sleep(ENDPOINTS_SENT).await;
+    }
+
     /// One host in each round. It comes last, because a run without services has nothing to compare it with.
     async fn drain_hosts(&mut self, clients: &[LoadClient], rest: f64) -> Result<()> {
         let hosts: Vec<_> = clients.iter().filter_map(|host| Some((host, host.offer.as_ref()?))).collect();
         let drain = async |round: usize| {
             let (host, offer) = hosts[(round - 1) % hosts.len()];
             offer.drain();
-            host.connect().await?.update(&host.current_identity(), &[], 0).await
+            host.report().await
         };
-        self.change("Service host drained", rest, drain).await?;
+        self.change("Service host drained", rest, Duration::ZERO, drain).await?;
         services::check_serving(self.server, hosts.len().saturating_sub(self.arguments.rounds)).await
     }
 
@@ -244,10 +267,10 @@ impl<'a> LoadRun<'a> {
 
     /// Opens all streams at the same moment, and waits until each has its map.
     async fn connect_all(&self, clients: &[LoadClient]) -> Result<JoinSet<()>> {
-        *self.context.received() = Received::default();
+        *self.counters.received() = Received::default();
         let (begun, streams) = (Instant::now(), clients.iter().cloned().map(LoadClient::follow).collect());
         loop {
-            let connected = self.context.received().first_maps.len();
+            let connected = self.counters.received().first_maps.len();
             if connected >= clients.len() {
                 return Ok(streams);
             }
@@ -274,16 +297,23 @@ impl<'a> LoadRun<'a> {
             format!("{cpu:.2} s; {third:.2} s, {last:.2} s"),
         );
         self.costs.push((format!("{name}: CPU time (s)"), cpu));
-        let (megabytes, failed) = (received.bytes as f64 / 1e6, received.failed_attempts);
+        let (megabytes, failed) = (received.bytes as f64 / 1e6, std::mem::take(&mut *self.fleet.failures()));
         self.table.record(&format!("{name}: data sent; failed attempts"), format!("{megabytes:.0} MB; {failed}"));
         Ok(streams)
     }
 
-    /// `rest` is the share of a core that the server uses anyway; it is subtracted.
-    async fn change(&mut self, name: &str, rest: f64, mut act: impl AsyncFnMut(usize) -> Result<()>) -> Result<()> {
+    /// `rest` is the share of a core that the server uses anyway; it is subtracted. Each change follows a `pause`.
+    async fn change(
+        &mut self,
+        name: &str,
+        rest: f64,
+        pause: Duration,
+        mut act: impl AsyncFnMut(usize) -> Result<()>,
+    ) -> Result<()> {
         let (mut cpus, mut waits, mut frames) = (Vec::new(), Vec::new(), Vec::new());
         self.until_quiet().await?;
         for round in 1..=self.arguments.rounds {
+            sleep(pause).await;
             let (before, begun) = (self.server.processes.cpu_secs(), Instant::now());
             act(round).await?;
             let received = self.until_quiet().await?;
@@ -307,10 +337,10 @@ impl<'a> LoadRun<'a> {
     /// What was received until no more frames come.
     async fn until_quiet(&self) -> Result<Received> {
         let begun = Instant::now();
-        while self.context.received().last_frame.unwrap_or(begun).max(begun).elapsed() < QUIET {
+        while self.counters.received().last_frame.unwrap_or(begun).max(begun).elapsed() < QUIET {
             ensure!(begun.elapsed().as_secs() < self.arguments.limit_secs, "the server does not stop sending frames");
             sleep(POLL).await;
         }
-        Ok(std::mem::take(&mut *self.context.received()))
+        Ok(std::mem::take(&mut *self.counters.received()))
     }
 }

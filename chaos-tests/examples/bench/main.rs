@@ -5,15 +5,20 @@
 
 mod access;
 mod ageing;
+mod background;
+mod failures;
 mod handover;
 mod lists;
 mod load;
+mod nodes;
 mod placement;
 mod product;
 mod proposals;
 mod relay;
+mod shape;
 mod state;
 mod table;
+mod tls;
 mod uplink;
 mod usage;
 
@@ -62,6 +67,9 @@ enum Benchmark {
     Ageing(ageing::Arguments),
     /// How often idle clients are moved in an hour. Not part of `all`.
     Placement(placement::Arguments),
+    /// Clients and CI jobs for the network scenarios.
+    #[command(hide = true)]
+    Background(background::Arguments),
 }
 
 fn main() -> Result<()> {
@@ -89,6 +97,7 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
         Benchmark::Lists(arguments) => runtime.block_on(lists::run(arguments)),
         Benchmark::Ageing(arguments) => one_thread()?.block_on(ageing::run(arguments)),
         Benchmark::Placement(arguments) => one_thread()?.block_on(placement::run(arguments)),
+        Benchmark::Background(arguments) => one_thread()?.block_on(background::run(arguments)),
         Benchmark::Kills(arguments) => runtime.block_on(product::kills(arguments)),
         Benchmark::Handover(arguments) => runtime.block_on(handover::run(arguments)),
     }

@@ -1,14 +1,14 @@
 //! How often placement moves idle clients that follow their dial plans, and what they receive meanwhile.
 
-use std::time::Duration;
+use std::{cell::Cell, time::Duration};
 
 use anyhow::{Context, Result};
 use chaos_tests::{
-    client::{Connection, Identity},
+    client::{Connection, Identity, dial::DnsName, go::GoClient},
     lab_cluster::{LabCluster, read_text},
 };
 use clap::Args;
-use futures::future::try_join_all;
+use futures::future::join_all;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -34,9 +34,9 @@ struct MapFrame {
 struct Client {
     identity: Identity,
     home: usize,
-    member: usize,
-    moves: usize,
-    frames: usize,
+    member: Cell<usize>,
+    streams: Cell<usize>,
+    frames: Cell<usize>,
 }
 
 pub async fn run(arguments: Arguments) -> Result<()> {
@@ -55,16 +55,22 @@ pub async fn run(arguments: Arguments) -> Result<()> {
         let connection = Connection::open_registered(&world, &addresses[home], &identity, key.trim()).await?;
         connection.update(&identity, &[], 901 + home as u32).await?;
         // The last member begins empty, as after its restart.
-        clients.push(Client { identity, home, member: number % (MEMBERS - 1), moves: 0, frames: 0 });
+        clients.push(Client {
+            identity,
+            home,
+            member: (number % (MEMBERS - 1)).into(),
+            streams: 0.into(),
+            frames: 0.into(),
+        });
     }
     report("at first", &clients);
     let quiet = Instant::now() + CONNECT_EVERY * arguments.clients as u32 + Duration::from_secs(15);
     let (end, world, addresses) = (quiet + Duration::from_secs(60 * arguments.minutes), &world, &addresses);
-    try_join_all((0..).zip(&mut clients).map(|(number, client)| async move {
+    join_all((0..).zip(&clients).map(|(number, client)| async move {
         sleep(CONNECT_EVERY * number).await;
-        timeout_at(end, client.follow(world, addresses, quiet)).await.unwrap_or(Ok(()))
+        timeout_at(end, client.follow(world, addresses, quiet)).await
     }))
-    .await?;
+    .await;
     report(&format!("after {} minutes", arguments.minutes), &clients);
     Ok(())
 }
@@ -82,18 +88,25 @@ fn planned_address(member: usize) -> String {
 }
 
 impl Client {
-    async fn follow(&mut self, world: &World, addresses: &[String], quiet: Instant) -> Result<()> {
-        loop {
-            let connection = Connection::open(world, &addresses[self.member], &self.identity).await?.of_go_client();
-            let (mut stream, mut plan) = (connection.stream(&self.identity, true).await?, Value::Null);
-            while let Ok(frame) = stream.next().await {
-                self.frames += usize::from(Instant::now() >= quiet);
-                plan = serde_json::from_slice::<MapFrame>(&frame)?.control_dial_plan.unwrap_or(plan);
+    async fn follow(&self, world: &World, addresses: &[String], quiet: Instant) {
+        let name = DnsName::starting_at(addresses.to_vec(), self.member.get());
+        let client = GoClient::new(world.clone(), self.identity.clone(), name);
+        let poll = || async {
+            let connection = client.connection().await?;
+            let mut stream = connection.stream(&self.identity, true).await?;
+            self.member.set(addresses.iter().position(|it| it == connection.server()).context("it was dialled")?);
+            self.streams.update(|streams| streams + 1);
+            loop {
+                let frame: MapFrame = serde_json::from_slice(&stream.next().await?)?;
+                self.frames.update(|frames| frames + usize::from(Instant::now() >= quiet));
+                if let Some(plan) = frame.control_dial_plan {
+                    let first = (0..MEMBERS).find(|it| plan["Candidates"][0]["IP"] == planned_address(*it));
+                    client.set_dial_plan(vec![addresses[first.context("no dial plan")?].clone()]).await;
+                }
+                client.received_map();
             }
-            self.member =
-                (0..MEMBERS).find(|it| plan["Candidates"][0]["IP"] == planned_address(*it)).context("no dial plan")?;
-            self.moves += 1;
-        }
+        };
+        client.keep_polling(poll, |error| eprintln!("an attempt failed: {error:#}")).await
     }
 }
 
@@ -101,10 +114,10 @@ fn report(when: &str, clients: &[Client]) {
     let count = |is: &dyn Fn(&Client) -> bool| clients.iter().filter(|it| is(it)).count();
     println!(
         "{when}: streams by member {:?}, beside their home relay {}; moved once {}, more often {}; most frames to one client {}",
-        Vec::from_iter((0..MEMBERS).map(|member| count(&|it| it.member == member))),
-        count(&|it| it.member == it.home),
-        count(&|it| it.moves == 1),
-        count(&|it| it.moves > 1),
-        clients.iter().map(|it| it.frames).max().unwrap_or_default(),
+        Vec::from_iter((0..MEMBERS).map(|member| count(&|it| it.member.get() == member))),
+        count(&|it| it.member.get() == it.home),
+        count(&|it| it.streams.get() == 2),
+        count(&|it| it.streams.get() > 2),
+        clients.iter().map(|it| it.frames.get()).max().unwrap_or_default(),
     );
 }

@@ -4,10 +4,9 @@
 
 mod clients;
 mod network;
-mod tls;
 mod traffic;
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use chaos_tests::torture::{
@@ -15,12 +14,15 @@ use chaos_tests::torture::{
     process_cluster::{ClusterPlan, ProcessCluster, TIMEOUT},
 };
 use http::Method;
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
     load::server::ControlServer,
     product::percentile,
+    shape::Shape,
     table::ResultTable,
+    tls,
     usage::{ServerProcesses, run_on_core},
 };
 use clients::Clients;
@@ -42,8 +44,8 @@ const BALANCED_AFTER: Duration = Duration::from_secs(60);
 /// What to measure.
 #[derive(clap::Args)]
 pub struct FailoverArguments {
-    /// Nodes, and the uplink of each member in Mbit/s.
-    #[arg(long, value_delimiter = ',', default_value = "1000:5,10000:100", value_parser = Size::parse)]
+    /// Nodes, and the uplink of each member in Mbit/s; with `:company`, a stricter policy.
+    #[arg(long, value_delimiter = ',', default_value = "1000:5:company,1000:5,10000:100", value_parser = Size::parse)]
     sizes: Vec<Size>,
     /// Members without a vote, beside the three voters.
     #[arg(long, default_value_t = 0)]
@@ -95,12 +97,15 @@ struct MethodArguments {
 struct Size {
     nodes: usize,
     mbit: u32,
+    shape: Shape,
 }
 
 impl Size {
     fn parse(text: &str) -> Result<Size> {
         let (nodes, mbit) = text.split_once(':').context("write NODES:MBIT, such as 1000:5")?;
-        let size = Size { nodes: nodes.parse()?, mbit: mbit.parse()? };
+        let (mbit, shape) = mbit.split_once(':').unwrap_or((mbit, "teams"));
+        let shape = clap::ValueEnum::from_str(shape, false).map_err(anyhow::Error::msg)?;
+        let size = Size { nodes: nodes.parse()?, mbit: mbit.parse()?, shape };
         ensure!(size.nodes >= 100 && size.mbit > 0, "use at least 100 nodes and 1 Mbit/s");
         Ok(size)
     }
@@ -113,7 +118,7 @@ pub async fn run_failover(arguments: FailoverArguments) -> Result<()> {
     let baseline = arguments.baseline.iter().map(|program| ("Baseline", Some(program.clone())));
     let programs: Vec<_> = baseline.chain([("hsraft", None)]).collect();
     for (size, (name, program)) in arguments.sizes.iter().flat_map(|size| programs.iter().map(move |one| (size, one))) {
-        table.begin_run(format!("{name}, {} nodes, {} Mbit/s", size.nodes, size.mbit));
+        table.begin_run(format!("{name}, {} nodes, {} Mbit/s, {:?}", size.nodes, size.mbit, size.shape));
         let mut run =
             UplinkRun::begin(&mut network, &arguments.method, *size, arguments.learners, program.clone()).await?;
         if let Err(error) = run.fail_over(&arguments, &mut table).await {
@@ -160,20 +165,21 @@ impl<'a> UplinkRun<'a> {
         run_on_core(0).await?;
         let plan = ClusterPlan { spare: learners, program, ..ClusterPlan::three() };
         let mut cluster = ProcessCluster::prepared(plan, ClusterNetwork::Given(network.places())).await?;
-        let tls = Arc::new(tls::enable(&mut cluster)?);
+        let tls = tls::enable(&mut cluster)?;
         cluster.go().await?;
         for learner in 3..3 + learners {
             cluster.admit(learner, "learner").await?;
         }
         run_on_core(1).await?;
         eprintln!("  registering {} nodes", size.nodes);
-        let mut clients = Clients::register(&ControlServer::of(&cluster), tls, size.nodes, method.limit_secs).await?;
+        let server = ControlServer::of(&cluster, tls, size.shape);
+        let clients = Clients::register(&server, size.nodes, method.limit_secs).await?;
         network.set_round_trip(method.round_trip_ms).await?;
         sleep(SETTLE).await;
         if method.lock {
             cluster.allow_lock("user0").await?;
             let begun = Instant::now();
-            clients.enable_lock().await?;
+            clients.enable_lock(&server).await?;
             eprintln!("  tailnet lock was initialized in {:.1?}", begun.elapsed());
         }
         Ok(UplinkRun { network, method, size, cluster, clients })
@@ -185,8 +191,7 @@ impl<'a> UplinkRun<'a> {
         sleep(SETTLE).await;
         let dead = self.cluster.leader().await?;
         let survivors: Vec<usize> = (0..self.cluster.members.len()).filter(|member| *member != dead).collect();
-        let revoked = self.cluster.ask(dead, Method::GET, &format!("/api/v1/node/{}", clients::REVOKED), None).await?;
-        let revoked = revoked["node"]["id"].as_str().context("a node has an id")?.to_owned();
+        let processes = ServerProcesses(survivors.iter().filter_map(|member| self.cluster.pid(*member)).collect());
         let relay_bits = f64::from(self.size.mbit * arguments.relay_percent) * 1e4;
         let traffic = Traffic::start(&self.cluster, &survivors, relay_bits).await?;
         self.network.limit_uplinks(self.size.mbit, self.method.queue_ms).await?;
@@ -195,12 +200,16 @@ impl<'a> UplinkRun<'a> {
         eprintln!("  killing the leader, which has {moved} clients");
         let (begun, mut api) = (Instant::now(), self.cluster.api(survivors[0]));
         self.cluster.kill(dead).await?;
+        let cpu_before = processes.cpu_secs();
+        self.clients.report_after_death_of(dead);
         let revoke = async {
             let _ = timeout_at(begun + REVOKE_AT_LATEST, self.clients.wait_for_handshakes(moved)).await;
             tokio::join!(sleep(REVOKE_AFTER), api.dial(TIMEOUT)).1?;
-            self.clients.watch_for_removal(&revoked);
-            let at = Instant::now();
-            api.call(Method::DELETE, &format!("/api/v1/node/{revoked}"), None, TIMEOUT).await.map(|_| at)
+            self.clients.watch_for_removal();
+            api.call(Method::DELETE, &format!("/api/v1/node/{}", self.clients.revoked), None, TIMEOUT).await?;
+            sleep(REVOKE_AFTER).await;
+            let (closed_at, policy) = (Instant::now(), json!({"policy": self.size.shape.policy().to_string()}));
+            api.call(Method::PUT, "/api/v1/policy", Some(&policy), TIMEOUT).await.map(|_| closed_at)
         };
         let maps = async {
             let maps = self.clients.wait_for_maps(moved).await;
@@ -209,14 +218,21 @@ impl<'a> UplinkRun<'a> {
         let (revoked_at, (maps, sent)) = tokio::join!(revoke, maps);
         self.record_maps(table, begun, moved, sent?);
         self.record_floor(table, moved as f64 / survivors.len() as f64);
+        table.record("CPU time of the other members", format!("{:.1} s", processes.cpu_secs() - cpu_before));
         traffic.stop().await.record(table);
         maps?;
 
         // Every other client must have heard, and so must those of the dead member whose new map was made before.
-        let (revoked_at, heard_at) = (revoked_at?, self.clients.wait_for_removals(self.size.nodes - moved).await?);
+        let closed_at = revoked_at?;
+        let [had_map, all] = self.clients.wait_for_removals(self.size.nodes - moved).await?.map(|it| it.as_secs_f64());
         table.record(
-            "Revocation: time until the last client knows",
-            format!("{:.2} s", (heard_at - revoked_at).as_secs_f64()),
+            "Deletion: time until clients with a map know; those with a map under way",
+            format!("{had_map:.2} s; {all:.2} s"),
+        );
+        let closing = self.clients.wait_for_closed_ports().await? - closed_at;
+        table.record(
+            "Port closed at 1% of the clients: time until the last knows",
+            format!("{:.2} s", closing.as_secs_f64()),
         );
         if arguments.restart {
             self.restart(dead, table).await?;
@@ -276,6 +292,6 @@ impl<'a> UplinkRun<'a> {
         table.record("Time until the last handshake", format!("{connected:.1} s"));
         table.record("Time until half; all clients have a map", format!("{half:.1} s; {all:.1} s"));
         table.record("Each uplink: data sent; packets dropped", format!("{:.1} MB; {:.0}", sent[0] / 1e6, sent[1]));
-        table.record("Failed attempts", progress.failed_attempts.to_string());
+        table.record("Failed attempts", self.clients.fleet.failures().to_string());
     }
 }

@@ -12,6 +12,8 @@ pub const WATCHDOG: Duration = Duration::from_secs(120);
 const FRAME_BYTES_MAX: usize = 64 << 20;
 /// No keep-alive is longer, packed or not.
 const KEEP_ALIVE_BYTES_MAX: usize = 64;
+/// The same for a question of the server. hsraft does not compress such short frames.
+pub const QUESTION_BYTES_MAX: usize = 640;
 
 /// The body of a streaming map request.
 pub struct MapStream {
@@ -31,13 +33,17 @@ impl MapStream {
         self.decode(frame)
     }
 
-    /// Discards the next frame and returns its length; none for a keep-alive. For a load generator, which has no time
-    /// to read maps. Not cancel safe.
+    /// Discards the next frame and returns its length; none for a keep-alive or a question. For a load generator, which
+    /// has no time to read maps. Not cancel safe.
     pub async fn skip(&mut self) -> Result<Option<usize>> {
         let skip = async {
             let length = self.next_length().await?;
             if length <= KEEP_ALIVE_BYTES_MAX {
                 return Ok((self.next().await? != tailcfg::KEEP_ALIVE).then_some(length));
+            }
+            if length <= QUESTION_BYTES_MAX {
+                let is_question = self.next_frame().await?.windows(13).take(16).any(|it| it == br#""PingRequest""#);
+                return Ok((!is_question).then_some(length));
             }
             let (mut left, mut chunk) = (4 + length, Bytes::from(std::mem::take(&mut self.buffer)));
             while chunk.len() < left {

@@ -14,48 +14,15 @@ use serde_json::Value;
 use tokio::{
     sync::mpsc,
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 use world::{World, real::KeepAlivePolicy};
 
 use super::process_cluster::{ProcessCluster, TIMEOUT};
-use crate::client::{Connection, Identity, back_off, dial::DnsName, go::GoClient};
+use crate::client::{Connection, Identity, dial::DnsName, go::GoClient};
 
-/// After so long the next address is tried as well.
-const NEXT_ADDRESS: Duration = Duration::from_millis(300);
-/// A dial, as the client gives it (`controlhttp`).
-const DIAL: Duration = Duration::from_secs(10);
 /// Devices that register at the same time; more would only queue.
 const AT_ONCE: usize = 16;
-
-/// The address that answers first when all are tried in a random order, as a name with several records has it.
-pub async fn race(world: &World, addresses: &[String]) -> Result<String> {
-    let mut order: Vec<String> = addresses.to_vec();
-    for last in (1..order.len()).rev() {
-        order.swap(last, world.entropy.below(last as u64 + 1) as usize);
-    }
-    let mut dials = JoinSet::new();
-    for (place, address) in (0..).zip(order) {
-        let world = world.clone();
-        dials.spawn(async move {
-            sleep(NEXT_ADDRESS * place).await;
-            timeout(DIAL, world.net.connect(&address)).await.is_ok_and(|dialled| dialled.is_ok()).then_some(address)
-        });
-    }
-    while let Some(dialled) = dials.join_next().await {
-        if let Some(address) = dialled? {
-            return Ok(address);
-        }
-    }
-    anyhow::bail!("no address answers")
-}
-
-/// A dial for the key, a dial for the connection, as the client makes them; and which address it was.
-pub async fn connect(world: &World, addresses: &[String], identity: &Identity) -> Result<(Connection, String)> {
-    race(world, addresses).await?;
-    let address = race(world, addresses).await?;
-    Ok((Connection::open(world, &address, identity).await?, address))
-}
 
 /// What an emulated client reports.
 #[derive(Clone, Debug)]
@@ -111,10 +78,15 @@ impl EmulatedClients {
             let (world, addresses, events) = (world.clone(), addresses.clone(), events.clone());
             let after = span.mul_f64(client_index as f64 / many as f64);
             let first = client_index % addresses.len();
-            let pool = GoClient::new(world.clone(), identity.clone(), DnsName::starting_at(addresses, first));
+            let pool = GoClient::new(world, identity.clone(), DnsName::starting_at(addresses, first));
             tasks.spawn(async move {
                 sleep(after).await;
-                keep_connected(pool, world, identity, client_index, events).await;
+                let poll = || async {
+                    let ended = hold(&pool, &identity, client_index, &events).await;
+                    events.send(ClientEvent::Broken { client_index, at: Instant::now() })?;
+                    ended
+                };
+                pool.keep_polling(poll, |error| tracing::debug!(client_index, "a poll failed: {error:#}")).await
             });
         }
         let mut clients = EmulatedClients { news, homes: vec![None; many], _tasks: tasks };
@@ -177,30 +149,11 @@ impl EmulatedClients {
     }
 }
 
-async fn keep_connected(
-    pool: GoClient,
-    world: World,
-    identity: Identity,
-    client_index: usize,
-    events: mpsc::UnboundedSender<ClientEvent>,
-) {
-    let mut failures = 0;
-    loop {
-        let _ = hold(&pool, &identity, client_index, &events, &mut failures).await;
-        if events.send(ClientEvent::Broken { client_index, at: Instant::now() }).is_err() {
-            return;
-        }
-        failures += 1;
-        sleep(back_off(failures, &world.entropy)).await;
-    }
-}
-
 async fn hold(
     pool: &GoClient,
     identity: &Identity,
     client_index: usize,
     events: &mpsc::UnboundedSender<ClientEvent>,
-    failures: &mut u32,
 ) -> Result<()> {
     let connection = pool.connection().await?;
     let mut stream = connection.stream(identity, true).await?;
@@ -209,7 +162,7 @@ async fn hold(
         let frame = stream.next().await?;
         let at = Instant::now();
         if first {
-            *failures = 0;
+            pool.received_map();
             events.send(ClientEvent::Polled { client_index, address: connection.server().to_owned(), at })?;
             first = false;
         }

@@ -19,7 +19,7 @@ use world::World;
 
 use super::{SimulationContext, owner_of, services};
 use crate::{
-    client::{Connection, Identity, RegisterOutcome, back_off, dial, fetch_key_over, go::GoClient},
+    client::{Connection, Identity, RegisterOutcome, dial, fetch_key_over, go::GoClient},
     sim::trace,
 };
 
@@ -129,17 +129,13 @@ impl SimulatedClient {
         }
     }
 
-    /// `tailscaled`: failures wait n² · 10 ms, a map sets n back.
     async fn as_go(&self) -> Result<()> {
         let pool = GoClient::new(self.world.clone(), self.identity.clone(), dial::DnsName::new(self.records.clone()));
-        let mut failures = 0;
-        loop {
-            let before = self.streams();
-            let ended = self.session(&Transport::Pool(&pool)).await;
-            self.over(ended);
-            failures = if self.streams() > before { 1 } else { failures + 1 };
-            sleep(back_off(failures, &self.world.entropy)).await;
-        }
+        let poll = || async {
+            self.over(self.session(&Transport::Pool(&pool)).await);
+            Ok(())
+        };
+        pool.keep_polling(poll, drop).await
     }
 
     /// The crate: the key is fetched for every connection, addresses are tried one by one, and nothing ever waits.
@@ -234,6 +230,9 @@ impl SimulatedClient {
                 // The stream's own watchdog starts again whenever another branch ends.
                 frame = timeout_at(heard_at + crate::client::stream::WATCHDOG, stream.next()) => {
                     self.remember(&frame.context("the stream fell silent")??, first, server, restarts)?;
+                    if let Transport::Pool(pool) = transport {
+                        pool.received_map();
+                    }
                     (first, heard_at) = (false, Instant::now());
                     probe_at = heard_at + TCP_KEEP_ALIVE.0;
                     if let Some(url) = self.latest_question() {
@@ -327,10 +326,6 @@ impl SimulatedClient {
             Ok(_) => self.shared.count_feature(if drained { "host drained" } else { "host advertised" }.into()),
             Err(error) => tracing::debug!(device = self.number, %error, "an answer failed"),
         }
-    }
-
-    fn streams(&self) -> u64 {
-        self.shared.devices.borrow()[&self.number].streams
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
-    client::fetch_key,
+    client::{fetch_key, tls::ClientTls},
     lab_cluster::{api::ApiClient, free_ports},
     torture::{
         cluster_network::ClusterNetwork,
@@ -21,22 +21,25 @@ use tokio::process::Command;
 use world::World;
 
 use super::services;
-use crate::usage::ServerProcesses;
+use crate::{
+    nodes::AuthKey,
+    shape::{Shape, USERS},
+    tls,
+    usage::ServerProcesses,
+};
 
-const USERS: usize = 10;
-pub const TAGS: usize = 5;
-/// The length of the list of pre-auth keys that nodes use in turn.
-pub const NODES_PER_TURN: usize = 3 * USERS + 4 * TAGS;
 const TIMED_WRITES: usize = 31;
 
 /// A running server; it ends when this is dropped.
 pub struct ControlServer {
     pub addresses: Vec<String>,
     pub processes: ServerProcesses,
+    pub tls: ClientTls,
+    pub shape: Shape,
     /// Whether the policy has services and postures.
     pub has_services: bool,
     api_key: String,
-    world: World,
+    pub world: World,
     _running: Box<dyn std::any::Any>,
 }
 
@@ -44,14 +47,18 @@ impl ControlServer {
     /// `program`: none for the one under test.
     pub async fn hsraft(members: usize, program: Option<PathBuf>) -> Result<ControlServer> {
         let plan = ClusterPlan { members, program, ..ClusterPlan::three() };
-        let cluster = ProcessCluster::up(plan, ClusterNetwork::Loopback).await?;
-        let server = ControlServer::of(&cluster);
+        let mut cluster = ProcessCluster::prepared(plan, ClusterNetwork::Loopback).await?;
+        let tls = tls::enable(&mut cluster)?;
+        cluster.go().await?;
+        let server = ControlServer::of(&cluster, tls, Shape::Teams);
         Ok(ControlServer { _running: Box::new(cluster), ..server })
     }
 
     /// Of a cluster that its owner ends.
-    pub fn of(cluster: &ProcessCluster) -> ControlServer {
+    pub fn of(cluster: &ProcessCluster, tls: ClientTls, shape: Shape) -> ControlServer {
         ControlServer {
+            tls,
+            shape,
             addresses: cluster.members.iter().map(|member| member.address()).collect(),
             processes: ServerProcesses((0..cluster.members.len()).filter_map(|member| cluster.pid(member)).collect()),
             api_key: cluster.api_key.clone(),
@@ -63,17 +70,20 @@ impl ControlServer {
 
     pub async fn headscale(program: &Path, world: &World) -> Result<ControlServer> {
         let (folder, port) = (tempfile::tempdir()?, free_ports(world, 4).await?);
+        let world = &mut world.clone();
+        let tls = tls::create_certificate(world, folder.path(), vec!["127.0.0.1".into()])?;
         let (file, address) = (|name: &str| folder.path().join(name), |at: u16| format!("127.0.0.1:{}", port + at));
         let relay = json!({
             "enabled": true, "region_id": 901, "stun_listen_addr": address(3), "private_key_path": file("derp.key"),
             "automatically_add_embedded_derp_region": true,
         });
         let config = json!({
-            "server_url": format!("http://{}", address(0)), "listen_addr": address(0), "metrics_listen_addr": address(1),
+            "server_url": format!("https://{}", address(0)), "listen_addr": address(0), "metrics_listen_addr": address(1),
             "grpc_listen_addr": address(2), "unix_socket": file("socket"), "noise": {"private_key_path": file("noise.key")},
             "prefixes": {"v4": "100.64.0.0/10", "v6": "fd7a:115c:a1e0::/48"}, "derp": {"server": relay, "urls": []},
             "database": {"type": "sqlite", "sqlite": {"path": file("db.sqlite"), "write_ahead_log": true}},
             "dns": {"magic_dns": true, "base_domain": "load.internal", "override_local_dns": false},
+            "tls_cert_path": file("tls.crt"), "tls_key_path": file("tls.key"),
             "policy": {"mode": "database"}, "disable_check_updates": true, "log": {"level": "fatal"},
         });
         world.disk.write(&file("config.yaml"), config.to_string().as_bytes())?;
@@ -89,6 +99,8 @@ impl ControlServer {
         }
         let key = command(&["apikeys", "create"]).output().await?;
         Ok(ControlServer {
+            tls,
+            shape: Shape::Teams,
             addresses: vec![address(0)],
             processes: ServerProcesses(child.id().into_iter().collect()),
             api_key: String::from_utf8(key.stdout)?.trim().to_owned(),
@@ -98,40 +110,29 @@ impl ControlServer {
         })
     }
 
-    /// Makes users and policy. Returns pre-auth keys to be used in turn: 40 % of them are tagged.
-    pub async fn populate(&self) -> Result<Vec<String>> {
+    /// Makes users and policy. Returns pre-auth keys to be used in turn.
+    pub async fn populate(&self) -> Result<Vec<AuthKey>> {
         let mut owners = Vec::new();
         for user in 0..USERS {
             let made = self.call(Method::POST, "/api/v1/user", Some(json!({"name": format!("user{user}")}))).await?;
-            owners.push((json!({"user": made["user"]["id"]}), 3));
+            owners.push((json!({"user": made["user"]["id"]}), self.shape.nodes_per_user()));
         }
-        self.set_policy(0).await?;
-        owners.extend((0..TAGS).map(|tag| (json!({"aclTags": [format!("tag:t{tag}")]}), 4)));
+        self.set_policy([]).await?;
+        owners.extend(self.shape.servers().into_iter().map(|(tags, share)| (json!({"aclTags": tags}), share)));
         let mut keys = Vec::new();
         for (mut request, share) in owners {
+            let is_tagged = request.get("aclTags").is_some();
             (request["reusable"], request["expiration"]) = (json!(true), json!("2099-01-01T00:00:00Z"));
             let made = self.call(Method::POST, "/api/v1/preauthkey", Some(request)).await?;
-            keys.extend(vec![made["preAuthKey"]["key"].as_str().context("a key has a text")?.to_owned(); share]);
+            let text = made["preAuthKey"]["key"].as_str().context("a key has a text")?.to_owned();
+            keys.extend(vec![AuthKey { text, is_tagged }; share]);
         }
         Ok(keys)
     }
 
-    /// Five groups, five tags and 21 rules, by which a node sees about half of the others. Each further rule opens a port
-    /// of one tag.
-    pub async fn set_policy(&self, further_rules: usize) -> Result<()> {
-        let rule = |from: String, to: String| json!({"action": "accept", "src": [from], "dst": [to]});
-        let (group, tag) = (|at: usize| format!("group:g{}", at % TAGS), |at: usize| format!("tag:t{}", at % TAGS));
-        let (mut policy, mut rules) = (json!({}), vec![rule(group(0), "*:22".into())]);
-        for at in 0..TAGS {
-            policy["groups"][group(at)] = json!([format!("user{at}@"), format!("user{}@", at + TAGS)]);
-            policy["tagOwners"][tag(at)] = json!([group(at)]);
-            rules.push(rule(group(at), group(at) + ":*"));
-            rules.push(rule(group(at), tag(at) + ":*"));
-            rules.push(rule(group(at), tag(at + 1) + ":443"));
-            rules.push(rule(tag(at), tag(at + 1) + ":5432"));
-        }
-        rules.extend((0..further_rules).map(|at| rule(group(1), format!("{}:{}", tag(2), 8000 + at))));
-        policy["acls"] = rules.into();
+    pub async fn set_policy(&self, further_rules: impl IntoIterator<Item = Value>) -> Result<()> {
+        let mut policy = self.shape.policy();
+        policy["acls"].as_array_mut().context("it has rules")?.extend(further_rules);
         if self.has_services {
             services::extend_policy(&mut policy);
         }

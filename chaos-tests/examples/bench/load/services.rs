@@ -10,7 +10,8 @@ use anyhow::{Context, Result, ensure};
 use http::Method;
 use serde_json::{Value, json};
 
-use super::server::{ControlServer, NODES_PER_TURN, TAGS};
+use super::server::ControlServer;
+use crate::shape::{NODES_PER_TURN, TAGS};
 
 const POSTURES: usize = 5;
 /// Where the two hosts are in each turn of the pre-auth keys: they get `tag:t0` and `tag:t2`.
@@ -58,8 +59,11 @@ pub fn extend_policy(policy: &mut Value) {
     let mut grants = Vec::new();
     for at in 0..POSTURES {
         let (posture, tag) = (format!("posture:p{at}"), format!("tag:services{at}"));
-        policy["postures"][&posture] =
-            json!(["node:os IN ['linux', 'macos']", "node:tsVersion >= '1.80'", format!("custom:alert{at} NOT SET")]);
+        policy["postures"][&posture] = json!([
+            "node:os IN ['linux', 'macos', 'windows']",
+            "node:tsVersion >= '1.80'",
+            format!("custom:alert{at} NOT SET")
+        ]);
         policy["tagOwners"][&tag] = json!([]);
         policy["autoApprovers"]["services"][&tag] = json!(["tag:t0", "tag:t2"]);
         let sources = ["autogroup:member", "tag:t0", "tag:t1", "tag:t2"];

@@ -1,30 +1,35 @@
-//! Clients that find another member when theirs dies, with the timeouts and the back-off of `tailscaled`.
+//! Clients that find another member when theirs dies, and note when they learn of revocations.
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     ops::Range,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
-use chaos_tests::client::{
-    Connection, Identity, MapStream, back_off, dial::connect_racing, fetch_key_over, stream::WATCHDOG,
-};
+use chaos_tests::client::{MapStream, stream::WATCHDOG};
 use futures::{StreamExt, TryStreamExt, stream};
+use http::Method;
+use serde_json::Value;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
-use world::{Net, World, real::KeepAlivePolicy};
 
-use super::tls::TlsNet;
-use crate::load::server::{ControlServer, NODES_PER_TURN};
+use crate::{
+    load::server::ControlServer,
+    nodes::{FIRST_REGION, Fleet, Node, keep_roaming},
+    shape::{NODES_PER_TURN, rule},
+};
 
-/// The name of a node that all others see, and that never connects.
-pub const REVOKED: &str = "revoked";
-/// For dial and handshake (`controlhttp`).
-const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
-const REGISTRATIONS_AT_ONCE: usize = 16;
+/// One server in a hundred nodes has it open.
+const REVOKED_PORT: u16 = 18443;
+/// Real clients report another home relay about so long after theirs has died, within as long again.
+const NEW_HOME_AFTER: Duration = Duration::from_secs(6);
+/// A map that begins to arrive so long after the removal of a node was made without that node.
+const MAP_AGE_MAX: Duration = Duration::from_secs(10);
+const REGISTRATIONS_AT_ONCE: usize = 32;
 /// Only the maps of the first clients are read. Those at each of three members have all keys.
 const SAMPLED: usize = 3 * NODES_PER_TURN;
 /// Before the measurement: so many wait for a map at most, and so many begin in each [`POLL`].
@@ -42,68 +47,102 @@ pub struct Progress {
     pub maps: Vec<Instant>,
     /// When handshakes were completed, since then.
     pub handshakes: Vec<Instant>,
-    /// Attempts that ended without a map, since then.
-    pub failed_attempts: usize,
     /// Of a sample of the clients, since then: first maps, their peers, and their compressed bytes.
     pub sampled: [usize; 3],
-    /// The text that removes the revoked node, and when clients found it.
-    removal: Option<(String, Vec<Instant>)>,
+    /// The clients whose maps allow [`REVOKED_PORT`].
+    with_port: BTreeSet<usize>,
+    /// When each of the others closed it.
+    port_closed: BTreeMap<usize, Instant>,
+    removal: Option<Removal>,
 }
 
-struct Shared {
-    world: World,
-    tls: Arc<TlsNet>,
-    members: Vec<String>,
-    server_key: [u8; 32],
-    progress: Mutex<Progress>,
+/// Whether each named part of a packet filter allows [`REVOKED_PORT`].
+type Filters = BTreeMap<String, bool>;
+
+struct Removal {
+    /// What removes the node from a map.
+    text: String,
+    begun: Instant,
+    /// When clients heard of it, and when they had received their map.
+    heard: Vec<(Instant, Instant)>,
 }
+
+#[derive(Clone)]
+struct SharedProgress(Arc<Mutex<Progress>>);
 
 pub struct Clients {
-    shared: Arc<Shared>,
-    identities: Vec<Identity>,
+    pub fleet: Arc<Fleet>,
+    /// The id of a node that all others see, and that never connects.
+    pub revoked: String,
+    shared: SharedProgress,
+    nodes: Vec<Arc<Node>>,
     limit: Duration,
-    streams: JoinSet<()>,
+    tasks: JoinSet<()>,
+}
+
+fn has_port(node: &Node) -> bool {
+    node.number % 100 == 37
 }
 
 impl Clients {
     /// Makes users, policy and nodes.
-    pub async fn register(server: &ControlServer, tls: Arc<TlsNet>, nodes: usize, limit_secs: u64) -> Result<Clients> {
-        let world = World { net: world::real::net(KeepAlivePolicy::TAILSCALED), ..world::real::world() };
-        let (members, keys) = (server.addresses.clone(), server.populate().await?);
-        let server_key = fetch_key_over(tls.connect(&members[0]).await?, &members[0]).await?;
-        let identity = |name: &str| Identity::new(&world.entropy, name);
-        let identities: Vec<Identity> = (0..nodes).map(|number| identity(&format!("node-{number}"))).collect();
-        let revoked = identity(REVOKED);
-        let progress = Mutex::new(Progress { connected: vec![0; members.len()], ..Progress::default() });
-        let shared = Arc::new(Shared { world, tls, members, server_key, progress });
-        let register = async |(number, identity): (usize, &Identity)| {
-            let (_, connection) = shared.dial(number, identity).await?;
-            connection.register_with(identity, &keys[number % keys.len()]).await
+    pub async fn register(server: &ControlServer, count: usize, limit_secs: u64) -> Result<Clients> {
+        let (fleet, keys) = (Fleet::new(server.addresses.clone(), server.tls.clone()).await?, server.populate().await?);
+        let register = async |number: usize| {
+            let node = fleet.register(number, &keys[number % keys.len()]).await?;
+            node.report().await.map(|()| node)
         };
-        let mut all: Vec<_> = identities.iter().enumerate().collect();
-        all.insert(nodes / 2, (0, &revoked));
-        stream::iter(all).map(register).buffer_unordered(REGISTRATIONS_AT_ONCE).try_collect::<()>().await?;
-        Ok(Clients { shared, identities, limit: Duration::from_secs(limit_secs), streams: JoinSet::new() })
+        let numbers = (0..count / 2).chain([0]).chain(count / 2..count);
+        let mut nodes: Vec<_> =
+            stream::iter(numbers).map(register).buffered(REGISTRATIONS_AT_ONCE).try_collect().await?;
+        let look_up = async |node: &Node, field: &str| {
+            let found = server.call(Method::GET, &format!("/api/v1/node/{}", node.identity().hostname), None).await?;
+            found["node"].pointer(field).and_then(Value::as_str).map(str::to_owned).context("a node lacks a field")
+        };
+        let (revoked, mut ports) = (look_up(&nodes.remove(count / 2), "/id").await?, Vec::new());
+        for node in nodes.iter().filter(|node| has_port(node)) {
+            ports.push(format!("{}:{REVOKED_PORT}", look_up(node, "/ipAddresses/0").await?));
+        }
+        server.set_policy([rule("user0@", &ports)]).await?;
+        let progress = Progress { connected: vec![0; fleet.members.len()], ..Progress::default() };
+        let (shared, limit) = (SharedProgress(Arc::new(progress.into())), Duration::from_secs(limit_secs));
+        Ok(Clients { fleet, revoked, shared, nodes, limit, tasks: JoinSet::new() })
     }
 
-    pub async fn enable_lock(&mut self) -> Result<()> {
-        let (shared, first) = (&self.shared, &self.identities[0]);
-        let stream = shared.tls.connect(&shared.members[0]).await?;
-        let connection = Connection::over(stream, &shared.members[0], &shared.server_key, first).await?;
-        let head = connection.enable_lock(first, &state_machine::tailnet_lock::testing::Signer::new(1)).await?;
-        self.identities.iter_mut().for_each(|identity| identity.lock_head = Some(head));
+    pub async fn enable_lock(&self, server: &ControlServer) -> Result<()> {
+        let (first, signer) = (self.nodes[0].identity(), state_machine::tailnet_lock::testing::Signer::new(1));
+        let connection = chaos_tests::client::Connection::open(&server.world, &server.addresses[0], &first).await?;
+        let head = connection.enable_lock(&first, &signer).await?;
+        self.nodes.iter().for_each(|node| node.edit().lock_head = Some(head));
         Ok(())
     }
 
     pub fn connect(&mut self, numbers: Range<usize>) {
-        for number in numbers {
-            self.streams.spawn(self.shared.clone().follow(number, self.identities[number].clone()));
+        for node in self.nodes[numbers].iter().cloned() {
+            let shared = self.shared.clone();
+            self.tasks.spawn(async move { node.keep_polling(|| shared.poll(&node)).await });
+        }
+    }
+
+    /// From now on nodes report new endpoints, and those whose home relay was at this member report another one.
+    pub fn report_after_death_of(&mut self, member: usize) {
+        self.tasks.spawn(keep_roaming(self.nodes.clone()));
+        for node in &self.nodes {
+            if let [.., next, home] = self.fleet.dial_order(node.number)[..]
+                && home == member
+            {
+                let (node, after) = (node.clone(), NEW_HOME_AFTER + self.fleet.world.entropy.jitter(NEW_HOME_AFTER));
+                self.tasks.spawn(async move {
+                    sleep(after).await;
+                    node.change(|profile| profile.home_relay = FIRST_REGION + next as u32).await;
+                });
+            }
         }
     }
 
     /// Returns when all have a map.
     pub async fn connect_gradually(&mut self) -> Result<()> {
-        let (mut started, all, begun) = (0, self.identities.len(), Instant::now());
+        let (mut started, all, begun) = (0, self.nodes.len(), Instant::now());
         while started < all {
             let next = (self.progress().maps.len() + GRADUAL_AT_ONCE).min(started + GRADUAL_STEP).min(all);
             self.connect(started..next);
@@ -111,13 +150,16 @@ impl Clients {
             ensure!(begun.elapsed() < self.limit, "only {started} clients have connected");
             sleep(POLL).await;
         }
-        self.wait_for_maps(all).await
+        self.wait_for_maps(all).await?;
+        let expected = self.nodes.iter().filter(|node| has_port(node)).count();
+        ensure!(self.progress().with_port.len() == expected, "the port that is to be revoked is not open");
+        Ok(())
     }
 
     /// Sets the counts to zero, and returns how many clients each member has.
     pub fn begin_step(&self) -> Vec<usize> {
         let mut progress = self.progress();
-        (progress.maps, progress.handshakes, progress.failed_attempts, progress.sampled) = Default::default();
+        (progress.maps, progress.handshakes, *self.fleet.failures(), progress.sampled) = Default::default();
         progress.connected.clone()
     }
 
@@ -129,15 +171,26 @@ impl Clients {
         self.wait_for("are connected", count, |progress| progress.handshakes.len()).await
     }
 
-    pub fn watch_for_removal(&self, node: &str) {
-        self.progress().removal = Some((format!(r#""PeersRemoved":[{node}]"#), Vec::new()));
+    pub fn watch_for_removal(&self) {
+        let text = format!(r#""PeersRemoved":[{}]"#, self.revoked);
+        self.progress().removal = Some(Removal { text, begun: Instant::now(), heard: Vec::new() });
     }
 
-    /// When the last client heard of the removal, once so many have.
-    pub async fn wait_for_removals(&self, count: usize) -> Result<Instant> {
-        let heard = |progress: &Progress| progress.removal.as_ref().map_or(0, |(_, heard)| heard.len());
-        self.wait_for("know of the revocation", count, heard).await?;
-        self.progress().removal.as_ref().and_then(|(_, heard)| heard.last().copied()).context("nobody has heard")
+    /// How long the removal took, once so many have heard of it: for the clients that had a map, and for all, which
+    /// includes those whose map was under way.
+    pub async fn wait_for_removals(&self, count: usize) -> Result<[Duration; 2]> {
+        let heard = |progress: &Progress| progress.removal.as_ref().map_or(0, |removal| removal.heard.len());
+        self.wait_for("know of the deletion", count, heard).await?;
+        let Removal { begun, heard, .. } = self.progress().removal.take().context("no node was deleted")?;
+        let last = |map_before| heard.iter().rfind(|(_, map_at)| *map_at < map_before).context("nobody has heard");
+        Ok([last(begun)?.0 - begun, last(Instant::now())?.0 - begun])
+    }
+
+    /// When the last client closed [`REVOKED_PORT`].
+    pub async fn wait_for_closed_ports(&self) -> Result<Instant> {
+        let count = self.nodes.iter().filter(|node| has_port(node)).count();
+        self.wait_for("have closed the port", count, |progress| progress.port_closed.len()).await?;
+        self.progress().port_closed.values().max().copied().context("nobody had the port")
     }
 
     pub fn progress(&self) -> MutexGuard<'_, Progress> {
@@ -161,76 +214,83 @@ impl Clients {
     }
 }
 
-impl Shared {
+impl SharedProgress {
     fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().expect("no panic while locked")
+        self.0.lock().expect("no panic while locked")
     }
 
-    /// Tries the members in the order of a dial plan. Returns the one that took the connection.
-    async fn dial(&self, number: usize, identity: &Identity) -> Result<(usize, Connection)> {
-        let (mut order, count) = (self.members.clone(), self.members.len());
-        order.rotate_left(number % count);
-        order[1..].rotate_left(number / count % (count - 1));
-        let dial = async {
-            let (address, stream) = connect_racing(&self.world, &order).await?;
-            let connection =
-                Connection::over(self.tls.secure(stream, &address).await?, &address, &self.server_key, identity);
-            let member = self.members.iter().position(|member| *member == address).context("it was dialled")?;
-            Ok((member, connection.await?.of_go_client()))
-        };
-        timeout(DIAL_TIMEOUT, dial).await?
-    }
-
-    /// Holds a stream until the task is aborted.
-    async fn follow(self: Arc<Shared>, number: usize, identity: Identity) {
-        let mut failures = 0;
-        loop {
-            match self.first_map(number, &identity).await {
-                Ok((member, _connection, mut stream)) => {
-                    self.progress().maps.push(Instant::now());
-                    self.progress().connected[member] += 1;
-                    while self.read_delta(&mut stream).await.is_ok() {}
-                    self.progress().connected[member] -= 1;
-                    failures = 0;
-                }
-                Err(_) => self.progress().failed_attempts += 1,
-            }
-            failures += 1;
-            sleep(back_off(failures, &self.world.entropy)).await;
-        }
-    }
-
-    async fn first_map(&self, number: usize, identity: &Identity) -> Result<(usize, Connection, MapStream)> {
-        let (member, connection) = self.dial(number, identity).await?;
+    async fn poll(&self, node: &Node) -> Result<()> {
+        let connection = node.client.connection().await?;
+        let member = node.fleet.members.iter().position(|it| it == connection.server()).context("it was dialled")?;
         self.progress().handshakes.push(Instant::now());
-        let mut stream = connection.stream(identity, true).await?;
-        // Keep-alives may come first.
-        while !self.read_map(number, &mut stream).await? {}
-        Ok((member, connection, stream))
-    }
-
-    /// Decompresses it only while a removal is awaited.
-    async fn read_delta(&self, stream: &mut MapStream) -> Result<()> {
-        timeout(WATCHDOG, stream.next_length()).await??;
-        if self.progress().removal.is_none() {
-            return stream.skip().await.map(drop);
-        }
-        let frame = String::from_utf8(stream.next().await?)?;
-        if let Some((text, heard)) = &mut self.progress().removal {
-            heard.extend(frame.contains(&*text).then(Instant::now));
-        }
+        let mut stream = connection.stream(&node.identity(), true).await?;
+        let mut filters = Filters::new();
+        let mut outdated_map_at = loop {
+            let bytes = timeout(WATCHDOG, stream.next_length()).await??;
+            let is_early = self.progress().removal.as_ref().is_none_or(|it| it.begun.elapsed() < MAP_AGE_MAX);
+            // Keep-alives may come first.
+            if self.read_map(node, &mut stream, &mut filters, bytes).await? {
+                break is_early.then(Instant::now);
+            }
+        };
+        node.client.received_map();
+        self.progress().maps.push(Instant::now());
+        self.progress().connected[member] += 1;
+        while self.read_delta(node, &mut stream, &mut filters, &mut outdated_map_at).await.is_ok() {}
+        self.progress().connected[member] -= 1;
         Ok(())
     }
 
-    /// Whether the next frame was a map.
-    async fn read_map(&self, number: usize, stream: &mut MapStream) -> Result<bool> {
-        if number >= SAMPLED {
+    /// Decompresses it only while a revocation is awaited.
+    async fn read_delta(
+        &self,
+        node: &Node,
+        stream: &mut MapStream,
+        filters: &mut Filters,
+        outdated_map_at: &mut Option<Instant>,
+    ) -> Result<()> {
+        timeout(WATCHDOG, stream.next_length()).await??;
+        let is_awaited = self.progress().removal.is_some() && outdated_map_at.is_some();
+        if !is_awaited && !has_port(node) {
+            return stream.skip().await.map(drop);
+        }
+        let frame = String::from_utf8(stream.next().await?)?;
+        if let Some(removal) = self.progress().removal.as_mut().filter(|removal| frame.contains(&removal.text)) {
+            removal.heard.extend(outdated_map_at.take().map(|map_at| (Instant::now(), map_at)));
+        }
+        self.follow_filters(node, &frame, filters)
+    }
+
+    /// Whether the next frame, of so many bytes, was a map.
+    async fn read_map(&self, node: &Node, stream: &mut MapStream, filters: &mut Filters, bytes: usize) -> Result<bool> {
+        if node.number >= SAMPLED && !has_port(node) {
             return Ok(stream.skip().await?.is_some());
         }
-        let bytes = timeout(WATCHDOG, stream.next_length()).await??;
-        let nodes = String::from_utf8(stream.next().await?)?.matches(r#""StableID""#).count();
-        let Some(peers) = nodes.checked_sub(1) else { return Ok(false) };
-        self.progress().sampled.iter_mut().zip([1, peers, bytes]).for_each(|(sum, one)| *sum += one);
-        Ok(true)
+        let frame = String::from_utf8(stream.next().await?)?;
+        let Some(peers) = frame.matches(r#""StableID""#).count().checked_sub(1) else { return Ok(false) };
+        if node.number < SAMPLED {
+            self.progress().sampled.iter_mut().zip([1, peers, bytes]).for_each(|(sum, one)| *sum += one);
+        }
+        self.follow_filters(node, &frame, filters).map(|()| true)
+    }
+
+    fn follow_filters(&self, node: &Node, frame: &str, filters: &mut Filters) -> Result<()> {
+        let Some((_, rest)) = has_port(node).then(|| frame.split_once(r#""PacketFilters":"#)).flatten() else {
+            return Ok(());
+        };
+        let changed: BTreeMap<String, Value> =
+            serde::Deserialize::deserialize(&mut serde_json::Deserializer::from_str(rest))?;
+        if changed.contains_key("*") {
+            filters.clear();
+        }
+        let port = format!(r#""First":{REVOKED_PORT}"#);
+        filters.extend(changed.into_iter().map(|(name, rules)| (name, rules.to_string().contains(&port))));
+        let mut progress = self.progress();
+        if filters.values().any(|allows| *allows) {
+            progress.with_port.insert(node.number);
+        } else if progress.with_port.remove(&node.number) {
+            progress.port_closed.insert(node.number, Instant::now());
+        }
+        Ok(())
     }
 }

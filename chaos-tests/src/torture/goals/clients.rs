@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep};
 
 use super::GoalRequest;
 use crate::{
-    client::Identity,
+    client::{Identity, dial::DnsName, go::GoClient},
     torture::{
         cluster_network::{self, ClusterNetwork},
-        emulated_clients::{self, ClientEvent, EmulatedClients},
+        emulated_clients::{ClientEvent, EmulatedClients},
         process_cluster::ProcessCluster,
         report::Measurement,
     },
@@ -42,8 +42,10 @@ pub async fn register_with_dead_address(options: GoalRequest<'_>) -> Result<Vec<
         for number in 0..options.repeats.div_ceil(2) {
             let identity = Identity::new(&cluster.world.entropy, &format!("late-{half}-{number}"));
             let begun = Instant::now();
-            let (connection, _) = emulated_clients::connect(&cluster.world, &addresses, &identity).await?;
+            let client = GoClient::new(cluster.world.clone(), identity.clone(), DnsName::new(addresses.clone()));
+            let connection = client.connection().await?;
             connection.register_with(&identity, &cluster.auth_key).await?;
+            let connection = client.connection().await?;
             let mut stream = connection.stream(&identity, true).await?;
             stream.next().await.context("a first map")?;
             figure.took(begun.elapsed());

@@ -1,0 +1,19 @@
+//! Failed attempts of clients, by cause.
+
+use std::{collections::BTreeMap, fmt};
+
+#[derive(Default)]
+pub struct Failures(BTreeMap<String, usize>);
+
+impl Failures {
+    pub fn add(&mut self, error: &anyhow::Error) {
+        *self.0.entry(error.to_string()).or_default() += 1;
+    }
+}
+
+impl fmt::Display for Failures {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let causes: Vec<_> = self.0.iter().map(|(cause, count)| format!("{count} ({cause})")).collect();
+        if causes.is_empty() { formatter.write_str("0") } else { formatter.write_str(&causes.join(", ")) }
+    }
+}
