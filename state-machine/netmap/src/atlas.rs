@@ -164,9 +164,21 @@ impl Atlas {
 
     /// Whether all that maps are made of is shared with another atlas, as after a write that concerns no map.
     pub(crate) fn shares_maps_with(&self, other: &Atlas) -> bool {
+        self.inner().peers.nodes.ptr_eq(&other.inner().peers.nodes) && self.shares_all_but_nodes_with(other)
+    }
+
+    /// Whether maps differ at most in endpoints that peers can also learn from their node, through its relay.
+    pub fn differs_only_in_endpoints(&self, later: &Atlas) -> bool {
+        self.shares_all_but_nodes_with(later)
+            && self.inner().peers.nodes.diff(&later.inner().peers.nodes).all(|change| match change {
+                DiffItem::Update { old: (_, old), new: (_, new) } => old.differs_only_in_endpoints(new),
+                DiffItem::Add(..) | DiffItem::Remove(..) => false,
+            })
+    }
+
+    fn shares_all_but_nodes_with(&self, other: &Atlas) -> bool {
         let (one, other) = (self.inner(), other.inner());
-        one.peers.nodes.ptr_eq(&other.peers.nodes)
-            && one.peers.profiles.ptr_eq(&other.peers.profiles)
+        one.peers.profiles.ptr_eq(&other.peers.profiles)
             && Arc::ptr_eq(&one.routing, &other.routing)
             && Arc::ptr_eq(&one.inputs, &other.inputs)
     }

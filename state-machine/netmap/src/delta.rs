@@ -69,6 +69,18 @@ pub fn may_concern(known: &Atlas, latest: &Atlas, viewer: NodeId) -> bool {
         || delta(known, latest, viewer, &FrameTime { control_time: latest.state().now() }) != Delta::Nothing
 }
 
+/// Whether a client with the map of `known` may allow something that `latest` does not.
+pub fn may_revoke(known: &Atlas, latest: &Atlas, viewer: NodeId) -> bool {
+    let Some(old) = known.rendered_node(viewer) else { return false };
+    let Some(new) = latest.rendered_node(viewer) else { return true };
+    let shared = latest.inner().deltas.get(known, latest, old, new);
+    if !shared.peers.removed.is_empty() || shared.peers.peer_expired || (new.facts.expired && !old.facts.expired) {
+        return true;
+    }
+    let changed = shared.fields.write([old, new], &mut FrameBuilder::new(0));
+    changed.filters || changed.ssh_policy || changed.lock
+}
+
 /// Compares the atlas that the viewer knows with a later one.
 pub fn delta(known: &Atlas, latest: &Atlas, viewer: NodeId, moment: &FrameTime) -> Delta {
     if known.shares_maps_with(latest) {

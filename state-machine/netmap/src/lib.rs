@@ -70,7 +70,7 @@ pub mod wire;
 
 pub use atlas::Atlas;
 pub use client_map::ClientMap;
-pub use delta::{Delta, deleted_node_frame, delta, may_concern, unknown_node_map};
+pub use delta::{Delta, deleted_node_frame, delta, may_concern, may_revoke, unknown_node_map};
 pub use derp::relay_partners;
 pub use dial_plan::DialPlans;
 pub use frame::{Effort, FramePart, MapFrame, SharedChunk};

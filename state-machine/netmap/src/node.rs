@@ -8,7 +8,7 @@ use std::{
 use ::policy::{CompiledPolicy, is_exit_route};
 use ipnet::IpNet;
 use serde_json::value::RawValue;
-use state_machine::{Node, NodeId, State};
+use state_machine::{Node, NodeId, State, Timestamp};
 use tailcfg::{CapMap, PeerChange};
 
 use crate::{
@@ -121,6 +121,17 @@ impl RenderedNode {
     /// Whether it is no router, and [`RenderedNode::redraw`] gave it nothing but another class.
     pub(crate) fn is_reclassed(&self, new: &RenderedNode) -> bool {
         Arc::ptr_eq(&self.json, &new.json) && self.facts.routes.is_empty()
+    }
+
+    /// A peer asks for new endpoints only after it has tried old ones (`magicsock/endpoint.go`, `sentAny`).
+    pub(crate) fn differs_only_in_endpoints(&self, new: &RenderedNode) -> bool {
+        let endpoints = new.row.endpoints.clone();
+        // A report of endpoints brings new latencies along.
+        let hostinfo = state_machine::Hostinfo { raw: new.row.hostinfo.raw.clone(), ..self.row.hostinfo.clone() };
+        self.row.home_derp != 0
+            && !self.row.endpoints.is_empty()
+            && (&self.facts, &self.hostinfo) == (&new.facts, &new.hostinfo)
+            && *new.row == Node { endpoints, hostinfo, ..(*self.row).clone() }
     }
 
     /// The change for a viewer whose view of the node stays the same.
@@ -236,7 +247,8 @@ pub(crate) fn node<'a>(
         endpoints: addrs(row).collect(),
         home_derp: row.home_derp,
         hostinfo,
-        created: time(row.created_at),
+        // Clients only display it, and the milliseconds would be 2% of a compressed map.
+        created: time(Timestamp(row.created_at.0 / 1000 * 1000)),
         cap: row.capability_version,
         tags: row.tags.iter().cloned().collect(),
         primary_routes: view.primary_routes,

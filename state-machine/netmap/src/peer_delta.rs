@@ -45,6 +45,7 @@ pub(crate) struct PeerDelta {
     /// Whether a peer is no exit node any more. A client with `--exit-node=auto:any` chooses again only when it rebuilds
     /// its whole map (`netmap/nodemut.go`), as it does for a frame with its own node.
     pub exit_node_lost: bool,
+    pub peer_expired: bool,
 }
 
 impl PeerDelta {
@@ -63,6 +64,7 @@ impl PeerDelta {
             self.exit_node_lost |= was_exit_node;
             return;
         };
+        self.peer_expired |= new.facts.expired && old.is_some_and(|old| !old.facts.expired);
         let look = viewer_now.look(new);
         // A peer that is sent whole does not count as going offline, which would make the client choose again.
         let goes_offline = old.is_some_and(|old| old.facts.online) && !new.facts.online;

@@ -11,7 +11,7 @@ use tailcfg::{ControlDialPlan, PingRequest, Time};
 use crate::frame::{FramePart, MapFrame, SharedChunk};
 
 /// Shorter chunks are copied: a part of their own would cost more than it saves.
-const CHUNK_BYTES_MIN: usize = 512;
+const CHUNK_BYTES_MIN: usize = 256;
 
 /// A serialised part of a frame, shared by all frames that contain it.
 pub(crate) type SharedBytes = Arc<[u8]>;

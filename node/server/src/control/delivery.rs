@@ -9,16 +9,16 @@ const CHECK_AFTER: Duration = Duration::from_secs(1);
 pub async fn run(control: Arc<Control>) {
     let mut complete = None;
     loop {
-        let revision = control.rounds.latest().revision();
+        let (revision, reported) = control.rounds.current_revisions().into_inner();
         tokio::time::sleep(CHECK_AFTER).await;
-        if complete == Some(revision) {
+        if complete == Some(reported) {
             continue;
         }
         let streams = control.streams.with_delivery(revision).into_iter();
         let behind = streams
             .filter(|(node, id, may_lack)| *may_lack || control.rounds.revision_of(*node, *id) < Some(revision))
             .count();
-        control.cluster.report_maps_delivered(revision.0, behind as u64);
-        complete = (behind == 0).then_some(revision);
+        control.cluster.report_maps_delivered(reported.0, behind as u64);
+        complete = (behind == 0).then_some(reported);
     }
 }

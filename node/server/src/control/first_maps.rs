@@ -4,7 +4,7 @@
 //! of Raft, deltas and relayed packets, and nobody would have a map before the end. So only as many are under way as the
 //! uplink carries without a queue. A map is under way until its client has answered the ping behind it.
 //!
-//! Deltas go first: while clients wait, no map begins during the time that the uplink needs for them.
+//! While clients wait, deltas are paced, and no map begins during a round that revokes access.
 //!
 //! `window.rs` decides how many maps are under way, from the delay that `queue_delay.rs` measures.
 
@@ -12,12 +12,12 @@ mod queue_delay;
 mod window;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use state_machine::NodeId;
+use state_machine::{NodeId, Presence};
 use tokio::{
     sync::{oneshot, watch},
     time::{Instant, sleep},
@@ -32,18 +32,26 @@ const WINDOW_KEPT: Duration = Duration::from_secs(5);
 
 /// Headers of HTTP/2, Noise, TLS, TCP and IP around a short frame.
 const PACKET_OVERHEAD_BYTES: usize = 120;
+/// A delta that replaces a part of a packet filter.
+const USUAL_DELTA_BYTES: usize = 1000;
 /// Deltas hold maps back for so long at most: the throughput may be underestimated.
 const DELTAS_AHEAD_MAX: Duration = Duration::from_secs(1);
+/// Revocations can follow each other without end, as when CI jobs log out.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+const PAUSE_EVERY: Duration = Duration::from_secs(8);
 
 /// Who is served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// Others depend on it: a subnet router, exit node, service host or app connector.
     Router,
+    /// Its old map allows what has been revoked, like those of so many clients in all. A revocation that concerns everybody
+    /// cannot be sped up, and must not delay one that concerns a few.
+    Outdated(usize),
     Ordinary,
 }
 
-type TicketId = (Priority, u64);
+type TicketId = u64;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -52,12 +60,23 @@ pub struct FirstMaps(Arc<Mutex<Queue>>);
 struct Queue {
     under_way_max: usize,
     tickets: u64,
-    waiting: BTreeMap<TicketId, (NodeId, oneshot::Sender<()>)>,
+    waiting: BTreeMap<TicketId, Waiter>,
+    order: BTreeSet<(Priority, TicketId)>,
     under_way: BTreeMap<TicketId, Transfer>,
+    /// Nodes that have missed a revocation and may still ask, and until when they are expected.
+    outdated: BTreeMap<NodeId, (Priority, Instant)>,
     window: Window,
     /// When the uplink will have sent the deltas so far.
     deltas_sent_at: Instant,
+    /// The beginning and the end of the last one.
+    pause: Option<(Instant, Instant)>,
     is_waited_for: watch::Sender<bool>,
+}
+
+struct Waiter {
+    node: NodeId,
+    priority: Priority,
+    admit: oneshot::Sender<()>,
 }
 
 struct Transfer {
@@ -77,19 +96,50 @@ pub struct Ticket {
 impl FirstMaps {
     /// See [`ServerLimits::unread_maps_max`](crate::options::ServerLimits::unread_maps_max).
     pub fn new(under_way_max: usize) -> FirstMaps {
-        let (waiting, under_way, is_waited_for) = Default::default();
+        let (waiting, order, under_way, outdated, is_waited_for) = Default::default();
         let (window, deltas_sent_at) = (Window::new(Instant::now()), Instant::now());
-        let queue = Queue { under_way_max, tickets: 0, waiting, under_way, window, deltas_sent_at, is_waited_for };
+        let queue = Queue {
+            under_way_max,
+            tickets: 0,
+            waiting,
+            order,
+            under_way,
+            outdated,
+            window,
+            deltas_sent_at,
+            pause: None,
+            is_waited_for,
+        };
         FirstMaps(Arc::new(Mutex::new(queue)))
     }
 
     pub fn enter(&self, node: NodeId, priority: Priority) -> Ticket {
         let (mut queue, (admit, turn)) = (self.queue(), oneshot::channel());
         queue.tickets += 1;
-        let id = (priority, queue.tickets);
-        queue.waiting.insert(id, (node, admit));
+        let id = queue.tickets;
+        let outdated = queue.outdated.get(&node).filter(|(_, until)| Instant::now() < *until);
+        let priority = outdated.map_or(priority, |(raised, _)| priority.min(*raised));
+        queue.waiting.insert(id, Waiter { node, priority, admit });
+        queue.order.insert((priority, id));
         queue.admit();
         Ticket { maps: self.clone(), id, turn }
+    }
+
+    /// Serves these nodes, which have missed one revocation, before others: now, or when they ask.
+    pub fn prefer(&self, nodes: &BTreeSet<NodeId>) {
+        let (queue, now, priority) = (&mut *self.queue(), Instant::now(), Priority::Outdated(nodes.len()));
+        queue.outdated.retain(|_, (_, until)| now < *until);
+        for node in nodes {
+            let mark = queue.outdated.entry(*node).or_insert((priority, now));
+            if priority <= mark.0 {
+                *mark = (priority, now + Presence::CLIENT_TIMEOUT);
+            }
+        }
+        for (id, waiter) in queue.waiting.iter_mut().filter(|(_, waiter)| nodes.contains(&waiter.node)) {
+            queue.order.remove(&(waiter.priority, *id));
+            waiter.priority = waiter.priority.min(priority);
+            queue.order.insert((waiter.priority, *id));
+        }
     }
 
     /// Whether any client waits.
@@ -100,10 +150,25 @@ impl FirstMaps {
     /// Makes room for a delta. The rate of the uplink is known only while first maps fill it.
     pub fn sending_delta(&self, bytes: usize) {
         let (mut queue, now) = (self.queue(), Instant::now());
-        if let Some(takes) = queue.window.time_for(bytes + PACKET_OVERHEAD_BYTES).filter(|_| !queue.waiting.is_empty())
-        {
+        if let Some(takes) = queue.time_for_delta(bytes) {
             queue.deltas_sent_at = (queue.deltas_sent_at.max(now) + takes).min(now + DELTAS_AHEAD_MAX);
         }
+    }
+
+    /// How many usual deltas may be sent in this time.
+    pub fn deltas_in(&self, span: Duration) -> usize {
+        self.queue().time_for_delta(USUAL_DELTA_BYTES).map_or(usize::MAX, |takes| span.div_duration_f64(takes) as usize)
+    }
+
+    /// Begins no map until the deltas so far are sent. Lost deltas are all sent again at the same moment, and lost again.
+    pub fn pause(&self) {
+        let mut queue = self.queue();
+        let begun = queue
+            .pause
+            .map(|(begun, _)| begun)
+            .filter(|begun| begun.elapsed() < PAUSE_EVERY)
+            .unwrap_or_else(Instant::now);
+        queue.pause = Some((begun, (queue.deltas_sent_at + ADJUST_EVERY).min(begun + PAUSE_MAX)));
     }
 
     /// How long the uplink still needs for the deltas so far.
@@ -127,6 +192,12 @@ impl FirstMaps {
 }
 
 impl Queue {
+    /// Maps that are under way keep their half of the uplink.
+    fn time_for_delta(&self, bytes: usize) -> Option<Duration> {
+        let alone = self.window.time_for(bytes + PACKET_OVERHEAD_BYTES).filter(|_| !self.waiting.is_empty())?;
+        Some(if self.under_way.is_empty() { alone } else { alone * 2 })
+    }
+
     fn admit(&mut self) {
         let now = Instant::now();
         let counts =
@@ -135,8 +206,10 @@ impl Queue {
         let mut weight: usize = weights.sum();
         while weight < self.window.size()
             && self.deltas_sent_at <= now + ADJUST_EVERY
+            && self.pause.is_none_or(|(_, until)| until <= now)
             && self.under_way.len() < self.under_way_max
-            && let Some((id, (node, admit))) = self.waiting.pop_first()
+            && let Some((_, id)) = self.order.pop_first()
+            && let Some(Waiter { node, admit, .. }) = self.waiting.remove(&id)
         {
             self.under_way.insert(id, Transfer { node, bytes: None, begun_at: now });
             weight += MAP_WEIGHT_MAX;
@@ -172,7 +245,9 @@ impl Ticket {
 impl Drop for Ticket {
     fn drop(&mut self) {
         let mut queue = self.maps.queue();
-        queue.waiting.remove(&self.id);
+        if let Some(waiter) = queue.waiting.remove(&self.id) {
+            queue.order.remove(&(waiter.priority, self.id));
+        }
         queue.under_way.remove(&self.id);
         queue.admit();
     }
@@ -227,7 +302,7 @@ mod tests {
         ordinary.remove(0);
         under_way.remove(0);
         let next = admitted(&mut ordinary);
-        assert_eq!(next.iter().map(|ticket| ticket.id.1).collect::<Vec<_>>(), [5]);
+        assert_eq!(next.iter().map(|ticket| ticket.id).collect::<Vec<_>>(), [5]);
         ordinary.clear();
         assert!(!*maps.is_waited_for().borrow());
     }
@@ -245,12 +320,28 @@ mod tests {
         under_way.extend(admitted(&mut waiting));
 
         maps.sending_delta(25_000 - PACKET_OVERHEAD_BYTES);
-        assert_eq!(maps.delta_backlog(), Duration::from_millis(250));
+        assert_eq!(maps.delta_backlog(), Duration::from_millis(500), "at half of the throughput");
         under_way.clear();
         assert_eq!(admitted(&mut waiting).len(), 0);
+        maps.pause();
         sleep(maps.delta_backlog()).await;
         maps.adjust(UplinkState::default());
+        assert_eq!(admitted(&mut waiting).len(), 0, "the round may have more deltas");
+        sleep(ADJUST_EVERY).await;
+        maps.adjust(UplinkState::default());
         assert!(admitted(&mut waiting).len() >= 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn endless_revocations_leave_most_of_the_time_to_first_maps() {
+        let (maps, mut served) = (FirstMaps::new(1024), 0);
+        for _ in 0..80 {
+            maps.queue().deltas_sent_at = Instant::now();
+            maps.pause();
+            served += admitted(&mut enter(&maps, 1, Priority::Ordinary)).len();
+            sleep(Duration::from_millis(200)).await;
+        }
+        assert_eq!(served, 60);
     }
 
     #[tokio::test(start_paused = true)]

@@ -92,7 +92,7 @@ async fn send(control: &Control, Request { id, node, question }: Request) -> Opt
     let (frames, coding) = control.streams.frames(node, session)?;
     // Clients read their frames in order, and nothing may precede the first map.
     let after = if let ClientQuestion::HasMap(revision) = question { revision } else { Default::default() };
-    while control.rounds.revision_of(node, session) < Some(after) {
+    while !control.rounds.has_sent(node, session, after) {
         sleep(MAP_CHECK_EVERY).await;
     }
     let get = |path| c2n::question(control, node, &format!("{TOPIC}/{id}"), path);

@@ -7,6 +7,7 @@ mod timing;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -17,7 +18,7 @@ use std::{
 
 use imbl::{OrdMap, ordmap::DiffItem};
 use netmap::Atlas;
-use state_machine::{NodeId, SessionId};
+use state_machine::{NodeId, Revision, SessionId};
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, sleep_until},
@@ -30,9 +31,9 @@ use timing::RoundTiming;
 const STREAMS_PER_TURN: usize = 16;
 /// On a full uplink a round waits while its deltas are so far ahead. Sent at once, they would overflow the queue, and
 /// some of them, like some of Raft's packets, would arrive only after several retransmissions.
-const BACKLOG_MAX: Duration = Duration::from_millis(20);
+const BACKLOG_MAX: Duration = Duration::from_millis(4);
 /// It is slowed down for so long at most.
-const PACED_FOR: Duration = Duration::from_secs(1);
+const PACED_FOR: Duration = Duration::from_secs(2);
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -40,6 +41,7 @@ pub struct Rounds(Arc<SharedRounds>);
 
 struct SharedRounds {
     latest: Mutex<Atlas>,
+    newest: watch::Receiver<Atlas>,
     /// The revision of the last round that may have revoked access.
     urgent_at: AtomicU64,
     /// No atlas will follow: the member has stopped.
@@ -72,6 +74,7 @@ impl Rounds {
         let latest = Mutex::new(newest.borrow_and_update().clone());
         let rounds = Rounds(Arc::new(SharedRounds {
             latest,
+            newest: newest.clone(),
             urgent_at: 0.into(),
             have_ended: false.into(),
             streams: Mutex::default(),
@@ -80,7 +83,7 @@ impl Rounds {
         let task = async move {
             while newest.changed().await.is_ok() {
                 let (sent, streams) = (own.latest(), lock(&own.0.streams).len());
-                timing.until_next(sent.state(), streams).await;
+                timing.until_next(&sent, streams).await;
                 let latest = newest.borrow_and_update().clone();
                 let woken = own.run(&sent, &latest, &first_maps).await;
                 timing.rest_after(woken).await;
@@ -94,6 +97,18 @@ impl Rounds {
     /// The atlas of the last round.
     pub fn latest(&self) -> Atlas {
         lock(&self.0.latest).clone()
+    }
+
+    /// From the last round's revision to the newest with the same maps. Endpoints do not count: they may wait for seconds.
+    pub fn current_revisions(&self) -> RangeInclusive<Revision> {
+        let (sent, newest) = (self.latest(), self.0.newest.borrow().clone());
+        sent.revision()..=if sent.differs_only_in_endpoints(&newest) { newest.revision() } else { sent.revision() }
+    }
+
+    /// Whether a stream has been sent the map of that revision or a later one, apart from such endpoints.
+    pub fn has_sent(&self, node: NodeId, session: SessionId, revision: Revision) -> bool {
+        let current = self.current_revisions();
+        self.revision_of(node, session) >= Some(if current.contains(&revision) { *current.start() } else { revision })
     }
 
     pub fn may_have_revoked_after(&self, known: &Atlas) -> bool {
@@ -111,14 +126,15 @@ impl Rounds {
     }
 
     /// The revision that a stream has been sent; none before its first map.
-    pub fn revision_of(&self, node: NodeId, session: SessionId) -> Option<state_machine::Revision> {
+    pub fn revision_of(&self, node: NodeId, session: SessionId) -> Option<Revision> {
         let follower = lock(&self.0.streams).get(&(node, session))?.clone();
         Some(lock(&follower.position).known.revision())
     }
 
     /// Returns how many streams it has woken.
     async fn run(&self, sent: &Atlas, latest: &Atlas, first_maps: &FirstMaps) -> usize {
-        if timing::is_urgent(sent.state(), latest.state()) {
+        let is_urgent = timing::is_urgent(sent.state(), latest.state());
+        if is_urgent {
             self.0.urgent_at.store(latest.revision().0, Ordering::Release);
         }
         *lock(&self.0.latest) = latest.clone();
@@ -127,8 +143,19 @@ impl Rounds {
         let own_changes: BTreeSet<NodeId> =
             changed(before.presences(), after.presences()).chain(changed(before.nodes(), after.nodes())).collect();
         let streams: Vec<_> = lock(&self.0.streams).iter().map(|((node, _), one)| (*node, one.clone())).collect();
+        let is_failover = *first_maps.is_waited_for().borrow();
+        if is_urgent {
+            // In a failover, the log may still show streams at the dead member.
+            let may_ask =
+                before.presences().iter().filter(|(_, it)| it.online && (is_failover || it.session.is_none()));
+            let absent =
+                may_ask.map(|(node, _)| *node).filter(|node| streams.binary_search_by_key(node, |it| it.0).is_err());
+            let is_outdated =
+                |node: &NodeId| catch_unwind(AssertUnwindSafe(|| netmap::may_revoke(sent, latest, *node)));
+            first_maps.prefer(&absent.filter(|node| is_outdated(node).unwrap_or(true)).collect());
+        }
         let (mut woken, paced_until) = (0, Instant::now() + PACED_FOR);
-        for turn in streams.chunks(STREAMS_PER_TURN) {
+        for turn in streams.chunks(first_maps.deltas_in(BACKLOG_MAX).clamp(1, STREAMS_PER_TURN)) {
             let before = woken;
             for (node, follower) in turn {
                 if lock(&follower.position).pass(*node, latest, own_changes.contains(node)) {
@@ -140,6 +167,9 @@ impl Rounds {
                 tokio::task::yield_now().await;
                 let (now, backlog) = (Instant::now(), first_maps.delta_backlog());
                 if backlog > BACKLOG_MAX && now < paced_until {
+                    if is_urgent {
+                        first_maps.pause();
+                    }
                     sleep_until(paced_until.min(now + backlog - BACKLOG_MAX)).await;
                 }
             }

@@ -17,7 +17,7 @@ const LEVEL_FAST: i32 = 1;
 const LEVEL_THOROUGH: i32 = 9;
 /// Shorter matches are mostly chance in hexadecimal keys, and cost more than they save.
 const MATCH_BYTES_MIN: u32 = 7;
-/// Shorter JSON is stored as it is: it fits one packet either way.
+/// Shorter JSON for one client is stored as it is: it fits one packet either way.
 const COMPRESS_BYTES_MIN: usize = 640;
 /// Magic number, no content size, a window of 1 KiB (RFC 8878, 3.1.1).
 const STORED_HEADER: [u8; 6] = [0x28, 0xb5, 0x2f, 0xfd, 0, 0];
@@ -51,6 +51,7 @@ impl FrameEncoding {
     /// Encodes a frame. Its shared parts are compressed once for all clients.
     pub fn encode(self, frame: &MapFrame) -> io::Result<EncodedFrame> {
         let compress_part = |part: &FramePart| match part {
+            FramePart::Own(json) if json.len() < COMPRESS_BYTES_MIN => Ok(store(json).into()),
             FramePart::Own(json) => compress(json, Effort::Fast).map(Bytes::from),
             FramePart::Shared(chunk) => chunk.compressed(compress).cloned().map(Bytes::from_owner),
         };
@@ -151,12 +152,14 @@ thread_local! {
     static COMPRESSOR: RefCell<Option<zstd::bulk::Compressor<'static>>> = const { RefCell::new(None) };
 }
 
+/// One zstd frame with short JSON as it is.
+fn store(json: &[u8]) -> Vec<u8> {
+    let last_raw_block = ((json.len() << 3) | 1).to_le_bytes();
+    [&STORED_HEADER, &last_raw_block[..3], json].concat()
+}
+
 /// One zstd frame without a content size: with one, the Go client copies all it has decoded so far for every frame.
 fn compress(json: &[u8], effort: Effort) -> io::Result<Vec<u8>> {
-    if json.len() < COMPRESS_BYTES_MIN {
-        let last_raw_block = ((json.len() << 3) | 1).to_le_bytes();
-        return Ok([&STORED_HEADER, &last_raw_block[..3], json].concat());
-    }
     let mut compressed = match effort {
         Effort::Fast => COMPRESSOR.with_borrow_mut(|slot| match slot {
             Some(compressor) => compressor.compress(json),

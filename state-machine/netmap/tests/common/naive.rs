@@ -352,7 +352,7 @@ fn node(state: &State, row: &Node, only_ipv6: bool, routes: &[IpNet], primary: &
         "AllowedIPs": allowed.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "Endpoints": row.endpoints.iter().map(|endpoint| endpoint.addr.to_string()).collect::<Vec<_>>(),
         "Hostinfo": shown,
-        "Created": row.created_at.to_string(),
+        "Created": state_machine::Timestamp(row.created_at.0 - row.created_at.0 % 1000).to_string(),
         "Online": presence.online,
         "MachineAuthorized": !row.unapproved && !is_suspended(state, row),
     });

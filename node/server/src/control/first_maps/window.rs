@@ -27,6 +27,8 @@ const GAIN_HOLDS_FOR: Duration = Duration::from_millis(600);
 const GAIN_AT_START: f64 = 0.12;
 /// The window is at most so many times the one that last raised the throughput.
 const HEADROOM: f64 = 2.0;
+/// In bytes a second. A lower throughput is that of a few clients, and not of the uplink.
+const THROUGHPUT_MIN: f64 = 100_000.0;
 /// The share of that window which is kept while packets are lost.
 const SHARE_WITH_LOSS: f64 = 0.75;
 /// A throughput that is so many times the known one shows a better window, or other conditions.
@@ -122,7 +124,7 @@ impl Window {
         }
         let throughput = round.bytes as f64 / took.as_secs_f64();
         self.map_time = took.clamp(GAIN_HOLDS_FOR, ROUND_MAX);
-        self.throughput_max = self.throughput_max.max(throughput);
+        self.throughput_max = self.throughput_max.max(throughput).max(THROUGHPUT_MIN);
         if throughput > self.knee.0 * RISEN || throughput < self.knee.0 * FALLEN {
             self.knee = (throughput, round.size);
         }

@@ -7,22 +7,25 @@ use super::{
     timing::{FIRST_MAPS_WAIT_MAX, GAP, NEW_NODE_WAIT_MAX},
     *,
 };
-use crate::control::first_maps::Priority;
+use crate::control::first_maps::{Priority, Ticket};
 
 /// Rounds over a tailnet whose nodes 1 and 2 are connected, and see each other.
 struct Fixture {
     state: State,
     newest: watch::Sender<Atlas>,
     first_maps: FirstMaps,
+    /// Keeps all other first maps waiting.
+    under_way: Ticket,
     rounds: Rounds,
 }
 
 impl Fixture {
     async fn new() -> Fixture {
-        let (newest, first_maps) = (watch::Sender::new(Atlas::draw(&Arc::default())), FirstMaps::new(0));
+        let (newest, first_maps) = (watch::Sender::new(Atlas::draw(&Arc::default())), FirstMaps::new(1));
+        let under_way = first_maps.enter(NodeId(99), Priority::Ordinary);
         let (rounds, task) = Rounds::start(newest.subscribe(), first_maps.clone());
         tokio::spawn(task);
-        let mut fixture = Fixture { state: State::default(), newest, first_maps, rounds };
+        let mut fixture = Fixture { state: State::default(), newest, first_maps, under_way, rounds };
         let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: FEATURE_LEVEL, ..Member::default() };
         fixture.apply(Command::Found {
             cluster_id: "c".into(),
@@ -158,4 +161,61 @@ async fn a_new_node_that_does_not_connect_delays_nothing_for_long() {
     sleep(GAP).await;
     fixture.choose_relay(2);
     assert_eq!(next_round(&stream).await, Duration::ZERO, "a change of another node does not wait");
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_endpoints_are_batched_unless_peers_cannot_learn_them_from_the_node() {
+    let mut fixture = Fixture::new().await;
+    let streams: Vec<_> = (0..1000).map(|session| fixture.stream(session)).collect();
+    let roam = |fixture: &mut Fixture, node, port| {
+        let endpoints = Some(vec![Endpoint { addr: ([192, 0, 2, 1], port).into(), kind: 1 }]);
+        fixture.report(node, NodeReport { endpoints, ..NodeReport::default() });
+    };
+    for port in 1..=2 {
+        roam(&mut fixture, 1, port);
+        assert_eq!(next_round(&streams[0]).await, Duration::ZERO, "it has no relay");
+    }
+    fixture.choose_relay(2);
+    assert_eq!(next_round(&streams[0]).await, Duration::ZERO);
+    roam(&mut fixture, 2, 1);
+    assert_eq!(next_round(&streams[0]).await, Duration::ZERO, "its first endpoints");
+    roam(&mut fixture, 2, 2);
+    assert_eq!(next_round(&streams[0]).await, Duration::from_secs(1) - GAP * 2);
+
+    roam(&mut fixture, 2, 3);
+    sleep(GAP).await;
+    assert!(!is_woken(&streams[0]));
+    assert!(fixture.rounds.has_sent(NodeId(1), SessionId(0), fixture.state.revision()), "a diagnosis does not wait");
+    fixture.report(2, NodeReport { disco_key: Some(DiscoKey([9; 32])), ..NodeReport::default() });
+    assert!(!fixture.rounds.has_sent(NodeId(1), SessionId(0), fixture.state.revision()));
+    assert_eq!(next_round(&streams[0]).await, Duration::ZERO, "any other change takes them along");
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_that_missed_a_revocation_get_their_first_maps_before_others() {
+    let mut fixture = Fixture::new().await;
+    for node in 3..=6 {
+        fixture.register(node);
+        fixture.connect(node);
+    }
+    let allow = |fixture: &mut Fixture, nodes: &[u64]| {
+        let ports = nodes.iter().map(|node| format!("{}:80", fixture.state.node(NodeId(*node)).unwrap().ipv4.unwrap()));
+        let ports: Vec<_> = ports.chain(["*:22".into()]).collect();
+        let text = serde_json::json!({"acls": [{"action": "accept", "src": ["*"], "dst": ports}]}).to_string();
+        fixture.apply(Command::SetPolicy { text: text.into(), author: "test".into() });
+    };
+    allow(&mut fixture, &[3, 4]);
+    sleep(Duration::from_secs(1)).await;
+    let maps = fixture.first_maps.clone();
+    let [first, second, third] = [1, 2, 3].map(|node| maps.enter(NodeId(node), Priority::Ordinary));
+    allow(&mut fixture, &[]);
+    sleep(Duration::from_secs(1)).await;
+    // It concerns everybody.
+    fixture.apply(Command::DeleteNode { node: NodeId(6) });
+    sleep(Duration::from_secs(1)).await;
+    let (late, router) = (maps.enter(NodeId(4), Priority::Ordinary), maps.enter(NodeId(5), Priority::Router));
+    drop(fixture.under_way);
+    for (place, mut ticket) in [router, third, late, first, second].into_iter().enumerate() {
+        assert!(ticket.turn().now_or_never().is_some(), "place {place}");
+    }
 }

@@ -6,6 +6,7 @@
 //! | access may be revoked, or a route has moved | also the gap that grows with the streams |
 //! | any other | also clients that have no map at all |
 //! | only new nodes | also until these can be reached, so that peers get one frame and not three |
+//! | only endpoints | also a longer gap that grows with the streams: peers that talk exchange endpoints themselves |
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,7 +15,7 @@ use netmap::Atlas;
 use state_machine::{Node, State};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout, timeout_at},
 };
 
 use super::changed;
@@ -23,6 +24,11 @@ use super::changed;
 pub(super) const GAP: Duration = Duration::from_millis(100);
 /// The gap grows with the streams that a round wakes, so that rounds leave time for new clients.
 const GAP_PER_STREAM: Duration = Duration::from_micros(60);
+/// The same before a round for other endpoints alone. In a large tailnet they change all the time, and a frame costs far more
+/// than one more patch in it.
+const ENDPOINTS_GAP_PER_STREAM: Duration = Duration::from_millis(1);
+/// Also the gap while clients wait for first maps.
+const ENDPOINTS_GAP_MAX: Duration = Duration::from_secs(10);
 /// A round waits so long at most for clients that have no map at all.
 pub(super) const FIRST_MAPS_WAIT_MAX: Duration = Duration::from_secs(2);
 /// And so long for a new node to connect, and then again for it to choose its home relay.
@@ -35,22 +41,32 @@ pub(super) struct RoundTiming {
     first_maps_wait: watch::Receiver<bool>,
     begun_at: Instant,
     next_at: Instant,
+    endpoints_at: Instant,
 }
 
 impl RoundTiming {
     pub fn new(newest: watch::Receiver<Atlas>, first_maps_wait: watch::Receiver<bool>) -> RoundTiming {
-        RoundTiming { newest, first_maps_wait, begun_at: Instant::now(), next_at: Instant::now() }
+        let now = Instant::now();
+        RoundTiming { newest, first_maps_wait, begun_at: now, next_at: now, endpoints_at: now }
     }
 
-    /// `sent` is the state of the last round.
-    pub async fn until_next(&mut self, sent: &State, streams: usize) {
-        let (newest, next_at) = (&self.newest, self.next_at);
+    /// `last` is the atlas of the last round.
+    pub async fn until_next(&mut self, last: &Atlas, streams: usize) {
+        let (sent, newest, next_at) = (&**last.state(), &self.newest, self.next_at);
+        let endpoints_at =
+            if *self.first_maps_wait.borrow() { self.begun_at + ENDPOINTS_GAP_MAX } else { self.endpoints_at };
         let until = |holds: fn(&State, &State) -> bool| {
             let mut newest = newest.clone();
             async move { drop(newest.wait_for(|atlas| holds(sent, atlas.state())).await) }
         };
         let first_maps_wait = &mut self.first_maps_wait;
         let routine = async {
+            // Sessions learn from rounds that they were replaced.
+            let can_wait = |now: &Atlas| {
+                last.differs_only_in_endpoints(now)
+                    && changed(sent.presences(), now.state().presences()).next().is_none()
+            };
+            let _ = timeout_at(endpoints_at, async { drop(newest.clone().wait_for(|now| !can_wait(now)).await) }).await;
             let _ = timeout(NEW_NODE_WAIT_MAX, until(|sent, now| !are_joining(sent, now, is_connected))).await;
             let relay_wait = RELAY_WAIT_PER_STREAM.saturating_mul(streams as u32).min(NEW_NODE_WAIT_MAX);
             let _ =
@@ -72,6 +88,8 @@ impl RoundTiming {
 
     pub async fn rest_after(&mut self, woken: usize) {
         self.next_at = self.begun_at + GAP_PER_STREAM.saturating_mul(woken as u32);
+        let gap = ENDPOINTS_GAP_PER_STREAM.saturating_mul(woken as u32).min(ENDPOINTS_GAP_MAX);
+        self.endpoints_at = self.endpoints_at.max(self.begun_at + gap);
         sleep(GAP).await;
     }
 }
