@@ -19,7 +19,7 @@ PROGRAM = deploy/build/program.sh
 RELEASED = $${HSRAFT_BIN:-$$(deploy/build/release.sh)}
 TARGET = $${CARGO_TARGET_DIR:-target}
 
-.PHONY: help run stop check test features lint lint-rust lint-scripts lint-dependencies audit package release network keycloak bench sim night torture fuzz
+.PHONY: help run stop check test features lint lint-rust lint-scripts lint-dependencies audit package release network soak keycloak bench sim night torture fuzz
 
 help:
 	@echo "make run      build hsraft and start a three-member cluster on this machine; a second run keeps its data"
@@ -32,6 +32,7 @@ help:
 	@echo "make package  build a .deb, an .rpm and a .tar.gz in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles"
 	@echo "make release  build the packages and the container image of the checked-out tag in dist/release/"
 	@echo "make network  test the package with real clients on machines with delay, NAT and slow links (root; hours)"
+	@echo "make soak     run five members of the package under load and random faults; the report is in soak.md (root; two hours)"
 	@echo "make keycloak install Keycloak and run it at http://127.0.0.1:$(KEYCLOAK_PORT), with the user and password admin"
 	@echo "make bench    measure failover on limited uplinks, 10,000 clients, services and the relay (20 minutes)"
 	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (about an hour)"
@@ -99,7 +100,7 @@ release:
 # program, or DEB=FILE. The scenario `upgrade` begins with the package of OLD_RELEASE, or with OLD_DEB=FILE.
 NETWORK ?= --jobs 2 --report network.md all
 OLD_RELEASE ?= 1043d04
-OLD_DEB ?= $(if $(filter all upgrade join-older,$(NETWORK)),$$(deploy/package/old-release.sh $(OLD_RELEASE)))
+OLD_DEB ?= $(if $(filter all upgrade upgrade-under-load finalize join-older,$(NETWORK)),$$(deploy/package/old-release.sh $(OLD_RELEASE)))
 NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \
 	promtool=prometheus faketime=faketime \
 	nft=nftables ping=iputils-ping openssl=openssl pgrep=procps
@@ -113,7 +114,13 @@ ifndef DEB
 endif
 	@clients="$$(chaos-tests/tailscale/build.sh)"; \
 	old="$(OLD_DEB)"; \
-	chaos-tests/network/run.py --deb $(or $(DEB),dist/network/*.deb) $${old:+--old-deb "$$old"} --tailscale "$$clients" $(NETWORK)
+	bench="$(if $(filter all soak upgrade-under-load,$(NETWORK)),$$($(PROGRAM) bench))"; \
+	chaos-tests/network/run.py --deb $(or $(DEB),dist/network/*.deb) $${old:+--old-deb "$$old"} $${bench:+--bench "$$bench"} \
+		--tailscale "$$clients" $(NETWORK)
+
+# SOAK="--minutes 30 --seed 7" shortens it, and repeats the faults of an earlier run.
+soak:
+	@$(MAKE) --no-print-directory network NETWORK="--report soak.md $(SOAK) soak"
 
 KEYCLOAK_PORT ?= 8180
 

@@ -17,6 +17,9 @@ class Options:
     old_package: Path | None
     tailscale_folder: Path
     runs: int
+    bench: Path | None
+    soak_minutes: int
+    seed: int
 
 
 class Lab:

@@ -86,6 +86,13 @@ class Probe:
         return min(moments, default=math.inf)
 
     def longest_gap(self, for_secs: float) -> float:
+        stop = threading.Event()
+        timer = threading.Timer(for_secs, stop.set)
+        timer.daemon = True
+        timer.start()
+        return self.longest_gap_until(stop)
+
+    def longest_gap_until(self, stop: threading.Event) -> float:
         """The longest time without an answer to two attempts a second; infinity if it has not ended."""
         moments = [time.monotonic()]
 
@@ -94,7 +101,7 @@ class Probe:
                 moments.append(time.monotonic())
 
         with ThreadPoolExecutor(max_workers=4) as pool:
-            while time.monotonic() < moments[0] + for_secs:
+            while not stop.is_set():
                 pool.submit(attempt)
                 time.sleep(0.5)
         if time.monotonic() - moments[-1] > 3:

@@ -8,6 +8,7 @@ import argparse
 import multiprocessing
 import os
 import queue
+import random
 import shutil
 import signal
 import sys
@@ -46,6 +47,7 @@ from scenarios import (
     shared_failures,
     slow_links,
     smoke,
+    soak,
     upgrade,
     without_domain,
     wrong_member,
@@ -56,6 +58,7 @@ from system import ScenarioError
 
 # The longest come first, so that parallel jobs end at about the same time.
 SCENARIOS: dict[str, Callable[[Context], None]] = {
+    "soak": soak.run,
     "provider-faults": offboarding.provider_faults,
     "offboarding": offboarding.departures,
     **drills.SCENARIOS,
@@ -98,6 +101,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "catch-up": slow_links.catch_up,
     "policy": slow_links.commit_policies,
     "health": health.run,
+    "upgrade-under-load": upgrade.run_under_load,
     "upgrade": upgrade.run,
     "finalize": finalize.run,
     "join-older": upgrade.join_older_cluster,
@@ -122,7 +126,15 @@ TOOLS = {
 
 def main() -> int:
     arguments = parse_arguments()
-    options = Options(arguments.deb, arguments.old_deb, arguments.tailscale, arguments.runs)
+    options = Options(
+        arguments.deb,
+        arguments.old_deb,
+        arguments.tailscale,
+        arguments.runs,
+        arguments.bench,
+        arguments.minutes,
+        arguments.seed,
+    )
     names = [name for name in SCENARIOS if is_chosen(name, arguments.scenarios)] * arguments.repeat
     folder = Path(tempfile.mkdtemp(prefix="hsraft-network-", dir=arguments.work))
     print(f"journals, commands and the clients' logs go to {folder}/logs", flush=True)
@@ -138,10 +150,10 @@ def main() -> int:
 
 
 def is_chosen(name: str, wanted: list[str]) -> bool:
-    """A scenario's name stands for all its variants, but `all` takes only the first."""
+    """A scenario's name stands for all its variants, but `all` takes only the first, and not `soak`."""
     scenario = name.partition(":")[0]
     first = next(known for known in SCENARIOS if known.partition(":")[0] == scenario)
-    return name in wanted or scenario in wanted or ("all" in wanted and name == first)
+    return name in wanted or scenario in wanted or ("all" in wanted and name == first != "soak")
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -153,6 +165,9 @@ def parse_arguments() -> argparse.Namespace:
     add("--deb", type=existing_path, required=True, metavar="FILE", help="the package to test")
     add("--old-deb", type=existing_path, metavar="FILE", help="the package that the upgrade scenarios start from")
     add("--tailscale", type=existing_path, required=True, metavar="DIR", help="has tailscaled and tailscale")
+    add("--bench", type=existing_path, metavar="FILE", help="the benchmark program, for emulated clients")
+    add("--minutes", type=positive, default=120, metavar="N", help="the length of `soak` (120)")
+    add("--seed", type=int, default=random.randrange(10**6), metavar="N", help="chooses the faults of `soak`")
     add("--runs", type=positive, default=10, metavar="N", help="runs of each time that has a goal (10)")
     add("--repeat", type=positive, default=1, metavar="N", help="runs of each whole scenario, on a new cluster (1)")
     add("--jobs", type=positive, default=1, metavar="N", help="scenarios at a time, each in the next subnet (1)")
@@ -161,8 +176,12 @@ def parse_arguments() -> argparse.Namespace:
     add("--report", type=Path, metavar="FILE", help="also write the table there")
     arguments = parser.parse_args()
 
-    if arguments.old_deb is None and {"upgrade", "finalize", "join-older", "all"} & set(arguments.scenarios):
-        parser.error("the scenarios `upgrade`, `finalize` and `join-older` need --old-deb")
+    for option, value, needing in (
+        ("--old-deb", arguments.old_deb, {"upgrade", "upgrade-under-load", "finalize", "join-older", "all"}),
+        ("--bench", arguments.bench, {"soak", "upgrade-under-load", "all"}),
+    ):
+        if value is None and (chosen := needing & set(arguments.scenarios)):
+            parser.error(f"`{min(chosen)}` needs {option}")
     if arguments.subnet + arguments.jobs > 256:
         parser.error("--subnet and --jobs reach beyond 10.77.255")
     for program in ("tailscaled", "tailscale"):

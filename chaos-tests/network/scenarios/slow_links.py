@@ -122,10 +122,7 @@ def upload_backup(context: Context) -> None:
         context.results.seconds("a 5 MB backup at 1 Mbit/s", time.monotonic() - began)
     context.results.count("uploads that were broken off", store.broken_uploads)
     network.shape(Links())
-    members[0].run(
-        f"{WITH_CREDENTIALS} AWS_ENDPOINT_URL={store.endpoint} AWS_ALLOW_HTTP=true "
-        f"hsraft snapshot verify s3://{bucket.NAME}/hsraft"
-    )
+    verify_backups(members[0], store.endpoint)
     _report_writes(context, writer, members, failed_goal=None)
 
 
@@ -216,6 +213,11 @@ def configure_backups(member: Machine, endpoint: str) -> None:
     member.file(SERVICE_ENVIRONMENT).write_text("AWS_ACCESS_KEY_ID=test\nAWS_SECRET_ACCESS_KEY=test\n")
     member.file(SERVICE_ENVIRONMENT).chmod(0o600)
     member.run(f"{WITH_CREDENTIALS} hsraft configtest && hsraft restart")
+
+
+def verify_backups(member: Machine, endpoint: str, within_secs: int = 120) -> None:
+    environment = f"{WITH_CREDENTIALS} AWS_ENDPOINT_URL={endpoint} AWS_ALLOW_HTTP=true"
+    member.run(f"{environment} hsraft snapshot verify s3://{bucket.NAME}/hsraft", within_secs)
 
 
 def _report_writes(context: Context, writer: Writer, members: Sequence[Machine], failed_goal: int | None) -> None:

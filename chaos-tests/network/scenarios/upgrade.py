@@ -8,8 +8,13 @@ from pathlib import Path
 import cluster
 from machine import Machine
 from scenarios.context import Context
+from scenarios.tailnet import ACROSS_CLOUDS
+from scenarios.workload import Workload
 from system import ScenarioError, require, wait_until
 from writer import Writer
+
+RELAYED_GAP_SECS = 20
+REVOCATION_SECS = 5
 
 
 def run(context: Context) -> None:
@@ -26,6 +31,30 @@ def run(context: Context) -> None:
         context.results.count(f"failed writes at members that were not restarting, {walk}", failed)
         context.results.count(f"acknowledged writes that are lost, {walk}", writer.count_lost(members), goal=0)
         members[0].run("hsraft verify --cluster")
+
+
+def run_under_load(context: Context) -> None:
+    old, new, results = context.lab.options.old_package, context.lab.options.package, context.results
+    assert old is not None, "run.py requires --old-deb for this scenario"
+    members = cluster.form(context.lab, 3, old)
+    cluster.settle(context.lab, members, ACROSS_CLOUDS)
+    members[0].run("hsraft users create alice")
+    workload, writer = Workload(context, members), Writer()
+    for step, package in (("upgrade", new), ("rollback", old), ("second upgrade", new), ("finalization", None)):
+        began = time.monotonic()
+        with writer.steadily(members), workload.watching_traffic(RELAYED_GAP_SECS):
+            if package is None:
+                members[0].run("hsraft upgrade finalize --now --force")
+                require(members[0].run("hsraft upgrade status"), "nothing to finalize")
+            else:
+                failed = sum(_replace_program(members, member, package, writer) for member in members)
+                results.count("failed writes at members that were not restarting", failed, goal=0)
+            workload.await_clients()
+            results.seconds("until a revocation is enforced", workload.time_revocation(members[0]), REVOCATION_SECS)
+            results.seconds(f"longest pause of writes, {step}", writer.longest_pause(members, began))
+        results.count("acknowledged writes that are lost", writer.count_lost(members), goal=0)
+        members[0].run("hsraft verify --cluster")
+    workload.report()
 
 
 def join_older_cluster(context: Context) -> None:

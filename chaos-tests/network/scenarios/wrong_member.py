@@ -143,7 +143,7 @@ def run(failure: Failure, size: int, victim_leads: bool, context: Context) -> No
             began = time.monotonic()
             with writer.steadily(tailnet.others), failure.lasting(tailnet):
                 cause = failure.cause.format(address=tailnet.victim.host.address)
-                named = background.submit(_first_named, tailnet.others, cause)
+                named = background.submit(first_named, tailnet.others, cause)
                 login = background.submit(time_login, tailnet, newcomer)
                 (enforced,) = revocation.revoke(failure.revocation_secs + OVERTIME_SECS)
                 results.seconds("until its client enforces a revocation", enforced - began, failure.revocation_secs)
@@ -159,7 +159,7 @@ def run(failure: Failure, size: int, victim_leads: bool, context: Context) -> No
     results.count("acknowledged writes that are lost", writer.count_lost(tailnet.members), goal=0)
 
 
-def _first_named(members: Sequence[Machine], cause: str) -> float:
+def first_named(members: Sequence[Machine], cause: str) -> float:
     def watch(member: Machine) -> float:
         until = time.monotonic() + NAMED_SECS + OVERTIME_SECS
         while time.monotonic() < until:

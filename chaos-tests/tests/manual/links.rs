@@ -9,7 +9,7 @@ use std::{
 use super::page::{self, Page, root};
 
 /// Reports that commands write; they are named in the source but are no pages.
-const REPORTS: [&str; 3] = ["report.md", "network.md", "night.md"];
+const REPORTS: [&str; 4] = ["report.md", "network.md", "night.md", "soak.md"];
 const INSTALLED: &str = "/usr/share/doc/hsraft/";
 
 #[derive(Default)]
