@@ -118,8 +118,8 @@ impl Clients {
     }
 
     pub fn connect(&mut self, numbers: Range<usize>) {
-        for node in self.nodes[numbers].iter().cloned() {
-            let shared = self.shared.clone();
+        for node in &self.nodes[numbers] {
+            let (shared, node) = (self.shared.clone(), node.clone());
             self.tasks.spawn(async move { node.keep_polling(|| shared.poll(&node)).await });
         }
     }
