@@ -23,6 +23,9 @@ use crate::{
 
 /// Deltas from one atlas that are kept, and chunks of all deltas.
 pub(crate) const CACHED_MAX: usize = 4096;
+/// A viewer that has changed too gets a copy of one chunk without itself. When all nodes change, copies of the whole list
+/// would take quadratic time.
+const PEERS_PER_CHUNK: usize = 128;
 
 /// All that a [`PeerDelta`] reads of a class, in the earlier and in the later atlas.
 pub(crate) struct ComparedClass<'a> {
@@ -87,24 +90,28 @@ impl PeerDelta {
     }
 }
 
-/// Peers or patches by id, and their bytes as one chunk.
+/// Peers or patches by id, and their bytes in chunks.
 #[derive(Default)]
 pub(crate) struct PeerList {
     peers: Vec<EncodedPeer>,
-    chunk: Arc<SharedChunk>,
+    chunks: Vec<Arc<SharedChunk>>,
 }
 
 impl PeerList {
-    /// Sorts the list. Classes that get the same one share its chunk.
+    /// Sorts the list. Classes that get the same one share its chunks.
     fn finish(&mut self, chunks: &ChunkCache) {
         self.peers.sort_by_key(|(id, _)| *id);
-        self.chunk = chunks.chunk_of(self.peers.iter().map(|(_, json)| json.clone()).collect(), CACHED_MAX);
+        let items = |peers: &[EncodedPeer]| peers.iter().map(|(_, json)| json.clone()).collect();
+        self.chunks =
+            self.peers.chunks(PEERS_PER_CHUNK).map(|peers| chunks.chunk_of(items(peers), CACHED_MAX)).collect();
     }
 
     pub fn write_without(&self, viewer: NodeId, list: &mut ListBuilder) {
-        match self.peers.binary_search_by_key(&viewer, |(id, _)| *id) {
-            Ok(_) => self.peers.iter().filter(|(id, _)| *id != viewer).for_each(|(_, json)| list.item(json)),
-            Err(_) => list.chunk(&self.chunk),
+        for (peers, chunk) in self.peers.chunks(PEERS_PER_CHUNK).zip(&self.chunks) {
+            match peers.binary_search_by_key(&viewer, |(id, _)| *id) {
+                Ok(_) => peers.iter().filter(|(id, _)| *id != viewer).for_each(|(_, json)| list.item(json)),
+                Err(_) => list.chunk(chunk),
+            }
         }
     }
 }

@@ -207,6 +207,27 @@ fn a_delta_has_only_the_changed_pieces_of_a_long_filter() {
 }
 
 #[test]
+fn a_viewer_among_many_changed_nodes_shares_most_of_its_delta() {
+    let mut tailnet = Tailnet::new(2);
+    let user = tailnet.user("ann");
+    let key = tailnet.key(Some(user), &[], false);
+    let nodes = Vec::from_iter((0..513).map(|number| tailnet.join(&key, &format!("n{number}"))));
+    let known = Atlas::draw(&tailnet.latest());
+    for node in &nodes {
+        tailnet.presence(*node, 1, true);
+    }
+    let latest = known.redraw(&tailnet.latest());
+    for viewer in [0, 127, 128, 512].map(|at| nodes[at]) {
+        let Delta::Frame(frame) = delta(&known, &latest, viewer, &tailnet.moment()) else { panic!("no frame") };
+        let own = frame.parts().iter().map(|part| if let FramePart::Own(json) = part { json.len() } else { 0 });
+        assert!(own.sum::<usize>() < frame.to_json().len() / 3);
+        let mut mirror = first(&known, viewer, &tailnet);
+        mirror.apply(&frame.to_json()).unwrap();
+        assert_eq!(difference(&naive::translated(mirror.picture()), &naive::picture(&tailnet.state, viewer)), None);
+    }
+}
+
+#[test]
 fn distant_ranges_are_sent_as_blocks() {
     let (mut tailnet, _, nodes) = two_users(1400);
     let peer_chunks = |atlas: &Atlas, viewer, tailnet: &Tailnet| -> Vec<_> {
