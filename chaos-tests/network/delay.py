@@ -23,6 +23,18 @@ IFF_TUN = 0x0001
 IFF_NO_PI = 0x1000
 
 SOURCE_AND_DESTINATION = slice(12, 20)  # RFC 791, 3.1
+PACKETS_PER_PASS = 256
+# With so many packets under way, they are handled in steps: waking for each one would take half of a core.
+BUSY_FROM = 100
+BUSY_STEP = 0.001
+
+
+def read_packets(device: int) -> list[bytes]:
+    packets: list[bytes] = []
+    with contextlib.suppress(BlockingIOError):
+        while len(packets) < PACKETS_PER_PASS:
+            packets.append(os.read(device, 65536))
+    return packets
 
 
 def forward(device: int) -> None:
@@ -32,11 +44,12 @@ def forward(device: int) -> None:
     arrivals = itertools.count()
     commands = sys.stdin.fileno()
     while True:
+        if len(queue) >= BUSY_FROM:
+            time.sleep(BUSY_STEP)
         timeout = max(0.0, queue[0][0] - time.monotonic()) if queue else None
         readable = select.select([device, commands], [], [], timeout)[0]
         now = time.monotonic()
-        if device in readable:
-            packet = os.read(device, 65536)
+        for packet in read_packets(device) if device in readable else ():
             pair = packet[SOURCE_AND_DESTINATION]
             if packet[0] >> 4 == 4:
                 # When a delay shrinks, new packets must not overtake the queued ones.
@@ -56,7 +69,7 @@ def main() -> None:
     # Waiting for a processor would add to the delay. In a user namespace that cannot be helped.
     with contextlib.suppress(PermissionError):
         os.nice(-15)
-    device = os.open("/dev/net/tun", os.O_RDWR)
+    device = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
     fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", sys.argv[1].encode(), IFF_TUN | IFF_NO_PI))
     print("ready", flush=True)
     forward(device)

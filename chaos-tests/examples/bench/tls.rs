@@ -28,8 +28,9 @@ pub fn enable(cluster: &mut ProcessCluster) -> Result<ClientTls> {
     let [certificate, key] = ["tls.crt", "tls.key"].map(|name| folder.join(name));
     for file in cluster.members.iter().map(|member| member.folder.join("config.yaml")) {
         let text = String::from_utf8(disk.read(&file)?.context("a member has a configuration")?)?;
-        let text =
-            format!("tls_cert_path: {certificate:?}\ntls_key_path: {key:?}\n{}", text.replace("http://", "https://"));
+        // TLS enables gRPC, whose usual port may be taken by one of the clients.
+        let added = format!("tls_cert_path: {certificate:?}\ntls_key_path: {key:?}\ngrpc_listen_addr: 127.0.0.1:0\n");
+        let text = added + &text.replace("http://", "https://");
         disk.write(&file, text.as_bytes())?;
     }
     let hosts = cluster.members.iter().map(|member| member.place.host.clone()).collect();
