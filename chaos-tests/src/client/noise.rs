@@ -3,6 +3,7 @@
 //! `Noise_IK_25519_ChaChaPoly_BLAKE2s`; the handshake is plain Noise, records carry their counter big-endian.
 
 use anyhow::{Context, Result, bail, ensure};
+use node::control::noise::primitives::Primitives;
 use snow::{Builder, HandshakeState, StatelessTransportState};
 use std::sync::Arc;
 use tokio::{
@@ -31,7 +32,8 @@ impl Handshake {
     /// The handshake and the 101 bytes that open it.
     pub fn initiate(machine_private: &[u8; 32], control_key: &[u8; 32], version: u16) -> Result<(Handshake, Vec<u8>)> {
         let prologue = format!("Tailscale Control Protocol v{version}");
-        let mut state = Builder::new(PATTERN.parse()?)
+        // Benchmarks make thousands of handshakes at once on one core.
+        let mut state = Builder::with_resolver(PATTERN.parse()?, Box::new(Primitives(world::real::entropy())))
             .local_private_key(machine_private)?
             .remote_public_key(control_key)?
             .prologue(prologue.as_bytes())?

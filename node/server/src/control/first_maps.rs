@@ -39,6 +39,11 @@ const DELTAS_AHEAD_MAX: Duration = Duration::from_secs(1);
 /// Revocations can follow each other without end, as when CI jobs log out.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 const PAUSE_EVERY: Duration = Duration::from_secs(8);
+/// A revocation concerns few if so many times as many clients wait.
+const FEW_FACTOR: usize = 10;
+/// Of those few, one for so many waiting clients is served whatever the window. The handshakes of a large failover shrink it
+/// to a single map, although a member with many clients has an uplink for more.
+const WAITING_PER_URGENT_MAP: usize = 200;
 
 /// Who is served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -198,15 +203,21 @@ impl Queue {
         Some(if self.under_way.is_empty() { alone } else { alone * 2 })
     }
 
+    /// Routers count too, because they are ahead in the queue.
+    fn has_room_for_urgent_map(&self) -> bool {
+        let few = Priority::Outdated(self.waiting.len() / FEW_FACTOR);
+        self.under_way.len() < self.waiting.len() / WAITING_PER_URGENT_MAP
+            && self.order.first().is_some_and(|(priority, _)| *priority <= few)
+    }
+
     fn admit(&mut self) {
         let now = Instant::now();
         let counts =
             |transfer: &&Transfer| self.window.is_congested() || now - transfer.begun_at < self.window.slow_after();
         let weights = self.under_way.values().filter(counts).map(|transfer| window::weight(transfer.bytes));
         let mut weight: usize = weights.sum();
-        while weight < self.window.size()
-            && self.deltas_sent_at <= now + ADJUST_EVERY
-            && self.pause.is_none_or(|(_, until)| until <= now)
+        let is_free = self.deltas_sent_at <= now + ADJUST_EVERY && self.pause.is_none_or(|(_, until)| until <= now);
+        while ((is_free && weight < self.window.size()) || self.has_room_for_urgent_map())
             && self.under_way.len() < self.under_way_max
             && let Some((_, id)) = self.order.pop_first()
             && let Some(Waiter { node, admit, .. }) = self.waiting.remove(&id)
@@ -342,6 +353,20 @@ mod tests {
             sleep(Duration::from_millis(200)).await;
         }
         assert_eq!(served, 60);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn in_a_large_failover_a_revocation_for_a_few_exceeds_the_window() {
+        let maps = FirstMaps::new(1024);
+        let mut waiting = enter(&maps, 1700, Priority::Ordinary);
+        let _under_way = admitted(&mut waiting);
+        let mut admitted_after = |nodes: std::ops::Range<u64>| {
+            maps.prefer(&nodes.map(NodeId).collect());
+            maps.adjust(UplinkState::with_delay(Duration::from_secs(1)));
+            Vec::from_iter(admitted(&mut waiting).iter().map(|ticket| ticket.id - 1))
+        };
+        assert!(admitted_after(0..1700).is_empty());
+        assert_eq!(admitted_after(1000..1017), [1000, 1001, 1002, 1003, 1004]);
     }
 
     #[tokio::test(start_paused = true)]

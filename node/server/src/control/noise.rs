@@ -5,6 +5,7 @@
 
 pub mod frame;
 pub mod handshake;
+pub mod primitives;
 pub mod stream;
 
 use std::io;

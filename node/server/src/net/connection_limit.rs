@@ -7,14 +7,18 @@ use std::{
 };
 
 use tokio::{
-    sync::oneshot,
-    time::{Duration, Instant},
+    sync::{Semaphore, oneshot},
+    time::{Duration, Instant, timeout, timeout_at},
 };
 
 use crate::{observe::Metrics, options::ServerLimits};
 
 /// Connections that wait for a slot of their address, in total. They hold a socket and nothing else.
 const WAITING_MAX: usize = 16_384;
+/// Tailscale abandons a handshake after 10 seconds. An overloaded member that began later ones would finish none in time.
+const WAIT_MAX: Duration = Duration::from_secs(7);
+/// So many handshakes begin before all other ready tasks have run again, among them the handshakes that are half done.
+const HANDSHAKES_PER_PASS: usize = 16;
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Counts connections.
@@ -22,6 +26,7 @@ pub struct ConnectionLimiter {
     limits: ServerLimits,
     metrics: Metrics,
     counts: Mutex<ConnectionCounts>,
+    beginning: Semaphore,
 }
 
 #[derive(Default)]
@@ -38,7 +43,12 @@ struct ConnectionCounts {
 impl ConnectionLimiter {
     /// No connections yet.
     pub fn new(limits: ServerLimits, metrics: Metrics) -> Arc<ConnectionLimiter> {
-        Arc::new(ConnectionLimiter { limits, metrics, counts: Mutex::default() })
+        Arc::new(ConnectionLimiter {
+            limits,
+            metrics,
+            counts: Mutex::default(),
+            beginning: Semaphore::new(HANDSHAKES_PER_PASS),
+        })
     }
 
     /// A slot for a connection; `None` when the limit is reached, in total or for this address.
@@ -48,19 +58,26 @@ impl ConnectionLimiter {
     }
 
     /// The same, but beyond the limit of its address a connection waits for its turn: behind a proxy or a NAT thousands of
-    /// clients have one address, and after a failover they all come at once.
+    /// clients have one address, and after a failover they all come at once. It also waits while the processor is busy.
     pub fn enter_in_turn(
         limiter: &Arc<ConnectionLimiter>,
         from: IpAddr,
     ) -> Option<impl Future<Output = Option<ConnectionSlot>> + use<>> {
         limiter.metrics.connections.inc();
-        limiter.turn(from)
+        let (turn, limiter, deadline) = (limiter.turn(from)?, limiter.clone(), Instant::now() + WAIT_MAX);
+        Some(async move {
+            let slot = turn.await?;
+            let permit = timeout_at(deadline, limiter.beginning.acquire()).await;
+            let _permit = permit.inspect_err(|_| limiter.count_refusal("busy")).ok()?;
+            tokio::task::yield_now().await;
+            Some(slot)
+        })
     }
 
     fn turn(self: &Arc<Self>, from: IpAddr) -> Option<impl Future<Output = Option<ConnectionSlot>> + use<>> {
         let (limiter, slot) = (self.clone(), self.request(from, WAITING_MAX)?);
         Some(async move {
-            let slot = tokio::time::timeout(limiter.limits.handshake, slot).await;
+            let slot = timeout(WAIT_MAX, slot).await;
             slot.inspect_err(|_| limiter.count_refusal("address")).ok()?.ok()
         })
     }
@@ -215,6 +232,22 @@ mod tests {
         assert!(through_proxy([192, 0, 2, 1]).await.is_none());
         let _other = through_proxy([192, 0, 2, 2]).await.unwrap();
         assert_eq!((metrics.connections.get(), metrics.connections_open.get()), (3, 2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_busy_member_begins_no_handshake_that_would_end_too_late() {
+        let metrics = Metrics::new(&prometheus::Registry::new()).unwrap();
+        let limiter = ConnectionLimiter::new(ServerLimits::default(), metrics.clone());
+        let enter = |host| Box::pin(ConnectionLimiter::enter_in_turn(&limiter, [192, 0, 2, host].into()).unwrap());
+        let mut not_yet_run = Vec::from_iter((0..HANDSHAKES_PER_PASS as u8).map(enter));
+        for turn in &mut not_yet_run {
+            assert!(futures::poll!(turn).is_pending());
+        }
+        let begun = Instant::now();
+        assert!(enter(100).await.is_none());
+        assert_eq!((begun.elapsed(), metrics.connections_refused.with_label_values(&["busy"]).get()), (WAIT_MAX, 1));
+        let _silent_client = not_yet_run.remove(0).await.unwrap();
+        assert!(enter(100).await.is_some());
     }
 
     #[test]

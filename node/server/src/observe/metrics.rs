@@ -172,7 +172,7 @@ impl Metrics {
                 "hsraft_client_connections_refused_total",
                 "Number of client connections rejected by a connection limit, by reason.",
                 "reason",
-                &["address", "all"],
+                &["address", "all", "busy"],
             )?,
             handshakes: counters(
                 "hsraft_noise_handshakes_total",

@@ -1,14 +1,11 @@
 //! The two handshake messages and the error frame: bytes in, bytes out.
 
-use snow::{
-    HandshakeState, StatelessTransportState,
-    params::{CipherChoice, DHChoice, HashChoice},
-    resolvers::{CryptoResolver, DefaultResolver, RingResolver},
-    types::{Cipher, Dh, Hash, Random},
-};
+use snow::{HandshakeState, StatelessTransportState};
 use tailcfg::MachineKey;
 use thiserror::Error;
 use world::Entropy;
+
+use super::primitives::Primitives;
 
 /// Version, type and length, then 96 bytes of Noise.
 pub const INITIATION_BYTES: usize = 101;
@@ -128,7 +125,7 @@ fn prologue(version: u16) -> String {
 }
 
 fn builder(entropy: &Entropy) -> Result<snow::Builder<'static>, snow::Error> {
-    Ok(snow::Builder::with_resolver(PATTERN.parse()?, Box::new(EntropyResolver(entropy.clone()))))
+    Ok(snow::Builder::with_resolver(PATTERN.parse()?, Box::new(Primitives(entropy.clone()))))
 }
 
 fn secure(state: HandshakeState, version: u16) -> Result<NoiseSession, HandshakeError> {
@@ -141,37 +138,6 @@ fn secure(state: HandshakeState, version: u16) -> Result<NoiseSession, Handshake
         return Err(HandshakeError::Malformed);
     }
     Ok(NoiseSession { transport: state.into_stateless_transport_mode()?, peer, version, hash })
-}
-
-/// snow's own primitives, but random numbers from the world: a simulation must be reproducible.
-struct EntropyResolver(Entropy);
-
-impl CryptoResolver for EntropyResolver {
-    fn resolve_rng(&self) -> Option<Box<dyn Random>> {
-        Some(Box::new(EntropyRng(self.0.clone())))
-    }
-
-    fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {
-        DefaultResolver.resolve_dh(choice)
-    }
-
-    fn resolve_hash(&self, choice: &HashChoice) -> Option<Box<dyn Hash>> {
-        DefaultResolver.resolve_hash(choice)
-    }
-
-    fn resolve_cipher(&self, choice: &CipherChoice) -> Option<Box<dyn Cipher>> {
-        // Three times as fast on full records.
-        RingResolver.resolve_cipher(choice)
-    }
-}
-
-struct EntropyRng(Entropy);
-
-impl Random for EntropyRng {
-    fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), snow::Error> {
-        self.0.fill(dest);
-        Ok(())
-    }
 }
 
 #[cfg(test)]
