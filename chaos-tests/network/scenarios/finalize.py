@@ -1,9 +1,10 @@
 """A whole upgrade at 70 ms: what the old release issued and stored keeps working, and no write becomes slower."""
 
+import itertools
 import json
 import shlex
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import cluster
@@ -15,6 +16,7 @@ from system import ScenarioError, require, wait_until
 
 ROUND_TRIP_MS = 70
 SAMPLES = 8
+ATTEMPTS = 3
 DEVICES = "v2/tailnet/-/devices"
 # `#` stands for a number that differs in each request.
 WRITES: list[tuple[str, str, object]] = [
@@ -92,20 +94,30 @@ def _stored(member: Machine) -> list[Any]:
     return lists + [node[field] for field in ("nodeKey", "ipAddresses", "givenName", "approvedRoutes", "expiry")]
 
 
-def _round_trips(members: Sequence[Machine], key: str, number: int) -> dict[str, int]:
-    """Of the fastest of several requests, which the load of the machine has delayed least."""
-    cluster.make_leader(members, members[0])
+def _round_trips(members: Sequence[Machine], key: str, first_number: int) -> dict[str, int]:
     counts = {}
-    for role, member in (("leader", members[0]), ("follower", members[1])):
-        for write in WRITES:
-            secs = []
-            for nth in range(SAMPLES):
-                # At a steady pace, every request could wait behind a heartbeat that is under way.
-                time.sleep(nth * 0.025)
-                secs.append(_call(member, key, *json.loads(json.dumps(write).replace("#", str(number + nth))))[1])
-            counts[f"{role}, {write[0]} {write[1]}"] = round(min(secs) * 1000 / ROUND_TRIP_MS)
-        number += SAMPLES
+    for write in WRITES:
+        numbers = itertools.count(first_number)
+        # 0.2.0 transfers leadership after a single slow sync, and the samples are then of the other role.
+        for _ in range(ATTEMPTS):
+            cluster.make_leader(members, members[0])
+            for role, member in (("leader", members[0]), ("follower", members[1])):
+                counts[f"{role}, {write[0]} {write[1]}"] = _fewest_round_trips(member, key, write, numbers)
+            if cluster.wait_until_healthy(members) is members[0]:
+                break
+        else:
+            raise ScenarioError("the leader changes during every measurement")
     return counts
+
+
+def _fewest_round_trips(member: Machine, key: str, write: tuple[str, str, object], numbers: Iterator[int]) -> int:
+    """Of the fastest of several requests, which the load of the machine has delayed least."""
+    secs = []
+    for nth in range(SAMPLES):
+        # At a steady pace, every request could wait behind a heartbeat that is under way.
+        time.sleep(nth * 0.025)
+        secs.append(_call(member, key, *json.loads(json.dumps(write).replace("#", str(next(numbers)))))[1])
+    return round(min(secs) * 1000 / ROUND_TRIP_MS)
 
 
 def _call(member: Machine, key: str, method: str, path: str, body: object) -> tuple[Any, float]:
