@@ -51,7 +51,7 @@ impl Fleet {
         Ok(Arc::new(Fleet { world, members, tls, server_key, failures: Mutex::default() }))
     }
 
-    /// A new node that has not reported its endpoints yet.
+    /// A new node that has not reported its endpoints and its home relay yet.
     pub async fn register(self: &Arc<Fleet>, number: usize, key: &AuthKey) -> Result<Arc<Node>> {
         let (entropy, order) = (&self.world.entropy, self.dial_order(number));
         let pick = |words: &[&'static str]| words[entropy.below(words.len() as u64) as usize];
@@ -59,8 +59,7 @@ impl Fleet {
             true => format!("{}-{}-{number}", pick(&["prod", "staging", "dev"]), pick(&["web", "api", "db", "k8s"])),
             false => format!("{}-{:09x}", pick(&["laptop", "desktop"]), entropy.below(1 << 36)),
         };
-        // Placement keeps a stream away from the member with its home relay.
-        let profile = MachineProfile::generate(entropy, key.is_tagged, FIRST_REGION + order[order.len() - 1] as u32);
+        let profile = MachineProfile::generate(entropy, key.is_tagged, 0);
         let identity = Identity { profile: Some(profile), ..Identity::new(entropy, &name) };
         let client = GoClient::new(self.world.clone(), identity.clone(), DnsName::new(self.members.clone()));
         let client = client.with_tls(self.tls.clone()).with_server_key(self.server_key);
@@ -98,6 +97,11 @@ impl Node {
     }
 
     pub async fn report(&self) -> Result<()> {
+        if let Some(profile) = self.edit().profile.as_mut().filter(|profile| profile.home_relay == 0) {
+            // Placement keeps a stream away from the member with its home relay.
+            let order = self.fleet.dial_order(self.number);
+            profile.home_relay = FIRST_REGION + order[order.len() - 1] as u32;
+        }
         let identity = self.identity();
         let profile = identity.profile.as_ref().expect("it was registered with one");
         self.client.connection().await?.update(&identity, &profile.endpoints, profile.home_relay).await
