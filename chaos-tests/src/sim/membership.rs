@@ -212,6 +212,15 @@ impl Simulation<'_> {
     /// A machine is restored from an old image. Its member must detect that, and is then replaced.
     fn put_back(&mut self, machine: u64, day: &DiskImage, time_limit: Duration) -> Result<(), String> {
         self.run_for(Duration::from_secs(2))?;
+        // A new leader can discard the end of the previous change. Until it repeats it, both old voters are needed.
+        let end = self.net.elapsed() + time_limit;
+        while !self.is_whole(SimulationPlan::FOUNDERS) {
+            self.step()?;
+            self.repair_due(false);
+            if self.net.elapsed() > end {
+                return Err(format!("membership changes complete: not at all members: {}", self.describe()));
+            }
+        }
         self.crash(machine, None, |machine| machine.disk.thaw());
         self.machines[&machine].disk.put_back(Some(day));
         trace::event("put back", machine, &[]);
