@@ -5,6 +5,7 @@ pub mod authority;
 pub mod connection_limit;
 pub mod fetch;
 pub mod forwarded;
+mod handshake_pacer;
 pub mod http_version;
 pub mod proxy;
 

@@ -20,7 +20,9 @@ const LAST_ANSWERS: Duration = Duration::from_secs(1);
 
 /// Serves a connection in a task of its own, once a connection slot is free.
 pub fn accept_client(services: &Arc<ClientServices>, stream: BoxStream, from: SocketAddr, closing: &ShutdownSignals) {
-    let Some(turn) = ConnectionLimiter::enter_in_turn(&services.limiter, from.ip()) else { return };
+    let Some(turn) = ConnectionLimiter::enter_in_turn(&services.limiter, from.ip(), services.tls.is_some()) else {
+        return;
+    };
     let stream = super::vanishing::may_vanish(stream, services.control.cluster.drills());
     let (services, closing) = (services.clone(), closing.clone());
     let tasks = services.control.tasks.clone();

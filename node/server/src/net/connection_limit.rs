@@ -8,9 +8,10 @@ use std::{
 
 use tokio::{
     sync::{Semaphore, oneshot},
-    time::{Duration, Instant, timeout, timeout_at},
+    time::{Duration, Instant, sleep, timeout, timeout_at},
 };
 
+use super::handshake_pacer::HandshakePacer;
 use crate::{observe::Metrics, options::ServerLimits};
 
 /// Connections that wait for a slot of their address, in total. They hold a socket and nothing else.
@@ -27,6 +28,7 @@ pub struct ConnectionLimiter {
     metrics: Metrics,
     counts: Mutex<ConnectionCounts>,
     beginning: Semaphore,
+    pacer: Mutex<HandshakePacer>,
 }
 
 #[derive(Default)]
@@ -48,6 +50,7 @@ impl ConnectionLimiter {
             metrics,
             counts: Mutex::default(),
             beginning: Semaphore::new(HANDSHAKES_PER_PASS),
+            pacer: Mutex::default(),
         })
     }
 
@@ -58,18 +61,25 @@ impl ConnectionLimiter {
     }
 
     /// The same, but beyond the limit of its address a connection waits for its turn: behind a proxy or a NAT thousands of
-    /// clients have one address, and after a failover they all come at once. It also waits while the processor is busy.
+    /// clients have one address, and after a failover they all come at once. It also waits while the processor is busy,
+    /// and with TLS during a burst.
     pub fn enter_in_turn(
         limiter: &Arc<ConnectionLimiter>,
         from: IpAddr,
+        has_tls: bool,
     ) -> Option<impl Future<Output = Option<ConnectionSlot>> + use<>> {
         limiter.metrics.connections.inc();
         let (turn, limiter, deadline) = (limiter.turn(from)?, limiter.clone(), Instant::now() + WAIT_MAX);
+        limiter.pacer.lock().expect("no panic while locked").count_arrival(Instant::now());
         Some(async move {
             let slot = turn.await?;
             let permit = timeout_at(deadline, limiter.beginning.acquire()).await;
             let _permit = permit.inspect_err(|_| limiter.count_refusal("busy")).ok()?;
-            tokio::task::yield_now().await;
+            let wait = limiter.pacer.lock().expect("no panic while locked").reserve(Instant::now());
+            match has_tls && !wait.is_zero() {
+                true => sleep(wait).await,
+                false => tokio::task::yield_now().await,
+            }
             Some(slot)
         })
     }
@@ -201,13 +211,14 @@ mod tests {
         let metrics = Metrics::new(&prometheus::Registry::new()).unwrap();
         let limits = ServerLimits { unauthenticated_per_address_max: 1, sockets_max: 4, ..ServerLimits::default() };
         let limiter = ConnectionLimiter::new(limits, metrics.clone());
-        let enter = || Box::pin(ConnectionLimiter::enter_in_turn(&limiter, IpAddr::from([192, 0, 2, 1])).unwrap());
+        let enter =
+            || Box::pin(ConnectionLimiter::enter_in_turn(&limiter, IpAddr::from([192, 0, 2, 1]), true).unwrap());
         let first = enter().await.unwrap();
         assert!(enter().await.is_none(), "the wait is bounded");
         let (mut second, mut third) = (enter(), enter());
         assert!(futures::poll!(&mut second).is_pending() && futures::poll!(&mut third).is_pending());
         assert!(
-            ConnectionLimiter::enter_in_turn(&limiter, IpAddr::from([192, 0, 2, 2])).is_none(),
+            ConnectionLimiter::enter_in_turn(&limiter, IpAddr::from([192, 0, 2, 2]), true).is_none(),
             "no more open files"
         );
         first.proved();
@@ -238,7 +249,8 @@ mod tests {
     async fn a_busy_member_begins_no_handshake_that_would_end_too_late() {
         let metrics = Metrics::new(&prometheus::Registry::new()).unwrap();
         let limiter = ConnectionLimiter::new(ServerLimits::default(), metrics.clone());
-        let enter = |host| Box::pin(ConnectionLimiter::enter_in_turn(&limiter, [192, 0, 2, host].into()).unwrap());
+        let enter =
+            |host| Box::pin(ConnectionLimiter::enter_in_turn(&limiter, [192, 0, 2, host].into(), true).unwrap());
         let mut not_yet_run = Vec::from_iter((0..HANDSHAKES_PER_PASS as u8).map(enter));
         for turn in &mut not_yet_run {
             assert!(futures::poll!(turn).is_pending());
