@@ -56,10 +56,15 @@ mod tests {
     #[test]
     fn a_steady_load_does_not_wait() {
         let (mut pacer, start) = (HandshakePacer::default(), Instant::now());
+        let (mut waiting, mut free_at) = (0, start);
         for millis in 0..10_000 {
             let now = start + Duration::from_millis(millis);
             pacer.count_arrival(now);
-            assert!(pacer.reserve(now).is_zero() || millis < 6_000, "at {millis} ms");
+            waiting += 1;
+            while waiting > 0 && free_at <= now {
+                (waiting, free_at) = (waiting - 1, now + pacer.reserve(now));
+            }
+            assert!((waiting, free_at) == (0, now) || millis < 4_000, "at {millis} ms");
         }
     }
 }
