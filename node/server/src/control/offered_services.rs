@@ -109,14 +109,12 @@ pub async fn take_answer(control: &Control, node: NodeId, asked: &str, response:
     // An answer about an earlier hash would bring back a list that the node has replaced. One to the question about the
     // present hash is at least as new as the Hostinfo, whatever its own hash is.
     let is_current = |hash: &str| hash == answer.services_hash || fingerprint(hash) == asked;
-    // The question may have left from a member that is ahead of this one.
-    let state =
-        control.state_with(|state| state.node(node).is_some_and(|node| is_current(&node.hostinfo.services_hash())));
-    let state = state.await;
-    let Some(node) = state.node(node).filter(|node| missing_hash(&state, node).is_some_and(|hash| is_current(&hash)))
-    else {
-        return;
+    let is_awaited = |state: &State| {
+        state.node(node).and_then(|node| missing_hash(state, node)).is_some_and(|hash| is_current(&hash))
     };
+    // The question, or a newer hash, may be known only to a member that is ahead of this one.
+    let state = control.state_with(is_awaited).await;
+    let Some(node) = state.node(node).filter(|_| is_awaited(&state)) else { return };
     let services = from_wire(answer);
     if services == node.offered {
         return;
