@@ -6,7 +6,8 @@
 //! `old/4bdd5f8.zst` was written by that program at feature level 5: a random log, the logs of its test scripts, and
 //! policies and imports that are mostly refused. `old/d730167.zst` has the same kinds of logs at level 6, in which every
 //! command succeeds at least once, and logs that are raised from level 5 to 6 on their way. `old/1043d04.zst` has
-//! the same for level 7, and logs in which services fail over.
+//! the same for level 7, and logs in which services fail over. `old/0.3.0.zst` has the scripts, random logs, tailnet lock and
+//! offboarding at level 8.
 //!
 //! Each log consists of blocks (4 bytes of length, big-endian, and as many bytes): its name; for each entry 8 bytes of
 //! revision with the entry, and the answer; an empty block; the snapshot of the state that it led to, and the hash of
@@ -28,6 +29,11 @@ fn logs_of_level_6_lead_to_the_same_bytes() {
 #[test]
 fn logs_of_level_7_lead_to_the_same_bytes() {
     assert_eq!(replay(include_bytes!("old/1043d04.zst")), (102, 1916));
+}
+
+#[test]
+fn logs_of_level_8_lead_to_the_same_bytes() {
+    assert_eq!(replay(include_bytes!("old/0.3.0.zst")), (108, 849));
 }
 
 /// Applies every log of a file and compares; returns the numbers of logs and of refusals.

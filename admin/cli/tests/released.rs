@@ -3,8 +3,12 @@
 use clap::Command;
 
 /// Each command with its flags; `*` has those of every command. A release adds a file.
-const RELEASED: &[&str] =
-    &[include_str!("released/4bdd5f8.txt"), include_str!("released/d730167.txt"), include_str!("released/1043d04.txt")];
+const RELEASED: &[&str] = &[
+    include_str!("released/4bdd5f8.txt"),
+    include_str!("released/d730167.txt"),
+    include_str!("released/1043d04.txt"),
+    include_str!("released/0.3.0.txt"),
+];
 
 #[test]
 fn released_commands_and_flags_stay() {

@@ -143,6 +143,12 @@ async fn folder_and_backup_of_1043d04_are_read() {
     assert!(state.service("svc:wiki").is_some());
 }
 
+#[tokio::test]
+async fn folder_and_backup_of_0_3_0_are_read() {
+    let state = read_release("0.3.0", 8).await;
+    assert_eq!((state.service("svc:wiki").is_some(), state.nodes().len()), (true, 1));
+}
+
 /// What a member of a release stored opens with all checks of a start, and its backup with the hash it wrote.
 async fn read_release(commit: &str, level: u32) -> State {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/old").join(commit);
