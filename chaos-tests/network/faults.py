@@ -42,9 +42,10 @@ def move_to_small_volume(machine: Machine, cleanup: ExitStack) -> None:
 def fill_volume(machine: Machine) -> None:
     """Leaves 10 MiB, also after the member has released its reserve."""
     rest = f"$(($(df --output=avail -k {DATA} | tail -n 1) - 10240))"
+    # The space of the reserve is free only some time after its name has gone.
     machine.run(
-        f"fallocate -l {rest}K {DATA}/filler1 && while [ -e {DATA}/reserve ]; do sleep 0.05; done &&"
-        f"fallocate -l {rest}K {DATA}/filler2"
+        f"reserve=$(du -k {DATA}/reserve | cut -f 1) && fallocate -l {rest}K {DATA}/filler1 &&"
+        f"until [ {rest} -gt $((reserve - 2048)) ]; do sleep 0.05; done && fallocate -l {rest}K {DATA}/filler2"
     )
 
 
