@@ -86,7 +86,7 @@ class Machine:
         """Back to a machine with nothing but the package, and an empty journal."""
         self.run(
             "systemctl kill --signal=KILL hsraft; systemctl stop hsraft; systemctl reset-failed;"
-            f"rm -rf {DATA} {CONFIG} {SERVICE_ENVIRONMENT} /etc/hsraft/tls/* &&"
+            f"rm -rf {DATA} {CONFIG} {SERVICE_ENVIRONMENT} /etc/hsraft/tls/* /backup &&"
             "systemd-tmpfiles --create hsraft.conf && journalctl --rotate && journalctl --vacuum-files=1"
         )
         self.transcript.clear()

@@ -267,7 +267,7 @@ def restore(context: Context) -> None:
     _await_backup(member)
     head = net.status()["head"]
     member.run(f"cp {DATA}/sealing.key . && cp -r {BACKUPS} backups")
-    context.cleanup.callback(member.run, f"rm -rf backups sealing.key {BACKUPS}")
+    context.cleanup.callback(member.run, "rm -rf backups sealing.key")
 
     require(_restore(net, before_updates), "brings those changes back", "signatures of 3 nodes")
     wait_until("the updates are back", lambda: None if net.status()["head"] == head else "no", 120)

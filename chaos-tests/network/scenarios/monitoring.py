@@ -232,7 +232,7 @@ def _set_up(context: Context, size: int) -> tuple[list[Machine], Prometheus]:
     cluster.wait_for_voters(members, 3)
     for member in members:
         member.configure("cluster", "  backup_dir: /backup/hsraft\n")
-        member.run("rm -rf /backup && install -d -o hsraft -g hsraft /backup/hsraft")
+        member.run("install -d -o hsraft -g hsraft /backup/hsraft")
         member.run(f"sed -i 's/^metrics_listen_addr:.*/metrics_listen_addr: 0.0.0.0:9090/' {CONFIG}")
         member.run("systemctl restart hsraft")
         cluster.wait_until_healthy(members)

@@ -40,7 +40,7 @@ class Failure:
 def _prepare_clock(tailnet: Tailnet) -> None:
     faults.install_clock(tailnet.victim)
     tailnet.victim.configure("cluster", f"  backup_dir: {BACKUPS}\n")
-    tailnet.victim.run(f"rm -rf {BACKUPS} && install -d -o hsraft {BACKUPS} && systemctl restart hsraft")
+    tailnet.victim.run(f"install -d -o hsraft {BACKUPS} && systemctl restart hsraft")
     wait_until("a backup exists", lambda: None if _full_backups(tailnet.victim) else "there is none", 60)
 
 
