@@ -56,7 +56,8 @@ class Prometheus:
         wait_until("Prometheus answers", obstacle, 60)
 
     def stop(self) -> None:
-        self._process.terminate()
+        # On SIGTERM, Prometheus would store a scrape that is under way as failed.
+        self._process.kill()
         self._process.wait()
 
     def alerts(self, *states: str) -> set[str]:
