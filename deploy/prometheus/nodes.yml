@@ -33,9 +33,9 @@ groups:
         annotations:
           summary: "The key of node {{ $labels.name }} expires within 7 days"
           runbook: "incidents/alerts.md#hsraftnodekeyexpires"
-      # Without a quorum there are no node metrics; HsraftNoQuorum covers that case.
+      # Without a quorum there are no node metrics; HsraftNoQuorum covers that case, with the same limit on old samples.
       - alert: HsraftNodeMetricsMissing
-        expr: max(hsraft_raft_leader) > 0 unless on () hsraft_node_metrics_current == 1
+        expr: max(hsraft_raft_leader and time() - timestamp(hsraft_raft_leader) < 75) > 0 unless on () hsraft_node_metrics_current == 1
         for: 2m
         labels: { severity: warning }
         annotations:

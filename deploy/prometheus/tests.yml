@@ -645,3 +645,10 @@ tests:
               summary: "Prometheus has no current node metrics, so node alerts cannot fire"
               runbook: "incidents/alerts.md#hsraftnodemetricsmissing"
       - { eval_time: 35m, alertname: HsraftNodeMetricsMissing }
+  # Prometheus stops just after a leader change, and finds no member when it starts again.
+  - interval: 1m
+    input_series:
+      - { series: 'hsraft_raft_leader{instance="a"}', values: 1 1 }
+      - { series: hsraft_node_metrics_current, values: 1 stale }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: HsraftNodeMetricsMissing }
