@@ -117,13 +117,14 @@ def _fewest_round_trips(member: Machine, key: str, write: tuple[str, str, object
         # At a steady pace, every request could wait behind a heartbeat that is under way.
         time.sleep(nth * 0.025)
         secs.append(_call(member, key, *json.loads(json.dumps(write).replace("#", str(next(numbers)))))[1])
-    return round(min(secs) * 1000 / ROUND_TRIP_MS)
+    # Such a wait adds any fraction of a round trip, and nothing makes a request faster.
+    return int(min(secs) * 1000 / ROUND_TRIP_MS)
 
 
 def _call(member: Machine, key: str, method: str, path: str, body: object) -> tuple[Any, float]:
     """From the member's own machine; returns the reply, and the seconds without the handshakes."""
     curl = ["curl", "-sS", "--fail-with-body", "--resolve", f"{SERVER_NAME}:443:127.0.0.1", "-X", method]
-    curl += ["-H", f"Authorization: Bearer {key}", "-w", r"\n%{time_pretransfer} %{time_total}"]
+    curl += ["-H", f"Authorization: Bearer {key}", "-w", r"\n%{time_appconnect} %{time_total}"]
     curl += [] if body is None else ["--json", json.dumps(body)]
     reply, _, times = member.run(shlex.join([*curl, f"https://{SERVER_NAME}/api/{path}"])).strip().rpartition("\n")
     sent, answered = map(float, times.split())
