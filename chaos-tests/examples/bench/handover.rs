@@ -7,7 +7,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use chaos_tests::{
     client::{Identity, dial::DnsName, go::GoClient},
     lab_cluster::api::ApiClient,
@@ -102,6 +102,7 @@ pub async fn run(arguments: Arguments) -> Result<()> {
     // All writers and clients are connected before anything is measured.
     sleep(WINDOW).await;
 
+    let mut failed = 0;
     for way in &arguments.ways {
         let (mut stalls, mut errors, mut ends, mut back) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for _ in 0..arguments.times {
@@ -120,12 +121,14 @@ pub async fn run(arguments: Arguments) -> Result<()> {
             log.lock().expect("no panic while locked").writes.clear();
             sleep(Duration::from_secs(1)).await;
         }
+        failed += errors.len();
         print(*way, arguments.times, &mut stalls, &errors, &mut ends, &mut back);
         let seen = std::mem::take(&mut log.lock().expect("no panic while locked").failures);
         println!("  failed attempts of clients: {seen}");
     }
     let _ = stop.send(true);
     tasks.abort_all();
+    ensure!(failed == 0, "{failed} writes failed");
     Ok(())
 }
 

@@ -131,7 +131,7 @@ pub struct Control {
     away: Mutex<CancellationToken>,
     /// Cancelled at the end of the shutdown; ends what still runs.
     pub cut: CancellationToken,
-    /// Every connection and session, so that drain can wait for them.
+    /// Every listener, connection and session of clients and of the API, so that drain can wait for them.
     pub tasks: TaskTracker,
     /// `hs1`, the actor in the audit log.
     pub name: String,

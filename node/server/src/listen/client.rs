@@ -1,22 +1,15 @@
 //! One connection on the client port, from its first byte.
 
-use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc};
 
-use http::{HeaderValue, StatusCode, header};
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use tokio_util::sync::CancellationToken;
 use world::BoxStream;
 
 use super::{ClientServices, challenge, route};
 use crate::net::{
-    ConnectionLimiter, ConnectionSlot, ShutdownSignals, api_server, http as http_1,
+    ConnectionLimiter, ConnectionSlot, ShutdownSignals, api_server,
     http_version::{self, HttpStream},
 };
-
-/// A member that shuts down still answers on open connections: a request that is on its way would be lost, and the
-/// caller could not tell whether it was executed.
-const LAST_ANSWERS: Duration = Duration::from_secs(1);
 
 /// Serves a connection in a task of its own, once a connection slot is free.
 pub fn accept_client(services: &Arc<ClientServices>, stream: BoxStream, from: SocketAddr, closing: &ShutdownSignals) {
@@ -77,31 +70,9 @@ async fn serve(
             None => return,
         },
     };
-    let leaving = stop.clone();
-    let service = service_fn(move |request| {
-        let (services, slot, leaving) = (services.clone(), slot.clone(), leaving.clone());
-        async move {
-            let mut answer = route(&services, request, from, slot, is_tls).await;
-            if leaving.is_cancelled() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
-                answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
-            }
-            Ok::<_, Infallible>(answer)
-        }
-    });
-    let connection = http_1(&limits).serve_connection(TokioIo::new(stream), service).with_upgrades();
-    let mut connection = std::pin::pin!(connection);
-    let ended = tokio::select! { biased;
-        ended = connection.as_mut() => ended,
-        () = stop.cancelled() => match tokio::time::timeout(LAST_ANSWERS, connection.as_mut()).await {
-            Ok(ended) => ended,
-            Err(_) => {
-                // The request under way is answered, an idle connection closes.
-                connection.as_mut().graceful_shutdown();
-                connection.await
-            }
-        }
+    let answer = move |request| {
+        let (services, slot) = (services.clone(), slot.clone());
+        async move { route(&services, request, from, slot, is_tls).await }
     };
-    if let Err(error) = ended {
-        tracing::trace!(%from, %error, "connection ended");
-    }
+    api_server::http_1(stream, Some(from), answer, &limits, stop).await;
 }

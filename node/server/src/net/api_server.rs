@@ -1,9 +1,10 @@
 //! The API over HTTP/1.1 and HTTP/2, and a port of its own for gRPC.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{body::Body as AnyBody, extract::ConnectInfo};
-use http::Request;
+use futures::FutureExt;
+use http::{HeaderValue, Request, Response, StatusCode, header};
 use hyper::{body::Incoming, server::conn::http2, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::ServerConfig;
@@ -13,7 +14,7 @@ use tower::ServiceExt;
 use world::{BoxStream, Listener};
 
 use super::{
-    ConnectionLimiter, ShutdownSignals, accept, authority, http as http_1,
+    ConnectionLimiter, ShutdownSignals, accept, authority,
     http_version::{self, HttpStream},
     with_security_headers,
 };
@@ -21,6 +22,9 @@ use crate::options::ServerLimits;
 
 /// Calls at once on one HTTP/2 connection.
 const STREAMS_MAX: u32 = 200;
+/// A member that shuts down still answers on open connections: a request that is on its way would be lost, and the
+/// caller could not tell whether it was executed.
+const LAST_ANSWERS: Duration = Duration::from_secs(1);
 
 /// A port of its own for gRPC, as Headscale has it (`grpc_listen_addr`). REST is reached there too.
 pub struct GrpcPort {
@@ -79,8 +83,42 @@ pub async fn serve_api(
         }
         Err(error) => return tracing::trace!(from = ?from, %error, "no request received"),
     };
-    let service = service_fn(move |request| api.clone().oneshot(with_peer_address(request, from)));
-    if let Err(error) = http_1(limits).serve_connection(TokioIo::new(stream), service).await {
+    let answer = move |request| api.clone().oneshot(with_peer_address(request, from)).map(|Ok(answer)| answer);
+    http_1(stream, from, answer, limits, stop).await;
+}
+
+/// Serves HTTP/1.1, to the last answer.
+pub async fn http_1<F: Future<Output = Response<AnyBody>>>(
+    stream: BoxStream,
+    from: Option<SocketAddr>,
+    answer: impl Fn(Request<Incoming>) -> F,
+    limits: &ServerLimits,
+    stop: CancellationToken,
+) {
+    let leaving = stop.clone();
+    let service = service_fn(move |request| {
+        let leaving = leaving.clone();
+        answer(request).map(move |mut answer| {
+            if leaving.is_cancelled() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+                answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            Ok::<_, Infallible>(answer)
+        })
+    });
+    let connection = super::http(limits).serve_connection(TokioIo::new(stream), service).with_upgrades();
+    let mut connection = std::pin::pin!(connection);
+    let ended = tokio::select! { biased;
+        ended = connection.as_mut() => ended,
+        () = stop.cancelled() => match tokio::time::timeout(LAST_ANSWERS, connection.as_mut()).await {
+            Ok(ended) => ended,
+            Err(_) => {
+                // The request under way is answered, an idle connection closes.
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
+        }
+    };
+    if let Err(error) = ended {
         tracing::trace!(from = ?from, %error, "connection ended");
     }
 }

@@ -56,6 +56,11 @@ impl ServerParts {
         self.tasks.spawn(self.cluster.vital(what, task));
     }
 
+    /// The same for a port that takes writes. Shutdown waits for it as for its connections: it may still accept one.
+    fn serve_writes(&self, what: &'static str, control: &Control, task: impl Future<Output = ()> + Send + 'static) {
+        self.serve(what, control.tasks.track_future(task));
+    }
+
     async fn listen(
         &self,
         what: &'static str,
@@ -208,14 +213,12 @@ impl ServerParts {
             let services =
                 ClientServices { serves_plain_http: options.serves_plain_http(addr.port()), ..services.clone() };
             let (net, opened) = (world.net.clone(), opened.clone());
-            self.serve(
-                "clients",
-                listen::client_port::clients(listener, services.into(), net, opened, None, closing.clone()),
-            );
+            let served = listen::client_port::clients(listener, services.into(), net, opened, None, closing.clone());
+            self.serve_writes("clients", control, served);
         }
         let (services, net) = (Arc::new(services), world.net.clone());
         let served = listen::client_port::clients(clients, services, net, opened, Some(publisher), closing.clone());
-        self.serve("clients", served);
+        self.serve_writes("clients", control, served);
         Ok(Addresses { client, grpc, metrics: metrics_addr, plain, dns })
     }
 
@@ -232,7 +235,8 @@ impl ServerParts {
             limiter: services.limiter.clone(),
             limits: self.options.limits,
         };
-        self.serve("grpc", api_server::grpc(listener, port, self.tasks.clone(), self.closing.clone()));
+        let served = api_server::grpc(listener, port, services.control.tasks.clone(), self.closing.clone());
+        self.serve_writes("grpc", &services.control, served);
         Ok(Some(bound))
     }
 
@@ -299,8 +303,8 @@ impl ServerParts {
         }
         let listener = world.net.listen_unix(path, options.unix_socket_mode).await.map_err(failed())?;
         let api = self.api(control, true);
-        let served = listen::local(listener, api, options.limits, self.tasks.clone(), self.closing.clone());
-        self.serve("local", served);
+        let served = listen::local(listener, api, options.limits, control.tasks.clone(), self.closing.clone());
+        self.serve_writes("local", control, served);
         Ok(())
     }
 

@@ -21,6 +21,7 @@ mod relay_host;
 mod services;
 mod settings_file;
 mod setup_pages;
+mod shutdown;
 mod sign_in;
 mod small_questions;
 mod ssh_check;

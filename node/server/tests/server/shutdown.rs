@@ -1,0 +1,50 @@
+//! A member that shuts down answers the API requests that have reached it.
+
+use std::{
+    io::{Read, Write},
+    net::TcpStream,
+    os::unix::net::UnixStream,
+};
+
+use crate::common::{Member, within};
+
+/// Sends a request without yielding to the runtime, so the connection is still in the accept queue on return.
+fn post(mut stream: impl Read + Write + Send + 'static, path: &str, headers: &str, body: &str) -> Box<dyn Read + Send> {
+    let head = format!("POST {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n{headers}\r\n", body.len());
+    stream.write_all(format!("{head}content-type: application/json\r\n\r\n{body}").as_bytes()).unwrap();
+    Box::new(stream)
+}
+
+async fn response(stream: Box<dyn Read + Send>) -> std::io::Result<String> {
+    within(tokio::task::spawn_blocking(|| std::io::read_to_string(stream))).await.unwrap()
+}
+
+/// One member for each listener: a connection to another one would delay the shutdown and hide a fault.
+#[tokio::test]
+async fn a_write_in_the_accept_queue_is_answered_on_every_listener() {
+    for listener in ["client port", "gRPC port", "admin socket"] {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("s");
+        let member = Member::start_with(|options| {
+            options.unix_socket = Some(socket.clone());
+            options.grpc_listen = Some("127.0.0.1:0".parse().unwrap());
+            options.grpc_insecure = true;
+        })
+        .await;
+        let local = || UnixStream::connect(&socket).unwrap();
+        let created = response(post(local(), "/api/v1/apikey", "connection: close", "{}")).await.unwrap();
+        let key = created.split('"').find(|word| word.starts_with("hskey-api-")).expect(&created);
+
+        let (path, header, body) = ("/api/v1/user", format!("authorization: Bearer {key}"), r#"{"name":"alice"}"#);
+        let sent = match listener {
+            "client port" => post(TcpStream::connect(member.server.client_addr()).unwrap(), path, &header, body),
+            "gRPC port" => post(TcpStream::connect(member.server.grpc_addr().unwrap()).unwrap(), path, &header, body),
+            _ => post(local(), path, &header, body),
+        };
+        within(member.server.drain()).await;
+
+        let answer = response(sent).await.expect(listener);
+        assert!(answer.starts_with("HTTP/1.1 200") && answer.contains(r#""name":"alice""#), "{listener}: {answer}");
+        assert!(answer.contains("connection: close"), "{listener}: {answer}");
+    }
+}
