@@ -31,7 +31,7 @@ use super::{
 pub const FAILPOINTS_MIN: usize = 40;
 /// A restart after a failpoint takes no longer than this.
 const RESTART: Limits = Limits::max("F5", 15_000);
-/// Entries between two snapshots where the log is to be archived.
+/// Entries between two snapshots where the log is to be archived, or a member must catch up without a snapshot.
 const LONG_LOG: u64 = 10_000;
 /// After so many visits, what the members hold is compared.
 const TRUTH_EVERY: usize = 6;
@@ -149,7 +149,8 @@ pub async fn run(options: &FailpointRequest<'_>, report: &mut Report) -> Result<
     let mut stage = FailpointCluster::up(options.program).await?;
     let mut reached = std::collections::BTreeSet::new();
     for (number, (scene, point, action)) in visits.iter().enumerate() {
-        if *scene == Scenario::LogArchive && stage.cluster.plan.snapshot_every < LONG_LOG {
+        if matches!(scene, Scenario::Truncation | Scenario::LogArchive) && stage.cluster.plan.snapshot_every < LONG_LOG
+        {
             stage.compare_members(&mut figure).await?;
             stage = FailpointCluster::with(options.program, LONG_LOG).await?;
         }

@@ -29,6 +29,8 @@ use crate::{lab_cluster, programs};
 
 /// How long anything may take that is not itself measured.
 pub const TIMEOUT: Duration = Duration::from_secs(90);
+/// `cluster.disk_low_mib` of every member.
+pub const DISK_LOW_MIB: u64 = 16;
 /// Between two checks whether something has happened.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
@@ -210,7 +212,7 @@ impl ProcessCluster {
              log:\n  level: info\n\
              cluster:\n  name: {name}\n  data_dir: {data}\n  client_url: http://{host}:{client}\n  \
              peer_listen_addr: {host}:{peer}\n  peer_advertise_addr: {host}:{advertised}\n  timing: {timing}\n  timing_check: warn\n  \
-             snapshot_every: {every}\n  disk_reserve_mib: 4\n  disk_low_mib: 16\n  drills: true\n{backup}  derp_listen_addr: {host}:{derp}\n  derp_host_name: {host}\n  \
+             snapshot_every: {every}\n  disk_reserve_mib: 4\n  disk_low_mib: {DISK_LOW_MIB}\n  drills: true\n{backup}  derp_listen_addr: {host}:{derp}\n  derp_host_name: {host}\n  \
              derp_port: {derp}\n  derp_stun_port: {stun}\n  derp_insecure_for_tests: true\n"
         )
     }

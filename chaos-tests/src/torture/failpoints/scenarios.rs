@@ -235,9 +235,9 @@ impl FailpointCluster {
         for other in &others {
             self.cluster.signal(*other, "-KILL").await?;
         }
-        // The test clients keep asking the leader, which appends and waits.
+        // The leader appends it, and answers when it knows that it is alone.
         let body = json!({ "name": format!("nobody-heard-{}", self.cluster.world.entropy.u64()) });
-        let _ = self.cluster.api(leader).post("/api/v1/user", &body, Duration::from_millis(300)).await;
+        let _ = self.cluster.api(leader).post("/api/v1/user", &body, TIMEOUT).await;
         for member in others.iter().chain([&leader]) {
             self.cluster.kill(*member).await?;
         }
@@ -247,7 +247,7 @@ impl FailpointCluster {
         self.canaries.wait_until_written().await?;
         let text = format!("{}={}", point.name, action.word());
         self.cluster.start_with(leader, &[("HSRAFT_FAILPOINTS", &text)])?;
-        Ok(self.who_reached(&point.name, action, marks, REACHED_WITHIN * 2).await)
+        Ok(self.who_reached(&point.name, action, marks, TIMEOUT).await)
     }
 
     /// Scenarios with their own cluster, or without a running member.

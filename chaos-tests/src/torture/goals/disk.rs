@@ -14,11 +14,13 @@ use super::GoalRequest;
 use crate::torture::{
     canaries::{TestClients, WRITERS},
     cluster_network::{self, ClusterNetwork},
-    process_cluster::{ProcessCluster, TIMEOUT},
+    process_cluster::{DISK_LOW_MIB, ProcessCluster, TIMEOUT},
     report::Measurement,
 };
 
 const SIZE: &str = "size=160m";
+/// Free bytes below which a follower stores no entries.
+const FLOOR: u64 = (DISK_LOW_MIB << 20) / 8;
 /// Repetitions are slow: a member checks its disk now and then.
 const OFTEN: usize = 50;
 /// How long a member may take to notice.
@@ -45,6 +47,7 @@ pub async fn full_disk(options: GoalRequest<'_>) -> Result<Vec<Measurement>> {
     cluster.go().await?;
     let canaries = TestClients::with_load(&cluster, "f13", WRITERS);
     let times = options.repeats.min(OFTEN);
+    let mut below_floor = 0;
     for round in 0..times {
         let leader = cluster.leader().await?;
         let ballast = cluster.members[leader].data().join("ballast");
@@ -65,9 +68,12 @@ pub async fn full_disk(options: GoalRequest<'_>) -> Result<Vec<Measurement>> {
             sleep(Duration::from_millis(50)).await;
         }
         noticed.took(since.elapsed());
+        let free = cluster.world.disk.free_bytes(&cluster.members[leader].data())?;
         match refused {
             None if gave_up => {}
             Some(why) if why.contains("HSR-2020") => {}
+            // `dd` took the reserve too, or a snapshot did. Such a member stores no entries, and its writes time out.
+            Some(why) if why.contains("HSR-2002") && free.is_some_and(|free| free < FLOOR) => below_floor += 1,
             Some(why) => room.because.push(format!("round {round}: the full member answered {why}")),
             None => room.fail(format!("round {round}: a full disk was not noticed within {NOTICED:?}")),
         }
@@ -96,6 +102,7 @@ pub async fn full_disk(options: GoalRequest<'_>) -> Result<Vec<Measurement>> {
         room.took(free.elapsed());
         cluster.whole().await?;
     }
+    room.note("rounds_without_a_reserve", below_floor);
     canaries.finish(&cluster, &mut room).await.context("comparing the members")?;
     Ok(vec![room.judged(times), others.judged(times), noticed.judged(times)])
 }

@@ -88,6 +88,9 @@ pub async fn run_exclusive(names: &[String], options: GoalRequest<'_>, report: &
     if asks(names, "R7") {
         add(report, "R7", timed(network::isolated_leader(options)).await);
     }
+    if asks(names, "R8") {
+        add(report, "R8", timed(disaster::damaged_database(options)).await);
+    }
     if asks(names, "R3") {
         add(report, "R3", timed(clients::register_with_dead_address(options)).await);
     }
@@ -111,14 +114,13 @@ pub async fn run_exclusive(names: &[String], options: GoalRequest<'_>, report: &
 
 /// Those that wait more than they work, at the same time.
 pub async fn run_concurrent(names: &[String], options: GoalRequest<'_>, report: &mut Report) {
-    let (r5, r8, r10, r11, r12) = tokio::join!(
+    let (r5, r10, r11, r12) = tokio::join!(
         when(asks(names, "R5"), clients::reconnect_after_vanished_host(options)),
-        when(asks(names, "R8"), disaster::damaged_database(options)),
         when(asks(names, "R10"), disaster::quorum_loss(options)),
         when(asks(names, "R11"), disaster::total_loss(options)),
         when(asks(names, "R12"), disaster::policy_rollback(options)),
     );
-    for (name, figures) in [("R5", r5), ("R8", r8), ("R10", r10), ("R11", r11), ("R12", r12)] {
+    for (name, figures) in [("R5", r5), ("R10", r10), ("R11", r11), ("R12", r12)] {
         if let Some(figures) = figures {
             add(report, name, figures);
         }

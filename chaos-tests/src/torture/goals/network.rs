@@ -286,19 +286,17 @@ async fn refusals(cluster: &mut ProcessCluster) -> Result<Measurement> {
     let mut figure =
         Measurement::new("R7c", "leader cut off: what it is given each 40 ms, until it refuses", limits::R7_REFUSAL);
     let leader = cluster.leader().await?;
-    // Connected before: the first packet after a link was set up again is lost often, and is sent again after a second.
+    // Connected before: how long a connection takes is not asked here.
     let mut apis = Vec::new();
     for _ in 0..REPEATS_MIN {
         let mut api = cluster.api(leader);
         api.dial(LONGER).await?;
         apis.push(api);
     }
-    cluster_network::set_link_down(&cluster.members[leader].place, true).await?;
     let others: Vec<usize> = (0..cluster.plan.members).filter(|member| *member != leader).collect();
     for other in &others {
         cluster_network::cut(&cluster.members[leader].place, &cluster.members[*other].place, true).await?;
     }
-    cluster_network::set_link_down(&cluster.members[leader].place, false).await?;
     let mut asked = tokio::task::JoinSet::new();
     for (number, mut api) in apis.into_iter().enumerate() {
         asked.spawn(async move {
