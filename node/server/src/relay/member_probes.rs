@@ -131,6 +131,8 @@ pub async fn withdraw_relays(cluster: Cluster, by: String) {
             unknown_since.remove(&member.id);
             if responds == member.relay_down {
                 match cluster.propose(&by, Command::RelayHealth { member: member.id, responds }).await {
+                    // It stays out of the map for another reason.
+                    Ok(_) if responds && (member.silent || member.draining) => {}
                     Ok(_) if responds => tracing::info!("the relay of {} is in the DERP map again", member.name),
                     Ok(_) => {
                         tracing::warn!("no member reaches the relay of {}; removed it from the DERP map", member.name)
