@@ -47,7 +47,7 @@ pub async fn full_disk(options: GoalRequest<'_>) -> Result<Vec<Measurement>> {
     cluster.go().await?;
     let canaries = TestClients::with_load(&cluster, "f13", WRITERS);
     let times = options.repeats.min(OFTEN);
-    let mut below_floor = 0;
+    let (mut below_floor, mut exits) = (0, 0);
     for round in 0..times {
         let leader = cluster.leader().await?;
         let ballast = cluster.members[leader].data().join("ballast");
@@ -68,41 +68,51 @@ pub async fn full_disk(options: GoalRequest<'_>) -> Result<Vec<Measurement>> {
             sleep(Duration::from_millis(50)).await;
         }
         noticed.took(since.elapsed());
-        let free = cluster.world.disk.free_bytes(&cluster.members[leader].data())?;
-        match refused {
-            None if gave_up => {}
-            Some(why) if why.contains("HSR-2020") => {}
-            // `dd` took the reserve too, or a snapshot did. Such a member stores no entries, and its writes time out.
-            Some(why) if why.contains("HSR-2002") && free.is_some_and(|free| free < FLOOR) => below_floor += 1,
-            Some(why) => room.because.push(format!("round {round}: the full member answered {why}")),
-            None => room.fail(format!("round {round}: a full disk was not noticed within {NOTICED:?}")),
-        }
-        if let Some(status) = cluster.ended(leader)? {
-            room.fail(format!("round {round}: the full member ended with {status}\n{}", cluster.log_end(leader)));
-            break;
-        }
+        let left = cluster.world.disk.free_bytes(&cluster.members[leader].data())?;
         canaries.wait_until_written().await?;
         others.took(canaries.longest_gap(since_us, Through::Except(leader)));
         std::fs::remove_file(&ballast)?;
         let free = Instant::now();
-        let mut api = cluster.api(leader);
-        for attempt in 0.. {
-            let body = json!({ "name": format!("room-{round}-{attempt}") });
-            if api.post("/api/v1/user", &body, TIMEOUT).await.is_ok() {
-                break;
-            }
-            ensure!(
-                free.elapsed() < TIMEOUT,
-                "{} takes no write:\n{}",
-                cluster.members[leader].name,
-                cluster.log_end(leader)
-            );
-            sleep(Duration::from_millis(20)).await;
-        }
+        let exited = write_again(&mut cluster, leader, round).await?;
         room.took(free.elapsed());
+        exits += usize::from(exited);
+        match refused {
+            None if gave_up => {}
+            Some(_) if exited => {}
+            Some(why) if why.contains("HSR-2020") => {}
+            // `dd` took the reserve too, or a snapshot did. Such a member stores no entries, and its writes time out.
+            Some(why) if why.contains("HSR-2002") && left.is_some_and(|bytes| bytes < FLOOR) => below_floor += 1,
+            Some(why) => room.because.push(format!("round {round}: the full member answered {why}")),
+            None => room.fail(format!("round {round}: a full disk was not noticed within {NOTICED:?}")),
+        }
         cluster.whole().await?;
     }
     room.note("rounds_without_a_reserve", below_floor);
+    room.note("rounds_with_an_exit", exits);
     canaries.finish(&cluster, &mut room).await.context("comparing the members")?;
     Ok(vec![room.judged(times), others.judged(times), noticed.judged(times)])
+}
+
+/// Waits until the member takes a write, and returns whether it had exited. It may only if a write found no space before
+/// it checked its disk, and is then started once, as by systemd.
+async fn write_again(cluster: &mut ProcessCluster, member: usize, round: usize) -> Result<bool> {
+    let (since, mut exited) = (Instant::now(), false);
+    let mut api = cluster.api(member);
+    for attempt in 0.. {
+        let body = json!({ "name": format!("room-{round}-{attempt}") });
+        if api.post("/api/v1/user", &body, TIMEOUT).await.is_ok() {
+            break;
+        }
+        ensure!(since.elapsed() < TIMEOUT, "round {round}: the member takes no write:\n{}", cluster.log_end(member));
+        if let Some(status) = cluster.ended(member)? {
+            let log = cluster.log_end(member);
+            let is_expected = !exited && status.code() == Some(70) && log.contains("the reserve was freed");
+            ensure!(is_expected, "round {round}: the full member ended with {status}\n{log}");
+            cluster.members[member].process = None;
+            cluster.start(member)?;
+            exited = true;
+        }
+        sleep(Duration::from_millis(20)).await;
+    }
+    Ok(exited)
 }
