@@ -36,6 +36,16 @@ impl Member {
         Member::start_in(world::real::world(), change).await
     }
 
+    /// With the admin socket, and a gRPC port without TLS.
+    pub async fn start_with_api_listeners(socket: &std::path::Path) -> Member {
+        Member::start_with(|options| {
+            options.unix_socket = Some(socket.to_owned());
+            options.grpc_listen = Some("127.0.0.1:0".parse().unwrap());
+            options.grpc_insecure = true;
+        })
+        .await
+    }
+
     pub async fn start_in(world: World, change: impl FnOnce(&mut Options)) -> Member {
         let folder = tempfile::tempdir().unwrap();
         let mut options = Options::new("hs1", folder.path());

@@ -52,12 +52,7 @@ async fn call(
 async fn three_doors() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("s");
-    let member = Member::start_with(|options| {
-        options.unix_socket = Some(socket.clone());
-        options.grpc_listen = Some("127.0.0.1:0".parse().unwrap());
-        options.grpc_insecure = true;
-    })
-    .await;
+    let member = Member::start_with_api_listeners(&socket).await;
 
     // The socket takes both dialects, and asks for no key.
     let local = || async { UnixStream::connect(&socket).await.unwrap() };

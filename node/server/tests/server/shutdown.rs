@@ -25,12 +25,7 @@ async fn a_write_in_the_accept_queue_is_answered_on_every_listener() {
     for listener in ["client port", "gRPC port", "admin socket"] {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("s");
-        let member = Member::start_with(|options| {
-            options.unix_socket = Some(socket.clone());
-            options.grpc_listen = Some("127.0.0.1:0".parse().unwrap());
-            options.grpc_insecure = true;
-        })
-        .await;
+        let member = Member::start_with_api_listeners(&socket).await;
         let local = || UnixStream::connect(&socket).unwrap();
         let created = response(post(local(), "/api/v1/apikey", "connection: close", "{}")).await.unwrap();
         let key = created.split('"').find(|word| word.starts_with("hskey-api-")).expect(&created);
