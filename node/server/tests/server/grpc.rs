@@ -12,10 +12,10 @@ use tokio::{
 use crate::common::{Member, within};
 
 /// `CreateUserRequest { name: "alice" }`: field 1, length 5.
-const ALICE: &[u8] = b"\x0a\x05alice";
+pub const ALICE: &[u8] = b"\x0a\x05alice";
 
 /// One call on a new connection: the code, the message and the answer's bytes.
-async fn call(
+pub async fn call(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     method: &str,
     key: &str,

@@ -6,7 +6,12 @@ use std::{
     os::unix::net::UnixStream,
 };
 
-use crate::common::{Member, within};
+use tokio::io::AsyncReadExt;
+
+use crate::{
+    common::{Member, within},
+    grpc::{ALICE, call},
+};
 
 /// Sends a request without yielding to the runtime, so the connection is still in the accept queue on return.
 fn post(mut stream: impl Read + Write + Send + 'static, path: &str, headers: &str, body: &str) -> Box<dyn Read + Send> {
@@ -41,5 +46,34 @@ async fn a_write_in_the_accept_queue_is_answered_on_every_listener() {
         let answer = response(sent).await.expect(listener);
         assert!(answer.starts_with("HTTP/1.1 200") && answer.contains(r#""name":"alice""#), "{listener}: {answer}");
         assert!(answer.contains("connection: close"), "{listener}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn a_grpc_write_in_the_accept_queue_is_answered() {
+    for is_grpc_port in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("s");
+        let member = Member::start_with_api_listeners(&socket).await;
+        let (_, _, key) = call(tokio::net::UnixStream::connect(&socket).await.unwrap(), "CreateApiKey", "", b"").await;
+        let key = String::from_utf8(key[7..].to_vec()).unwrap();
+
+        // The whole request is collected first, and then sent without yielding.
+        let (client, mut wire) = tokio::io::duplex(4096);
+        let answer = tokio::spawn(async move { call(client, "CreateUser", &key, ALICE).await });
+        let mut request = Vec::new();
+        while !request.ends_with(ALICE) {
+            request.push(within(wire.read_u8()).await.unwrap());
+        }
+        let port = if is_grpc_port { member.server.grpc_addr().unwrap() } else { member.server.client_addr() };
+        let mut stream = TcpStream::connect(port).unwrap();
+        stream.write_all(&request).unwrap();
+        stream.set_nonblocking(true).unwrap();
+        let mut stream = tokio::net::TcpStream::from_std(stream).unwrap();
+        tokio::spawn(async move { tokio::io::copy_bidirectional(&mut wire, &mut stream).await });
+        within(member.server.drain()).await;
+
+        let (code, message, _) = within(answer).await.unwrap();
+        assert_eq!(code, "0", "gRPC port: {is_grpc_port}: {message}");
     }
 }
