@@ -122,6 +122,8 @@ async fn a_turn_ends_with_whoever_had_it() {
     let data = members[1].file("data").display().to_string();
     let mut command = Command::new(PROGRAM);
     command.args(["restart", "--data-dir", &data, "--command", "sleep 20", "--socket"]);
+    // `sleep` outlives the test, and must not hold its output open.
+    command.stdout(Stdio::null()).stderr(Stdio::null());
     let mut restart = command.arg(members[1].file("hsraft.sock")).kill_on_drop(true).spawn().unwrap();
     let is_draining = async |at: &Process| {
         let reply = json(at, &["members"]).await;
