@@ -87,6 +87,12 @@ pub async fn full_disk(options: GoalRequest<'_>) -> Result<Vec<Measurement>> {
         }
         cluster.whole().await?;
     }
+    // Each needs a lost race with the disk check, which happens in about one round of 50.
+    for (count, what) in [(below_floor, "had no reserve"), (exits, "exited")] {
+        if count > times.div_ceil(5) {
+            room.fail(format!("the member {what} in {count} of {times} rounds"));
+        }
+    }
     room.note("rounds_without_a_reserve", below_floor);
     room.note("rounds_with_an_exit", exits);
     canaries.finish(&cluster, &mut room).await.context("comparing the members")?;
