@@ -71,7 +71,11 @@ class Growth:
 
 def _measure(member: Machine, secs: int) -> Sample:
     process = Path(f"/proc/{member.member_process_id()}")
-    memory = int((process / "statm").read_text().split()[1]) * os.sysconf("SC_PAGESIZE")
+    # Not the resident size: a kernel that reclaims unused pages of the binary would hide a leak in it.
+    status = dict(line.split(":", 1) for line in (process / "status").read_text().splitlines())
+    if "RssAnon" not in status:
+        raise ProcessLookupError(f"{member.name} is exiting")
+    memory = sum(int(status[field].removesuffix("kB")) for field in ("RssAnon", "VmSwap")) * 1024
     disk = sum(file.stat().st_blocks * 512 for file in Path(f"{process}/root{DATA}").rglob("*"))
     clients = round(member.metric("hsraft_client_connections_open"))
     descriptors = len(os.listdir(process / "fd"))

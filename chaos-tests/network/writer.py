@@ -5,6 +5,7 @@ import math
 import threading
 import time
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 
@@ -30,6 +31,7 @@ class Writer:
     def __init__(self) -> None:
         self._writes: list[Write] = []
         self._numbers = itertools.count()
+        self._deleted: set[str] = set()
 
     @contextmanager
     def steadily(self, members: Sequence[Machine], interval_secs: float = STEADY_INTERVAL_SECS) -> Iterator[None]:
@@ -104,14 +106,28 @@ class Writer:
         return max(b - a for a, b in itertools.pairwise([since, *sorted(ends), time.monotonic()]))
 
     def count_lost(self, members: Sequence[Machine]) -> int:
-        """How many acknowledged writes are missing at one of them or more."""
+        """How many acknowledged writes, deletions included, are missing at one of them or more."""
         expected = {write.user for write in self.acknowledged()}
         if not expected:
             raise ScenarioError("no write was acknowledged")
         lost: set[str] = set()
         for member in members:
-            lost |= expected - {user["name"] for user in member.get("/user")["users"]}
+            present = _user_ids(member).keys()
+            lost |= (expected - self._deleted - present) | (self._deleted & present)
         return len(lost)
+
+    def delete_users(self, members: Sequence[Machine], before: float) -> None:
+        """Deletes only those that all members have, so that `count_lost` still finds the others."""
+        ids = [_user_ids(member) for member in members]
+        old = {write.user for write in self.acknowledged() if write.ended < before}.intersection(*ids) - self._deleted
+
+        def delete(user: str) -> None:
+            with closing(members[0].connect()) as connection:
+                connection.call("DELETE", f"/user/{ids[0][user]}")
+            self._deleted.add(user)
+
+        with ThreadPoolExecutor(8) as threads:
+            list(threads.map(delete, old))
 
     def _write(self, member: Machine, connection: AdminConnection) -> Write:
         user, began, error = f"user{next(self._numbers)}", time.monotonic(), None
@@ -122,3 +138,7 @@ class Writer:
         write = Write(member, user, began, time.monotonic(), error)
         self._writes.append(write)
         return write
+
+
+def _user_ids(member: Machine) -> dict[str, str]:
+    return {user["name"]: user["id"] for user in member.get("/user")["users"]}

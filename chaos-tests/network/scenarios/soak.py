@@ -67,10 +67,13 @@ def run(context: Context) -> None:
     with growth.recording(), soak.writer.steadily(members, WRITE_EVERY_SECS):
         while time.monotonic() < until:
             soak.run_round(next(shuffled))
+            # A leak could not be told from a tailnet that gains 4,000 users an hour.
+            soak.writer.delete_users(members, before=time.monotonic() - lab.options.soak_minutes * 60 / 8)
 
     soak.workload.report()
     results.count("acknowledged writes", len(soak.writer.acknowledged()))
     results.count("acknowledged writes that are lost", soak.writer.count_lost(members), goal=0)
+    results.count("users at the end", len(members[0].get("/user")["users"]))
     nodes = members[0].get("/node")["nodes"]
     results.count("nodes of CI jobs at the end", sum("tag:ci" in node["tags"] for node in nodes), CI_NODES_MAX)
     journals = (machine.run("journalctl --unit 'hsraft*'") for machine in [*members, relay])
