@@ -109,7 +109,9 @@ pub async fn reconcile(core: Arc<MemberCore>) {
             execute(&core, step).await;
         }
         let period = (core.dialer.timing().heartbeat() * 2).min(Duration::from_secs(1));
-        let _ = timeout(period, leadership.changed()).await;
+        if let Ok(Err(_engine_stopped)) = timeout(period, leadership.changed()).await {
+            return;
+        }
     }
 }
 
