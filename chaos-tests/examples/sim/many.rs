@@ -77,7 +77,8 @@ pub async fn run_in_child(run: &RunOptions, seed: u64) -> Result<SeedResult> {
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let child = tokio::time::timeout(TIMEOUT, child).await.context("the run does not end")?;
+    let child = tokio::time::timeout(TIMEOUT, child).await;
+    let child = child.with_context(|| format!("the run does not end: {}", run.command_line(seed)))?;
     let child = child.context("could not start a run")?;
     let printed = String::from_utf8_lossy(&child.stdout);
     let verdict = printed.lines().last().and_then(|line| serde_json::from_str::<SimulationReport>(line).ok());
