@@ -201,6 +201,29 @@ async fn failed_sync_stops_the_member() {
     member.shutdown().await;
 }
 
+/// A paused clock advances only while all tasks wait, so a busy loop keeps the sleep from ending.
+#[tokio::test]
+async fn no_task_stays_busy_after_the_leaders_engine_stops() {
+    let (disk, world) = Moody::world();
+    let place = Place { world, ..Place::new("hs1") };
+    let member = place.found().await;
+    write(&member, "alice").await;
+    disk.fails_syncs.store(true, Ordering::SeqCst);
+    let (answer, _) = tokio::join!(member.propose("test", create_user("bob")), soon("the end", member.fatal()));
+    assert!(answer.is_err(), "{answer:?}");
+
+    let (expire, real_timeout) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        std::thread::sleep(TIMEOUT);
+        expire.send(())
+    });
+    tokio::time::pause();
+    tokio::select! {
+        () = tokio::time::sleep(Duration::from_secs(10)) => {}
+        _ = real_timeout => panic!("a task of the member never waits"),
+    }
+}
+
 /// Flips a byte in the middle of each of these files.
 fn flip(place: &Place, files: &[PathBuf]) {
     assert!(!files.is_empty());
