@@ -4,6 +4,7 @@ import http.client
 import json
 import re
 import shutil
+import subprocess
 import threading
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
@@ -34,7 +35,7 @@ class Keycloak(ThreadingTCPServer):
         self.before_reply: Callable[[str], None] = lambda token: None
         """Called with the token of each refresh, after Keycloak has acted on it."""
         folder = lab.folder / "keycloak"
-        installed = run(REPOSITORY / "chaos-tests/keycloak.sh").splitlines()[-1]
+        installed = subprocess.check_output([REPOSITORY / "chaos-tests/keycloak.sh"], text=True).strip()
         shutil.copytree(installed, folder, ignore=shutil.ignore_patterns("data"))
         cleanup.callback(shutil.rmtree, folder)
         self._shell = ("ip", "netns", "exec", self.host.namespace, "env", "-i", f"PATH={folder}/bin:/usr/bin:/bin")
