@@ -6,6 +6,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -147,7 +148,13 @@ class Client:
         return str(self.status()["Self"]["Relay"])
 
     def reaches(self, address: str, within_secs: int) -> bool:
-        return attempt(*self._in_namespace, "ping", "-qc1", f"-w{within_secs}", address).returncode == 0
+        # ping gives up at once while the client has no route to a new peer.
+        deadline = time.monotonic() + within_secs
+        while (left := round(deadline - time.monotonic())) > 0:
+            if attempt(*self._in_namespace, "ping", "-qc1", f"-w{left}", address).returncode == 0:
+                return True
+            time.sleep(0.1)
+        return False
 
     def kill(self) -> None:
         """Sends the daemon SIGKILL."""
