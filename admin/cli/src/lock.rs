@@ -34,7 +34,7 @@ pub async fn run(command: LockCommand, ctx: &CommandContext) -> Result<(), Probl
             let status: LockStatus = ctx.client.get(PATH).await?;
             let question = format!(
                 "{} last reported enforcing the lock. Each loses all peers until you run tailscale lock local-disable \
-                 on it. If you have a secret, use tailscale lock disable instead. Discard the lock?",
+                 on it and restart tailscaled. If you have a secret, use tailscale lock disable instead. Discard the lock?",
                 counted(status.enforcing_nodes, "node")
             );
             if status.enabled && !ctx.require_confirmation(&question)? {

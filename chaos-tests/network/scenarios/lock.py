@@ -145,6 +145,7 @@ def _commands(net: LockedTailnet) -> None:
     _trusted_keys(net)
     _revocation(net)
     _disable(net)
+    _reset(net)
 
 
 def _new_node(net: LockedTailnet) -> None:
@@ -224,6 +225,9 @@ def _revocation(net: LockedTailnet) -> None:
     cosign = net.lock(first, "revoke-keys", _key(stolen)).split()[-1]
     net.lock(second, "revoke-keys", "--finish", net.lock(second, "revoke-keys", "--cosign", cosign).split()[-1])
     require(other.tailscale("lock", "status"), "LOCKED OUT")
+    # A client shows the new head at once, but filters its peers only after one more request.
+    key = other.status()["Self"]["PublicKey"]
+    wait_until("all drop c4", lambda: next((it.name for it in net.clients if key in it.status()["Peer"]), None), 10)
     net.expect_isolated(other)
     net.sign_all()
 
@@ -241,14 +245,40 @@ def _disable(net: LockedTailnet) -> None:
     net.await_one_head()
     net.await_traffic()
 
-    clients, net.clients = net.clients, []
-    net.lock(absent, "local-disable")
-    for client in clients[:3]:
-        client.tailscale("lock", "local-disable")
+
+def _reset(net: LockedTailnet) -> None:
+    *prepared, left_out = net.clients
+    for client in prepared:
+        _disable_locally(client)
+    if net.kills:
+        leader = cluster.wait_until_healthy(net.members)
+        with leader.member_killed():
+            cluster.wait_until_connected([member for member in net.members if member is not leader])
+        cluster.wait_until_healthy(net.members)
     net.member.run("hsraft lock reset --force")
-    net.clients = clients
+    net.clients = prepared
     net.add_client(6)
     net.await_traffic()
+    # It keeps the peers that it has verified until its next full map.
+    left_out.restart()
+    wait_until("c4 has lost its peers", lambda: "it has not" if left_out.status()["Peer"] else None, 60)
+    net.expect_isolated(left_out)
+
+    _disable_locally(left_out)
+    net.clients.append(left_out)
+    net.await_one_head()
+    net.await_traffic()
+
+
+def _disable_locally(client: Client) -> None:
+    """A full map that arrives before the restart makes the client forget the command."""
+
+    def obstacle() -> str | None:
+        client.tailscale("lock", "local-disable")
+        client.restart()
+        return _head(client) or None
+
+    wait_until(f"{client.name} has disabled its lock", obstacle, 60)
 
 
 def restore(context: Context) -> None:
