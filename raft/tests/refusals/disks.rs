@@ -203,6 +203,7 @@ async fn failed_sync_stops_the_member() {
 
 /// A paused clock advances only while all tasks wait, so a busy loop keeps the sleep from ending.
 #[tokio::test]
+#[expect(clippy::disallowed_methods, reason = "the timeout must expire while tokio's clock is paused")]
 async fn no_task_stays_busy_after_the_leaders_engine_stops() {
     let (disk, world) = Moody::world();
     let place = Place { world, ..Place::new("hs1") };
