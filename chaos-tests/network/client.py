@@ -156,6 +156,12 @@ class Client:
             time.sleep(0.1)
         return False
 
+    def stop(self) -> None:
+        """Lets the daemon shut down, as systemd does."""
+        assert self._daemon is not None
+        self._daemon.terminate()
+        self._daemon.wait(timeout=60)
+
     def kill(self) -> None:
         """Sends the daemon SIGKILL."""
         if self._daemon is not None:

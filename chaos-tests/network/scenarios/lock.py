@@ -275,6 +275,7 @@ def _disable_locally(client: Client) -> None:
 
     def obstacle() -> str | None:
         client.tailscale("lock", "local-disable")
+        client.stop()
         client.restart()
         return _head(client) or None
 
