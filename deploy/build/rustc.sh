@@ -3,7 +3,8 @@
 case " $* " in
 *" --test "*)
     # Unit tests compile their whole crate a second time, and optimising it again takes minutes to save seconds.
-    exec "$@" -C opt-level=0
+    # With fewer units than modules, rustc merges them by size, so a function that grows can regroup and recompile most.
+    exec "$@" -C opt-level=0 -C codegen-units=4096
     ;;
 *" opt-level=2 "*" debug-assertions=on "*)
     # Inlining and its clean-up give most of the speed of LLVM's full pipeline in half of its time. Level 1 is no
