@@ -34,7 +34,7 @@ help:
 	@echo "make network  test the package with real clients on machines with delay, NAT and slow links (root; hours)"
 	@echo "make soak     run five members of the package under load and random faults; the report is in soak.md (root; two hours)"
 	@echo "make keycloak install Keycloak and run it at http://127.0.0.1:$(KEYCLOAK_PORT), with the user and password admin"
-	@echo "make bench    measure failover on limited uplinks, 10,000 clients, services and the relay (20 minutes)"
+	@echo "make bench    measure failover on limited uplinks, 10,000 clients, services and the relay (about half an hour)"
 	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (about an hour)"
 	@echo "make fuzz     run each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" sets the time and targets"
 	@echo "make sim      run 200 seeds of the simulation (minutes)"

@@ -14,7 +14,7 @@ run)
     remains="three members on this machine, until you run: make stop"
     ;;
 check)
-    time="20 minutes the first time, then 3"
+    time="20 minutes the first time, then 4"
     packages+=", Python" cached+=", cargo-nextest"
     ;;
 test)
