@@ -51,6 +51,7 @@ pub const ALL: &[Mutant] = &[
     mutant("vote-dials-anew", "far-leader-killed", "each vote opens a connection, within the election timeout"),
     mutant("append-deadline", "large-write-on-slow-uplink", "an append must be answered within the election timeout, whatever its size"),
     mutant("stall-reported-healthy", "large-write-on-slow-uplink", "entries that do not commit leave the status \"healthy\""),
+    mutant("heartbeats-wait-for-handshake", "ca-rotation-on-full-uplink", "a new certificate stops heartbeats until the leader has reconnected"),
     mutant("heartbeat-waits-for-disk", "followers-have-slow-disks", "a heartbeat is answered only when earlier entries are synced"),
     mutant("lone-leader-sends-heartbeats", "partial-partition-without-successor", "a leader without a quorum keeps its last follower from voting"),
     mutant("private-address-advertised", "member-isolated", "a member behind NAT joins with the address of its interface"),

@@ -86,6 +86,11 @@ pub fn all() -> Vec<Script> {
             .once(1_000, LEADER, large_write())
             .writes_pause_at_most(9_500)
             .leader_reports(&[Quorum::Available, Quorum::Slow]),
+        // The followers renew their certificates just as the uplink fills, before the timing has adapted. The run lasts
+        // until the old connections have closed.
+        Script { keeps_leader: true, ..Script::across_clouds("ca-rotation-on-full-uplink", 3, 30, 24_000) }
+            .maintain(1_000, RotateCa)
+            .once(1_060, LEADER, large_write()),
         // No entry is answered for half a minute, so the lease rests on heartbeats, which take longer than their interval.
         Script::across_clouds("long-transfer-far-away", 3, 250, 2_000)
             .once(1_000, LEADER, LargeWrite { bytes: 1_000_000, uplink_kbit: 500 })
@@ -150,6 +155,8 @@ pub struct Script {
     pub pause_max: Option<Duration>,
     /// All that the leader reports, in the order of first appearance.
     pub quorums: Option<&'static [Quorum]>,
+    /// No election may take place.
+    pub keeps_leader: bool,
 }
 
 impl Script {
@@ -168,6 +175,7 @@ impl Script {
             maintenance: Vec::new(),
             pause_max: None,
             quorums: None,
+            keeps_leader: false,
         }
     }
 

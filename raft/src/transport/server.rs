@@ -1,10 +1,10 @@
 //! The gRPC service for other members.
 
-use std::{pin::Pin, sync::Arc};
+use std::{pin::Pin, sync::Arc, time::Duration};
 
 use bytes::BytesMut;
 use futures::{Stream, StreamExt, stream};
-use state_machine::{MemberId, MemberState};
+use state_machine::{MemberId, MemberState, mutants};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -22,6 +22,10 @@ use crate::{
         proto::{Frame, peers_server::Peers},
     },
 };
+
+/// Heartbeats continue for this long on a connection that is closing, while the caller's probes open the next one. On a
+/// full uplink that takes longer than the election timeout, and in a CA rotation all followers close at once.
+const HEARTBEAT_LINGER: Duration = Duration::from_secs(20);
 
 /// Answers other members.
 #[derive(Clone)]
@@ -76,7 +80,13 @@ impl Peers for PeerService {
             return Ok(Response::new(Box::pin(stream::empty())));
         };
         let are_heartbeats = first.kind == PeerMethod::Heartbeat as u32;
-        let frames = stream::iter([Ok(first)]).chain(frames.take_until(leaving.cancelled_owned())).boxed();
+        let end = async move {
+            leaving.cancelled().await;
+            if are_heartbeats && !mutants::is_active("heartbeats-wait-for-handshake") {
+                tokio::time::sleep(HEARTBEAT_LINGER).await;
+            }
+        };
+        let frames = stream::iter([Ok(first)]).chain(frames.take_until(end)).boxed();
         let requests = stream::unfold((frames, core.clone()), move |(mut frames, core)| async move {
             let data = frames.next().await?.ok()?.into_data();
             core.health.note_append(from);
