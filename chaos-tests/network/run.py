@@ -98,6 +98,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "bad-address": bad_address.run,
     "backup": slow_links.upload_backup,
     "relay": slow_links.fill_uplink_with_relay_traffic,
+    "ca-rotation": slow_links.rotate_ca_on_full_uplink,
     "catch-up": slow_links.catch_up,
     "policy": slow_links.commit_policies,
     "health": health.run,

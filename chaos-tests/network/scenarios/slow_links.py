@@ -27,6 +27,7 @@ BACKUP_BYTES = 5_000_000
 BUCKET_HOST_NUMBER = 100
 WITH_CREDENTIALS = f"set -a; . {SERVICE_ENVIRONMENT};"
 RELAY_SECS = 60
+OLD_CONNECTIONS_CLOSE_SECS = 30
 # The share of its rate from which an uplink counts as full.
 FULL = 0.95
 
@@ -130,17 +131,7 @@ def fill_uplink_with_relay_traffic(context: Context) -> None:
     members = cluster.form(context.lab, 3)
     relay, network = members[0], context.lab.network
     cluster.settle(context.lab, members, SLOW)
-    first, second = clients = [context.start_client(number, near=relay) for number in (1, 2)]
-    for client in clients:
-        client.log_in(relay)
-    if not first.reaches(second.tailnet_address(), within_secs=30):
-        raise ScenarioError("the clients do not reach each other")
-    if (homes := {client.home_relay() for client in clients}) != {relay.name}:
-        raise ScenarioError(f"the clients are near {relay.name}, but their home relays are {homes}")
-    cluster.make_leader(members, relay)
-
-    # Together they offer twice what the uplink carries.
-    there, back = Stream(first, second, SLOW_MBIT), Stream(second, first, SLOW_MBIT)
+    there, back = _streams_through_leader(context, members, relay)
     writer, term = Writer(), relay.status()["summary"]["term"]
     with writer.steadily(members), there.flowing(), back.flowing():
         began, sent_before = time.monotonic(), network.uplink_bytes(relay.host)
@@ -155,6 +146,47 @@ def fill_uplink_with_relay_traffic(context: Context) -> None:
     _report_writes(context, writer, members, failed_goal=0)
     if used < FULL or relayed < 0.5:
         raise ScenarioError(f"relay traffic did not fill the uplink: {used:.0%} used, {relayed:.0%} relayed")
+
+
+def rotate_ca_on_full_uplink(context: Context) -> None:
+    members = cluster.form(context.lab, 3)
+    leader = members[0]
+    cluster.settle(context.lab, members, SLOW)
+    there, back = _streams_through_leader(context, members, leader)
+    writer, term = Writer(), leader.status()["summary"]["term"]
+    with writer.steadily(members):
+        for run in range(context.lab.options.runs):
+            there.received_bytes = back.received_bytes = 0
+            # The uplink fills just as the rotation begins, so the timing has not adapted to its queue.
+            with there.flowing(), back.flowing():
+                began = time.monotonic()
+                members[run % len(members)].run("hsraft cert rotate-ca --force")
+                context.results.seconds("CA rotation", time.monotonic() - began)
+                time.sleep(OLD_CONNECTIONS_CLOSE_SECS)
+            relayed = (there.received_bytes + back.received_bytes) / ((time.monotonic() - began) * SLOW_MBIT * 1e6 / 8)
+            if relayed < 0.5:
+                raise ScenarioError(f"only {relayed:.0%} of the uplink's rate reached the clients")
+            pause = max(writer.longest_pause([member], began) for member in members)
+            context.results.seconds("longest pause at any member", pause)
+            time.sleep(cluster.ADAPTATION_SECS)
+    cluster.wait_until_healthy(members)
+    context.results.count("elections", leader.status()["summary"]["term"] - term, goal=0)
+    _report_writes(context, writer, members, failed_goal=0)
+
+
+def _streams_through_leader(context: Context, members: Sequence[Machine], relay: Machine) -> tuple[Stream, Stream]:
+    """Makes `relay` the leader, and the home relay of two new clients."""
+    first, second = clients = [context.start_client(number, near=relay) for number in (1, 2)]
+    for client in clients:
+        client.log_in(relay)
+    if not first.reaches(second.tailnet_address(), within_secs=30):
+        raise ScenarioError("the clients do not reach each other")
+    if (homes := {client.home_relay() for client in clients}) != {relay.name}:
+        raise ScenarioError(f"the clients are near {relay.name}, but their home relays are {homes}")
+    cluster.make_leader(members, relay)
+
+    # Together they offer twice what the uplink carries.
+    return Stream(first, second, SLOW_MBIT), Stream(second, first, SLOW_MBIT)
 
 
 def _commit_policy(context: Context, members: Sequence[Machine], member: Machine, text: str) -> float:
