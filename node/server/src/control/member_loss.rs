@@ -164,7 +164,7 @@ fn holds_streams(state: &State, member: MemberId) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use raft::ReplicationProgress;
     use state_machine::{
         ApplyContext, ClientRegistration, JoinToken, Member, MemberRole, NodeId, PresenceChange, Revision, SessionId,
@@ -177,7 +177,7 @@ mod tests {
     const NOW: Timestamp = Timestamp(1_800_000_000_000);
 
     /// Two members, and one node connected to the second.
-    fn tailnet() -> State {
+    pub fn tailnet() -> State {
         let mut state = State::default();
         let named = |id: u64, name: &str| Member { id: MemberId(id), name: name.to_owned(), ..Member::default() };
         let token = JoinToken {

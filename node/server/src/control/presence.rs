@@ -11,8 +11,11 @@ use std::{
 };
 
 use raft::Cluster;
-use state_machine::{Command, NodeId, PresenceChange, SessionId, mutants};
-use tokio::sync::{Notify, oneshot};
+use state_machine::{Command, MemberId, NodeId, PresenceChange, SessionId, State, mutants};
+use tokio::{
+    sync::{Notify, oneshot},
+    time::{Instant, timeout_at},
+};
 
 use crate::observe::Metrics;
 
@@ -25,6 +28,9 @@ const BURST_GAP: Duration = Duration::from_millis(250);
 const BURST_CHANGES_MIN: usize = 16;
 /// After a command that failed.
 const RETRY: Duration = Duration::from_millis(250);
+/// Between two comparisons of the state with the open streams. The first must not come sooner: a client of the previous
+/// run may need this long to reconnect, and stays online meanwhile.
+const RECONCILE_EVERY: Duration = state_machine::Presence::CLIENT_TIMEOUT;
 
 /// Where streams are announced. Cheap to clone.
 #[derive(Clone)]
@@ -32,9 +38,11 @@ pub struct Presence {
     shared: Arc<PresenceQueue>,
 }
 
+#[derive(Default)]
 struct PresenceQueue {
     /// At most two entries a stream, so the number of streams bounds it.
     waiting: Mutex<Vec<PendingChange>>,
+    open: Mutex<BTreeSet<SessionId>>,
     news: Notify,
     committed: Notify,
     /// Whether a batch is under way.
@@ -49,14 +57,7 @@ struct PendingChange {
 impl Presence {
     /// Starts the reporting task; the future runs until it is dropped.
     pub fn start(cluster: Cluster, by: String, metrics: Metrics) -> (Presence, impl Future<Output = ()>) {
-        let presence = Presence {
-            shared: Arc::new(PresenceQueue {
-                waiting: Mutex::default(),
-                news: Notify::new(),
-                committed: Notify::new(),
-                is_proposing: false.into(),
-            }),
-        };
+        let presence = Presence { shared: Arc::default() };
         let task = send_changes(cluster, by, metrics, presence.shared.clone());
         (presence, task)
     }
@@ -64,6 +65,7 @@ impl Presence {
     /// A stream was opened. The receiver hears when the cluster knows.
     pub fn opened(&self, node: NodeId, session: SessionId) -> oneshot::Receiver<()> {
         let (committed, receiver) = oneshot::channel();
+        self.shared.open.lock().expect("no panic while locked").insert(session);
         self.push(PresenceChange { node, session, here: true }, Some(committed));
         receiver
     }
@@ -73,6 +75,7 @@ impl Presence {
         if mutants::is_active("goodbye-lost") {
             return;
         }
+        self.shared.open.lock().expect("no panic while locked").remove(&session);
         self.push(PresenceChange { node, session, here: false }, None);
     }
 
@@ -99,7 +102,12 @@ impl Presence {
 
 async fn send_changes(cluster: Cluster, by: String, metrics: Metrics, shared: Arc<PresenceQueue>) {
     clear_stale_sessions(&cluster, &by, &shared).await;
+    let mut reconcile_at = Instant::now() + RECONCILE_EVERY;
     loop {
+        if Instant::now() >= reconcile_at {
+            close_unknown_sessions(&cluster.latest(), cluster.me(), &shared);
+            reconcile_at = Instant::now() + RECONCILE_EVERY;
+        }
         let mut batch: Vec<PendingChange> = {
             let mut waiting = shared.waiting.lock().expect("no panic while locked");
             let length = waiting.len().min(BATCH_MAX);
@@ -107,7 +115,7 @@ async fn send_changes(cluster: Cluster, by: String, metrics: Metrics, shared: Ar
             waiting.drain(..length).collect()
         };
         if batch.is_empty() {
-            shared.news.notified().await;
+            let _ = timeout_at(reconcile_at, shared.news.notified()).await;
             continue;
         }
         let changes: Vec<PresenceChange> = batch.iter().map(|one| one.change).collect();
@@ -144,11 +152,23 @@ fn drop_ended_streams(waiting: &mut Vec<PendingChange>) {
     waiting.retain(|one| !ended.contains(&one.change.session));
 }
 
+/// Ends the streams that the state lists at this member and that it does not have. A stream of the previous run can enter
+/// its state after the start, while it catches up, and so can a proposal that had timed out.
+fn close_unknown_sessions(state: &State, member: MemberId, shared: &PresenceQueue) {
+    let open = shared.open.lock().expect("no panic while locked");
+    let unknown = state.presences().iter().filter_map(|(node, presence)| {
+        let session = presence.session.filter(|session| session.member == member && !open.contains(&session.id))?;
+        let change = PresenceChange { node: *node, session: session.id, here: false };
+        Some(PendingChange { change, committed: None })
+    });
+    shared.waiting.lock().expect("no panic while locked").extend(unknown);
+}
+
 /// A member that crashed has left streams in the state that no longer exist. Their nodes get the long grace, because
 /// their clients are reconnecting.
 async fn clear_stale_sessions(cluster: &Cluster, by: &str, shared: &PresenceQueue) {
     let member = cluster.me();
-    let left_behind = |state: &state_machine::State| {
+    let left_behind = |state: &State| {
         state.presences().values().any(|presence| presence.session.is_some_and(|session| session.member == member))
     };
     let mut is_logged = false;
@@ -163,5 +183,29 @@ async fn clear_stale_sessions(cluster: &Cluster, by: &str, shared: &PresenceQueu
                 tokio::time::sleep(RETRY).await;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::member_loss::tests::tailnet;
+
+    #[test]
+    fn a_member_closes_only_its_own_sessions_that_have_no_stream() {
+        let (state, presence) = (tailnet(), Presence { shared: Arc::default() });
+        let closed_by = |member| -> Vec<PresenceChange> {
+            presence.shared.waiting.lock().unwrap().clear();
+            close_unknown_sessions(&state, MemberId(member), &presence.shared);
+            presence.shared.waiting.lock().unwrap().iter().map(|pending| pending.change).collect()
+        };
+        let (node, session) = (NodeId(1), SessionId(5));
+        let end = PresenceChange { node, session, here: false };
+        assert_eq!(closed_by(1), [], "the session is at another member");
+        assert_eq!(closed_by(3), [end], "the session is of the previous run");
+        drop(presence.opened(node, session));
+        assert_eq!(closed_by(3), []);
+        presence.closed(node, session);
+        assert_eq!(closed_by(3), [end], "its start was applied again after its end");
     }
 }
