@@ -18,7 +18,7 @@ check)
     packages+=", Python" cached+=", cargo-nextest"
     ;;
 test)
-    time="65 minutes the first time, then 30"
+    time="70 to 110 minutes the first time, then 35 to 80, depending on the processor"
     packages+=", Python, pip, Go, iproute2, procps, ssh, openssl"
     cached+=", cargo-nextest, tailscaled, helm, schemathesis, kubernetes-validate"
     ;;
