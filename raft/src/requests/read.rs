@@ -69,7 +69,8 @@ impl MemberCore {
                 };
                 let answer = tokio::select! { biased;
                     answer = deadline.run(attempt) => answer,
-                    _ = leadership.wait_for(|now| now.alone) => continue,
+                    // The former leader may never answer.
+                    _ = leadership.wait_for(|now| now.alone || now.leader.is_some_and(|new| new != leader)) => continue,
                 };
                 match answer {
                     Some(Ok(index)) => return self.at_least(Revision(index), &deadline).await,
