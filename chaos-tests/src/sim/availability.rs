@@ -2,9 +2,29 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use raft::Quorum;
+use raft::{Cluster, Quorum};
 
-use super::{run::Simulation, trace};
+use super::{maintenance::MaintenanceTask, run::Simulation, trace};
+use crate::workload::SimulationContext;
+
+/// Several round trips, but less than what remains of the timeout of a request to the former leader.
+const READ_AFTER_ELECTION: Duration = Duration::from_millis(400);
+const READ_IN_TIME: &str = "read during a failover";
+
+/// Counts a read that starts under one leader and succeeds soon after this member learns of the next.
+pub async fn read_during_failover(cluster: &Cluster, shared: &SimulationContext) -> Result<(), String> {
+    let former = cluster.leader().ok_or("no leader is known")?;
+    let limit = async {
+        _ = cluster.watch_status().wait_for(|status| status.leader.is_some_and(|leader| leader != former)).await;
+        tokio::time::sleep(READ_AFTER_ELECTION).await;
+    };
+    tokio::select! { biased;
+        read = cluster.confirm() => read.map_err(|error| error.to_string())?,
+        () = limit => return Err("the read is still pending".into()),
+    };
+    shared.count_maintenance(READ_IN_TIME);
+    Ok(())
+}
 
 /// What was seen so far.
 #[derive(Debug, Default)]
@@ -43,6 +63,13 @@ impl Availability {
         }
         if script.keeps_leader && self.terms.len() > 1 {
             return Err(format!("the leader stays: there was an election, the terms are {:?}", self.terms));
+        }
+        if script.maintenance.iter().any(|(_, task)| *task == MaintenanceTask::ReadDuringFailover) {
+            let in_time = simulation.shared.upkeep.borrow().get(READ_IN_TIME).copied().unwrap_or_default();
+            let followers = script.members - 1;
+            if in_time < followers {
+                return Err(format!("reads resume after an election: {in_time} of {followers} did so in time"));
+            }
         }
         match script.quorums.filter(|expected| *expected != self.quorums) {
             Some(expected) => Err(format!("the leader reports its quorum: {:?}, not {expected:?}", self.quorums)),

@@ -20,6 +20,8 @@ pub enum MaintenanceTask {
     RotateCa,
     RotateDataKey,
     RotateSealingKey,
+    /// A linearizable read at every running member, just after the leader has failed. Only for scripts.
+    ReadDuringFailover,
     /// The object store does not answer for so long.
     ObjectStoreOutage(Duration),
 }
@@ -85,6 +87,9 @@ impl Simulation<'_> {
                 (MaintenanceTask::RotateCa, Some(by), _) => _ = self.send(by, MemberCommand::RotateCa),
                 (MaintenanceTask::RotateDataKey, Some(by), _) => _ = self.send(by, MemberCommand::RotateDataKey),
                 (MaintenanceTask::RotateSealingKey, Some(by), _) => _ = self.send(by, MemberCommand::RotateSealingKey),
+                (MaintenanceTask::ReadDuringFailover, ..) => {
+                    up.iter().for_each(|member| _ = self.send(*member, MemberCommand::ReadDuringFailover));
+                }
                 // No member runs.
                 _ => {}
             }

@@ -11,7 +11,7 @@ use state_machine::{Command, MemberId, MemberRole, codes};
 use tokio::sync::mpsc;
 use world::World;
 
-use super::{host::Machine, net::SHARED_NAME, trace};
+use super::{availability, host::Machine, net::SHARED_NAME, trace};
 use crate::{
     client::Identity,
     workload::{
@@ -64,6 +64,7 @@ pub enum MemberCommand {
     RotateDataKey,
     /// Give all members another sealing key.
     RotateSealingKey,
+    ReadDuringFailover,
     /// Another policy than the one in force: the last change of a run.
     SetFinalPolicy,
     SetLargePolicy {
@@ -164,6 +165,7 @@ async fn execute(member_command: MemberCommand, machine: u64, cluster: Cluster, 
         MemberCommand::HandOver => cluster.transfer_leader(None).await.map_err(|error| error.to_string()),
         MemberCommand::CreateJoinToken { machine, replaces } => invite(&cluster, machine, replaces, &shared).await,
         MemberCommand::ShareJoinToken(machines) => invite_many(&cluster, &machines, &shared).await,
+        MemberCommand::ReadDuringFailover => availability::read_during_failover(&cluster, &shared).await,
         MemberCommand::SetFinalPolicy => operator::set_final_policy(&cluster, &shared).await,
         MemberCommand::SetLargePolicy { bytes, seed } => {
             return operator::set_large_policy(&cluster, machine, bytes, seed, &shared).await;

@@ -49,6 +49,7 @@ pub const ALL: &[Mutant] = &[
     mutant("fixed-timing", "election-after-round-trip-grew", "the timing does not follow the network"),
     mutant("late-heartbeat-dropped", "long-transfer-far-away", "the answer to a heartbeat is dropped after one heartbeat interval"),
     mutant("vote-dials-anew", "far-leader-killed", "each vote opens a connection, within the election timeout"),
+    mutant("read-waits-for-former-leader", "read-during-failover", "a pending read is not repeated when a new leader is known"),
     mutant("append-deadline", "large-write-on-slow-uplink", "an append must be answered within the election timeout, whatever its size"),
     mutant("stall-reported-healthy", "large-write-on-slow-uplink", "entries that do not commit leave the status \"healthy\""),
     mutant("heartbeats-wait-for-handshake", "ca-rotation-on-full-uplink", "a new certificate stops heartbeats until the leader has reconnected"),

@@ -10,7 +10,7 @@ use raft::Quorum;
 use super::{
     SeedClass, SimulationPlan,
     edge::Direction::{Inbound, Outbound},
-    maintenance::MaintenanceTask::{self, RotateCa, RotateSealingKey},
+    maintenance::MaintenanceTask::{self, ReadDuringFailover, RotateCa, RotateSealingKey},
     partial_failures::{
         DAY_MS,
         PartialFailure::{self, *},
@@ -81,6 +81,10 @@ pub fn all() -> Vec<Script> {
             .once(5_000, BusiestWithGoDevices, isolate(70_000)),
         Script::across_clouds("far-leader-killed", 3, 250, 6_000)
             .once(5_000, LEADER, kill(15_000)),
+        // Without power, the leader neither answers nor resets its connections.
+        Script::across_clouds("read-during-failover", 3, 30, 6_000)
+            .once(5_000, LEADER, power_loss(5_000))
+            .maintain(5_100, ReadDuringFailover),
         // The two copies need 7.9 s. The queue on the uplink appears at once, and must not end the leader's lease.
         Script::across_clouds("large-write-on-slow-uplink", 3, 1, 20_000)
             .once(1_000, LEADER, large_write())

@@ -67,10 +67,11 @@ impl MemberCore {
                 let attempt = async {
                     if leader == self.me { self.read_index_here().await } else { self.read_index_of(leader).await }
                 };
+                let is_new = |other| other != leader && !mutants::is_active("read-waits-for-former-leader");
                 let answer = tokio::select! { biased;
                     answer = deadline.run(attempt) => answer,
                     // The former leader may never answer.
-                    _ = leadership.wait_for(|now| now.alone || now.leader.is_some_and(|new| new != leader)) => continue,
+                    _ = leadership.wait_for(|now| now.alone || now.leader.is_some_and(is_new)) => continue,
                 };
                 match answer {
                     Some(Ok(index)) => return self.at_least(Revision(index), &deadline).await,
