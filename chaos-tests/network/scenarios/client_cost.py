@@ -76,8 +76,8 @@ def clone(tailnet: Tailnet) -> None:
                 "`status`": partial(_names_clone, observer, "hsraft status", original),
                 "the metric": lambda: any(member.metric("hsraft_node_duplicated") for member in tailnet.members),
             }
-            if early := [name for name, shows in signs.items() if shows()]:
-                raise ScenarioError(f"{early} report a clone before there is one")
+            if early := _clone_reports(signs):
+                raise ScenarioError(f"{early} before there is one")
 
             entries, began = observer.metric("hsraft_raft_last_log_index"), time.monotonic()
             copy.restart(state_of=original)
@@ -93,6 +93,13 @@ def clone(tailnet: Tailnet) -> None:
             results.rate(f"log entries in the first minute, {where}", rate, "/s", goal=1)
             for name, secs in told.items():
                 results.seconds(f"until {name} reports it, {where}", secs, CLONE_SECS)
+        # Members update the metric every two seconds, and the next round can begin sooner.
+        wait_until("the deleted node is no longer reported", partial(_clone_reports, signs), 10)
+
+
+def _clone_reports(signs: dict[str, Callable[[], bool]]) -> str | None:
+    names = [name for name, shows in signs.items() if shows()]
+    return f"a clone is reported by {' and '.join(names)}" if names else None
 
 
 def _names_clone(member: Machine, command: str, client: Client) -> bool:
