@@ -5,8 +5,6 @@ use std::{path::Path, sync::Arc, time::Duration};
 use world::Disk;
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// Trimming walks the whole heap, so a member at rest does not do it.
-const GROWTH_KB: u64 = 8 * 1024;
 
 /// Must run before the process has threads.
 ///
@@ -47,12 +45,18 @@ async fn watch_growth(resident_kb: impl Fn() -> Option<u64>, trim: impl AsyncFn(
     loop {
         tokio::time::sleep(CHECK_EVERY).await;
         let Some(now) = resident_kb() else { continue };
-        if now > trimmed + GROWTH_KB && now < before + GROWTH_KB {
+        let growth = significant_growth_kb(now);
+        if now > trimmed + growth && now < before + growth {
             trim().await;
             trimmed = resident_kb().unwrap_or(now);
         }
         (trimmed, before) = (trimmed.min(now), now);
     }
+}
+
+/// Trimming walks the whole heap, so a member at rest does not do it, and a small one can afford it sooner.
+fn significant_growth_kb(resident_kb: u64) -> u64 {
+    (resident_kb / 32).clamp(1024, 8 * 1024)
 }
 
 fn resident_kb(disk: &dyn Disk) -> Option<u64> {
@@ -77,15 +81,25 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn the_heap_is_trimmed_once_after_each_burst() {
-        let megabytes = [1, 1, 100, 200, 201, 202, 202, 300, 300, 300];
+    /// The indexes of the sizes at which the heap is trimmed.
+    async fn trims(megabytes: &[u64]) -> Vec<usize> {
         let (begun, trims) = (tokio::time::Instant::now(), RefCell::new(Vec::new()));
         let step = || (begun.elapsed().as_secs() / CHECK_EVERY.as_secs()) as usize;
         let watch =
             watch_growth(|| megabytes.get(step()).map(|mb| mb * 1024), async || trims.borrow_mut().push(step()));
         let _ = tokio::time::timeout(CHECK_EVERY * 20, watch).await;
-        assert_eq!(*trims.borrow(), [4, 8]);
+        trims.into_inner()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_small_heap_is_trimmed_after_less_growth() {
+        assert_eq!(trims(&[0, 68, 68, 69, 73, 73, 73]).await, [2, 5]);
+        assert_eq!(trims(&[0, 968, 968, 969, 973, 973, 977]).await, [2, 6]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_heap_is_trimmed_once_after_each_burst() {
+        assert_eq!(trims(&[1, 1, 100, 200, 201, 202, 202, 300, 300, 300]).await, [4, 8]);
         assert!(resident_kb(&*world::real::world().disk).is_some_and(|kb| kb > 0));
     }
 }
