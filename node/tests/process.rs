@@ -5,6 +5,8 @@
 mod backup;
 #[path = "process/check.rs"]
 mod check;
+#[path = "../../raft/tests/common/held_port.rs"]
+mod held_port;
 #[path = "process/language.rs"]
 mod language;
 #[path = "process/logs.rs"]

@@ -5,10 +5,19 @@ use std::{os::unix::process::ExitStatusExt, path::PathBuf};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::*;
+use super::{held_port::HeldPort, *};
 
 fn config(name: &str, more: &str) -> String {
     format!("{}{more}dns: {{magic_dns: false}}\n", BASE.replace("name: hs1", &format!("name: {name}")))
+}
+
+/// `hsraft serve` with the listen address that `variable` sets on a reserved port.
+fn serve_on(variable: &str, port: &HeldPort) -> impl FnOnce(&Path) -> Command {
+    move |config| {
+        let mut command = serve(config);
+        command.env(variable, port.address().to_string());
+        command
+    }
 }
 
 pub(super) async fn json(at: &Process, words: &[&str]) -> Value {
@@ -45,7 +54,11 @@ fn join(join_token: &Value) -> impl FnOnce(&Path) -> Command {
 
 /// Three that vote, and the line in which the first says where it serves.
 pub(super) async fn three(more: &str) -> ([Process; 3], String) {
-    let mut one = Process::start(tempfile::tempdir().unwrap(), &config("hs1", more), serve).await;
+    three_with(more, serve).await
+}
+
+async fn three_with(more: &str, first: impl FnOnce(&Path) -> Command) -> ([Process; 3], String) {
+    let mut one = Process::start(tempfile::tempdir().unwrap(), &config("hs1", more), first).await;
     let line = one.wait_for_log(&["serving", "client_addr"]).await;
     let two = joins(tempfile::tempdir().unwrap(), "hs2", more, &one).await;
     let three = joins(tempfile::tempdir().unwrap(), "hs3", more, &two).await;
@@ -69,7 +82,8 @@ async fn until(address: &str, path: &str, wanted: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_says_why_its_client_port_is_closed() {
-    let (mut members, line) = three("").await;
+    let port = HeldPort::taken();
+    let (mut members, line) = three_with("", serve_on("HSRAFT_LISTEN_ADDR", &port)).await;
     let (clients, metrics) = (address(&line, "client_addr"), address(&line, "metrics_addr"));
     let net = world::real::world().net;
     let page = until(&metrics, "/readyz/client_port", "[+]client_port ok").await;
@@ -117,9 +131,12 @@ async fn stop(process: &mut Process) {
 /// Who called it in may think better of it while nobody answers; there is nobody yet to take leave of.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newcomer_that_nobody_answers_ends_by_the_signal() {
+    let port = HeldPort::taken();
+    let serve = serve_on("HSRAFT_CLUSTER_PEER_LISTEN_ADDR", &port);
     let mut one = Process::start(tempfile::tempdir().unwrap(), &config("hs1", ""), serve).await;
     one.wait_for_log(&["serving", "client_addr"]).await;
     let join_token = json(&one, &["token", "create", "--name", "hs2"]).await;
+    assert_eq!(join_token["addresses"][0], port.address().to_string());
     stop(&mut one).await;
     let mut two = Process::start(tempfile::tempdir().unwrap(), &config("hs2", ""), join(&join_token)).await;
     two.wait_for_log(&["join failed; retrying"]).await;

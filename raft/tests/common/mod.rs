@@ -2,9 +2,11 @@
 #![allow(dead_code, reason = "each test file uses a part")]
 
 pub mod clocks;
+mod held_port;
 
 use std::{future::Future, path::Path, time::Duration};
 
+use held_port::HeldPort;
 use raft::{AppliedCommand, Cluster, Options, RaftStatus, StartError, StartMode, Timing};
 use state_machine::{Command, MemberRole, Outcome};
 use world::World;
@@ -31,22 +33,6 @@ pub struct Place {
     pub auto_remove_after: Option<Duration>,
     /// Where it is at every start; none: at another port each time, as if it had moved.
     pub port: Option<HeldPort>,
-}
-
-/// A port of the loopback nobody else is given. It is bound and not listened at, so that a member can.
-pub struct HeldPort(tokio::net::TcpSocket);
-
-impl HeldPort {
-    pub fn taken() -> HeldPort {
-        let socket = tokio::net::TcpSocket::new_v4().unwrap();
-        socket.set_reuseaddr(true).unwrap();
-        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        HeldPort(socket)
-    }
-
-    fn number(&self) -> u16 {
-        self.0.local_addr().unwrap().port()
-    }
 }
 
 impl Place {
@@ -78,7 +64,7 @@ impl Place {
             data_dir: self.data_dir(),
             sealing_key: None,
             name: self.name.clone(),
-            peer_listen: ([127, 0, 0, 1], self.port.as_ref().map_or(0, HeldPort::number)).into(),
+            peer_listen: ([127, 0, 0, 1], self.port.as_ref().map_or(0, |port| port.address().port())).into(),
             peer_advertise: "127.0.0.1:0".into(),
             address_is_learned: false,
             timing: Timing::cautious(),

@@ -16,6 +16,8 @@ use tailcfg::{DiscoKey, MachineKey, NodeKey};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use world::World;
 
+use crate::held_port::HeldPort;
+
 pub const VERSION: u16 = 130;
 /// Whatever takes longer than this does not come.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
@@ -25,6 +27,8 @@ pub struct Member {
     pub server: Server,
     pub world: World,
     _folder: tempfile::TempDir,
+    /// A member closes this port while it is drained or has no quorum.
+    _client_port: HeldPort,
 }
 
 impl Member {
@@ -49,12 +53,14 @@ impl Member {
     pub async fn start_in(world: World, change: impl FnOnce(&mut Options)) -> Member {
         let folder = tempfile::tempdir().unwrap();
         let mut options = Options::new("hs1", folder.path());
+        let client_port = HeldPort::taken();
+        options.client_listen = client_port.address();
         options.timing = raft::Timing::cautious();
         // Nobody is spared by a slow goodbye here.
         options.limits.drain = Duration::from_secs(2);
         change(&mut options);
         let server = Server::start(options, world.clone()).await.unwrap();
-        Member { server, world, _folder: folder }
+        Member { server, world, _folder: folder, _client_port: client_port }
     }
 
     /// Ends the member as a crash would: nobody is told anything, but for its database, which this process must close.

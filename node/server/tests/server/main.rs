@@ -3,6 +3,8 @@
 //! One executable for all: each would be made of the whole server again, which costs minutes.
 
 mod common;
+#[path = "../../../../raft/tests/common/held_port.rs"]
+mod held_port;
 
 mod asked_to_log_in;
 mod behind_proxy;
