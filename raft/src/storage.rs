@@ -316,9 +316,9 @@ fn open_database(path: &Path, disk: &dyn Disk) -> Result<DB, OpenError> {
         let mut family = portable_options();
         family.set_block_based_table_factory(&blocks);
         // Small buffers, and more of them in a burst: a large one fills for hours, which looks like a leak.
-        let buffer_bytes = if env.is_some() { 16 << 20 } else { 4 << 20 };
+        let buffer_bytes = if env.is_some() { 16 << 20 } else { 2 << 20 };
         family.set_write_buffer_size(if table == Table::Meta { 1 << 20 } else { buffer_bytes });
-        family.set_max_write_buffer_number(8);
+        family.set_max_write_buffer_number(16);
         if env.is_some() {
             // Simulations run many short-lived members in one process: allocate memory in small blocks.
             family.set_arena_block_size(32 << 10);

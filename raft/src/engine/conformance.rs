@@ -66,11 +66,11 @@ async fn passes_openrafts_suite() {
     Suite::test_all(Builder).await.expect("the suite passes");
 }
 
-fn blanks(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Vec<Entry> {
+pub(super) fn blanks(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Vec<Entry> {
     indexes.map(|index| Entry { log_id: log_id(term, 1, index), payload: EntryPayload::Blank }).collect()
 }
 
-fn reopen(folder: &Path) -> Result<Log, OpenError> {
+pub(super) fn reopen(folder: &Path) -> Result<Log, OpenError> {
     open(folder).map(|(store, recovered)| Log::new(store, &recovered))
 }
 

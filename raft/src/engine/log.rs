@@ -35,6 +35,10 @@ const MESSAGE_BYTES: usize = 1 << 20;
 /// Bytes of written entries that are kept in memory.
 const TAIL_BYTES: usize = 8 << 20;
 
+/// Written entries that are kept in memory: two full AppendEntries messages. Small entries would not reach
+/// [`TAIL_BYTES`] before the next snapshot, although only a member that catches up reads the older ones.
+const TAIL_ENTRIES: usize = 2048;
+
 /// One entry of a member's log, for comparing logs of members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogEntryInfo {
@@ -107,7 +111,7 @@ impl LogCache {
 
     /// Drops the oldest entries that can be read from the database.
     fn trim(&mut self, written: u64) {
-        while self.tail_bytes > TAIL_BYTES
+        while (self.tail_bytes > TAIL_BYTES || self.tail.len() > TAIL_ENTRIES)
             && let Some(first) = self.tail.first_entry()
             && first.get().1 <= written
         {
@@ -332,5 +336,27 @@ impl RaftLogStorage<Types> for Log {
         self.store.write(changes).await?;
         world::failpoint!("log.purge.after", Err);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::conformance::{blanks, reopen};
+    use openraft::storage::RaftLogStorageExt;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn small_entries_leave_the_cache_once_written_and_stay_readable() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut log = reopen(folder.path()).unwrap();
+        log.blocking_append(blanks(1, 0..=4999)).await.unwrap();
+        assert_eq!(log.cache().tail.len(), 5000, "none was written when the cache was trimmed");
+        log.blocking_append(blanks(1, 5000..=5000)).await.unwrap();
+        assert_eq!(log.cache().tail.len(), TAIL_ENTRIES);
+        assert_eq!(log.try_get_log_entries(..).await.unwrap(), blanks(1, 0..=5000));
+
+        log.truncate_after(Some(blanks(1, 99..=99)[0].log_id)).await.unwrap();
+        log.blocking_append(blanks(2, 100..=101)).await.unwrap();
+        assert_eq!(log.try_get_log_entries(..).await.unwrap(), [blanks(1, 0..=99), blanks(2, 100..=101)].concat());
     }
 }
