@@ -6,8 +6,8 @@ cd "$(dirname "$0")/.."
 source deploy/build/common.sh
 
 # Members and machines leave the process group of their test, so they would survive one that is killed. This variable
-# identifies them.
-marker=HSRAFT_TEST_RUN=$$-$RANDOM$RANDOM
+# identifies them. Its name must not start with HSRAFT_: `hsraft lab` does not pass such variables to its members.
+marker=TEST_RUN_ID=$$-$RANDOM$RANDOM
 leftovers() { grep -lsxzF "$marker" /proc/[0-9]*/environ | cut -d / -f 3 || true; }
 stop_leftovers() {
     local signal processes

@@ -77,6 +77,8 @@ impl Shell {
             .arg("bash")
             .current_dir(checkout)
             .env_clear()
+            // run-tests.sh uses it to stop the members if this test is killed.
+            .envs(std::env::vars_os().filter(|(name, _)| name == "TEST_RUN_ID"))
             .env("HOME", checkout)
             .env("PATH", format!("{}/bin:{}", checkout.display(), std::env::var("PATH").unwrap()))
             // `make run` runs its real recipe, without the steps that have built the binary under test.
