@@ -48,8 +48,10 @@ def forward(device: int) -> None:
             time.sleep(BUSY_STEP)
         timeout = max(0.0, queue[0][0] - time.monotonic()) if queue else None
         readable = select.select([device, commands], [], [], timeout)[0]
+        packets = read_packets(device) if device in readable else []
+        # After reading: a packet that arrived meanwhile would otherwise be delivered early.
         now = time.monotonic()
-        for packet in read_packets(device) if device in readable else ():
+        for packet in packets:
             pair = packet[SOURCE_AND_DESTINATION]
             if packet[0] >> 4 == 4:
                 # When a delay shrinks, new packets must not overtake the queued ones.
