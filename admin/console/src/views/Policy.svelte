@@ -69,30 +69,61 @@
   let editor: PolicyEditor | undefined;
   let names = $state.raw<{ users: string[]; tags: string[] }>({ users: [], tags: [] });
 
-  async function read() {
+  let isGone = false;
+  let reads = 0;
+  let newest = { number: 0, text: '', etag: '' };
+
+  /** Reads overlap, and a late answer must not replace that of a later request. */
+  async function read(): Promise<{ text: string; etag: string }> {
+    const number = ++reads;
     const { data, headers } = await client.send<string>({ path: PATH, headers: { Accept: 'application/hujson' } });
-    return { text: data, etag: headers.get('etag') ?? '' };
+    if (number > newest.number) newest = { number, text: data, etag: headers.get('etag') ?? '' };
+    return newest;
   }
 
-  async function refresh() {
+  /** Whichever call succeeds first opens the editor: the first one may fail, or be slower than a later one. */
+  async function refresh(): Promise<void> {
     try {
-      const next = await read();
-      const wasEdited = isEdited;
-      inForce = next;
+      const [{ PolicyEditor }] = await Promise.all([import('../parts/editor'), read()]);
+      inForce = newest;
       problem = null;
+      if (isGone) return;
+      if (!editor) return await openEditor(PolicyEditor);
       // Whoever has typed nothing sees the new one; whoever has keeps their own and is told.
-      if (!wasEdited || text === next.text) {
-        base = next;
-        setText(next.text);
+      if (!isEdited || text === newest.text) {
+        base = newest;
+        setText(newest.text);
       }
     } catch (error) {
       problem = asProblem(error);
     }
   }
 
+  async function openEditor(Editor: typeof PolicyEditor): Promise<void> {
+    base = newest;
+    const draft = remembered(DRAFT, 'session');
+    text = draft && mayChange ? draft : newest.text;
+    if (text !== newest.text) {
+      // What others applied since the draft was begun is a conflict, as if the page had stayed open.
+      base = { text: newest.text, etag: remembered(DRAFT_ETAG, 'session') ?? '' };
+      changes.tell({ text: t.policy.draft });
+    }
+    editor = new Editor(host, {
+      text,
+      label: t.policy.editor,
+      names: () => namesIn(text, names.users, names.tags),
+      sections: SECTIONS,
+      phrases: t.editor,
+      onchange: (next) => (text = next),
+    });
+    const line = Number(router.route.query.get('line'));
+    if (Number.isInteger(line) && line > 0) editor.go({ line, column: 1 });
+    const [users, page] = await Promise.all([allUsers(), client.get<NodePage>(`${NODES}?limit=1&facets=true`)]);
+    names = { users: users.map(({ name }) => name), tags: (page.facets?.tags ?? []).map(({ name }) => name) };
+  }
+
   onMount(() => {
-    let isGone = false;
-    void begin().catch((error) => (problem = asProblem(error)));
+    void refresh();
     const end = cluster.listen(['policy'], () => void refresh());
     const leave = (event: BeforeUnloadEvent) => {
       keepDraft();
@@ -106,31 +137,6 @@
       window.removeEventListener('beforeunload', leave);
       editor?.destroy();
     };
-
-    async function begin() {
-      const [{ PolicyEditor }, first] = await Promise.all([import('../parts/editor'), read()]);
-      if (isGone) return;
-      [inForce, base] = [first, first];
-      const draft = remembered(DRAFT, 'session');
-      text = draft && mayChange ? draft : first.text;
-      if (text !== first.text) {
-        // What others applied since the draft was begun is a conflict, as if the page had stayed open.
-        base = { text: first.text, etag: remembered(DRAFT_ETAG, 'session') ?? '' };
-        changes.tell({ text: t.policy.draft });
-      }
-      editor = new PolicyEditor(host, {
-        text,
-        label: t.policy.editor,
-        names: () => namesIn(text, names.users, names.tags),
-        sections: SECTIONS,
-        phrases: t.editor,
-        onchange: (next) => (text = next),
-      });
-      const line = Number(router.route.query.get('line'));
-      if (Number.isInteger(line) && line > 0) editor.go({ line, column: 1 });
-      const [users, page] = await Promise.all([allUsers(), client.get<NodePage>(`${NODES}?limit=1&facets=true`)]);
-      names = { users: users.map(({ name }) => name), tags: (page.facets?.tags ?? []).map(({ name }) => name) };
-    }
   });
 
   function keepDraft() {

@@ -3,7 +3,7 @@
  * Nothing here is timed; `tests/measure` has the times.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Page } from 'playwright-core';
+import type { Page, Route } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Role, Users } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
@@ -352,6 +352,43 @@ describe('policy', () => {
     await press(page, 'Apply…');
     await submit(page);
     expect(await policyInForce()).toBe(policy('mine'));
+  });
+
+  const ACL = '**/api/v2/tailnet/-/acl*';
+
+  async function leaveDraft(): Promise<Page> {
+    const page = await visit('policy');
+    await paste(page, policy('unsaved'));
+    await go(page, 'users');
+    await see(page, 'h1', 'Users');
+    return page;
+  }
+
+  test('a draft is restored when the policy changes while the page loads', async () => {
+    const page = await leaveDraft();
+    const held: Route[] = [];
+    let isHolding = true;
+    await page.route(ACL, (route) => (isHolding ? void held.push(route) : route.continue()));
+    await go(page, 'policy');
+    await eventually(async () => expect(held).not.toHaveLength(0));
+    const stale = await held[0]!.fetch();
+    isHolding = false;
+    await setPolicy(policy('newer'));
+    await see(page, EDITOR, 'unsaved');
+    await see(page, '.overtaken');
+    for (const route of held) await route.fulfill({ response: stale });
+    await press(page, en.policy.discard);
+    await see(page, EDITOR, 'newer');
+  });
+
+  test('a draft is restored when the first read of the policy fails', async () => {
+    const page = await leaveDraft();
+    await page.route(ACL, (route) => route.fulfill({ status: 400, json: { message: 'not now' } }));
+    await go(page, 'policy');
+    await see(page, '.over', /not now/i);
+    await page.unroute(ACL);
+    await page.click('.over button');
+    await see(page, EDITOR, 'unsaved');
   });
 });
 
