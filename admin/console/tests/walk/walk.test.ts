@@ -9,7 +9,7 @@ import type { Role, Users } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
 import { zh } from '../../src/i18n/zh';
 import { go, LIVE, signIn } from './browser';
-import { eventually } from './cluster';
+import { eventually, PATIENCE } from './cluster';
 import {
   apiKeys,
   DIALOG,
@@ -370,7 +370,7 @@ describe('policy', () => {
     let isHolding = true;
     await page.route(ACL, (route) => (isHolding ? void held.push(route) : route.continue()));
     await go(page, 'policy');
-    await eventually(async () => expect(held).not.toHaveLength(0));
+    await expect.poll(() => held.length, { timeout: PATIENCE }).toBeGreaterThan(0);
     const stale = await held[0]!.fetch();
     isHolding = false;
     await setPolicy(policy('newer'));
