@@ -68,6 +68,7 @@
   let host: HTMLElement;
   let editor: PolicyEditor | undefined;
   let names = $state.raw<{ users: string[]; tags: string[] }>({ users: [], tags: [] });
+  let hasNames = false;
 
   let isGone = false;
   let reads = 0;
@@ -88,18 +89,20 @@
       inForce = newest;
       problem = null;
       if (isGone) return;
-      if (!editor) return await openEditor(PolicyEditor);
-      // Whoever has typed nothing sees the new one; whoever has keeps their own and is told.
-      if (!isEdited || text === newest.text) {
+      if (!editor) {
+        openEditor(PolicyEditor);
+      } else if (!isEdited || text === newest.text) {
+        // Whoever has typed nothing sees the new one; whoever has keeps their own and is told.
         base = newest;
         setText(newest.text);
       }
+      if (!hasNames) await readNames();
     } catch (error) {
       problem = asProblem(error);
     }
   }
 
-  async function openEditor(Editor: typeof PolicyEditor): Promise<void> {
+  function openEditor(Editor: typeof PolicyEditor): void {
     base = newest;
     const draft = remembered(DRAFT, 'session');
     text = draft && mayChange ? draft : newest.text;
@@ -118,8 +121,12 @@
     });
     const line = Number(router.route.query.get('line'));
     if (Number.isInteger(line) && line > 0) editor.go({ line, column: 1 });
+  }
+
+  async function readNames(): Promise<void> {
     const [users, page] = await Promise.all([allUsers(), client.get<NodePage>(`${NODES}?limit=1&facets=true`)]);
     names = { users: users.map(({ name }) => name), tags: (page.facets?.tags ?? []).map(({ name }) => name) };
+    hasNames = true;
   }
 
   onMount(() => {

@@ -37,6 +37,13 @@ afterEach(async ({ task }) => {
 
 afterAll(() => Promise.all([browser?.close(), lab.down()]));
 
+export const policy = (note: string, ports = '*') => `{
+  // ${note}
+  "tagOwners": {"tag:web": ["ann@"]},
+  "acls": [{"action": "accept", "src": ["ann@"], "dst": ["*:${ports}"]}],
+}
+`;
+
 export const setPolicy = (text: string) => lab.api('/api/v1/policy', { policy: text }, 'PUT');
 export const policyInForce = async () => (await lab.api<Policy>('/api/v1/policy?consistency=linearizable')).policy;
 export const newKey = async (json: object) => (await lab.api<OneApiKey>('/api/v1/apikey', json)).apiKey;

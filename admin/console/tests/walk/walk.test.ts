@@ -3,13 +3,13 @@
  * Nothing here is timed; `tests/measure` has the times.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Page, Route } from 'playwright-core';
+import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, test } from 'vitest';
 import type { Role, Users } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
 import { zh } from '../../src/i18n/zh';
 import { go, LIVE, signIn } from './browser';
-import { eventually, PATIENCE } from './cluster';
+import { eventually } from './cluster';
 import {
   apiKeys,
   DIALOG,
@@ -22,6 +22,7 @@ import {
   ODD,
   open,
   paste,
+  policy,
   policyInForce,
   press,
   SCREENS,
@@ -33,13 +34,6 @@ import {
   visit,
   visitAs,
 } from './steps';
-
-const policy = (note: string, ports = '*') => `{
-  // ${note}
-  "tagOwners": {"tag:web": ["ann@"]},
-  "acls": [{"action": "accept", "src": ["ann@"], "dst": ["*:${ports}"]}],
-}
-`;
 
 let router = '';
 
@@ -299,96 +293,6 @@ describe('daily work', () => {
     await see(page, '.record li', 'is leader');
     await page.getByRole('button', { name: 'Save report' }).scrollIntoViewIfNeeded();
     await inspect(page, 'drill');
-  });
-});
-
-describe('policy', () => {
-  test('errors at their line, completion, impact, the rule that decides, and the way back', async () => {
-    const before = await policyInForce();
-    const page = await visit('policy');
-    await paste(page, '{\n  "acls": oops,\n}\n');
-    await see(page, '.findings li.bad', 'line 2');
-    expect(await page.locator('header button.main').isDisabled()).toBe(true);
-    await paste(page, `// ${'x'.repeat(96)}\n`.repeat(20_000));
-    await see(page, '.findings li.bad', '1 MiB');
-    await paste(page, '{"acls": [{"src": ["an');
-    await eventually(async () => {
-      await page.keyboard.press('Control+Space');
-      await page.getByRole('option', { name: 'ann@' }).waitFor({ timeout: 2_000 });
-    });
-    await paste(page, policy('narrow', '443'));
-    await press(page, 'Apply…');
-    await see(page, `${DIALOG} .bad`, 'Lost:');
-    await inspect(page, 'policy-impact');
-    await submit(page);
-    await page.click('#tab-ask');
-    await page.fill('#policy-side input >> nth=0', 'laptop');
-    await page.fill('#policy-side input >> nth=1', 'web:443');
-    await press(page, 'Check access');
-    await see(page, '.rules li', 'line 4');
-    expect(await lab.shell(await page.innerText('#policy-side pre'))).toContain('line 4');
-    await page.click('#tab-history');
-    await page.locator('.versions li').nth(1).getByRole('button', { name: 'Compare' }).click();
-    await see(page, '.cm-deletedChunk', 'first');
-    await inspect(page, 'policy-history');
-    await press(page, 'Restore…');
-    await submit(page);
-    expect(await policyInForce()).toBe(before);
-  });
-
-  test('a draft outlives its page, and does not overwrite what somebody applied meanwhile', async () => {
-    const page = await visit('policy');
-    await paste(page, policy('mine'));
-    await go(page, 'users');
-    await see(page, 'h1', 'Users');
-    await setPolicy(policy('theirs'));
-    await go(page, 'policy');
-    await see(page, EDITOR, 'mine');
-    await see(page, '.overtaken');
-    await see(page, '.findings li.good');
-    expect(await page.locator('header button.main').isDisabled()).toBe(true);
-    await inspect(page, 'policy-conflict');
-    await press(page, 'Keep mine');
-    await press(page, 'Apply…');
-    await submit(page);
-    expect(await policyInForce()).toBe(policy('mine'));
-  });
-
-  const ACL = '**/api/v2/tailnet/-/acl*';
-
-  async function leaveDraft(): Promise<Page> {
-    const page = await visit('policy');
-    await paste(page, policy('unsaved'));
-    await go(page, 'users');
-    await see(page, 'h1', 'Users');
-    return page;
-  }
-
-  test('a draft is restored when the policy changes while the page loads', async () => {
-    const page = await leaveDraft();
-    const held: Route[] = [];
-    let isHolding = true;
-    await page.route(ACL, (route) => (isHolding ? void held.push(route) : route.continue()));
-    await go(page, 'policy');
-    await expect.poll(() => held.length, { timeout: PATIENCE }).toBeGreaterThan(0);
-    const stale = await held[0]!.fetch();
-    isHolding = false;
-    await setPolicy(policy('newer'));
-    await see(page, EDITOR, 'unsaved');
-    await see(page, '.overtaken');
-    for (const route of held) await route.fulfill({ response: stale });
-    await press(page, en.policy.discard);
-    await see(page, EDITOR, 'newer');
-  });
-
-  test('a draft is restored when the first read of the policy fails', async () => {
-    const page = await leaveDraft();
-    await page.route(ACL, (route) => route.fulfill({ status: 400, json: { message: 'not now' } }));
-    await go(page, 'policy');
-    await see(page, '.over', /not now/i);
-    await page.unroute(ACL);
-    await page.click('.over button');
-    await see(page, EDITOR, 'unsaved');
   });
 });
 
