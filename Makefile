@@ -157,15 +157,15 @@ NIGHT_FIRST ?= $(shell date +%Y%m%d)00000
 night:
 	@$(PREPARE)
 	@$(ROCKSDB)
-	@cargo sim night --count $(NIGHT_SEEDS) --first $(NIGHT_FIRST) \
+	@cargo sim-lto night --count $(NIGHT_SEEDS) --first $(NIGHT_FIRST) \
 		--of "$$(git describe --always --dirty 2>/dev/null || true)" --report night.md || failed=1; \
 	printf '\n## Partial failures\n\n' >> night.md; \
 	for size in three five; do \
-		cargo sim --seeds $$(($(NIGHT_SEEDS) / 10)) --from $(NIGHT_FIRST) --script partial-failures-of-$$size --quiet | \
+		cargo sim-lto --seeds $$(($(NIGHT_SEEDS) / 10)) --from $(NIGHT_FIRST) --script partial-failures-of-$$size --quiet | \
 			tee -a night.md || failed=1; \
 	done; \
 	printf '\n## Mutants\n\n' >> night.md; \
-	cargo sim mutants --every-seed | tee -a night.md || failed=1; \
+	cargo sim-lto mutants --every-seed | tee -a night.md || failed=1; \
 	echo "night.md"; exit "$${failed:-0}"
 
 # Kills, freezes, isolates and corrupts real members while test clients write; measurements against goals in torture.txt.
