@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft::backup::{BackupRepository, ReplayStart, replay};
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
-use state_machine::Revision;
+use state_machine::{Command, PresenceChange, Revision, SessionId};
 
 use super::{host::derive_seed, member::MemberCommand, run::Simulation, trace};
 use crate::checks::backups_restore::TrialRestore;
@@ -22,6 +22,10 @@ pub enum MaintenanceTask {
     RotateSealingKey,
     /// A linearizable read at every running member, just after the leader has failed. Only for scripts.
     ReadDuringFailover,
+    /// A device closes its connections and stays off. Only for scripts.
+    ShutDownDevice,
+    /// A member's report of a stream commits when the device is already off, as after a timeout. Only for scripts.
+    CommitLateSession,
     /// The object store does not answer for so long.
     ObjectStoreOutage(Duration),
 }
@@ -90,6 +94,8 @@ impl Simulation<'_> {
                 (MaintenanceTask::ReadDuringFailover, ..) => {
                     up.iter().for_each(|member| _ = self.send(*member, MemberCommand::ReadDuringFailover));
                 }
+                (MaintenanceTask::ShutDownDevice, ..) => self.shut_down_device(),
+                (MaintenanceTask::CommitLateSession, Some(by), _) => self.commit_late_session(by),
                 // No member runs.
                 _ => {}
             }
@@ -99,6 +105,16 @@ impl Simulation<'_> {
             self.share_back = None;
             self.shared.backups.as_ref().inspect(|backups| backups.set_unavailable(false));
         }
+    }
+
+    fn commit_late_session(&mut self, machine: u64) {
+        let member = self.shared.up.borrow()[&machine].cluster.me();
+        let changes = {
+            let devices = self.shared.devices.borrow();
+            let nodes = devices.values().filter(|device| device.off).filter_map(|device| device.node);
+            nodes.map(|node| PresenceChange { node, session: SessionId(u64::MAX), here: true }).collect()
+        };
+        self.send(machine, MemberCommand::Propose(Box::new(Command::Presence { member, changes })));
     }
 
     /// At rest: waits until everything is archived, and restores it, from the newest and the oldest full backup.

@@ -37,6 +37,7 @@ pub const ALL: &[Mutant] = &[
     mutant("placement-not-updated", "no-faults", "viewers stay with a host that no longer serves"),
     mutant("late-goodbye", "device-loses-power", "the end of an old stream ends a newer one"),
     mutant("goodbye-lost", "no-faults", "the end of a stream is not reported"),
+    mutant("sessions-not-reconciled", "late-session", "a session stays in the state although its member has no such stream"),
     mutant("delta-dropped", "clients-member-lags", "a session skips the delta after a jump of its member"),
     mutant("connections-reused", "host-vanishes", "connections of clients get no GOAWAY, so they poll again on a dead one"),
     mutant("isolated-keeps-clients", "member-isolated", "a member without a quorum keeps its clients"),

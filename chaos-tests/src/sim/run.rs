@@ -386,7 +386,7 @@ impl Simulation<'_> {
     }
 
     /// One device is shut down and closes its connections.
-    fn shut_down_device(&mut self) {
+    pub fn shut_down_device(&mut self) {
         let device = self.any_device();
         trace::event("device shut down", device, &[]);
         self.net.crash(self.devices[&device].name.clone());

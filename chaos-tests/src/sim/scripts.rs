@@ -10,7 +10,9 @@ use raft::Quorum;
 use super::{
     SeedClass, SimulationPlan,
     edge::Direction::{Inbound, Outbound},
-    maintenance::MaintenanceTask::{self, ReadDuringFailover, RotateCa, RotateSealingKey},
+    maintenance::MaintenanceTask::{
+        self, CommitLateSession, ReadDuringFailover, RotateCa, RotateSealingKey, ShutDownDevice,
+    },
     partial_failures::{
         DAY_MS,
         PartialFailure::{self, *},
@@ -51,6 +53,10 @@ pub fn all() -> Vec<Script> {
             .repeat(8_800, 10_300, Member(2), power_loss(100)),
         Script::new("device-loses-power", SeedClass::Trio, 15_000)
             .repeat(500, 1_000, LEADER, DeviceOff { device: 0, down: ms(200) }),
+        // A member compares the state with its streams every two minutes.
+        Script::new("late-session", SeedClass::Trio, 120_000)
+            .maintain(3_000, ShutDownDevice)
+            .maintain(5_000, CommitLateSession),
         Script { backups: true, ..Script::new("backups", SeedClass::Trio, 5_000) },
         Script { restarts: true, ..Script::new("rolling-restart", SeedClass::Trio, 8_000) },
         Script::new("ca-rotation-with-member-down", SeedClass::Trio, 12_000)

@@ -155,6 +155,9 @@ fn drop_ended_streams(waiting: &mut Vec<PendingChange>) {
 /// Ends the streams that the state lists at this member and that it does not have. A stream of the previous run can enter
 /// its state after the start, while it catches up, and so can a proposal that had timed out.
 fn close_unknown_sessions(state: &State, member: MemberId, shared: &PresenceQueue) {
+    if mutants::is_active("sessions-not-reconciled") {
+        return;
+    }
     let open = shared.open.lock().expect("no panic while locked");
     let unknown = state.presences().iter().filter_map(|(node, presence)| {
         let session = presence.session.filter(|session| session.member == member && !open.contains(&session.id))?;
