@@ -19,13 +19,22 @@ PROGRAM = deploy/build/program.sh
 RELEASED = $${HSRAFT_BIN:-$$(deploy/build/release.sh)}
 TARGET = $${CARGO_TARGET_DIR:-target}
 
-.PHONY: help run stop check test features lint lint-rust lint-scripts lint-dependencies audit package release network soak keycloak bench sim night torture fuzz
+SUITES_RUN = chaos-tests/suites/run.py
+# The budget of `make night`, in minutes.
+MINUTES ?= 480
+
+.PHONY: help run stop check test night test-release suite suites features lint lint-rust lint-scripts lint-dependencies audit \
+	package release test-package old-package network soak keycloak bench sim torture fuzz
 
 help:
 	@echo "make run      build hsraft and start a three-member cluster on this machine; a second run keeps its data"
 	@echo "make stop     stop that cluster; its data stays in $(LAB_DIR)/"
-	@echo "make check    formatting, unit tests, generated files, the manual and a few simulation seeds (minutes)"
-	@echo "make test     the same, then the simulation, mutants and real clients; ends with the list of skipped tests"
+	@echo "make check    formatting, unit tests, generated files, the manual and one simulation seed (minutes)"
+	@echo "make test     the same, then property tests, ten seeds, real processes and real clients"
+	@echo "make night    the long suites for MINUTES=$(MINUTES), or only SUITE=\"A B\"; resumes; the report is in night.md"
+	@echo "make test-release  what a release must pass (root; up to five hours); resumes"
+	@echo "make suites   list all suites; with SINCE=COMMIT, the long ones that the changes since then concern"
+	@echo "make suite    run SUITE=NAME, or only its PART=NAME; HSRAFT_TEST_SEED sets the first seed"
 	@echo "make lint     check lints, links in doc comments and the licenses of dependencies"
 	@echo "make features update the features that all tests share, after a change of dependencies"
 	@echo "make audit    check dependencies against the RustSec advisory database (needs the internet)"
@@ -35,10 +44,9 @@ help:
 	@echo "make soak     run five members of the package under load and random faults; the report is in soak.md (root; two hours)"
 	@echo "make keycloak install Keycloak and run it at http://127.0.0.1:$(KEYCLOAK_PORT), with the user and password admin"
 	@echo "make bench    measure failover on limited uplinks, 10,000 clients, services and the relay (about half an hour)"
-	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (about an hour)"
+	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (half an hour)"
 	@echo "make fuzz     run each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" sets the time and targets"
 	@echo "make sim      run 200 seeds of the simulation (minutes)"
-	@echo "make night    run $(NIGHT_SEEDS) seeds and every mutant; the report is in night.md (hours)"
 
 run:
 	@$(ANNOUNCE) run
@@ -50,17 +58,31 @@ run:
 stop:
 	@"$(TARGET)/debug/hsraft" lab down --dir "$(LAB_DIR)"
 
+# chaos-tests/suites/table.py says what these run, and what they build and install first.
 check:
 	@$(ANNOUNCE) check
 	@$(PREPARE) python3=python3
-	@$(ROCKSDB)
-	@chaos-tests/list-skips.sh chaos-tests/run-tests.sh quick
+	@$(SUITES_RUN) tiers check
 
 test:
 	@$(ANNOUNCE) test
-	@$(PREPARE) $(CLIENT_TOOLS) pip3=python3-pip openssl=openssl pgrep=procps
-	@$(ROCKSDB)
-	@chaos-tests/list-skips.sh chaos-tests/run-tests.sh quick slow
+	@$(PREPARE) python3=python3
+	@$(SUITES_RUN) tiers check test
+
+night:
+	@$(PREPARE) python3=python3
+	@exec $(SUITES_RUN) night --minutes $(MINUTES) --report night.md $(SUITE)
+
+test-release:
+	@$(PREPARE) python3=python3
+	@HSRAFT_ALLOWED_SKIPS=.ci/allowed-skips.txt exec $(SUITES_RUN) release
+
+suite:
+	@$(PREPARE) python3=python3
+	@exec $(SUITES_RUN) suite "$(SUITE)" $(if $(PART),--part "$(PART)")
+
+suites:
+	@$(SUITES_RUN) list $(if $(SINCE),--since "$(SINCE)")
 
 features:
 	@hakari="$$(deploy/build/tool.sh cargo-hakari)"; \
@@ -68,14 +90,12 @@ features:
 
 lint: lint-scripts lint-dependencies lint-rust
 
-# The Rust client is linted while it is built: `cargo clippy` would go through all its dependencies once more.
 lint-rust:
 	@$(ROCKSDB)
 	@cargo fmt --all --check
 	@cargo lint
 	@cargo doc --workspace --no-deps --document-private-items
-	@RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo rustc --package rust-client --features client --example rust-client \
-		--profile rust-client -- --deny warnings
+	@cargo clippy --package rust-client --features client --example rust-client --profile rust-client -- --deny warnings
 
 lint-scripts:
 	@$(PREPARE) shellcheck=shellcheck go=golang-go pip3=python3-pip
@@ -99,19 +119,24 @@ release:
 # The scenarios of chaos-tests/network/README.md: NETWORK="--runs 2 failover relay" chooses some. They install the released
 # program, or DEB=FILE. The scenario `upgrade` begins with the package of OLD_RELEASE, or with OLD_DEB=FILE.
 NETWORK ?= --jobs 2 --report network.md all
-OLD_RELEASE ?= 1043d04
+OLD_RELEASE ?= b5113fe
 OLD_DEB ?= $(if $(filter all upgrade upgrade-under-load finalize join-older,$(NETWORK)),$$(deploy/package/old-release.sh $(OLD_RELEASE)))
 NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \
 	promtool=prometheus faketime=faketime \
 	nft=nftables ping=iputils-ping openssl=openssl pgrep=procps
 
-network:
-	@$(PREPARE) $(CLIENT_TOOLS) $(NETWORK_TOOLS)
-ifndef DEB
+# These two print the path of a .deb.
+test-package:
 	@program="$(RELEASED)"; \
 	rm -rf dist/network; \
-	deploy/package/pack.sh "$$program" dist/network deb
-endif
+	deploy/package/pack.sh "$$program" dist/network deb >&2; \
+	realpath dist/network/*.deb
+
+old-package:
+	@deploy/package/old-release.sh $(OLD_RELEASE)
+
+network: $(if $(DEB),,test-package)
+	@$(PREPARE) $(CLIENT_TOOLS) $(NETWORK_TOOLS)
 	@clients="$$(chaos-tests/tailscale/build.sh)"; \
 	old="$(OLD_DEB)"; \
 	bench="$(if $(filter all soak upgrade-under-load,$(NETWORK)),$$($(PROGRAM) bench))"; \
@@ -150,27 +175,10 @@ sim:
 	@$(ROCKSDB)
 	@cargo sim --seeds 200
 
-# Thousands of seeds; each night its own: NIGHT_FIRST defaults to a number made of the date.
-NIGHT_SEEDS ?= 5000
-NIGHT_FIRST ?= $(shell date +%Y%m%d)00000
-
-night:
-	@$(PREPARE)
-	@$(ROCKSDB)
-	@cargo sim-lto night --count $(NIGHT_SEEDS) --first $(NIGHT_FIRST) \
-		--of "$$(git describe --always --dirty 2>/dev/null || true)" --report night.md || failed=1; \
-	printf '\n## Partial failures\n\n' >> night.md; \
-	for size in three five; do \
-		cargo sim-lto --seeds $$(($(NIGHT_SEEDS) / 10)) --from $(NIGHT_FIRST) --script partial-failures-of-$$size --quiet | \
-			tee -a night.md || failed=1; \
-	done; \
-	printf '\n## Mutants\n\n' >> night.md; \
-	cargo sim-lto mutants --every-seed | tee -a night.md || failed=1; \
-	echo "night.md"; exit "$${failed:-0}"
-
 # Kills, freezes, isolates and corrupts real members while test clients write; measurements against goals in torture.txt.
-# Failpoints are only in the development build.
+# Failpoints are only in the development build. TORTURE="goals R4" runs a part.
 TORTURE_ROUNDS ?= 200
+TORTURE ?= all --rounds $(TORTURE_ROUNDS)
 
 torture:
 	@$(PREPARE)
@@ -178,4 +186,4 @@ torture:
 	@torture="$$($(PROGRAM) torture)"; \
 	with_failpoints="$$($(PROGRAM) hsraft)"; \
 	program="$(RELEASED)"; \
-	"$$torture" all --rounds $(TORTURE_ROUNDS) --program "$$program" --failing-program "$$with_failpoints" --report torture.txt
+	"$$torture" $(TORTURE) --program "$$program" --failing-program "$$with_failpoints" --report torture.txt

@@ -4,8 +4,6 @@ on:
   push:
     branches: [main]
   pull_request:
-  # release.yml runs these jobs first.
-  workflow_call:
 
 permissions:
   contents: read
@@ -13,7 +11,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 90
     # The tests need Debian 12 and root, and create network namespaces, loop devices and systemd machines.
     container:
       image: rust:1.95-bookworm
@@ -24,6 +22,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      # The seeds of the tests come from the commit.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-node@v4
         with:
           node-version: 22

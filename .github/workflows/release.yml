@@ -8,11 +8,33 @@ permissions:
   contents: read
 
 jobs:
-  ci:
-    uses: ./.github/workflows/ci.yml
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 355
+    # The tests need Debian 12 and root, and create network namespaces, loop devices and systemd machines.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --cgroupns=host --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          # The previous release is built from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory '*'
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: rustup component add clippy rustfmt
+      - run: make test-release
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: test-results
+          path: test-results/
 
   build:
-    needs: ci
+    needs: test
     # The image contains tools of the Debian that builds it, so each architecture is built natively.
     strategy:
       matrix:

@@ -1,7 +1,7 @@
-//! Torture of real members, and the report on the goals R1 to R14.
+//! Torture of real members, and the report on their recovery objectives.
 //!
 //! `torture all` is what `make torture` runs; each part can be had alone: `torture kills --rounds 200`,
-//! `torture goals R1 R7 --repeats 50`. As root it runs in its own network, mount and process namespaces, and leaves
+//! `torture goals R4 R8 --repeats 50`. As root it runs in its own network, mount and process namespaces, and leaves
 //! nothing behind, however it ends.
 
 use std::{
@@ -14,7 +14,6 @@ use anyhow::Result;
 use chaos_tests::{
     programs,
     torture::{
-        cluster_network,
         failpoints::{self, FailpointAction},
         goals,
         kills::{self, KillRequest},
@@ -22,6 +21,9 @@ use chaos_tests::{
     },
 };
 use clap::{Args, Parser, Subcommand};
+
+/// Set in the process that runs in the namespaces.
+const NAMESPACES_VARIABLE: &str = "HSRAFT_TORTURE_INSIDE";
 
 /// Kills, freezes, isolates and corrupts real members, and reports what it cost.
 #[derive(Parser)]
@@ -34,9 +36,9 @@ struct Arguments {
 
 #[derive(Args, Clone)]
 struct CommonOptions {
-    /// Decides the order of faults.
-    #[arg(long, default_value_t = 7, global = true)]
-    seed: u64,
+    /// Decides the order of faults; otherwise HSRAFT_TEST_SEED or the commit.
+    #[arg(long, global = true)]
+    seed: Option<u64>,
     /// File for the report; the JSON form gets the same name with `.json`.
     #[arg(long, default_value = "torture.txt", global = true)]
     report: PathBuf,
@@ -55,9 +57,9 @@ enum TortureCommand {
         #[arg(long, default_value_t = 200)]
         rounds: usize,
     },
-    /// The goals R1 to R14, or some of them.
+    /// The objectives that no drill measures, or some of them.
     Goals {
-        /// R1 R7 …; none: all.
+        /// R4 R8 …; none: all.
         names: Vec<String>,
         /// How often each.
         #[arg(long, default_value_t = REPEATS_MIN)]
@@ -66,7 +68,7 @@ enum TortureCommand {
         #[arg(long, default_value_t = 300)]
         clients: usize,
     },
-    /// Kills, failpoints, and all goals: what a release is judged by.
+    /// Kills, failpoints, and all objectives.
     All {
         #[arg(long, default_value_t = 200)]
         rounds: usize,
@@ -103,21 +105,21 @@ fn main() -> ExitCode {
 /// Becomes the same program in namespaces of its own, where that is possible; whatever is started inside dies with it.
 fn enter_namespaces() {
     const NAMESPACES: [&str; 6] = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
-    if std::env::var_os(cluster_network::NAMESPACES_VARIABLE).is_some() {
+    if std::env::var_os(NAMESPACES_VARIABLE).is_some() {
         return;
     }
     let possible =
         Command::new("unshare").args(NAMESPACES).arg("true").output().is_ok_and(|tried| tried.status.success());
     let Ok(program) = std::env::current_exe() else { return };
     if possible {
-        // A network of its own begins without even a loopback device; names of namespaces are files of a folder.
-        let begin = "ip link set lo up && mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns && exec \"$0\" \"$@\"";
+        // A network of its own begins without even a loopback device.
+        let begin = "ip link set lo up && exec \"$0\" \"$@\"";
         let error = Command::new("unshare")
             .args(NAMESPACES)
             .args(["sh", "-c", begin])
             .arg(program)
             .args(std::env::args_os().skip(1))
-            .env(cluster_network::NAMESPACES_VARIABLE, "1")
+            .env(NAMESPACES_VARIABLE, "1")
             .exec();
         eprintln!("torture: unshare: {error}; going on without namespaces");
     }
@@ -125,6 +127,7 @@ fn enter_namespaces() {
 
 async fn run(arguments: Arguments) -> Result<bool> {
     let CommonOptions { seed, report: path, program, failing_program } = arguments.common;
+    let seed = seed.unwrap_or_else(test_support::first_seed);
     let program = match program {
         Some(program) => program,
         None => programs::hsraft()?,
@@ -157,34 +160,19 @@ async fn run(arguments: Arguments) -> Result<bool> {
             let actions = &[FailpointAction::Abort, FailpointAction::Return];
             let options =
                 failpoints::FailpointRequest { seed, program: points, actions, filter: "", visits: usize::MAX };
-            let names: Vec<String> = goals::ALL
-                .iter()
-                .filter(|name| !["R1", "R2", "R9"].contains(name))
-                .map(|name| (*name).into())
-                .collect();
+            let stopped = failpoints::run(&options, &mut report).await;
             let goal = goals::GoalRequest { seed, repeats, program: &program, clients };
-            let measured = goals::run_exclusive(&names, goal, &mut report).await;
-            // Goals that mostly wait (for watchdogs and backups) run at the same time as the failpoints.
-            let (mut beside, begun) = (report.beside(), tokio::time::Instant::now());
-            let (stopped, ()) = tokio::join!(
-                async {
-                    let stopped = failpoints::run(&options, &mut beside).await;
-                    beside.took(0, begun.elapsed());
-                    stopped
-                },
-                goals::run_concurrent(&names, goal, &mut report)
-            );
-            report.take(beside);
+            let measured = goals::run(&[], goal, &mut report).await;
             killed.and(stopped).and(measured)
         }
     };
     report.write(&path)?;
     println!("\n{}", report.to_text());
-    done.map(|()| report.holds())
+    done.map(|()| report.meets_goals())
 }
 
 async fn rounds_of_kills(rounds: usize, seed: u64, program: &Path, report: &mut Report) -> Result<()> {
-    let options = KillRequest { rounds, seed, program: Some(program), only: &[], enough: rounds.min(REPEATS_MIN) };
+    let options = KillRequest { rounds, seed, program: Some(program), enough: (rounds / 4).clamp(1, REPEATS_MIN) };
     let (first, begun) = (report.figures.len(), tokio::time::Instant::now());
     let done = kills::run(&options, report).await;
     report.took(first, begun.elapsed());

@@ -18,8 +18,8 @@ RUSTC_WORKSPACE_WRAPPER=$PWD/chaos-tests/fuzz/instrument.sh \
 
 failed=()
 for target in "${targets[@]}"; do
-    "$programs/fuzz_$target" -max_total_time="$seconds" -max_len=16384 -timeout=20 -rss_limit_mb=1024 -print_final_stats=1 \
-        -artifact_prefix="$corpus/$target-" "$corpus/$target" || failed+=("$target")
+    "$programs/fuzz_$target" -max_total_time="$seconds" -seed="$(($(chaos-tests/seed.sh) % 2 ** 32))" -max_len=16384 -timeout=20 \
+        -rss_limit_mb=1024 -print_final_stats=1 -artifact_prefix="$corpus/$target-" "$corpus/$target" || failed+=("$target")
 done
 if [ ${#failed[@]} -gt 0 ]; then
     echo "failed: ${failed[*]}; the inputs are in $corpus" >&2

@@ -160,6 +160,7 @@ def is_chosen(name: str, wanted: list[str]) -> bool:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
+    seed = os.environ.get("HSRAFT_TEST_SEED") or random.randrange(10**6)
     plain = [*dict.fromkeys(name.partition(":")[0] for name in SCENARIOS), "all"]
     summary = f"{', '.join(plain)}; one variant is NAME:{'|'.join(VARIANTS)}, or as in disk-full:5-leader"
     add("scenarios", nargs="+", choices=sorted({*plain, *SCENARIOS}), metavar="SCENARIO", help=summary)
@@ -168,7 +169,9 @@ def parse_arguments() -> argparse.Namespace:
     add("--tailscale", type=existing_path, required=True, metavar="DIR", help="has tailscaled and tailscale")
     add("--bench", type=existing_path, metavar="FILE", help="the benchmark program, for emulated clients")
     add("--minutes", type=positive, default=120, metavar="N", help="the length of `soak` (120)")
-    add("--seed", type=int, default=random.randrange(10**6), metavar="N", help="chooses the faults of `soak`")
+    add(
+        "--seed", type=int, default=seed, metavar="N", help="chooses the faults of `soak` (HSRAFT_TEST_SEED, or random)"
+    )
     add("--runs", type=positive, default=10, metavar="N", help="runs of each time that has a goal (10)")
     add("--repeat", type=positive, default=1, metavar="N", help="runs of each whole scenario, on a new cluster (1)")
     add("--jobs", type=positive, default=1, metavar="N", help="scenarios at a time, each in the next subnet (1)")

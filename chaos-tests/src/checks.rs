@@ -14,11 +14,13 @@ pub mod election_safety;
 mod fixture;
 pub mod ids_never_reused;
 pub mod invariants_hold;
+pub mod last_write_wins;
 pub mod linearizable;
 pub mod log_matching;
 pub mod majority_commits;
 pub mod members_agree;
 pub mod mirrors_equal_full_map;
+pub mod offboarding_ends_access;
 pub mod one_address_one_owner;
 pub mod one_use_keys;
 pub mod planned_restarts;
@@ -28,6 +30,7 @@ pub mod reads_are_current;
 pub mod relayed_traffic_flows;
 pub mod relays_are_distinct;
 pub mod revocations_arrive;
+pub mod revoked_keys_change_nothing;
 pub mod rollback_is_noticed;
 pub mod services_stay_hidden;
 pub mod time_follows_majority;
@@ -95,8 +98,8 @@ pub fn checkers() -> Vec<Box<dyn Checker>> {
         Box::new(log_matching::LogMatching::default()),
         Box::new(members_agree::MembersAgree::default()),
         Box::new(time_follows_majority::TimeFollowsMajority::default()),
-        Box::new(one_address_one_owner::OneAddressOneOwner::default()),
         Box::new(ids_never_reused::IdsNeverReused::default()),
+        Box::new(one_address_one_owner::OneAddressOneOwner::default()),
         Box::new(one_use_keys::OneUseKeys::default()),
         Box::new(applied_once::AppliedOnce),
         Box::new(reads_are_current::ReadsAreCurrent),
@@ -107,6 +110,9 @@ pub fn checkers() -> Vec<Box<dyn Checker>> {
         Box::new(rollback_is_noticed::RollbackIsNoticed),
         Box::new(invariants_hold::InvariantsHold::default()),
         Box::new(acked_writes_survive::AckedWritesSurvive),
+        Box::new(last_write_wins::LastWriteWins),
+        Box::new(revoked_keys_change_nothing::RevokedKeysChangeNothing),
+        Box::new(offboarding_ends_access::OffboardingEndsAccess),
         Box::new(linearizable::Linearizable),
         Box::new(majority_commits::MajorityCommits::default()),
         Box::new(cluster_heals::ClusterHeals),

@@ -50,6 +50,8 @@ pub struct Identity {
     pub services_hash: String,
     pub advertised_routes: Vec<String>,
     pub lock_head: Option<UpdateHash>,
+    /// What it claims without a profile.
+    pub capability_version: u16,
     /// Absent: it reports as little as it can, as version 1.80.
     pub profile: Option<profile::MachineProfile>,
 }
@@ -65,12 +67,13 @@ impl Identity {
             services_hash: String::new(),
             advertised_routes: Vec::new(),
             lock_head: None,
+            capability_version: CAPABILITY_VERSION,
             profile: None,
         }
     }
 
     fn version(&self) -> u16 {
-        if self.profile.is_some() { profile::CAPABILITY_VERSION } else { CAPABILITY_VERSION }
+        if self.profile.is_some() { profile::CAPABILITY_VERSION } else { self.capability_version }
     }
 
     fn hostinfo(&self) -> Value {

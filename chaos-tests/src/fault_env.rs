@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_torn_tail_never_reaches_what_was_synced() {
-        for seed in 0..20 {
+        for seed in test_support::seeds(20) {
             let platters = FaultEnv::new();
             let db = open(&platters);
             db.put("synced", "1").unwrap();
@@ -205,7 +205,7 @@ mod tests {
             }
             platters.freeze();
             drop(db);
-            platters.power_loss(seed, true);
+            platters.power_loss(seed as u32, true);
             assert!(open(&platters).get("synced").unwrap().is_some(), "seed {seed}");
         }
     }

@@ -2,10 +2,7 @@
 //!
 //! An answer is a promise. A request without an answer promises nothing: it may have been applied, or still be.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use state_machine::{NodeId, Revision, UserId};
 use tailcfg::NodeKey;
@@ -26,6 +23,16 @@ pub struct History {
     pub tickets: BTreeMap<String, BTreeSet<u64>>,
     /// Users that were reported to have won a contested name.
     pub races: BTreeMap<String, BTreeSet<UserId>>,
+    /// How many hosts joined with each relay token.
+    pub relay_tokens: BTreeMap<[u8; 32], u64>,
+    /// API keys whose revocation was requested, by prefix; once it was acknowledged, with a revision that includes it.
+    pub revoked_keys: BTreeMap<String, Option<Revision>>,
+    /// API keys that were refused as invalid.
+    pub refused_keys: BTreeSet<String>,
+    /// Nodes of users whose offboarding was acknowledged.
+    pub offboarded_nodes: BTreeSet<NodeId>,
+    /// Without those that were refused.
+    pub writes: BTreeMap<Subject, Vec<Write>>,
     /// Reads and writes of registers, in the order of their requests.
     pub operations: Vec<Operation>,
     /// The highest acknowledged revision.
@@ -35,14 +42,8 @@ pub struct History {
     /// Counts questions and answers: what was asked after something was answered has a higher number.
     moments: u64,
     breaches: BTreeMap<Violation, String>,
-    /// A leader was lost then; until the first answer to a question asked later.
-    leader_lost: Option<(Duration, u64)>,
-    /// How long it took from the loss of a leader to the first write that was asked and answered after it.
-    pub recoveries: Vec<Duration>,
-    /// While all members are restarted as planned: which one, and the longest write elsewhere.
+    /// While all members are restarted as planned.
     restarts: Vec<PlannedRestart>,
-    /// The longest a write at another member took during each planned restart.
-    pub pauses: Vec<Duration>,
     /// Writes asked after this moment must succeed.
     only_slow_since: Option<u64>,
 }
@@ -52,7 +53,22 @@ pub struct History {
 struct PlannedRestart {
     machine: u64,
     since: u64,
-    pause: Duration,
+}
+
+/// A value that any operator may replace.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Subject {
+    Identity(UserId),
+    Routes(NodeId),
+    RelayHost(String),
+}
+
+/// Of a [`Subject`], between two moments.
+pub struct Write {
+    pub value: String,
+    pub begin: u64,
+    /// None: never answered.
+    pub end: Option<u64>,
 }
 
 /// A read or write of a register: the number in a user's name.
@@ -155,13 +171,6 @@ impl History {
         }
     }
 
-    /// A write that was asked at the moment `begun` took so long.
-    pub fn waited(&mut self, member: u64, begun: u64, wait: Duration) {
-        if let Some(restart) = self.restart_elsewhere(member, begun) {
-            restart.pause = restart.pause.max(wait);
-        }
-    }
-
     /// Whether writes must succeed from now on.
     pub fn forbid_failed_writes(&mut self, forbidden: bool) {
         self.only_slow_since = forbidden.then(|| self.moment());
@@ -171,23 +180,23 @@ impl History {
     pub fn watch_restart_of(&mut self, machine: u64) {
         if self.restarts.last().is_none_or(|restart| restart.machine != machine) {
             let since = self.moment();
-            self.restarts.push(PlannedRestart { machine, since, pause: Duration::ZERO });
+            self.restarts.push(PlannedRestart { machine, since });
         }
     }
 
     /// All were restarted.
     pub fn restarts_are_over(&mut self) {
-        self.pauses.extend(self.restarts.drain(..).map(|restart| restart.pause));
+        self.restarts.clear();
     }
 
     /// The current planned restart, if a request made then at `member` concerns none of the restarted members.
-    fn restart_elsewhere(&mut self, member: u64, begun: u64) -> Option<&mut PlannedRestart> {
+    fn restart_elsewhere(&self, member: u64, begun: u64) -> Option<&PlannedRestart> {
         let since = self.restarts.first()?.since;
         // Each restart lasts until the next one begins.
         let ends = self.restarts.iter().skip(1).map(|next| next.since).chain([u64::MAX]);
         let mut concerned = self.restarts.iter().zip(ends).filter(|(_, end)| *end > begun);
         match begun > since && !concerned.any(|(restart, _)| restart.machine == member) {
-            true => self.restarts.last_mut(),
+            true => self.restarts.last(),
             false => None,
         }
     }
@@ -248,22 +257,6 @@ impl History {
         operation.end = Some(end);
         if let Some(value) = value {
             operation.kind = OperationKind::Read(value);
-        }
-    }
-
-    /// A fault hit the leader now.
-    pub fn lose_leader(&mut self, at: Duration) {
-        let moment = self.moment();
-        self.leader_lost = Some((at, moment));
-    }
-
-    /// A write that was asked at the moment `begun` was answered now.
-    pub fn recover(&mut self, begun: u64, at: Duration) {
-        if let Some((lost, moment)) = self.leader_lost
-            && begun > moment
-        {
-            self.recoveries.push(at.saturating_sub(lost));
-            self.leader_lost = None;
         }
     }
 }

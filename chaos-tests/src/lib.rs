@@ -1,7 +1,7 @@
 //! Tests of the whole server: in a deterministic simulation, and with real processes and real faults.
 //!
 //! Three levels, cheapest first: scripts and unit tests are in the pure crates; [`sim`] runs clusters from one seed
-//! in simulated time; [`lab_cluster`] and [`torture`] start real processes. Start reading at [`sim`].
+//! in simulated time; [`torture`] starts real processes, with the helpers of [`harness`]. Start reading at [`sim`].
 
 #[cfg(not(tokio_unstable))]
 compile_error!(
@@ -12,12 +12,11 @@ compile_error!(
 pub mod checks;
 pub mod client;
 pub mod fault_env;
+pub mod harness;
 pub mod history;
-pub mod lab_cluster;
 pub mod monotonic_clock;
 pub mod nemesis;
 pub mod programs;
 pub mod sim;
-pub mod skip;
 pub mod torture;
 pub mod workload;

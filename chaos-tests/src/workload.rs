@@ -60,7 +60,7 @@ pub struct SimulationContext {
     pub snapshot_every: u64,
     /// Maintenance that was done, and how often.
     pub upkeep: RefCell<BTreeMap<&'static str, u64>>,
-    /// What happened with services, attributes and federated identities, and how often.
+    /// Commands and events that not every run has, and how often they occurred.
     pub features: RefCell<BTreeMap<String, u64>>,
     /// Machines that were restored to an earlier state; `true` once their member refused to start.
     pub rolled_back: RefCell<BTreeMap<u64, bool>>,
@@ -109,6 +109,10 @@ pub struct SharedObjects {
     pub boxes: Vec<NodeId>,
     /// Counts contested names.
     pub race: u64,
+    /// The API keys in use, revoked or not.
+    pub keys: Vec<operator::OperatorKey>,
+    /// Those who have not left.
+    pub employees: Vec<operator::Employee>,
 }
 
 /// The users that own devices. No policy names the last one.
@@ -121,6 +125,12 @@ pub fn owner_of(device: u64) -> Option<&'static str> {
         5 => Some(OWNERS[2]),
         place => Some(OWNERS[place as usize % 2]),
     }
+}
+
+/// The devices of "east" and "west" advertise a subnet that they share, and one of their own.
+pub fn routes_of(device: u64) -> Vec<String> {
+    let is_router = matches!(owner_of(device), Some("east" | "west"));
+    if is_router { vec!["10.9.0.0/24".into(), format!("10.9.{}.0/24", 1 + device % 250)] } else { Vec::new() }
 }
 
 impl SharedObjects {

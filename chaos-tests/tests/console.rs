@@ -7,7 +7,8 @@ use std::{
     process::Command,
 };
 
-use chaos_tests::{programs, skip::skip};
+use chaos_tests::programs;
+use test_support::skip;
 
 #[test]
 fn console_unit_tests_pass() {

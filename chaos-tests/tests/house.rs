@@ -16,8 +16,9 @@ use std::{
     process::Command,
 };
 
-/// Every crate may depend on this one, but only for its tests.
 const SHARED_FEATURES: &str = "workspace-hack";
+/// Every crate may depend on these, but only for its tests.
+const FOR_TESTS: [&str; 2] = [SHARED_FEATURES, "test-support"];
 
 /// Which crate may depend on which. What is not listed is forbidden.
 const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
@@ -28,6 +29,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("failpoint", &[]),
     ("mutants", &[]),
     ("rust-client", &[]),
+    ("test-support", &[]),
     (SHARED_FEATURES, &["failpoint", "mutants"]),
     ("world", &["dial", "failpoint", "permission"]),
     ("bucket", &["world"]),
@@ -130,7 +132,7 @@ fn dependencies_point_inwards() {
         let name = package["name"].as_str().unwrap();
         let allowed = allowed.get(name).unwrap_or_else(|| panic!("{name} is missing in MAY_DEPEND_ON"));
         for dependency in package["dependencies"].as_array().unwrap() {
-            if dependency["name"] == SHARED_FEATURES && dependency["kind"] == "dev" {
+            if FOR_TESTS.iter().any(|name| dependency["name"] == *name) && dependency["kind"] == "dev" {
                 continue;
             }
             let is_ours = dependency["path"].is_string();

@@ -1,54 +1,26 @@
-//! Three hundred seeds, twenty of them twice; every script and mutant; and a test that a seed can fail.
+//! The simulator itself can fail. The table of suites runs its seeds and scripts.
 
-use std::process::{Command, Output};
+use std::process::Command;
 
-/// Runs the simulator; it starts a process for each seed, as many at a time as there are processors.
-///
-/// Simulated time does not depend on real time, so it yields to the tests with real processes beside it.
-fn simulate(arguments: &[&str]) -> (Output, String) {
-    let output = Command::new("nice")
-        .args(["-n", "19"])
-        .arg(chaos_tests::programs::simulator().unwrap())
-        .args(arguments)
-        .output()
-        .unwrap();
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-    (output, printed)
+/// Whether it passed, and what it printed.
+fn simulate(arguments: &str) -> (bool, String) {
+    let output = Command::new(chaos_tests::programs::simulator().unwrap()).args(arguments.split(' ')).output().unwrap();
+    (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
-fn keep_every_law(arguments: &[&str]) {
-    let (output, printed) = simulate(arguments);
-    assert!(output.status.success(), "{printed}\n{}", String::from_utf8_lossy(&output.stderr));
-    println!("{printed}");
-}
-
-/// All classes of seeds; a run that is void fails as well.
-#[test]
-fn seeds_keep_every_law() {
-    keep_every_law(&["--seeds", "280", "--from", "21", "--quiet"]);
-}
-
-/// Part of `make check`.
-#[test]
-fn first_seeds_give_the_same_trace_again() {
-    keep_every_law(&["--seeds", "3", "--twice", "--quiet"]);
-}
-
-#[test]
-fn further_seeds_give_the_same_trace_again() {
-    keep_every_law(&["--seeds", "17", "--from", "4", "--twice", "--quiet"]);
-}
-
-#[test]
-fn scripts_pass_and_find_every_mutant() {
-    keep_every_law(&["mutants"]);
-}
-
-/// A test that cannot fail proves nothing: disks that ignore syncs must be detected.
 #[test]
 fn disks_that_lie_are_caught() {
-    let (output, printed) = simulate(&["--seeds", "4", "--from", "1", "--storm", "15", "--lying-disks"]);
-    assert_eq!(output.status.code(), Some(1), "{printed}");
-    assert!(printed.contains("FAILED"), "it is a law that is broken, not a void run: {printed}");
+    let (passed, printed) = simulate("--seeds 4 --from 1 --storm 15 --lying-disks");
+    assert!(!passed && printed.contains("FAILED"), "an invariant is broken; the run is not void: {printed}");
     assert!(printed.contains("reproduce: "), "a failing seed says how to see it again: {printed}");
+}
+
+#[test]
+fn a_mutant_counts_only_if_its_own_invariant_breaks() {
+    let (passed, printed) = simulate("mutants --mutant address-given-twice --from 1");
+    assert!(passed, "{printed}");
+    let other_fault = "--script leader-loses-unsynced-entries --lying-disks --from 1 --within 2";
+    let (passed, printed) = simulate(&format!("mutants --mutant offboarding-leaves-nodes {other_fault}"));
+    assert!(!passed && printed.contains("does not find offboarding-leaves-nodes"), "{printed}");
+    assert!(printed.contains("| 0 of 2 | ") && !printed.contains("| 0 of 2 |  |"), "another one is broken: {printed}");
 }

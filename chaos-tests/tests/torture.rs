@@ -2,26 +2,23 @@
 //!
 //! Real members are killed, frozen and all killed at once, in an order that the seed decides, while test clients write,
 //! read and register. Then every acknowledged write must be there, at every member, and no one-use key used twice.
+//! Other tests share the machine, so the times are not judged.
 
 use chaos_tests::{
     programs,
-    skip::skip,
     torture::{
         failpoints::{self, FailpointAction},
         kills::{self, KillRequest},
         report::{Report, Verdict},
     },
 };
-
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
+use test_support::{first_seed, skip};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_acknowledged_is_lost() {
-    let (rounds, seed) = (setting("TORTURE_ROUNDS", 5) as usize, setting("TORTURE_SEED", 7));
+    let seed = first_seed();
     let mut report = Report::begin(&world::real::world(), seed, "hsraft".into(), "debug");
-    let options = KillRequest { rounds, seed, program: None, only: &[], enough: 1 };
+    let options = KillRequest { rounds: 5, seed, program: None, enough: 1 };
     kills::run(&options, &mut report).await.unwrap();
     report_skips("nothing_acknowledged_is_lost", &report);
     assert!(report.holds(), "{}", report.to_text());
@@ -30,7 +27,7 @@ async fn nothing_acknowledged_is_lost() {
 /// A dozen of the hundred and more visits that `make torture` makes; which ones the seed decides.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_come_back_from_failpoints() {
-    let seed = setting("TORTURE_SEED", 7);
+    let seed = first_seed();
     let mut report = Report::begin(&world::real::world(), seed, "hsraft".into(), "debug");
     let program = programs::hsraft().unwrap();
     let actions = &[FailpointAction::Abort, FailpointAction::Return];

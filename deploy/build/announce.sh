@@ -10,22 +10,22 @@ if [ "$1" = test ]; then deploy/build/check-system.sh --tests; else deploy/build
 packages="g++, make, libclang" cached=RocksDB
 case $1 in
 run)
-    time="12 minutes the first time, then seconds"
+    time="7 to 18 minutes the first time, then seconds"
     remains="three members on this machine, until you run: make stop"
     ;;
 check)
-    time="20 minutes the first time, then 4"
+    time="15 to 32 minutes the first time, then 3 to 6"
     packages+=", Python" cached+=", cargo-nextest"
     ;;
 test)
-    time="70 to 110 minutes the first time, then 35 to 80, depending on the processor"
-    packages+=", Python, pip, Go, iproute2, procps, ssh, openssl"
-    cached+=", cargo-nextest, tailscaled, helm, schemathesis, kubernetes-validate"
+    time="20 to 40 minutes the first time, then 5 to 10"
+    packages+=", Python, Go, iproute2, procps, ssh, openssl"
+    cached+=", cargo-nextest, tailscaled"
     ;;
 esac
 cat >&2 <<END
 hsraft: make $1
-  Time on two cores   about $time
+  Time on two cores   $time
   System packages     $packages (with apt-get or sudo apt-get, if missing)
   Installed once      $cached (in $(cache_directory))
   Left running        ${remains:-nothing}

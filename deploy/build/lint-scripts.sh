@@ -27,12 +27,13 @@ tools=$(deploy/build/python-tools.sh lint deploy/build/lint-requirements.txt)
 "$tools/bin/ruff" format --check --no-cache "${python[@]}"
 "$tools/bin/ruff" check --no-cache "${python[@]}"
 PYTHONPATH=$tools "$tools/bin/mypy" --strict --cache-dir "$tools/mypy-cache" chaos-tests/network
+PYTHONPATH=$tools "$tools/bin/mypy" --strict --cache-dir "$tools/mypy-cache" --exclude /tests/ chaos-tests/suites
 schemathesis=$(deploy/build/python-tools.sh schemathesis chaos-tests/openapi/requirements.txt)
 PYTHONPATH=$tools:$schemathesis "$tools/bin/mypy" --strict --cache-dir "$schemathesis/mypy-cache" chaos-tests/openapi
 for script in "${python[@]}"; do
     case $script in
     # Checked above with their modules; tests need no annotations.
-    chaos-tests/network/* | chaos-tests/openapi/* | */tests/*) ;;
+    chaos-tests/network/* | chaos-tests/openapi/* | chaos-tests/suites/* | */tests/*) ;;
     *) PYTHONPATH=$tools "$tools/bin/mypy" --strict --cache-dir "$tools/mypy-cache" "$script" ;;
     esac
 done

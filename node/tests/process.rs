@@ -23,8 +23,6 @@ mod secrets;
 mod settings;
 #[path = "process/setup.rs"]
 mod setup;
-#[path = "../../chaos-tests/src/skip.rs"]
-mod skip;
 #[path = "process/volumes.rs"]
 mod volumes;
 

@@ -18,6 +18,7 @@ use std::{
 
 use generator::Generator;
 use state_machine::*;
+use test_support::seeds;
 
 const SEEDS: u64 = 24;
 const COMMANDS: usize = 350;
@@ -33,7 +34,7 @@ fn replay(entries: &[(Revision, LogEntry)]) -> State {
 #[test]
 fn invariants_hold_and_refusals_change_nothing() {
     let (mut done, mut refused) = (0, 0);
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         let (mut state, mut generator) = (State::default(), Generator::new(seed));
         for step in 0..COMMANDS {
             let before = state.clone();
@@ -90,7 +91,7 @@ fn every_command_is_generated_and_succeeds() {
 
 #[test]
 fn the_same_log_gives_the_same_bytes() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         let entries = generator::log(seed, COMMANDS);
         let (one, two) = (replay(&entries), replay(&entries));
         assert_eq!(one.to_snapshot(), two.to_snapshot(), "seed {seed}");
@@ -101,7 +102,7 @@ fn the_same_log_gives_the_same_bytes() {
 
 #[test]
 fn entries_and_answers_survive_their_encoding() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         let (mut state, mut generator) = (State::default(), Generator::new(seed));
         for _ in 0..COMMANDS {
             let (revision, entry) = generator.next(&state);
@@ -114,7 +115,7 @@ fn entries_and_answers_survive_their_encoding() {
 
 #[test]
 fn a_snapshot_and_the_tail_are_the_whole_log() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         let entries = generator::log(seed, COMMANDS);
         let whole = replay(&entries);
         for cut in [0, 1, COMMANDS / 3, COMMANDS - 1, COMMANDS] {
@@ -130,7 +131,7 @@ fn a_snapshot_and_the_tail_are_the_whole_log() {
 
 #[test]
 fn changed_rows_lead_from_one_state_to_the_next() {
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         let mut store: BTreeMap<Vec<u8>, Vec<u8>> = State::default().rows().collect();
         let (mut state, mut generator) = (State::default(), Generator::new(seed));
         let mut stored = state.clone();
@@ -160,7 +161,7 @@ fn changed_rows_lead_from_one_state_to_the_next() {
 #[test]
 fn damaged_commands_do_no_harm() {
     let mut decoded = 0;
-    for seed in 0..SEEDS {
+    for seed in seeds(SEEDS) {
         let mut rng = generator::TestRng::new(seed + 1_000);
         let mut state = State::default();
         for (step, (revision, entry)) in generator::log(seed, COMMANDS).into_iter().enumerate() {

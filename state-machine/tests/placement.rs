@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use generator::TestRng;
 use state_machine::*;
 use tailcfg::{MachineKey, NodeKey};
+use test_support::check_seeds;
 
 const SERVICE: &str = "svc:web";
 const APPROVES: &str =
@@ -112,8 +113,29 @@ impl Tailnet {
         self.state.placements().get(SERVICE).map_or(0, |placement| placement.cohort_starts().count())
     }
 
-    /// The nodes that should serve, from the rows alone.
-    fn able_hosts(&self) -> BTreeSet<NodeId> {
+    /// A host that stops serving within this command, even if it serves again at its end.
+    fn host_interrupted_by(&self, command: &Command) -> Option<NodeId> {
+        match command {
+            // Other tags end a manual approval before the policy can approve the host.
+            Command::SetNodeTags { node, tags } => {
+                let is_manual = self.state.service(SERVICE)?.approved_hosts.contains(node);
+                (is_manual && self.state.node(*node)?.tags != *tags).then_some(*node)
+            }
+            // The old expiry takes effect first.
+            Command::SetNodeExpiry { node, .. } => {
+                self.state.node(*node)?.is_expired(Timestamp(self.now)).then_some(*node)
+            }
+            // An unresponsive host recovers with its new stream, after the first of the batch has taken over.
+            Command::Presence { changes, .. } => changes
+                .get(1)
+                .map(|it| it.node)
+                .filter(|node| self.state.presence(*node).is_some_and(|it| it.unresponsive)),
+            _ => None,
+        }
+    }
+
+    /// From the rows alone.
+    fn eligible_hosts(&self) -> BTreeSet<NodeId> {
         let (state, Some(service)) = (&self.state, self.state.service(SERVICE)) else { return BTreeSet::new() };
         let by_policy = state.policy().is_some_and(|policy| &*policy.text == APPROVES);
         let is_eligible = |node: &Node| {
@@ -123,8 +145,13 @@ impl Tailnet {
                 && !node.unapproved
                 && state.is_online(node.id)
         };
-        let eligible = state.nodes().values().filter(|node| is_eligible(node)).map(|node| node.id);
-        let (failing, responding): (BTreeSet<_>, _) = eligible.partition(|id| state.presences()[id].unresponsive);
+        state.nodes().values().filter(|node| is_eligible(node)).map(|node| node.id).collect()
+    }
+
+    /// The nodes that should serve.
+    fn able_hosts(&self) -> BTreeSet<NodeId> {
+        let (failing, responding): (BTreeSet<_>, _) =
+            self.eligible_hosts().into_iter().partition(|id| self.state.presences()[id].unresponsive);
         if responding.is_empty() { failing } else { responding }
     }
 
@@ -178,7 +205,7 @@ fn set_policy(text: &str) -> Command {
 #[test]
 fn a_viewer_moves_only_if_its_own_host_stops_serving() {
     let (mut kept, mut moved, mut most_cohorts) = (0, 0, 0);
-    for seed in 0..30 {
+    check_seeds(30, |seed| {
         let (mut tailnet, mut rng) = (Tailnet::new(40), TestRng::new(seed));
         let mut online_since = BTreeMap::new();
         for step in 0..300 {
@@ -192,6 +219,10 @@ fn a_viewer_moves_only_if_its_own_host_stops_serving() {
             };
             let settling = settling.filter(|node| online_since.get(node).is_some_and(|at| tailnet.now < at + 10_000));
             let served = tailnet.state.placements().get(SERVICE).map(|it| it.serving()).unwrap_or_default();
+            // One `Elapse` can make a host serve and then take it offline.
+            let was_eligible = tailnet.eligible_hosts();
+            let may_be_last = if command == Command::Elapse { &was_eligible | &served } else { served };
+            let interrupted = tailnet.host_interrupted_by(&command);
             _ = tailnet.try_apply(command);
             let connected = tailnet.state.presences().iter().filter(|(_, presence)| presence.online);
             online_since = connected.map(|(id, _)| (*id, *online_since.get(id).unwrap_or(&tailnet.now))).collect();
@@ -201,7 +232,7 @@ fn a_viewer_moves_only_if_its_own_host_stops_serving() {
                 let host = after.get(&viewer);
                 let is_last = |host: &NodeId| {
                     able.is_empty()
-                        && served.contains(host)
+                        && may_be_last.contains(host)
                         && tailnet.state.service_host(SERVICE, *host).unwrap().status == HostStatus::Offline
                 };
                 assert!(
@@ -209,7 +240,7 @@ fn a_viewer_moves_only_if_its_own_host_stops_serving() {
                     "{context}: {viewer} has {host:?}"
                 );
                 match before.get(&viewer).filter(|_| settling != Some(viewer)) {
-                    Some(old) if able.contains(old) => {
+                    Some(old) if able.contains(old) && interrupted != Some(*old) => {
                         assert_eq!(host, Some(old), "{context}: {viewer} was moved");
                         kept += usize::from(able != was_able);
                     }
@@ -222,7 +253,8 @@ fn a_viewer_moves_only_if_its_own_host_stops_serving() {
                 tailnet.state.check();
             }
         }
-    }
+        kept > 2_000 && moved > 1_000 && most_cohorts > 3
+    });
     assert!(kept > 2_000 && moved > 1_000 && most_cohorts > 3, "{kept} kept, {moved} moved, {most_cohorts} cohorts");
 }
 

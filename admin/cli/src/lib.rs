@@ -66,6 +66,7 @@ use state_machine::codes;
 pub use context::CommandContext;
 pub use init::InitArgs;
 pub use join::{JoinArgs, WaitFor};
+pub use lab::balancer::forward_to_first;
 pub use language::Language;
 pub use output::{Format, Output};
 

@@ -40,7 +40,5 @@ pub const R11_LOSS: Limits = Limits::max("R11", 15_000);
 pub const R12: Limits = Limits::max("R12", 120_000);
 /// A member is cut off from the others: its clients have a map from another member.
 pub const R13: Limits = Limits::max("R13", 15_000);
-/// The quorum is lost: a client that the survivor sent away has its map again.
-pub const R14: Limits = Limits::max("R14", 15_000);
 /// A disk is full: writes are back.
 pub const FULL_DISK: Limits = Limits::max("drill goal", 5_000);

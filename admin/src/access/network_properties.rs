@@ -119,7 +119,7 @@ pub(super) async fn base() -> Sample {
 }
 
 /// The number of requests that were allowed, or the first violation.
-pub(super) async fn search(base: &Sample, seed: u8, removed: &[&str]) -> Result<usize, String> {
+pub(super) async fn search(base: &Sample, seed: u64, removed: &[&str]) -> Result<usize, String> {
     mutants::remove_checks(removed);
     let (mut steps, mut changes) = (steps(), 0);
     steps.sort_by_cached_key(|step| Sha256::digest(format!("{seed} {step:?}")));
@@ -142,7 +142,7 @@ pub(super) async fn search(base: &Sample, seed: u8, removed: &[&str]) -> Result<
 #[tokio::test]
 async fn no_sequence_of_requests_reaches_more_than_was_delegated() {
     let base = base().await;
-    for seed in 0..8 {
+    for seed in test_support::seeds(8) {
         let changes = search(&base, seed, &[]).await.unwrap();
         assert!(changes > 100, "only {changes} requests were allowed");
     }

@@ -373,7 +373,7 @@ impl Limits {
 }
 
 /// Runs every step for every caller, in sequences that each begin with the same tailnet.
-async fn search(base: &Sample, seed: u8, removed: &[&str]) -> Result<usize, String> {
+async fn search(base: &Sample, seed: u64, removed: &[&str]) -> Result<usize, String> {
     mutants::remove_checks(removed);
     let mut steps = steps(base);
     steps.sort_by_cached_key(|step| Sha256::digest(format!("{seed} {step:?}")));
@@ -426,7 +426,7 @@ async fn base() -> Sample {
 async fn no_sequence_of_requests_exceeds_the_role() {
     let base = base().await;
     // The second time without the check of routes: that of commands is enough by itself.
-    for (seed, removed) in [(0, &[][..]), (1, &["route", "reads"])] {
+    for (seed, removed) in test_support::seeds(2).zip([&[][..], &["route", "reads"]]) {
         let changes = search(&base, seed, removed).await.unwrap();
         assert!(changes > 200, "only {changes} requests were allowed");
     }

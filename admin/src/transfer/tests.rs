@@ -1,8 +1,5 @@
 //! Databases of three releases with typical errors are imported, exported and imported again.
 
-#[path = "../../../chaos-tests/src/skip.rs"]
-mod skip;
-
 use std::{path::Path, sync::Arc, time::Duration};
 
 use api::key_format;
@@ -537,7 +534,10 @@ fn as_postgres(file: &Path) -> String {
 #[tokio::test]
 async fn a_real_postgres_is_read_as_its_sqlite_twin() {
     let Some(server) = postgres_server() else {
-        return skip::skip("a_real_postgres_is_read_as_its_sqlite_twin", "Postgres is not installed, or initdb fails");
+        return test_support::skip(
+            "a_real_postgres_is_read_as_its_sqlite_twin",
+            "Postgres is not installed, or initdb fails",
+        );
     };
     let mut config = tokio_postgres::Config::new();
     config.host_path(server.folder.path()).user("headscale").dbname("postgres");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
     client::{Connection, Identity},
-    lab_cluster::api::ApiClient,
+    harness::api::ApiClient,
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster, TIMEOUT},

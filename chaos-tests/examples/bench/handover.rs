@@ -10,7 +10,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
     client::{Identity, dial::DnsName, go::GoClient},
-    lab_cluster::api::ApiClient,
+    harness::api::ApiClient,
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster, TIMEOUT},

@@ -1,22 +1,19 @@
-//! Benchmarks without thresholds: commands, proposals per second, memory, first maps, registrations, fail-over.
+//! Benchmarks without thresholds: memory, first maps, registrations, fail-over.
 //!
-//! `make bench` runs `failover`, `capacity`, `load`, `services` and `relay`. `bench state` and `bench proposals` need nothing else; the others
-//! start real members and want the `hsraft` program (beside this one, or named by HSRAFT_BIN).
+//! `make bench` runs `failover`, `capacity`, `load`, `services` and `relay`. They start real members, and need the `hsraft`
+//! program (the development build, or the one that HSRAFT_BIN names).
 
 mod access;
 mod ageing;
 mod background;
 mod failures;
 mod handover;
-mod lists;
 mod load;
 mod nodes;
 mod placement;
 mod product;
-mod proposals;
 mod relay;
 mod shape;
-mod state;
 mod table;
 mod tls;
 mod uplink;
@@ -46,21 +43,10 @@ enum Benchmark {
     Services(load::ServicesArguments),
     /// What packets and connections cost the relay on one core. Beside derper, if DERPER names it.
     Relay(relay::Arguments),
-    /// What one command and one snapshot cost; no disk, no network.
-    State(state::Arguments),
-    /// Proposals per second and their latency: three processes, real disks, mutual TLS over loopback.
-    Proposals(proposals::Arguments),
-    /// One of the three processes.
-    #[command(hide = true)]
-    Member(proposals::MemberArguments),
     /// Memory of an idle member, registrations per second, the first map among many peers.
     Product(product::Arguments),
-    /// The first byte of a list of ten thousand nodes, and the last: REST and command line.
-    Lists(lists::Arguments),
     /// Access reviews and policy impact with 1,000 rules, and what they do to writes and maps.
     Access(access::Arguments),
-    /// The gap in which nothing can be written when the leader is killed.
-    Kills(product::KillArguments),
     /// What writers and clients notice when members are stopped, drained, or hand their lead over.
     Handover(handover::Arguments),
     /// Memory, backup size and audit log after a year of CI jobs and DNS edits. Needs libfaketime.
@@ -89,16 +75,11 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
         Benchmark::Load(arguments) => one_thread()?.block_on(load::run(arguments)),
         Benchmark::Services(arguments) => one_thread()?.block_on(load::run_services(arguments)),
         Benchmark::Relay(arguments) => one_thread()?.block_on(relay::run(arguments)),
-        Benchmark::State(arguments) => state::run(&arguments),
-        Benchmark::Proposals(arguments) => runtime.block_on(proposals::run(arguments)),
-        Benchmark::Member(arguments) => runtime.block_on(proposals::member(arguments)),
         Benchmark::Product(arguments) => runtime.block_on(product::run(arguments)),
         Benchmark::Access(arguments) => runtime.block_on(access::run(arguments)),
-        Benchmark::Lists(arguments) => runtime.block_on(lists::run(arguments)),
         Benchmark::Ageing(arguments) => one_thread()?.block_on(ageing::run(arguments)),
         Benchmark::Placement(arguments) => one_thread()?.block_on(placement::run(arguments)),
         Benchmark::Background(arguments) => one_thread()?.block_on(background::run(arguments)),
-        Benchmark::Kills(arguments) => runtime.block_on(product::kills(arguments)),
         Benchmark::Handover(arguments) => runtime.block_on(handover::run(arguments)),
     }
 }
@@ -109,9 +90,7 @@ fn all(runtime: &tokio::runtime::Runtime) -> Result<()> {
         uplink::run_in_own_network([what.into()])?;
     }
     // The last three leave this process on one core.
-    for what in
-        ["state", "proposals", "product", "lists", "access", "kills", "handover", "ageing", "load", "services", "relay"]
-    {
+    for what in ["product", "access", "handover", "ageing", "load", "services", "relay"] {
         println!("\n== {what}");
         run(Arguments::parse_from(["bench", what]).what, runtime)?;
     }

@@ -5,7 +5,11 @@ use std::{cell::Cell, time::Duration};
 use anyhow::{Context, Result};
 use chaos_tests::{
     client::{Connection, Identity, dial::DnsName, go::GoClient},
-    lab_cluster::{LabCluster, read_text},
+    harness::read_text,
+    torture::{
+        cluster_network::ClusterNetwork,
+        process_cluster::{ClusterPlan, ProcessCluster},
+    },
 };
 use clap::Args;
 use futures::future::join_all;
@@ -40,19 +44,16 @@ struct Client {
 }
 
 pub async fn run(arguments: Arguments) -> Result<()> {
-    let (lab, world) = (LabCluster::up(MEMBERS).await?, world::real::world());
-    let mut addresses = Vec::new();
-    for member in 0..MEMBERS {
-        addresses.push(enable_dial_plan(&lab, &world, member).await?);
-    }
-    lab.run(&["lab", "down", "--dir", &lab.dir()]).await?;
-    lab.run(&["lab", "up", "--dir", &lab.dir()]).await?;
-    let socket = format!("--socket={}/hs1/hsraft.sock", lab.dir());
-    let key = lab.run(&["preauthkeys", "create", "--user=alice", "--reusable", &socket]).await?;
+    let plan = ClusterPlan { members: MEMBERS, ..ClusterPlan::three() };
+    let mut cluster = ProcessCluster::prepared(plan, ClusterNetwork::Loopback).await?;
+    (0..MEMBERS).try_for_each(|member| enable_dial_plan(&cluster, member))?;
+    cluster.go().await?;
+    let (world, key) = (cluster.world.clone(), &cluster.auth_key);
+    let addresses = Vec::from_iter(cluster.members.iter().map(|member| member.address()));
     let mut clients = Vec::new();
     for number in 0..arguments.clients {
         let (identity, home) = (Identity::new(&world.entropy, &format!("client-{number}")), number % MEMBERS);
-        let connection = Connection::open_registered(&world, &addresses[home], &identity, key.trim()).await?;
+        let connection = Connection::open_registered(&world, &addresses[home], &identity, key).await?;
         connection.update(&identity, &[], 901 + home as u32).await?;
         // The last member begins empty, as after its restart.
         clients.push(Client {
@@ -75,12 +76,11 @@ pub async fn run(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Members of a lab differ by their ports, so each gets an address in the plan that only stands for it. Returns the real one.
-async fn enable_dial_plan(lab: &LabCluster, world: &World, member: usize) -> Result<String> {
-    let path = std::path::PathBuf::from(format!("{}/hs{}/config.yaml", lab.dir(), member + 1));
+/// These members differ by their ports, so each gets an address in the plan that only stands for it.
+fn enable_dial_plan(cluster: &ProcessCluster, member: usize) -> Result<()> {
+    let path = cluster.members[member].folder.join("config.yaml");
     let text = read_text(&path) + &format!("  dial_plan: true\n  client_addresses: [{}]\n", planned_address(member));
-    world.disk.write(&path, text.as_bytes())?;
-    Ok(text.lines().find_map(|line| line.strip_prefix("listen_addr: ")).context("no listen_addr")?.to_owned())
+    Ok(cluster.world.disk.write(&path, text.as_bytes())?)
 }
 
 fn planned_address(member: usize) -> String {

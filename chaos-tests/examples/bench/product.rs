@@ -1,11 +1,10 @@
-//! Cost of the whole server: memory, registrations, first maps, and the gap in writes when the leader dies.
+//! Cost of the whole server: memory, registrations and first maps.
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use chaos_tests::{
     client::{Connection, Identity},
-    lab_cluster::api::write_gap,
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster},
@@ -22,14 +21,6 @@ pub struct Arguments {
     /// Devices that register at the same time.
     #[arg(long, default_value_t = 32)]
     at_once: usize,
-}
-
-/// What to measure.
-#[derive(clap::Args)]
-pub struct KillArguments {
-    /// How many leaders.
-    #[arg(long, default_value_t = 10)]
-    times: usize,
 }
 
 /// Memory, registrations, first maps.
@@ -55,7 +46,7 @@ fn report_memory(cluster: &ProcessCluster, when: &str) {
 }
 
 /// Registers devices through all members: key, Noise, HTTP/2, register.
-pub(crate) async fn register(cluster: &ProcessCluster, numbers: std::ops::Range<u64>, at_once: usize) -> Result<()> {
+async fn register(cluster: &ProcessCluster, numbers: std::ops::Range<u64>, at_once: usize) -> Result<()> {
     let count = numbers.end - numbers.start;
     let begun = Instant::now();
     let (mut tasks, mut millis) = (JoinSet::new(), Vec::new());
@@ -95,30 +86,6 @@ async fn first_maps(cluster: &ProcessCluster, peers: u64) -> Result<()> {
     }
     let (p50, worst) = (percentile(&mut millis, 0.5), percentile(&mut millis, 1.0));
     println!("first map with {peers} peers: p50 {p50:.1} ms, worst of 20 {worst:.1} ms, {} KiB of JSON", bytes >> 10);
-    Ok(())
-}
-
-/// Kills the leader repeatedly while a client writes through a survivor.
-pub async fn kills(arguments: KillArguments) -> Result<()> {
-    let mut cluster = ProcessCluster::up(ClusterPlan::three(), ClusterNetwork::Loopback).await?;
-    let mut gaps = Vec::new();
-    for round in 0..arguments.times {
-        let leader = cluster.leader().await?;
-        let survivor = (leader + 1) % cluster.members.len();
-        let mut api = cluster.api(survivor);
-        // The connection is open and the cluster healthy before the kill.
-        write_gap(&mut api, &format!("before-{round}")).await?;
-        cluster.kill(leader).await?;
-        let gap = write_gap(&mut api, &format!("after-{round}")).await?;
-        println!("leader {leader} killed: the next write was answered after {:.0} ms", gap.as_secs_f64() * 1e3);
-        gaps.push(gap.as_secs_f64() * 1e3);
-        cluster.start_all().await?;
-    }
-    if gaps.is_empty() {
-        bail!("nobody was killed");
-    }
-    let (p50, worst) = (percentile(&mut gaps, 0.5), percentile(&mut gaps, 1.0));
-    println!("{} kills of the leader: p50 {p50:.0} ms, worst {worst:.0} ms", gaps.len());
     Ok(())
 }
 

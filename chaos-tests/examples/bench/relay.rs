@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
     client::{Connection, Identity},
-    lab_cluster::free_ports,
+    harness::free_ports,
     programs,
     torture::{
         cluster_network::ClusterNetwork,

@@ -5,16 +5,16 @@
 //! cargo sim --seeds 20 --twice          every seed twice; the traces must be equal
 //! cargo sim --reproduce 17              one seed, here, with the log (RUST_LOG) on standard error
 //! cargo sim --reproduce 17 --trace run  the same, and everything that happened into a file
-//! cargo sim --minimise 17               the fewest faults that still break the same invariant
+//! cargo sim --minimise 17               the fewest faults that still break the same invariant, as a script
 //! cargo sim replay run --only row       walks through a recorded run
-//! cargo sim night                       thousands of seeds and a report of one page
-//! cargo sim mutants                     runs every script, and names the invariant that finds each mutant
+//! cargo sim scripts                     every script
+//! cargo sim mutants                     every mutant, until its invariant breaks
 //! ```
 
+mod coverage;
 mod many;
 mod minimise;
 mod mutants;
-mod night;
 mod replay;
 
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
@@ -33,9 +33,9 @@ pub struct Arguments {
     /// How many seeds.
     #[arg(long, default_value_t = 20)]
     seeds: u64,
-    /// The first seed.
-    #[arg(long, default_value_t = 1)]
-    from: u64,
+    /// The first seed; otherwise HSRAFT_TEST_SEED or the commit decides.
+    #[arg(long, global = true)]
+    from: Option<u64>,
     /// Runs this one seed here, with the log (RUST_LOG) on standard error.
     #[arg(long)]
     reproduce: Option<u64>,
@@ -85,10 +85,10 @@ pub struct RunOptions {
 enum SimCommand {
     /// Walks through a recorded run.
     Replay(replay::Replay),
-    /// Runs every script, without and with its mutants.
+    /// Runs every script with one seed.
+    Scripts,
+    /// Runs each mutant's script until the mutant is found.
     Mutants(mutants::Mutants),
-    /// Thousands of seeds and a report of one page.
-    Night(night::Night),
 }
 
 fn main() -> Result<()> {
@@ -97,12 +97,13 @@ fn main() -> Result<()> {
         return reproduce(&arguments, seed);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let first = || arguments.from.unwrap_or_else(test_support::first_seed);
     let kept = match (&arguments.what, arguments.minimise) {
         (Some(SimCommand::Replay(replay)), _) => replay.walk().map(|()| true),
-        (Some(SimCommand::Mutants(mutants)), _) => runtime.block_on(mutants.find_all(&arguments.run)),
-        (Some(SimCommand::Night(night)), _) => runtime.block_on(night.watch(&arguments.run)),
+        (Some(SimCommand::Mutants(mutants)), _) => runtime.block_on(mutants.find_all(&arguments.run, first())),
+        (Some(SimCommand::Scripts), _) => runtime.block_on(mutants::run_scripts(&arguments.run, first())),
         (None, Some(seed)) => runtime.block_on(minimise::minimise(&arguments.run, seed)),
-        (None, None) => runtime.block_on(many::run_all(&arguments)),
+        (None, None) => runtime.block_on(many::run_all(&arguments, first())),
     }?;
     std::process::exit(if kept { 0 } else { 1 });
 }
@@ -121,7 +122,7 @@ fn reproduce(arguments: &Arguments, seed: u64) -> Result<()> {
     let begun = tokio::time::Instant::now();
     let mut verdict = sim::run(&plan);
     verdict.wall_secs = begun.elapsed().as_secs_f64();
-    verdict.cpu_secs = chaos_tests::lab_cluster::cpu_secs().unwrap_or(0.0);
+    verdict.cpu_secs = chaos_tests::harness::cpu_secs().unwrap_or(0.0);
     if let Some(path) = &arguments.trace {
         let world = world::real::world();
         world.disk.write(path, verdict.trace.join("\n").as_bytes()).context("could not write the trace")?;

@@ -7,7 +7,7 @@ use chaos_tests::sim::SimulationReport;
 use futures::{Stream, StreamExt};
 use tokio::{process::Command, sync::Semaphore};
 
-use crate::{Arguments, RunOptions};
+use crate::{Arguments, RunOptions, coverage::Coverage};
 
 /// Longer than any seed takes; a run that exceeds it hangs.
 const TIMEOUT: Duration = Duration::from_secs(1200);
@@ -103,25 +103,26 @@ pub async fn run_in_child(run: &RunOptions, seed: u64) -> Result<SeedResult> {
 
 /// Sums over many seeds.
 #[derive(Default)]
-pub struct Totals {
-    pub seeds: u64,
-    pub failed: u64,
-    pub void: u64,
-    pub acknowledged: u64,
-    pub unanswered: u64,
-    pub reads: u64,
-    pub operations: u64,
-    pub registrations: u64,
-    pub frames: u64,
-    pub crashes: u64,
-    pub partitions: u64,
-    pub snapshots_installed: u64,
-    pub simulated_secs: f64,
-    pub cpu_secs: f64,
+struct Totals {
+    seeds: u64,
+    failed: u64,
+    void: u64,
+    acknowledged: u64,
+    unanswered: u64,
+    reads: u64,
+    operations: u64,
+    registrations: u64,
+    frames: u64,
+    crashes: u64,
+    partitions: u64,
+    snapshots_installed: u64,
+    simulated_secs: f64,
+    cpu_secs: f64,
+    coverage: Coverage,
 }
 
 impl Totals {
-    pub fn add(&mut self, one: &SimulationReport) {
+    fn add(&mut self, one: &SimulationReport) {
         self.acknowledged += one.acknowledged;
         self.unanswered += one.unanswered;
         self.reads += one.reads;
@@ -133,13 +134,14 @@ impl Totals {
         self.snapshots_installed += one.snapshots_installed;
         self.simulated_secs += one.simulated_secs;
         self.cpu_secs += one.cpu_secs;
+        self.coverage.add(&one.coverage);
     }
 }
 
 /// Runs all seeds; returns whether every invariant held and no run was void.
-pub async fn run_all(arguments: &Arguments) -> Result<bool> {
+pub async fn run_all(arguments: &Arguments, first: u64) -> Result<bool> {
     let begun = tokio::time::Instant::now();
-    let seeds = arguments.from..arguments.from + arguments.seeds;
+    let seeds = first..first + arguments.seeds;
     let mut runs = std::pin::pin!(run_seeds(&arguments.run, seeds, arguments.twice));
     let mut sum = Totals::default();
     while let Some((seed, ended)) = runs.next().await {
@@ -164,6 +166,17 @@ pub async fn run_all(arguments: &Arguments) -> Result<bool> {
         if !matches!(ended, SeedResult::Passed(_)) {
             println!("  reproduce: {}", arguments.run.command_line(seed));
         }
+        if matches!(ended, SeedResult::Broken(..)) && arguments.run.script.is_none() {
+            println!("  keep it as a script: cargo sim --minimise {}", arguments.run.words(seed)[1..].join(" "));
+        }
+    }
+    if !arguments.quiet {
+        sum.coverage.print();
+    }
+    let mut missing = sum.coverage.missing_in_ten_seeds();
+    missing.retain(|_| sum.seeds - sum.failed >= 10 && arguments.run.script.is_none());
+    if !missing.is_empty() {
+        println!("VOID: no seed had: {}", missing.join(", "));
     }
     let wall = begun.elapsed().as_secs_f64();
     println!(
@@ -186,7 +199,7 @@ pub async fn run_all(arguments: &Arguments) -> Result<bool> {
         sum.simulated_secs / wall.max(0.001),
         sum.simulated_secs / sum.cpu_secs.max(0.001),
     );
-    Ok(sum.failed == 0 && sum.void == 0)
+    Ok(sum.failed == 0 && sum.void == 0 && missing.is_empty())
 }
 
 fn line(verdict: &SimulationReport) -> String {

@@ -1,7 +1,7 @@
 //! Removes faults from a schedule while the same invariant stays broken (Zeller's ddmin, over the numbers of faults).
 
 use anyhow::{Result, bail};
-use chaos_tests::sim::SimulationReport;
+use chaos_tests::sim::{SimulationPlan, SimulationReport};
 
 use crate::{
     RunOptions,
@@ -47,7 +47,36 @@ pub async fn minimise(run: &RunOptions, seed: u64) -> Result<bool> {
     let shortest = RunOptions { only: Some(list(&kept)), ..run.clone() };
     println!("{} of {} faults break \"{law}\"", kept.len(), verdict.strikes.len());
     println!("  reproduce: {}", shortest.command_line(seed));
+    println!("  for chaos-tests/src/sim/scripts.rs:\n{}", as_script(&shortest.plan(seed, false)?));
     Ok(false)
+}
+
+/// In Rust. The seed repeats its run only at this commit; a script provokes the same situation later.
+fn as_script(plan: &SimulationPlan) -> String {
+    let mut text = format!(
+        "Script {{ members: {}, wide_area: {:?}, backups: {}, restarts: {}, ..Script::new(\"NAME\", SeedClass::{:?}, {}) }}",
+        plan.founders(),
+        plan.wide_area(),
+        plan.backups(),
+        plan.restarts(),
+        plan.class,
+        plan.fault_phase().as_millis(),
+    );
+    for fault in plan.faults() {
+        text += &format!("\n    .once({}, FaultTarget::{:?}, {:?})", fault.at.as_millis(), fault.whom, fault.fault);
+    }
+    for (at, task) in plan.maintenance() {
+        text += &format!("\n    .maintain({}, MaintenanceTask::{task:?})", at.as_millis());
+    }
+    // `Debug` writes a duration as `1.5s` or `250ms`.
+    let pieces = text.split_inclusive([' ', ',', '(', ')']).map(|piece| {
+        let (word, end) = piece.split_at(piece.trim_end_matches([' ', ',', '(', ')']).len());
+        let millis = [("ms", 1.0), ("µs", 1e-3), ("ns", 1e-6), ("s", 1e3)]
+            .into_iter()
+            .find_map(|(unit, factor)| Some(word.strip_suffix(unit)?.parse::<f64>().ok()? * factor));
+        millis.map_or_else(|| piece.to_owned(), |millis| format!("ms({millis:.0}){end}"))
+    });
+    String::from_iter(pieces) + ","
 }
 
 /// The invariant a seed breaks: the part of the message before the first colon.

@@ -162,9 +162,7 @@ def _new_node(net: LockedTailnet) -> None:
     began = time.monotonic()
     net.clients[2].run("sh", "-c", f"timeout 30 sh -c 'until ping -qc1 -i0.05 -w1 {address}; do :; done'")
     new.run("ping", "-qc1", "-i0.05", "-w30", net.clients[2].tailnet_address())
-    # The other variant runs beside all tests, on a busy machine.
-    goal = SIGNED_GOAL_SECS if net.kills else None
-    net.results.seconds("signed, until traffic in both directions", time.monotonic() - began, goal)
+    net.results.seconds("signed, until traffic in both directions", time.monotonic() - began, SIGNED_GOAL_SECS)
     net.await_traffic()
 
 

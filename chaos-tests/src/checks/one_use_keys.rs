@@ -1,4 +1,5 @@
-//! A one-use pre-auth key admits one node, and a join token one member, however many try at the same time.
+//! A one-use pre-auth key admits one node, a join token one member and a relay token one host, however many try at
+//! the same time.
 
 use std::collections::BTreeMap;
 
@@ -29,6 +30,9 @@ impl Checker for OneUseKeys {
             if machines.len() > 1 {
                 return Err(format!("one join token admitted members of the machines {machines:?}"));
             }
+        }
+        if let Some(hosts) = sight.history.relay_tokens.values().find(|hosts| **hosts > 1) {
+            return Err(format!("one relay token admitted {hosts} hosts"));
         }
         for (member, state) in sight.states {
             let looked = self.looked.entry(*member).or_default();
@@ -80,6 +84,15 @@ mod tests {
         OneUseKeys::default().watch(&stage.sight()).unwrap();
         stage.history.one_use.insert("abc".into(), BTreeSet::from([NodeId(1), NodeId(2)]));
         assert!(OneUseKeys::default().watch(&stage.sight()).is_err());
+    }
+
+    #[test]
+    fn a_relay_token_that_admitted_two_hosts_is_noticed() {
+        let mut fixture = Fixture::default();
+        for (hosts, is_right) in [(1, true), (2, false)] {
+            fixture.history.relay_tokens.insert([7; 32], hosts);
+            assert_eq!(OneUseKeys::default().watch(&fixture.sight()).is_ok(), is_right);
+        }
     }
 
     #[test]

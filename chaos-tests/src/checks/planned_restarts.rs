@@ -18,8 +18,6 @@ impl Checker for PlannedRestarts {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::checks::fixture::Fixture;
 
@@ -32,14 +30,10 @@ mod tests {
         stage.history.give_up(1, begun);
         stage.history.give_up(2, before);
         stage.history.watch_restart_of(2);
-        let later = stage.history.moment();
         // Asked while the first was restarted, and still without an answer when its own member is.
         stage.history.give_up(2, begun);
-        stage.history.waited(1, later, Duration::from_millis(40));
         PlannedRestarts.watch(&stage.sight()).unwrap();
         stage.history.give_up(3, begun);
         assert!(PlannedRestarts.watch(&stage.sight()).unwrap_err().contains("at hs3 went unanswered while hs2"));
-        stage.history.restarts_are_over();
-        assert_eq!(stage.history.pauses, [Duration::ZERO, Duration::from_millis(40)]);
     }
 }

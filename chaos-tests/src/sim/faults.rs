@@ -55,10 +55,6 @@ impl Simulation<'_> {
         trace::event("fault", member, format!("{strike:?} {phase}").as_bytes());
         *self.coverage.entry(format!("{} / {phase}", strike.fault.kind())).or_default() += 1;
         self.struck.push(strike.number);
-        if leader == Some(member) && takes_the_leader(&strike.fault) {
-            let now = self.net.elapsed();
-            self.shared.history.borrow_mut().lose_leader(now);
-        }
         self.expect_liveness_after(&strike.fault);
         self.land(member, &strike.fault);
     }
@@ -369,9 +365,6 @@ impl Simulation<'_> {
                 self.machines[&member].disk.slow_down(Duration::ZERO);
                 // The member may be down meanwhile for another reason; then there is no power to lose.
                 if !all && self.shared.up.borrow().contains_key(&member) {
-                    if self.leader() == Some(member) {
-                        self.shared.history.borrow_mut().lose_leader(now);
-                    }
                     let seed = self.random();
                     self.power_off(member, Some(now + down), |machine| machine.disk.power_loss(seed, false));
                 }
@@ -401,8 +394,4 @@ impl Repair {
     pub fn holds(&self, one: &str, other: &str) -> bool {
         matches!(self, Repair::Release(a, b) if (a == one && b == other) || (a == other && b == one))
     }
-}
-
-fn takes_the_leader(fault: &Fault) -> bool {
-    matches!(fault, Fault::PowerLoss { .. } | Fault::Kill { .. } | Fault::Isolate { .. } | Fault::Hold { .. })
 }

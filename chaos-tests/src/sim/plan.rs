@@ -199,11 +199,6 @@ pub struct SimulationReport {
     pub strikes: Vec<usize>,
     /// "fault / phase" → how often.
     pub coverage: BTreeMap<String, u64>,
-    /// From the loss of a leader to the first write that was asked and answered after it, in milliseconds.
-    pub recoveries_ms: Vec<u64>,
-    /// For each member that was restarted as planned when everything was healed: the longest a write at another member
-    /// took meanwhile, in milliseconds.
-    pub pauses_ms: Vec<u64>,
     pub simulated_secs: f64,
     /// Processor time of the process that ran it, where known.
     pub cpu_secs: f64,

@@ -22,23 +22,21 @@ use super::{
 };
 use crate::{
     client::{Connection, Identity, RegisterOutcome},
-    lab_cluster::api::ApiClient,
+    harness::api::ApiClient,
 };
 
 /// A client that gets no answer for so long asks again.
 const ANSWER_WITHIN: Duration = Duration::from_secs(12);
 const REGISTER_EVERY: Duration = Duration::from_millis(400);
 
-/// A writer at each member, which stays there whatever happens.
-pub const WRITERS: Load = Load {
+/// A writer and a reader at each member, which stay there whatever happens.
+const LOAD: Load = Load {
     writers_per_member: 1,
     writes_per_second: 180,
-    reads_per_second: 0,
+    reads_per_second: 25,
     registrations_per_second: 0,
     failover: false,
 };
-/// And a reader.
-pub const WRITERS_AND_READERS: Load = Load { reads_per_second: 25, ..WRITERS };
 
 impl TestMember for ApiClient {
     async fn run(&mut self, kind: OperationKind, name: &str) -> Result<bool, String> {
@@ -70,7 +68,9 @@ pub struct TestClients {
 impl TestClients {
     /// Writers, readers, and devices that race for keys.
     pub fn start(cluster: &ProcessCluster, prefix: &str) -> TestClients {
-        let mut clients = TestClients::with_load(cluster, prefix, WRITERS_AND_READERS);
+        let connect = |member| cluster.api(member);
+        let canaries = Canaries::start(&format!("{prefix}-"), cluster.plan.members, LOAD, connect);
+        let mut clients = TestClients { log: canaries.log.clone(), races: Arc::default(), canaries };
         let registrar = Registrar {
             world: cluster.world.clone(),
             apis: (0..cluster.plan.members).map(|member| cluster.api(member)).collect(),
@@ -80,13 +80,6 @@ impl TestClients {
         let (prefix, races) = (prefix.to_owned(), clients.races.clone());
         clients.canaries.add(|_, stop| registrar.work(prefix, races, stop));
         clients
-    }
-
-    /// Writers and readers alone.
-    pub fn with_load(cluster: &ProcessCluster, prefix: &str, load: Load) -> TestClients {
-        let connect = |member| cluster.api(member);
-        let canaries = Canaries::start(&format!("{prefix}-"), cluster.plan.members, load, connect);
-        TestClients { log: canaries.log.clone(), races: Arc::default(), canaries }
     }
 
     /// Waits for an answer to a write that began after `since`; returns how long after.

@@ -11,11 +11,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
-use tokio::{
-    sync::mpsc,
-    task::JoinSet,
-    time::{Instant, sleep},
-};
+use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 use world::{World, real::KeepAlivePolicy};
 
 use super::process_cluster::{ProcessCluster, TIMEOUT};
@@ -30,7 +26,7 @@ pub enum ClientEvent {
     /// It has a first map from this address.
     Polled { client_index: usize, address: String, at: Instant },
     /// Its stream ended.
-    Broken { client_index: usize, at: Instant },
+    Broken { client_index: usize },
     /// A map arrived that lists the owners of these relay regions.
     Regions { client_index: usize, regions: BTreeSet<u32>, at: Instant },
 }
@@ -46,12 +42,6 @@ pub struct EmulatedClients {
 impl EmulatedClients {
     /// Registers so many devices through all members, and lets each open its stream; returns when all have a map.
     pub async fn invite(cluster: &ProcessCluster, many: usize) -> Result<EmulatedClients> {
-        EmulatedClients::invite_over(cluster, many, Duration::ZERO).await
-    }
-
-    /// The same, and their streams are opened one by one over `span`, so that each has keep-alives at moments of its own.
-    /// The first stream goes to the members in turn, so that those of one member are spread evenly.
-    pub async fn invite_over(cluster: &ProcessCluster, many: usize, span: Duration) -> Result<EmulatedClients> {
         let addresses: Vec<String> =
             cluster.members[..cluster.plan.members].iter().map(|process| process.address()).collect();
         let identities: Vec<Identity> = (0..many)
@@ -76,21 +66,19 @@ impl EmulatedClients {
         let mut tasks = JoinSet::new();
         for (client_index, identity) in identities.into_iter().enumerate() {
             let (world, addresses, events) = (world.clone(), addresses.clone(), events.clone());
-            let after = span.mul_f64(client_index as f64 / many as f64);
             let first = client_index % addresses.len();
             let pool = GoClient::new(world, identity.clone(), DnsName::starting_at(addresses, first));
             tasks.spawn(async move {
-                sleep(after).await;
                 let poll = || async {
                     let ended = hold(&pool, &identity, client_index, &events).await;
-                    events.send(ClientEvent::Broken { client_index, at: Instant::now() })?;
+                    events.send(ClientEvent::Broken { client_index })?;
                     ended
                 };
                 pool.keep_polling(poll, |error| tracing::debug!(client_index, "a poll failed: {error:#}")).await
             });
         }
         let mut clients = EmulatedClients { news, homes: vec![None; many], _tasks: tasks };
-        let deadline = Instant::now() + span + TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         while clients.homes.iter().any(Option::is_none) {
             clients.hear(deadline).await.context("not every client got a map")?;
         }
@@ -107,7 +95,7 @@ impl EmulatedClients {
     fn note(&mut self, news: &ClientEvent) {
         match news {
             ClientEvent::Polled { client_index, address, .. } => self.homes[*client_index] = Some(address.clone()),
-            ClientEvent::Broken { client_index, .. } => self.homes[*client_index] = None,
+            ClientEvent::Broken { client_index } => self.homes[*client_index] = None,
             ClientEvent::Regions { .. } => {}
         }
     }

@@ -93,8 +93,6 @@ pub struct KillRequest<'a> {
     pub rounds: usize,
     pub seed: u64,
     pub program: Option<&'a Path>,
-    /// Only these faults, in turn; empty: all, as the seed decides.
-    pub only: &'a [ProcessFault],
     /// Repetitions without which a figure is void.
     pub enough: usize,
 }
@@ -128,10 +126,7 @@ pub async fn run(options: &KillRequest<'_>, report: &mut Report) -> Result<()> {
         let canaries = TestClients::start(&cluster, &format!("c{round}"));
         let until = options.rounds.min(round + ROUNDS_PER_CLUSTER);
         while round < until {
-            let fault = match options.only {
-                [] => plan[round],
-                only => only[round % only.len()],
-            };
+            let fault = plan[round];
             let before = canaries.log.count(OperationKind::Write);
             let broken = one_round(&mut cluster, fault, round, &mut rng, &canaries, &mut book).await;
             broken.with_context(|| format!("round {round}, {fault:?}, seed {}\n{}", options.seed, cluster.logs()))?;
@@ -160,16 +155,9 @@ fn add_to_report(book: KillResults, mut kept: Measurement, options: &KillRequest
             figure.goal.p99 = limits::R2.p99.map(|added| calm_ms + added);
             figure.note("calm_p99_ms", calm_ms);
         }
-        let asked = options.only.is_empty() || options.only.contains(&fault);
-        if asked {
-            // A freeze has no goal of its own number; kinds that seldom came up are judged by what there is.
-            let enough = if matches!(fault, ProcessFault::FreezeLeader | ProcessFault::FreezeFollower) {
-                1
-            } else {
-                options.enough
-            };
-            report.add(figure.judged(enough));
-        }
+        // Freezes are few, and are judged by what there is.
+        let is_freeze = matches!(fault, ProcessFault::FreezeLeader | ProcessFault::FreezeFollower);
+        report.add(figure.judged(if is_freeze { 1 } else { options.enough }));
     }
     kept.note("kills", book.kills);
     kept.note("acknowledged", book.acknowledged);

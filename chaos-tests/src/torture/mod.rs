@@ -3,15 +3,14 @@
 //! | module | holds |
 //! |---|---|
 //! | [`process_cluster`] | members as children of this process |
-//! | [`cluster_network`] | loopback, or a network namespace for each member |
-//! | [`impaired_relay`] | relays between members that delay and lose |
+//! | [`cluster_network`] | the members' addresses |
 //! | [`canaries`] | test clients that write, read and register all the time; their engine is the crate `resilience` |
 //! | [`emulated_clients`] | devices with a stream and the timers of the real client |
 //! | [`consistency`] | what every member holds afterwards, against what was answered |
 //! | [`kills`] | rounds of kill, freeze, and all at once, in an order a seed decides |
 //! | [`failpoints`] | members stopped at every named point of the code, one after the other |
 //! | [`corruption`] | damaged, emptied and rolled back folders |
-//! | [`goals`] | the times of R1 to R14, each measured at least fifty times |
+//! | [`goals`] | the recovery objectives that no drill measures |
 //! | [`report`] | measurements, goals, verdicts |
 //!
 //! A run in which too little was written proves nothing: it is VOID and fails. What is not possible on a machine is
@@ -24,7 +23,6 @@ pub mod corruption;
 pub mod emulated_clients;
 pub mod failpoints;
 pub mod goals;
-pub mod impaired_relay;
 pub mod kills;
 pub mod process_cluster;
 pub mod report;

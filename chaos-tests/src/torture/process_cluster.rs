@@ -4,6 +4,7 @@
 //! code, a test needs the process itself. The processes end with the cluster.
 
 mod calls;
+mod partition;
 
 use std::{
     collections::BTreeMap,
@@ -21,16 +22,11 @@ use tokio::{
 };
 use world::World;
 
-use super::{
-    cluster_network::{ClusterNetwork, MemberAddress},
-    impaired_relay::Relays,
-};
-use crate::{lab_cluster, programs};
+use super::cluster_network::{ClusterNetwork, MemberAddress};
+use crate::{harness, programs};
 
 /// How long anything may take that is not itself measured.
 pub const TIMEOUT: Duration = Duration::from_secs(90);
-/// `cluster.disk_low_mib` of every member.
-pub const DISK_LOW_MIB: u64 = 16;
 /// Between two checks whether something has happened.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
@@ -44,10 +40,6 @@ pub struct ClusterPlan {
     pub backups: bool,
     /// Entries between two snapshots.
     pub snapshot_every: u64,
-    /// Lines for `cluster:` of every member's configuration.
-    pub timing: &'static str,
-    /// The others reach a member through a relay in this process; on the loopback address only.
-    pub detours: bool,
     /// The program; none: found as [`programs::hsraft`] does.
     pub program: Option<PathBuf>,
 }
@@ -55,15 +47,7 @@ pub struct ClusterPlan {
 impl ClusterPlan {
     /// Three members as an operator would run them.
     pub fn three() -> ClusterPlan {
-        ClusterPlan {
-            members: 3,
-            spare: 0,
-            backups: false,
-            snapshot_every: 10_000,
-            timing: "lan",
-            detours: false,
-            program: None,
-        }
+        ClusterPlan { members: 3, spare: 0, backups: false, snapshot_every: 10_000, program: None }
     }
 }
 
@@ -102,8 +86,6 @@ pub struct ProcessCluster {
     pub program: PathBuf,
     pub plan: ClusterPlan,
     pub ground: ClusterNetwork,
-    /// Relays between members, if the plan has them.
-    pub relays: Relays,
     folder: tempfile::TempDir,
 }
 
@@ -154,7 +136,7 @@ impl ProcessCluster {
             world.disk.create_dir_all(&member_process.folder)?;
             members.push(member_process);
         }
-        let mut cluster = ProcessCluster {
+        let cluster = ProcessCluster {
             world,
             members,
             api_key: String::new(),
@@ -163,7 +145,6 @@ impl ProcessCluster {
             program,
             plan,
             ground,
-            relays: Relays::default(),
             folder,
         };
         for member_process in &cluster.members {
@@ -171,16 +152,6 @@ impl ProcessCluster {
                 .world
                 .disk
                 .write(&member_process.folder.join("config.yaml"), cluster.configuration(member_process).as_bytes())?;
-        }
-        if cluster.plan.detours {
-            for MemberAddress { host, peer, detour, .. } in
-                cluster.members.iter().map(|member_process| &member_process.place)
-            {
-                cluster
-                    .relays
-                    .add(&cluster.world, format!("{host}:{detour}").parse()?, format!("{host}:{peer}"))
-                    .await?;
-            }
         }
         Ok(cluster)
     }
@@ -197,12 +168,11 @@ impl ProcessCluster {
 
     fn configuration(&self, process: &MemberProcess) -> String {
         let quoted = |path: PathBuf| Value::from(path.display().to_string()).to_string();
-        let MemberAddress { host, client, peer, metrics, derp, stun, detour, .. } = &process.place;
-        let advertised = if self.plan.detours { detour } else { peer };
+        let MemberAddress { host, client, peer, metrics, derp, stun, .. } = &process.place;
         let (name, socket, data) = (&process.name, quoted(process.socket()), quoted(process.data()));
         let backup =
             if self.plan.backups { format!("  backup_dir: {}\n", quoted(self.backups())) } else { String::new() };
-        let (every, timing) = (self.plan.snapshot_every, self.plan.timing);
+        let every = self.plan.snapshot_every;
         format!(
             "server_url: http://{host}:{client}\nlisten_addr: {host}:{client}\nmetrics_listen_addr: {host}:{metrics}\n\
              unix_socket: {socket}\nunix_socket_permission: \"0600\"\n\
@@ -211,8 +181,8 @@ impl ProcessCluster {
              derp:\n  server:\n    enabled: true\n    stun_listen_addr: {host}:{stun}\n\
              log:\n  level: info\n\
              cluster:\n  name: {name}\n  data_dir: {data}\n  client_url: http://{host}:{client}\n  \
-             peer_listen_addr: {host}:{peer}\n  peer_advertise_addr: {host}:{advertised}\n  timing: {timing}\n  timing_check: warn\n  \
-             snapshot_every: {every}\n  disk_reserve_mib: 4\n  disk_low_mib: {DISK_LOW_MIB}\n  drills: true\n{backup}  derp_listen_addr: {host}:{derp}\n  derp_host_name: {host}\n  \
+             peer_listen_addr: {host}:{peer}\n  peer_advertise_addr: {host}:{peer}\n  timing: lan\n  timing_check: warn\n  \
+             snapshot_every: {every}\n  disk_reserve_mib: 4\n  disk_low_mib: 16\n  drills: true\n{backup}  derp_listen_addr: {host}:{derp}\n  derp_host_name: {host}\n  \
              derp_port: {derp}\n  derp_stun_port: {stun}\n  derp_insecure_for_tests: true\n"
         )
     }
@@ -277,7 +247,7 @@ impl ProcessCluster {
         let deadline = Instant::now() + TIMEOUT;
         self.api_key = loop {
             match self.ask_by_command(0, &["apikeys", "create", "-o", "json"]).await {
-                Ok(printed) => break lab_cluster::parse_api_key(&printed)?,
+                Ok(printed) => break harness::parse_api_key(&printed)?,
                 Err(error) => ensure!(Instant::now() < deadline, "no answer: {error:#}\n{}", self.logs()),
             }
             if let Ok(Some(status)) = self.ended(0) {
@@ -455,12 +425,12 @@ impl ProcessCluster {
 
     /// A member's log so far.
     pub fn log(&self, member: usize) -> String {
-        lab_cluster::read_text(&self.members[member].folder.join("log"))
+        harness::read_text(&self.members[member].folder.join("log"))
     }
 
     /// The last lines of it.
     pub fn log_end(&self, member: usize) -> String {
-        lab_cluster::last_lines(&self.log(member))
+        harness::last_lines(&self.log(member))
     }
 
     /// The last lines of every member's log.
@@ -471,8 +441,7 @@ impl ProcessCluster {
 
     /// Resident memory of all members, by name, in megabytes.
     pub fn memory(&self) -> BTreeMap<String, f64> {
-        let of =
-            |member: usize| Some((self.members[member].name.clone(), lab_cluster::resident_mb(self.pid(member)?)?));
+        let of = |member: usize| Some((self.members[member].name.clone(), harness::resident_mb(self.pid(member)?)?));
         (0..self.members.len()).filter_map(of).collect()
     }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use world::World;
 
-use crate::lab_cluster::read_text;
+use crate::harness::read_text;
 
 /// The version of the JSON form.
 pub const SCHEMA: &str = "hsraft.torture/v1";
@@ -82,20 +82,6 @@ impl Measurement {
     pub fn note_longest(&mut self, name: &str, time: Duration) {
         let before = self.notes.get(name).and_then(Value::as_u64).unwrap_or_default();
         self.note(name, before.max(time.as_millis() as u64));
-    }
-
-    /// Both together, judged: the same was measured in two places. Numbers in notes are counts, and are added.
-    pub fn and(mut self, other: Measurement, enough: usize) -> Measurement {
-        self.samples.extend(other.samples);
-        for (name, value) in other.notes {
-            let sum = self.notes.get(&name).and_then(Value::as_u64).zip(value.as_u64()).map(|(one, other)| one + other);
-            self.notes.insert(name, sum.map_or(value, Value::from));
-        }
-        self.because.extend(other.because);
-        if other.verdict == Verdict::Fail {
-            self.verdict = Verdict::Fail;
-        }
-        self.judged(enough)
     }
 
     /// Something that must never be.
@@ -182,16 +168,6 @@ impl Report {
         self.figures.push(figure);
     }
 
-    /// A second report for what runs at the same time; its measurements come back with [`Report::take`].
-    pub fn beside(&self) -> Report {
-        Report { conditions: self.conditions.clone(), figures: Vec::new(), world: self.world.clone() }
-    }
-
-    /// Takes the measurements of another report, which were printed already.
-    pub fn take(&mut self, other: Report) {
-        self.figures.extend(other.figures);
-    }
-
     /// Notes what the figures since `first` took together.
     pub fn took(&mut self, first: usize, time: Duration) {
         if let Some(figure) = self.figures.get_mut(first) {
@@ -202,6 +178,11 @@ impl Report {
     /// Nothing failed. A miss is a number that should be better; a failure is a broken promise.
     pub fn holds(&self) -> bool {
         self.figures.iter().all(|figure| !matches!(figure.verdict, Verdict::Fail | Verdict::Void))
+    }
+
+    /// It holds, and nothing was slower than its goal.
+    pub fn meets_goals(&self) -> bool {
+        self.holds() && self.figures.iter().all(|figure| figure.verdict != Verdict::Miss)
     }
 
     pub fn to_json(&self) -> Value {
@@ -296,11 +277,13 @@ mod tests {
     }
 
     #[test]
-    fn a_skip_is_no_failure_and_a_void_is() {
+    fn a_skip_passes_a_miss_fails_the_goals_and_a_void_fails() {
         let world = world::real::world();
         let mut report = Report::begin(&world, 7, "hsraft".into(), "debug");
-        report.add(Measurement::skipped("R5", "vanished host", "no right to make namespaces"));
-        assert!(report.holds());
+        report.add(Measurement::skipped("F5", "stopped at every failpoint", "a release has none"));
+        assert!(report.meets_goals());
+        report.add(figure(&[3], Limits::p99("R1", 2)).judged(1));
+        assert!(report.holds() && !report.meets_goals());
         report.add(figure(&[], Limits::default()).judged(1));
         assert!(!report.holds());
         assert_eq!(report.to_json()["schema"], SCHEMA);

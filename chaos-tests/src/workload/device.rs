@@ -12,12 +12,12 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail};
 use netmap::client_map::ClientMap;
-use state_machine::NodeId;
+use state_machine::{CertificatePin, NodeId};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use world::World;
 
-use super::{SimulationContext, owner_of, services};
+use super::{SimulationContext, owner_of, routes_of, services};
 use crate::{
     client::{Connection, Identity, RegisterOutcome, dial, fetch_key_over, go::GoClient},
     sim::trace,
@@ -108,10 +108,15 @@ impl SimulatedClient {
         is_go(self.number)
     }
 
-    /// With the hash of what it offers now, if it is a host.
+    /// With its routes, and the hash of what it offers now if it is a host.
     fn current_identity(&self) -> Identity {
         let hash = if owner_of(self.number).is_none() { services::offers_hash(self.is_drained()) } else { "" };
-        Identity { services_hash: hash.into(), ..self.identity.clone() }
+        let mut identity = self.identity.clone();
+        if self.is_go() {
+            // Older clients are not told of relay hosts.
+            identity.capability_version = CertificatePin::CAPABILITY_VERSION_MIN;
+        }
+        Identity { services_hash: hash.into(), advertised_routes: routes_of(self.number), ..identity }
     }
 
     fn is_drained(&self) -> bool {
@@ -286,8 +291,14 @@ impl SimulatedClient {
             bail!("a frame makes no sense: {violation}");
         }
         history.counts.frames += 1;
-        if String::from_utf8_lossy(frame).contains("vault") && owner_of(self.number).is_some() {
+        let text = String::from_utf8_lossy(frame);
+        if text.contains("vault") && owner_of(self.number).is_some() {
             self.shared.count_feature("service shown by posture".into());
+        }
+        for (part, what) in [("\"PrimaryRoutes\":[\"10.9.", "route in a map"), ("sha256-raw:", "relay host in a map")] {
+            if text.contains(part) {
+                self.shared.count_feature(what.into());
+            }
         }
         if let Some(node) = device.mirror.node().and_then(|node| node["ID"].as_u64()).map(NodeId)
             && device.node != Some(node)

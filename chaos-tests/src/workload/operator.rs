@@ -1,18 +1,22 @@
 //! An operator at one member, who keeps making requests and records every answer.
 
+mod network;
+mod people;
+
 use std::{collections::BTreeSet, convert::Infallible, rc::Rc};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
+pub use people::{Employee, OperatorKey};
 use raft::Cluster;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use state_machine::{
-    ClientRegistration, Command, LoginId, NodeId, Outcome, PreAuthKey, Refusal, RegisterMethod, UserId,
+    ClientRegistration, Command, LoginId, NodeId, Outcome, PreAuthKey, Proposer, Refusal, RegisterMethod, UserId,
 };
 use tailcfg::{MachineKey, NodeKey};
 use world::Entropy;
 
 use super::{AuthKey, OWNERS, SimulationContext, lock_commands, pause, services};
-use crate::history::{Existence, ExpectedUser, OperationKind};
+use crate::history::{Existence, ExpectedUser, OperationKind, Subject, Write};
 
 /// Milliseconds between two things that an operator does, at most and for each member that votes: five operators do as
 /// much as three. With twice as much work a seed found no more mutants, and took half as long
@@ -28,10 +32,13 @@ const POLICIES: [(&str, bool); 4] = [
         r#"{"action":"accept","src":["east@"],"dst":["east@:*"]},{"action":"accept","src":["west@"],"dst":["west@:*"]}"#,
         true,
     ),
-    (r#"{"action":"accept","src":["east@","west@"],"dst":["east@:*","west@:*"]}"#, true),
+    (r#"{"action":"accept","src":["east@","west@"],"dst":["east@:*","west@:*","10.9.0.0/16:*"]}"#, true),
     (r#"{"action":"accept","src":["west@"],"dst":["west@:22,80"]}"#, true),
     ("", false),
 ];
+
+/// `None` when no answer came.
+type Answer = Option<Result<Outcome, Refusal>>;
 
 /// One operator.
 pub struct Operator {
@@ -62,7 +69,7 @@ impl Operator {
                 }))
                 .await;
             }
-            match self.entropy.below(116) {
+            match self.entropy.below(140) {
                 0..17 => self.create_user(name, &mut mine).await,
                 17..25 => self.rename_user(name, &mine).await,
                 25..31 => self.delete_user(&mut mine).await,
@@ -70,11 +77,17 @@ impl Operator {
                 39..46 => self.publish_one_use_key().await,
                 46..59 => self.try_one_use_key(names).await,
                 59..64 => self.delete_any_node().await,
-                64..70 => self.log_in_with_approval(names).await,
+                64..70 => self.log_in_as_owner(names).await,
                 70..75 => self.change_policy().await,
                 75..91 => self.write_register().await,
                 91..100 => self.read_register().await,
-                _ => self.change_services().await,
+                100..116 => self.change_services().await,
+                116..119 => self.rotate_api_key().await,
+                119..122 => _ = self.hire(name, names).await,
+                122..124 => self.link_new_identity(&name).await,
+                124..127 => self.offboard().await,
+                127..133 => self.approve_routes().await,
+                _ => self.change_relay_hosts().await,
             }
         }
     }
@@ -138,7 +151,7 @@ impl Operator {
 
     async fn ask_and_count(&self, command: Command) {
         let name = command.name().replace('_', " ");
-        if let Some(Ok(_)) = self.ask(command).await {
+        if let Some(Ok(_)) = self.ask_api(command).await {
             self.shared.count_feature(name);
         }
     }
@@ -153,7 +166,7 @@ impl Operator {
     }
 
     async fn create_user(&self, name: String, mine: &mut Vec<UserId>) {
-        match self.ask(create_user(&name)).await {
+        match self.ask_api(create_user(&name)).await {
             Some(Ok(Outcome::User(id))) => {
                 let book = ExpectedUser { names: BTreeSet::from([name]), fate: Existence::Here };
                 self.shared.history.borrow_mut().users.insert(id, book);
@@ -168,7 +181,7 @@ impl Operator {
         let Some(user) = self.pick(mine) else { return };
         // While the answer is out, both names are possible.
         self.edit(user, |book| book.names.insert(name.clone()));
-        match self.ask(Command::RenameUser { user, name: name.clone() }).await {
+        match self.ask_api(Command::RenameUser { user, name: name.clone() }).await {
             Some(Ok(_)) => self.edit(user, |book| book.names = BTreeSet::from([name])),
             Some(Err(_)) => self.edit(user, |book| book.names.remove(&name)),
             None => {}
@@ -179,7 +192,7 @@ impl Operator {
         let Some(user) = self.pick(mine) else { return };
         mine.retain(|other| *other != user);
         self.edit(user, |book| book.fate = Existence::Unknown);
-        match self.ask(Command::DeleteUser { user }).await {
+        match self.ask_api(Command::DeleteUser { user }).await {
             Some(Ok(_)) => self.edit(user, |book| book.fate = Existence::Gone),
             Some(Err(_)) => self.edit(user, |book| book.fate = Existence::Here),
             None => {}
@@ -194,7 +207,7 @@ impl Operator {
             objects.race / 3
         };
         let name = format!("everybodys-darling-{race}");
-        if let Some(Ok(Outcome::User(id))) = self.ask(create_user(&name)).await {
+        if let Some(Ok(Outcome::User(id))) = self.ask_api(create_user(&name)).await {
             self.shared.history.borrow_mut().races.entry(name).or_default().insert(id);
         }
     }
@@ -202,7 +215,7 @@ impl Operator {
     async fn publish_one_use_key(&self) {
         let Some(user) = self.owner() else { return };
         let key = AuthKey::new(&self.entropy);
-        if let Some(Ok(_)) = self.ask(create_key(&key, user, false)).await {
+        if let Some(Ok(_)) = self.ask_api(create_key(&key, user, false)).await {
             let mut objects = self.shared.objects.borrow_mut();
             objects.one_use.push(key);
             if objects.one_use.len() > SHARED_KEYS_MAX {
@@ -226,20 +239,22 @@ impl Operator {
         }
     }
 
-    /// A login without a key: the client shows a URL, and an operator approves it.
-    async fn log_in_with_approval(&self, number: u64) {
+    async fn log_in_as_owner(&self, number: u64) {
         let Some(user) = self.owner() else { return };
+        self.log_in_with_approval(user, number).await;
+    }
+
+    /// A login without a key: the client shows a URL, and an operator approves it.
+    async fn log_in_with_approval(&self, user: UserId, number: u64) -> Option<NodeId> {
         let (client, id) = (self.new_device(number), LoginId(hex::encode(self.entropy.bytes::<12>())));
         let node_key = client.node_key;
-        if !matches!(self.ask(Command::BeginLogin { client, id: id.clone() }).await, Some(Ok(_))) {
-            return;
-        }
+        self.ask(Command::BeginLogin { client, id: id.clone() }).await?.ok()?;
         let (method, seed) = (RegisterMethod::Cli, self.entropy.u64());
         let finish = Command::FinishLogin { id, user, method, expiry: None, seed };
-        if let Some(Ok(Outcome::Registered(node))) = self.ask(finish).await {
-            self.shared.history.borrow_mut().counts.logins += 1;
-            self.record_registration(node_key, node, None);
-        }
+        let Outcome::Registered(node) = self.ask_api(finish).await?.ok()? else { return None };
+        self.shared.history.borrow_mut().counts.logins += 1;
+        self.record_registration(node_key, node, None);
+        Some(node)
     }
 
     fn record_registration(&self, node_key: NodeKey, node: NodeId, one_use_prefix: Option<&str>) {
@@ -262,12 +277,12 @@ impl Operator {
             boxes.remove(place)
         };
         self.shared.history.borrow_mut().deleted_nodes.insert(node);
-        self.ask(Command::DeleteNode { node }).await;
+        self.ask_api(Command::DeleteNode { node }).await;
     }
 
     async fn change_policy(&self) {
         let text = policy(self.entropy.below(POLICIES.len() as u64) as usize);
-        if let Some(Ok(_)) = self.ask(set_policy(&text)).await {
+        if let Some(Ok(_)) = self.ask_api(set_policy(&text)).await {
             self.shared.history.borrow_mut().counts.policies += 1;
         }
     }
@@ -280,7 +295,7 @@ impl Operator {
             (objects.registers[register as usize], objects.written)
         };
         let operation = self.shared.history.borrow_mut().begin(register, OperationKind::Write(value));
-        match self.ask(Command::RenameUser { user, name: register_name(register, value) }).await {
+        match self.ask_api(Command::RenameUser { user, name: register_name(register, value) }).await {
             Some(Ok(_)) => self.shared.history.borrow_mut().end(operation, None),
             // Every value is written once, and nobody deletes a register.
             Some(Err(_)) => self.shared.history.borrow_mut().record_name_taken(&register_name(register, value)),
@@ -310,24 +325,44 @@ impl Operator {
         }
     }
 
-    /// Proposes; `None` when no answer came.
-    async fn ask(&self, command: Command) -> Option<Result<Outcome, Refusal>> {
-        let now = || turmoil::sim_elapsed().unwrap_or_default();
-        let (begun, begun_at) = (self.shared.history.borrow_mut().moment(), now());
-        let asked = self.cluster.propose("operator", command).await;
+    /// Replaces a value; returns whether that was acknowledged.
+    async fn write(&self, subject: Subject, value: String, command: Command) -> bool {
+        let (name, begin) = (command.name().replace('_', " "), self.shared.history.borrow_mut().moment());
+        // Recorded first, because the member may die meanwhile.
+        let write = Write { value, begin, end: None };
+        self.shared.history.borrow_mut().writes.entry(subject.clone()).or_default().push(write);
+        let Some(answer) = self.ask_api(command).await else { return false };
+        let history = &mut *self.shared.history.borrow_mut();
+        let (end, writes) = (history.moment(), history.writes.entry(subject).or_default());
+        let place = writes.iter().position(|write| write.begin == begin).expect("it was recorded above");
+        if answer.is_ok() {
+            writes[place].end = Some(end);
+            self.shared.count_feature(name);
+        } else {
+            writes.remove(place);
+        }
+        answer.is_ok()
+    }
+
+    /// Proposes as a member does, for itself or for a client.
+    async fn ask(&self, command: Command) -> Answer {
+        self.ask_as("operator".into(), command).await
+    }
+
+    async fn ask_as(&self, proposer: Proposer, command: Command) -> Answer {
+        let begun = self.shared.history.borrow_mut().moment();
+        let asked = self.cluster.propose(proposer, command).await;
         let mut history = self.shared.history.borrow_mut();
         match asked {
             Ok(applied) => {
                 history.acknowledge(self.member, applied.revision, self.cluster.latest().revision());
-                history.recover(begun, now());
-                history.waited(self.member, begun, now() - begun_at);
                 if applied.answer.is_err() {
                     history.counts.refused += 1;
                 }
                 Some(applied.answer)
             }
             Err(error) => {
-                tracing::info!(at = ?now(), member = self.member, %error, "a write failed");
+                tracing::info!(at = ?turmoil::sim_elapsed(), member = self.member, %error, "a write failed");
                 history.give_up(self.member, begun);
                 None
             }
@@ -349,8 +384,8 @@ impl Operator {
         self.shared.objects.borrow().owners.first().map(|(user, _)| *user)
     }
 
-    fn pick(&self, mine: &[UserId]) -> Option<UserId> {
-        mine.get(self.entropy.below(mine.len() as u64) as usize).copied()
+    fn pick<T: Clone>(&self, among: &[T]) -> Option<T> {
+        among.get(self.entropy.below(among.len() as u64) as usize).cloned()
     }
 
     fn edit<T>(&self, user: UserId, change: impl FnOnce(&mut ExpectedUser) -> T) {

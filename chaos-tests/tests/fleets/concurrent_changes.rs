@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use chaos_tests::{
-    lab_cluster::api::ApiClient,
+    harness::api::ApiClient,
     programs,
     torture::{
         cluster_network::ClusterNetwork,
@@ -17,10 +17,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::{sync::watch, time::Instant};
 
-use crate::{
-    lists::{self, Call, ELEMENTS, List, Set, Shows, Write},
-    partition,
-};
+use crate::lists::{self, Call, ELEMENTS, List, Set, Shows, Write};
 
 const CLIENTS: u64 = 6;
 /// Clients work on one list at a time, so that their changes collide.
@@ -187,13 +184,13 @@ async fn inject_faults(cluster: &mut ProcessCluster, done: watch::Receiver<usize
         match round % 3 {
             0 => cluster.kill(victim).await.unwrap(),
             1 => cluster.signal(victim, "-STOP").await.unwrap(),
-            _ => partition::cut_off(cluster, victim).await,
+            _ => cluster.cut_off(victim).await.unwrap(),
         }
         steps(2 * OPERATIONS_PER_LIST).await;
         match round % 3 {
             0 => cluster.start(victim).unwrap(),
             1 => cluster.signal(victim, "-CONT").await.unwrap(),
-            _ => partition::heal(cluster, victim).await,
+            _ => cluster.reconnect(victim).await.unwrap(),
         }
         cluster.whole().await.unwrap();
     }
@@ -203,7 +200,7 @@ async fn inject_faults(cluster: &mut ProcessCluster, done: watch::Receiver<usize
 async fn concurrent_changes_are_linearizable_under_faults() {
     let mut cluster = ProcessCluster::up(ClusterPlan::three(), ClusterNetwork::Loopback).await.unwrap();
     let (lists, start) = (lists::create(&cluster).await, Instant::now());
-    let mut clients = Vec::from_iter((0..CLIENTS).map(|seed| Client::new(&cluster, seed, start)));
+    let mut clients = Vec::from_iter(test_support::seeds(CLIENTS).map(|seed| Client::new(&cluster, seed, start)));
     let (done, progress) = watch::channel(0);
     let working = join_all(clients.iter_mut().map(async |client| {
         while !done.is_closed() {

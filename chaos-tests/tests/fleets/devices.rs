@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use chaos_tests::{
-    lab_cluster::{api::write_gap, forwarder::Forwarder},
+    harness::{api::write_gap, forwarder::Forwarder},
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster},
@@ -100,8 +100,7 @@ async fn names(cluster: &ProcessCluster, member: usize) -> (Vec<String>, Vec<Str
 
 /// Logs in through `member`; when that dies, through the others.
 async fn log_in(cluster: &ProcessCluster, name: &str, member: usize) -> (Forwarder, RustClient) {
-    let order = (0..3).map(|step| cluster.members[(member + step) % 3].address());
-    let forwarder = Forwarder::start(&cluster.world, order.collect()).await.unwrap();
+    let forwarder = Forwarder::start(cluster, member).await.unwrap();
     let device = RustClient::log_in(cluster, name, &forwarder.address.to_string(), &[PORT]).await;
     (forwarder, device)
 }

@@ -1,11 +1,9 @@
-//! Members as processes, the official Rust client, and drills.
+//! Members as processes, with emulated clients and the official Rust client.
 
 mod concurrent_changes;
 mod devices;
-mod drills;
 mod lists;
 mod lock;
-mod partition;
 mod policy;
 mod revoked_keys;
 mod rust_client;

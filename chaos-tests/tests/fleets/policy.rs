@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use chaos_tests::{
-    lab_cluster::api::ApiClient,
+    harness::api::ApiClient,
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster},

@@ -3,7 +3,7 @@
 //! `admin/src/access/revocation_tests.rs` has the same for every body, for gRPC and for an older feature level.
 
 use chaos_tests::{
-    lab_cluster::api::ApiClient,
+    harness::api::ApiClient,
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster, TIMEOUT},
@@ -12,8 +12,6 @@ use chaos_tests::{
 use futures::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
-
-use crate::partition;
 
 /// Generated from the route table: the routes that an auditor may not use.
 fn guarded_routes() -> Vec<(Method, String)> {
@@ -45,7 +43,7 @@ async fn a_revoked_key_gets_nothing_when_a_partition_heals() {
             || ApiClient::new(&cluster.world, &cluster.members[victim].address(), key["apiKey"].as_str().unwrap());
         cluster.api(victim).get("/api/v1/user?consistency=linearizable", TIMEOUT).await.unwrap();
 
-        partition::cut_off(&cluster, victim).await;
+        cluster.cut_off(victim).await.unwrap();
         ask(revocation.0, revocation.1, body).await;
         let last_entry = ask(Method::GET, "cluster/audit?limit=1", json!({})).await["last"].take();
         let requests = join_all(guarded_routes().into_iter().map(async |(method, path)| {
@@ -66,7 +64,7 @@ async fn a_revoked_key_gets_nothing_when_a_partition_heals() {
                 serde_json::from_str::<Value>(&known).unwrap()[0]["number"].as_u64().unwrap()
                     < last_entry.as_u64().unwrap()
             );
-            partition::heal(&cluster, victim).await;
+            cluster.reconnect(victim).await.unwrap();
         };
         let (replies, ()) = tokio::join!(requests, healing);
         assert!(replies.iter().all(|(status, _)| [400, 429, expected].contains(status)), "{user}: {replies:?}");
@@ -87,7 +85,7 @@ async fn without_a_quorum_another_key_can_end_a_drill_but_not_continue_it() {
     second.get(DRILL, TIMEOUT).await.unwrap();
     let drill = json!({ "id": "cut", "forSecs": 60 });
     first.post(DRILL, &drill, TIMEOUT).await.unwrap();
-    partition::cut_off(&cluster, victim).await;
+    cluster.cut_off(victim).await.unwrap();
     first.post(DRILL, &drill, TIMEOUT).await.unwrap();
     assert_eq!(second.send(Method::POST, DRILL, &[], Some(&drill), TIMEOUT).await.unwrap().status(), 503);
     second.call(Method::DELETE, DRILL, None, TIMEOUT).await.unwrap();

@@ -159,7 +159,7 @@ fn promtool_agrees() {
     let run = |words: &[&str]| Command::new("promtool").args(words).current_dir(&folder).output();
     match run(&["--version"]) {
         Ok(output) if output.status.success() => {}
-        _ => return chaos_tests::skip::skip("promtool_agrees", "promtool is not installed"),
+        _ => return test_support::skip("promtool_agrees", "promtool is not installed"),
     }
     let (files, recorded) = (rule_files(), OUTAGES.map(|outage| format!("recorded/{outage}.yml")));
     for words in [

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use chaos_tests::skip::skip;
+use test_support::skip;
 
 use super::alerts::root;
 

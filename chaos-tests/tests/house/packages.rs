@@ -7,8 +7,8 @@ use std::{
     process::{Command, Output},
 };
 
-use chaos_tests::skip::skip;
 use tempfile::TempDir;
+use test_support::skip;
 
 use super::alerts::root;
 

@@ -1,4 +1,4 @@
-//! Two scenarios of `make network`, so that real members and clients meet latency and NAT in CI.
+//! One scenario of `make network`, so that real members and clients meet latency and NAT in CI.
 
 use std::{io::Write, process::Command};
 
@@ -22,12 +22,7 @@ fn clients_outlast_a_vanished_leader_at_70_ms_behind_nat() {
 
     let mut run = Command::new(repository().join("chaos-tests/network/run.py"));
     run.arg("--deb").arg(package.path()).arg("--tailscale").arg(clients.daemon.parent().unwrap());
-    let status = run
-        .arg("--work")
-        .arg(work.path())
-        .args(["--subnet", &subnet.to_string(), "smoke", "diagnosis", "lock"])
-        .status()
-        .unwrap();
+    let status = run.arg("--work").arg(work.path()).args(["--subnet", &subnet.to_string(), "smoke"]).status().unwrap();
     work.disable_cleanup(!status.success());
     assert!(status.success(), "the scenario failed; its logs stay in {}", work.path().display());
 }

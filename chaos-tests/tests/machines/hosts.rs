@@ -9,8 +9,9 @@ use std::{
     sync::OnceLock,
 };
 
-use chaos_tests::{programs, skip::skip};
+use chaos_tests::programs;
 use serde_json::Value;
+use test_support::skip;
 
 use crate::{
     on_each,

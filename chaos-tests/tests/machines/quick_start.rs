@@ -8,8 +8,9 @@ use std::{
     sync::Mutex,
 };
 
-use chaos_tests::{programs, skip::skip};
+use chaos_tests::programs;
 use serde_json::Value;
+use test_support::skip;
 
 use crate::{
     page::{Outcome, Page, Terminal},
@@ -77,7 +78,7 @@ impl Shell {
             .arg("bash")
             .current_dir(checkout)
             .env_clear()
-            // run-tests.sh uses it to stop the members if this test is killed.
+            // The runner of the suites uses it to stop the members if this test is killed.
             .envs(std::env::vars_os().filter(|(name, _)| name == "TEST_RUN_ID"))
             .env("HOME", checkout)
             .env("PATH", format!("{}/bin:{}", checkout.display(), std::env::var("PATH").unwrap()))

@@ -9,11 +9,11 @@ use std::{
 };
 
 use chaos_tests::{
-    lab_cluster,
+    harness,
     programs::{self, TailscalePrograms},
-    skip::skip,
     torture::process_cluster::TIMEOUT,
 };
+use test_support::skip;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     process::{Child, Command},
@@ -211,14 +211,14 @@ impl Daemon {
 
     /// All that the daemon has logged.
     pub fn log(&self) -> String {
-        lab_cluster::read_text(&self.folder.path().join("log"))
+        harness::read_text(&self.folder.path().join("log"))
     }
 }
 
 impl Drop for Daemon {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            println!("--- tailscaled {}\n{}", self.name, lab_cluster::last_lines(&self.log()));
+            println!("--- tailscaled {}\n{}", self.name, harness::last_lines(&self.log()));
         }
     }
 }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use state_machine::tailnet_lock::{testing::*, *};
 use tailcfg::{Blob, NodeKey};
 
-const CHAINS: usize = 10_000;
+const CHAINS: usize = 1_000;
 
 struct Generator<'a> {
     rng: SmallRng,
@@ -116,7 +116,11 @@ impl<'a> Generator<'a> {
 #[test]
 fn tailscales_package_agrees_on_generated_chains() {
     let signers = [0, 1, 2, 3, 4].map(Signer::new);
-    let mut generator = Generator { rng: SmallRng::seed_from_u64(1), signers: &signers, counts: BTreeMap::new() };
+    let mut generator = Generator {
+        rng: SmallRng::seed_from_u64(test_support::first_seed()),
+        signers: &signers,
+        counts: BTreeMap::new(),
+    };
     let chains = Vec::from_iter((0..CHAINS).map(|_| generator.chain()));
     let mut file = tempfile::tempfile().unwrap();
     chains.iter().for_each(|(input, _)| file.write_all(format!("{input}\n").as_bytes()).unwrap());

@@ -1,8 +1,10 @@
-//! Third-party programs against real members: proxies, where this machine has them, the pinned `tailscaled`, and schemathesis.
+//! Other programs against real members: proxies, where this machine has them, the pinned `tailscaled`, schemathesis, and
+//! the commands `lab` and `drill`.
 
 mod app_connectors;
 mod daemon;
 mod federation;
+mod lab;
 mod lock_chains;
 mod posture;
 mod proxies;

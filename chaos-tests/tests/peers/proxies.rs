@@ -11,13 +11,11 @@ use std::{
     time::Duration,
 };
 
-use chaos_tests::{
-    client::{Connection, Identity, MapStream, RegisterOutcome},
-    skip::skip,
-};
+use chaos_tests::client::{Connection, Identity, MapStream, RegisterOutcome};
 use node::options::TlsFiles;
 use rustls::{ClientConfig, RootCertStore, pki_types::CertificateDer};
 use serde_json::Value;
+use test_support::skip;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     process::{Child, Command},

@@ -2,7 +2,8 @@
 
 use std::{path::Path, process::Command};
 
-use chaos_tests::{programs, skip::skip};
+use chaos_tests::programs;
+use test_support::skip;
 
 #[test]
 fn replies_match_the_openapi_document() {
@@ -12,7 +13,11 @@ fn replies_match_the_openapi_document() {
         let why = format!("cannot create a network namespace: {}", String::from_utf8_lossy(&probe.stderr));
         return skip("replies_match_the_openapi_document", &why);
     }
-    let output = Command::new(folder.join("openapi/run.sh")).arg(programs::hsraft().unwrap()).output().unwrap();
+    let mut run = Command::new(folder.join("openapi/run.sh"));
+    run.arg(programs::hsraft().unwrap()).args(["--seed", &test_support::first_seed().to_string()]);
+    // After the example calls, a few random requests for each operation. The night sends all kinds, and many.
+    run.args(["--phases", "fuzzing", "--max-examples", "2"]);
+    let output = run.output().unwrap();
     let (printed, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{printed}\n{errors}");
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use chaos_tests::{lab_cluster, programs::TailscalePrograms};
+use chaos_tests::{harness, programs::TailscalePrograms};
 
 use crate::{
     daemon::{Daemon, isolate, until},
@@ -61,7 +61,7 @@ async fn arrives(sender: &Daemon, receiver: &Daemon, target: &str, file: &Path) 
     until(&format!("{target} takes the file"), async || send(sender, target, file).await).await;
     let inbox = tempfile::tempdir().unwrap();
     receiver.run(&["file", "get", inbox.path().to_str().unwrap()]).await.unwrap();
-    assert_eq!(lab_cluster::read_text(&inbox.path().join("notes.txt")), CONTENT);
+    assert_eq!(harness::read_text(&inbox.path().join("notes.txt")), CONTENT);
 }
 
 async fn is_refused(sender: &Daemon, target: &str, file: &Path) {

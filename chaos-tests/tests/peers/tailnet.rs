@@ -1,7 +1,7 @@
 //! Three members behind one address, for tests in which real daemons outlive the leader.
 
 use chaos_tests::{
-    lab_cluster::forwarder::Forwarder,
+    harness::forwarder::Forwarder,
     programs::TailscalePrograms,
     torture::{
         cluster_network::ClusterNetwork,
@@ -30,8 +30,7 @@ impl Tailnet {
     pub async fn up(programs: TailscalePrograms, policy: &str) -> Tailnet {
         let mut cluster = ProcessCluster::up(ClusterPlan::three(), ClusterNetwork::Loopback).await.unwrap();
         let leader = cluster.leader().await.unwrap();
-        let targets = (0..3).map(|turn| cluster.members[(leader + turn) % 3].address()).collect();
-        let balancer = Forwarder::start(&cluster.world, targets).await.unwrap();
+        let balancer = Forwarder::start(&cluster, leader).await.unwrap();
         let tailnet = Tailnet { cluster, programs, balancer, member: (leader + 1) % 3 };
         for user in ["alice", "bob"] {
             tailnet.hsraft(&["users", "create", user]).await;

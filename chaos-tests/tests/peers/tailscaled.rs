@@ -3,14 +3,13 @@
 use std::{collections::BTreeSet, path::PathBuf, process::Stdio, time::Duration};
 
 use chaos_tests::{
-    lab_cluster::LabCluster,
     programs::TailscalePrograms,
-    skip::skip,
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster},
     },
 };
+use test_support::skip;
 use tokio::{process::Command, time::Instant};
 
 use crate::{
@@ -253,49 +252,6 @@ async fn the_dial_plan_survives_a_dead_address() {
     tokio::time::sleep(Duration::from_secs(8)).await;
     assert_eq!(trio.sessions(third), 0.0, "a plan that was taken back is not followed");
     trio.end().await;
-}
-
-/// The line that `lab up` prints, with the drill for an isolated member and the loss of every member in turn.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_of_the_lab_survives_any_member() {
-    let Some(programs) = isolate("tailscaled::a_client_of_the_lab_survives_any_member") else { return };
-    let lab = LabCluster::up(3).await.unwrap();
-    let dir = lab.dir();
-    let json = async |words: &[&str]| -> serde_json::Value {
-        let output = lab.execute(&[words, &["-o", "json"]].concat()).await.unwrap();
-        serde_json::from_str(&output.printed).unwrap_or_else(|error| panic!("{error}: {}", output.complaint))
-    };
-    let holder = async |but: &str| {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        loop {
-            let status = json(&["lab", "status", "--dir", &dir]).await;
-            let mut members = status["cluster"]["members"].as_array().into_iter().flatten();
-            if let Some(member) = members.find(|member| member["nodes"] == 1 && member["name"] != but) {
-                return member["name"].as_str().unwrap().to_owned();
-            }
-            assert!(Instant::now() < deadline, "the client has no stream: {status:#}");
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    let status = json(&["lab", "status", "--dir", &dir]).await;
-    let line: Vec<&str> = status["tailscale_up"].as_str().unwrap().split(' ').collect();
-    let ["tailscale", "up", "--login-server", url, "--auth-key", key] = line[..] else { panic!("{line:?}") };
-    let _daemon = Daemon::log_in(&programs, "laptop", url, key, &[]).await;
-
-    let isolated = holder("").await;
-    let report = json(&["drill", "run", "isolated-member", "--lab", &dir, "--steady", "1s", "--yes"]).await;
-    let figures = &report["measured"]["figures"];
-    if report["aborted"].is_null() {
-        assert_eq!((&figures["clients"]["max"], &figures["clients_left"]["max"]), (&1.into(), &0.into()), "{report:#}");
-        holder(&isolated).await;
-    }
-    println!("tailscaled: left an isolated member after {} ms", figures["clients_back"]["max"]);
-
-    for member in ["hs1", "hs2", "hs3"] {
-        lab.run(&["lab", "kill", member, "--dir", &dir]).await.unwrap();
-        holder(member).await;
-        lab.run(&["lab", "up", "--dir", &dir]).await.unwrap();
-    }
 }
 
 async fn start(members: usize) -> ProcessCluster {

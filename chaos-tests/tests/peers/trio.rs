@@ -168,7 +168,7 @@ fn relay(ip: IpAddr, key_path: std::path::PathBuf) -> EmbeddedRelayOptions {
 
 /// A port that no other test takes, on any address.
 pub async fn free_port(world: &World) -> u16 {
-    chaos_tests::lab_cluster::free_ports(world, 1).await.unwrap()
+    chaos_tests::harness::free_ports(world, 1).await.unwrap()
 }
 
 async fn auth_key(cluster: &raft::Cluster) -> String {

@@ -6,7 +6,9 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 
 use serde_json::Value;
 
-use super::{members::json, skip::skip, *};
+use test_support::skip;
+
+use super::{members::json, *};
 
 const ROOT: u32 = 0;
 /// The user of the container image.

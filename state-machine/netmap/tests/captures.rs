@@ -4,9 +4,6 @@
 //! `../shared/captures` beside the repository; without them this test says so and skips.
 #![expect(clippy::disallowed_methods, reason = "the scenarios are files, named by the environment")]
 
-#[path = "../../../chaos-tests/src/skip.rs"]
-mod skip;
-
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -24,7 +21,10 @@ fn folder() -> Option<PathBuf> {
 #[test]
 fn captured_scenarios_agree() {
     let Some(folder) = folder() else {
-        return skip::skip("captured_scenarios_agree", "no captures in HSRAFT_CAPTURES or beside the repository");
+        return test_support::skip(
+            "captured_scenarios_agree",
+            "no captures in HSRAFT_CAPTURES or beside the repository",
+        );
     };
     let (mut score, mut failures) = (BTreeMap::<String, [usize; 2]>::new(), Vec::new());
     for path in scenarios(&folder) {

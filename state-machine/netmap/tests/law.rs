@@ -94,22 +94,18 @@ fn live(seed: u64, steps: usize) -> String {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "the seeds may come from the environment")]
 fn first_map_and_deltas_make_the_last_map() {
-    // `FIRST_SEED=17 cargo test …` tries other tailnets.
-    let first: u64 = std::env::var("FIRST_SEED").map_or(1, |seed| seed.parse().expect("a number"));
-    let mut compared: String = (first..first + 16).map(|seed| live(seed, 250)).collect();
     let dns =
         ["nextdns.io/aa11", "nextdns.io/cc33?device_ip", "\"wiki.", "\"git.corp.example", "/dns-query", "http://[fd7a"];
     let services = ["service-host", "services/queue", "DisplayName\":\"A \\\"shop", "\"PrimaryRoutes\":[\"100."];
     let messages = ["a device posture", "all ports", "not defined", "Only tagged"];
-    // Some cases are rare, and any change of the generator moves them to other seeds.
-    let mut further = first + 16..first + 100;
-    for part in dns.into_iter().chain(services).chain(messages) {
-        while !compared.contains(part) {
-            compared += &live(further.next().unwrap_or_else(|| panic!("no map had {part}")), 250);
-        }
-    }
+    let mut missing = Vec::from_iter(dns.into_iter().chain(services).chain(messages));
+    test_support::check_seeds(16, |seed| {
+        let compared = live(seed, 250);
+        missing.retain(|part| !compared.contains(part));
+        missing.is_empty()
+    });
+    assert!(missing.is_empty(), "no map had {missing:?}");
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn read(frame: &[u8]) -> MapResponse<'_> {
 
 #[test]
 fn all_frames_of_random_lives() {
-    for seed in 100..106 {
+    for seed in test_support::seeds(6) {
         let mut tailnet = Tailnet::new(seed);
         let mut atlas = Atlas::draw(&tailnet.latest());
         for _ in 0..150 {

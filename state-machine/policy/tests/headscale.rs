@@ -219,7 +219,7 @@ fn tests_that_take_too_long_are_refused() {
 /// The second edition tries every pair of nodes.
 #[test]
 fn classes_and_pairs_give_the_same_results() {
-    let mut state = 1_u64;
+    let mut state = test_support::first_seed();
     let mut one = |of: &[&'static str]| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         of[(state >> 33) as usize % of.len()]

@@ -15,7 +15,7 @@ fn complaint(text: &str) -> String {
 #[test]
 fn mutated_policies_are_survived() {
     let mut taken = 0;
-    for seed in 1..=1500 {
+    for seed in test_support::seeds(1500) {
         let bytes = fuzz::mutated(seed);
         let outcome = std::panic::catch_unwind(|| fuzz::survive(&bytes, seed));
         taken += usize::from(outcome.unwrap_or_else(|_| panic!("seed {seed}: {}", String::from_utf8_lossy(&bytes))));

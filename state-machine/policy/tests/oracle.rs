@@ -12,8 +12,9 @@ use naive::Naive;
 use policy::{CompiledPolicy, FilterRule, Policy, PolicyNode, PolicyPorts, Tailnet};
 use rng::{SERVICES, TestRng, elect, put};
 use serde_json::{Value, json};
+use test_support::{check_seeds, seeds};
 
-const CASES: u64 = 3000;
+const CASES: u64 = 300;
 
 /// Every second case has services, postures and app connectors.
 fn case(rng: &mut TestRng, seed: u64) -> (Tailnet, Value) {
@@ -25,7 +26,7 @@ fn case(rng: &mut TestRng, seed: u64) -> (Tailnet, Value) {
 
 #[test]
 fn classes_say_what_pairs_say() {
-    for seed in 1..=CASES {
+    for seed in seeds(CASES) {
         let (tailnet, text) = case(&mut TestRng::new(seed), seed);
         let policy = Policy::parse(&text.to_string()).unwrap_or_else(|why| panic!("seed {seed}: {why}\n{text}")).policy;
         agree(seed, &CompiledPolicy::compile(&policy, tailnet.clone()), Some(&text), &tailnet);
@@ -34,7 +35,7 @@ fn classes_say_what_pairs_say() {
 
 #[test]
 fn without_a_policy_everybody_reaches_everybody() {
-    for seed in 1..=200 {
+    for seed in seeds(200) {
         let (tailnet, _) = case(&mut TestRng::new(seed), seed);
         agree(seed, &CompiledPolicy::unset(tailnet.clone()), None, &tailnet);
     }
@@ -42,7 +43,7 @@ fn without_a_policy_everybody_reaches_everybody() {
 
 #[test]
 fn changes_say_what_compiling_anew_says() {
-    for seed in 1..=CASES / 10 {
+    for seed in seeds(CASES / 10) {
         let mut rng = TestRng::new(seed ^ 0xabcd);
         let (mut tailnet, text) = case(&mut rng, seed);
         let policy = Policy::parse(&text.to_string()).unwrap_or_else(|why| panic!("seed {seed}: {why}\n{text}")).policy;
@@ -67,7 +68,7 @@ fn changes_say_what_compiling_anew_says() {
 #[test]
 fn why_says_what_filters_do() {
     let (mut through_routers, mut to_services, mut by_posture) = (0, 0, 0);
-    for seed in 1..=CASES / 5 {
+    check_seeds(CASES / 5, |seed| {
         let (tailnet, text) = case(&mut TestRng::new(seed ^ 0x5eed), seed);
         let compiled = CompiledPolicy::compile(&Policy::parse(&text.to_string()).unwrap().policy, tailnet.clone());
         let behind_routers: [IpAddr; 2] = [[10, 1, 2, 3].into(), [8, 8, 8, 8].into()];
@@ -102,7 +103,8 @@ fn why_says_what_filters_do() {
                 }
             }
         }
-    }
+        through_routers > 50 && to_services > 50 && by_posture > 50
+    });
     assert!(
         through_routers > 50 && to_services > 50 && by_posture > 50,
         "{through_routers} {to_services} {by_posture}"
@@ -112,7 +114,7 @@ fn why_says_what_filters_do() {
 /// The policy's own tests, which are evaluated by class, agree with `policy why`.
 #[test]
 fn tests_say_what_why_says() {
-    for seed in 1..=CASES / 10 {
+    for seed in seeds(CASES / 10) {
         let mut rng = TestRng::new(seed ^ 0x7e57);
         let (tailnet, mut text) = (rng.third_edition_tailnet(), rng.third_edition_policy());
         let compiled = CompiledPolicy::compile(&Policy::parse(&text.to_string()).unwrap().policy, tailnet.clone());

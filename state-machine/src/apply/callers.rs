@@ -18,6 +18,7 @@ impl State {
         self.advance_clock(stamp.at);
         let (now, credential) = (self.now(), request.credential.as_ref());
         let rights = match credential {
+            Some(_) if crate::mutants::is_active("revoked-key-accepted") => Rights::of_role(Role::Admin),
             Some(credential) => credential.rights_in(self, now).ok_or(Denial::InvalidCredential)?,
             None => Rights::of_role(Role::Owner),
         };

@@ -54,6 +54,9 @@ impl State {
         for key in keys.cloned().collect::<Vec<_>>() {
             self.put_pre_auth_key(PreAuthKey { expiration: Some(now), ..(*key).clone() });
         }
+        if crate::mutants::is_active("offboarding-leaves-nodes") {
+            return;
+        }
         let nodes = self.nodes_of_user(user.id).filter(|node| !node.is_tagged() && !node.is_expired(now));
         for node in nodes.cloned().collect::<Vec<_>>() {
             self.put_node(Node { expiry: Some(now), ..(*node).clone() });

@@ -94,6 +94,9 @@ impl State {
     /// respond yet, again only after 20 seconds or more.
     pub(super) fn join_relay_host(&mut self, token_sha256: &[u8; 32], mut endpoint: RelayEndpoint) -> CommandResult {
         let host = RelayHost::clone(self.relay_host_for(token_sha256, &endpoint.key)?);
+        if crate::mutants::is_active("relay-token-used-twice") {
+            return Ok(Outcome::Done);
+        }
         endpoint.report.version.clear();
         let at_address = |it: &&Arc<RelayHost>| it.joined.as_ref().is_some_and(|it| it.address == endpoint.address);
         match (&host.joined, self.relay_hosts().values().find(at_address)) {

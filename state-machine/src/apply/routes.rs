@@ -40,6 +40,9 @@ impl State {
             approved.insert("0.0.0.0/0".parse().expect("a prefix"));
             approved.insert("::/0".parse().expect("a prefix"));
         }
+        if crate::mutants::is_active("routes-stay-approved") {
+            approved.extend(&node.approved_routes);
+        }
         let withdrawn_routes = self.withdrawn_routes(&node, &approved);
         let names_exit = named.iter().any(primaries::is_exit_route);
         let is_named = |route: &IpNet| named.contains(route) || (names_exit && primaries::is_exit_route(route));

@@ -162,7 +162,7 @@ fn broken_bytes_never_panic() {
         for end in 0..golden.len() {
             let _ = from_client_json::<MapRequest>(&golden[..end]);
         }
-        let mut state = 0x9e37_79b9_7f4a_7c15u64;
+        let mut state = test_support::first_seed().wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
         for _ in 0..20_000 {
             let mut bytes = golden.to_vec();
             for _ in 0..3 {

@@ -36,7 +36,7 @@ pub async fn run(layout: &Layout) -> Problem {
         let members = LabState::load(&layout.dir).ok().flatten().map_or(1, |memory| memory.members.len().max(1));
         turn = (turn + 1) % members;
         let ports = (0..members).map(|offset| layout.place((turn + offset) % members).client_port).collect();
-        tokio::spawn(forward(client, ports));
+        tokio::spawn(forward_to_first(client, ports));
     }
 }
 
@@ -45,7 +45,8 @@ pub async fn accepts(layout: &Layout) -> bool {
     TcpStream::connect((Ipv4Addr::LOCALHOST, layout.balancer().client_port)).await.is_ok()
 }
 
-async fn forward(mut client: TcpStream, ports: Vec<u16>) {
+/// Connects a client to the first of these local ports that accepts.
+pub async fn forward_to_first(mut client: TcpStream, ports: Vec<u16>) {
     let until = Instant::now() + MEMBER_WITHIN;
     while Instant::now() < until {
         for port in &ports {

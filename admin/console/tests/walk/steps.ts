@@ -14,6 +14,9 @@ export const DIALOG = 'dialog[open]';
 export const SUBMIT = `${DIALOG} footer button:last-child`;
 export const EDITOR = '.editor .cm-content';
 
+/** The night also tries Chinese and a phone's width, and takes screenshots. */
+export const EXHAUSTIVE = process.env['HSRAFT_TEST_EXHAUSTIVE'] !== undefined;
+
 export const lab = new Lab(3);
 let browser: Browser;
 /** What the browser complained about during a test. */
@@ -103,9 +106,9 @@ export async function paste(page: Page, text: string): Promise<void> {
   }, text);
 }
 
-/** Takes a picture, and expects no sideways scrolling and no markup from names. */
+/** Expects no sideways scrolling and no markup from names. */
 async function inspectLayout(page: Page, name: string): Promise<void> {
-  await page.screenshot({ path: `${SCREENS}/${name}.png`, caret: 'initial' });
+  if (EXHAUSTIVE) await page.screenshot({ path: `${SCREENS}/${name}.png`, caret: 'initial' });
   const faults = await page.evaluate(() => {
     const wide = [...document.querySelectorAll('html, main, dialog, .card')].filter(
       (one) => one.scrollWidth > one.clientWidth + 1,
@@ -142,8 +145,9 @@ export async function visitAs(key: string, section: string, locale = 'en-GB'): P
   return page;
 }
 
-/** Inspects the page as it is in both languages, at desk and phone width; it is English afterwards. */
+/** Inspects the page as it is; if exhaustive, in both languages and at both widths. It is English afterwards. */
 export async function inspectAll(page: Page, name: string, height = 1400): Promise<void> {
+  if (!EXHAUSTIVE) return inspect(page, name);
   const size = page.viewportSize()!;
   for (const code of ['zh', 'en']) {
     // Through the element, which also works behind a dialog.

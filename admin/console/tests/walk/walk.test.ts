@@ -14,6 +14,7 @@ import {
   apiKeys,
   DIALOG,
   EDITOR,
+  EXHAUSTIVE,
   inspect,
   inspectAll,
   lab,
@@ -54,39 +55,44 @@ async function beginUser(page: Page, name: string): Promise<void> {
   await page.fill(`${DIALOG} input >> nth=0`, name);
 }
 
-test.each([
+const VIEWS = [
   ['en-GB', 1280, 'light'],
   ['en-GB', 390, 'dark'],
   ['zh-CN', 1280, 'dark'],
   ['zh-CN', 390, 'light'],
-] as const)('every screen, %s, %i pixels, %s', async (locale, width, colorScheme) => {
-  const page = await open('machines', { locale, colorScheme, viewport: { width, height: width > 700 ? 900 : 1400 } });
-  await see(page, 'input[name=key]');
-  await inspect(page, `sign-in-${locale}-${width}`);
-  await signIn(page, lab.key);
-  await see(page, LIVE);
-  expect(await page.getAttribute('html', 'lang')).toBe(locale === 'zh-CN' ? 'zh-CN' : 'en');
-  const screens = [
-    ['machines', '#machine-3'],
-    ['add?show=waiting', 'td strong:has-text("onerror")'],
-    ['users', 'td:has-text("ann")'],
-    ['keys', 'td:has-text("hskey-api")'],
-    ['routes', 'h2:has-text("10.0.0.0/24")'],
-    ['policy', EDITOR],
-    ['settings', 'textarea'],
-    ['log', 'td summary'],
-    ['cluster', 'dd:has-text("hs3")'],
-    [`machines/${router}`, 'article:has(h3) td summary'],
-  ] as const;
-  for (const [section, ready] of screens) {
-    await go(page, section);
-    await see(page, ready);
-    await inspect(page, `${section.replace(/\W/g, '-')}-${locale}-${width}`);
-  }
-  await page.click('article button.danger');
-  await see(page, DIALOG);
-  await inspect(page, `dialog-${locale}-${width}`);
-});
+] as const;
+
+test.each(VIEWS.slice(0, EXHAUSTIVE ? undefined : 1))(
+  'every screen, %s, %i pixels, %s',
+  async (locale, width, colorScheme) => {
+    const page = await open('machines', { locale, colorScheme, viewport: { width, height: width > 700 ? 900 : 1400 } });
+    await see(page, 'input[name=key]');
+    await inspect(page, `sign-in-${locale}-${width}`);
+    await signIn(page, lab.key);
+    await see(page, LIVE);
+    expect(await page.getAttribute('html', 'lang')).toBe(locale === 'zh-CN' ? 'zh-CN' : 'en');
+    const screens = [
+      ['machines', '#machine-3'],
+      ['add?show=waiting', 'td strong:has-text("onerror")'],
+      ['users', 'td:has-text("ann")'],
+      ['keys', 'td:has-text("hskey-api")'],
+      ['routes', 'h2:has-text("10.0.0.0/24")'],
+      ['policy', EDITOR],
+      ['settings', 'textarea'],
+      ['log', 'td summary'],
+      ['cluster', 'dd:has-text("hs3")'],
+      [`machines/${router}`, 'article:has(h3) td summary'],
+    ] as const;
+    for (const [section, ready] of screens) {
+      await go(page, section);
+      await see(page, ready);
+      await inspect(page, `${section.replace(/\W/g, '-')}-${locale}-${width}`);
+    }
+    await page.click('article button.danger');
+    await see(page, DIALOG);
+    await inspect(page, `dialog-${locale}-${width}`);
+  },
+);
 
 describe('sessions', () => {
   test('a wrong key is refused beside the field', async () => {
@@ -382,10 +388,7 @@ describe('failures', () => {
 describe('roles', () => {
   const keys = {} as Record<Role, string>;
   const ids: Record<string, string> = {};
-  const LANGUAGES = [
-    ['en-GB', en],
-    ['zh-CN', zh],
-  ] as const;
+  const LANGUAGES = [['en-GB', en] as const, ...(EXHAUSTIVE ? [['zh-CN', zh] as const] : [])];
   const ROLES = Object.keys(en.roles.names) as Role[];
   const texts = async (page: Page, selector: string) =>
     (await page.locator(selector).allTextContents()).map((text) => text.trim());
@@ -409,7 +412,7 @@ describe('roles', () => {
     );
   });
 
-  test.each(ROLES)('%s sees only what the role may do, in both languages', async (role) => {
+  test.each(ROLES)('%s sees only what the role may do', async (role) => {
     const among = (...roles: Role[]) => ['owner', 'admin', ...roles].includes(role);
     const readsAll = among('network-admin', 'it-admin', 'auditor');
     const page = await visitAs(keys[role], 'log');
@@ -420,7 +423,7 @@ describe('roles', () => {
       await see(page, ready, text);
     };
     await see(page, readsAll ? 'td summary' : '#machine-0');
-    for (const t of [en, zh]) {
+    for (const [, t] of LANGUAGES) {
       if (t === zh) {
         await press(page, 'Menu');
         await page.getByLabel('Language').selectOption('zh');

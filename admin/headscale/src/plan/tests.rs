@@ -1,4 +1,5 @@
 use serde_json::{Value, json};
+use test_support::check_seeds;
 
 use super::*;
 use crate::{read, release::Release};
@@ -329,7 +330,7 @@ fn the_report_has_exactly_the_pairs_that_differ() {
     const PORTS: [u16; 3] = [22, 80, 443];
     let releases = [Release::V23, Release::V24, Release::V26, Release::V27, Release::V28, Release::V29];
     let mut differing = 0;
-    for seed in 0..120_u64 {
+    check_seeds(120, |seed| {
         let mut state = seed;
         let mut below = |count: usize| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -382,6 +383,7 @@ fn the_report_has_exactly_the_pairs_that_differ() {
                 differing += named.len();
             }
         }
-    }
+        differing > 100
+    });
     assert!(differing > 100, "{differing}");
 }

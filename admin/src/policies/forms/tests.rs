@@ -4,12 +4,10 @@ use std::ops::Range;
 
 use policy::hujson;
 use serde_json::{Value, json};
+use test_support::seeds;
 
 use super::{sections, text::Text};
-use crate::{
-    access::sample::Sample,
-    policies::questions::tests::generator::{Generator, seeds},
-};
+use crate::{access::sample::Sample, policies::questions::tests::generator::Generator};
 
 fn edited(text: &str, edit: &Value) -> Result<String, String> {
     let mut text = Text::parse(text.into())?;

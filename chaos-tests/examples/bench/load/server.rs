@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
     client::{fetch_key, tls::ClientTls},
-    lab_cluster::{api::ApiClient, free_ports},
+    harness::{api::ApiClient, free_ports},
     torture::{
         cluster_network::ClusterNetwork,
         process_cluster::{ClusterPlan, ProcessCluster, TIMEOUT},

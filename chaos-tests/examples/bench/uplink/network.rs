@@ -11,7 +11,7 @@
 use std::{ffi::OsString, process::Stdio};
 
 use anyhow::{Context, Result, ensure};
-use chaos_tests::torture::cluster_network::{MemberAddress, NAMESPACES_VARIABLE, run};
+use chaos_tests::torture::cluster_network::MemberAddress;
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines},
@@ -19,6 +19,8 @@ use tokio::{
 };
 
 const DELAY_SCRIPT: &str = include_str!("../../../network/delay.py");
+/// Set in the process that runs in the namespaces.
+const NAMESPACES_VARIABLE: &str = "HSRAFT_TORTURE_INSIDE";
 const CLIENTS: &str = "10.79.0.1";
 
 pub fn has_own_network() -> bool {
@@ -141,5 +143,7 @@ fn host(member: usize) -> String {
 }
 
 async fn shell(script: &str) -> Result<String> {
-    run("sh", &["-ec", script]).await
+    let output = Command::new("sh").args(["-ec", script]).output().await?;
+    ensure!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr).trim());
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

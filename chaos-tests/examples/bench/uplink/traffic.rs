@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use chaos_tests::{
     client::{Connection, Identity},
-    lab_cluster::api::ApiClient,
+    harness::api::ApiClient,
     torture::process_cluster::{ProcessCluster, TIMEOUT},
 };
 use derp::{PrivateKey, client::DerpClient, frame::Frame, hello::ClientInfo};

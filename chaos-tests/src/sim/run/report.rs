@@ -37,8 +37,6 @@ impl Simulation<'_> {
             leaders: self.leaders.len() as u64,
             strikes: self.struck.clone(),
             coverage,
-            recoveries_ms: history.recoveries.iter().map(|recovery| recovery.as_millis() as u64).collect(),
-            pauses_ms: history.pauses.iter().map(|pause| pause.as_millis() as u64).collect(),
             simulated_secs: self.net.elapsed().as_secs_f64(),
             ..SimulationReport::default()
         }
@@ -47,13 +45,22 @@ impl Simulation<'_> {
     /// What a run of this class must have exercised. A shortened schedule needs no faults.
     pub(super) fn void(&self, verdict: &SimulationReport) -> Vec<String> {
         let storm = self.plan.only.is_none() && self.plan.storm >= Duration::from_secs(15);
+        let uses = |words: &[&str]| -> u64 {
+            let features = self.shared.features.borrow();
+            features
+                .iter()
+                .filter(|(what, _)| words.iter().any(|word| what.contains(word)))
+                .map(|(_, count)| count)
+                .sum()
+        };
         let mut owed = vec![
             ("acknowledged writes", verdict.acknowledged, 150),
             ("answered operations on registers", verdict.operations, 60),
             ("certain reads", verdict.reads, 20),
             ("registrations", verdict.registrations, self.plan.devices + 5),
             ("map frames", verdict.frames, 20),
-            ("changes of services and attributes", self.shared.features.borrow().values().sum(), 10),
+            ("changes of services and attributes", uses(&["service", "attribute"]), 10),
+            ("changes with an API key", uses(&["change with a key"]), 10),
         ];
         if self.plan.script.is_some() {
             // Scripts are shorter, and stop the workload for much of their time.
@@ -63,11 +70,7 @@ impl Simulation<'_> {
             owed.push(("map frames after the watchdog", self.frames_after_watchdog(), HEARD_AFTER_WATCHDOG));
         }
         if self.plan.uses_lock() {
-            owed.push((
-                "enabled tailnet locks",
-                self.shared.features.borrow().get("enable lock").copied().unwrap_or(0),
-                1,
-            ));
+            owed.push(("enabled tailnet locks", uses(&["enable lock"]), 1));
         }
         if self.plan.restarts() {
             owed.push(("planned restarts", self.rolling.restarted, SimulationPlan::FOUNDERS));

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{LOOK_EVERY, ProcessCluster, TIMEOUT};
-use crate::lab_cluster::api::ApiClient;
+use crate::harness::api::ApiClient;
 
 /// A member that accepts no connection for so long is skipped.
 const DIAL: Duration = Duration::from_secs(2);

@@ -165,16 +165,21 @@ impl Host {
 
 #[test]
 fn an_unedited_file_changes_nothing_and_every_edit_is_in_effect_or_listed() {
-    let (keys, mut applied, mut listed) = (shared_keys(), BTreeSet::new(), 0);
-    for seed in 0..2 * keys.len() {
+    let (keys, mut listed) = (shared_keys(), 0);
+    let mut never = BTreeSet::from_iter(SETTINGS.iter().map(|it| it.key).chain([POLICY]));
+    test_support::check_seeds(keys.len() as u64, |seed| {
+        let own = seed as usize;
+        // Each case is slow, so those for keys that were applied before are left out.
+        if !never.is_empty() && never.iter().all(|name| key_of(name) != keys[own % keys.len()].path) {
+            return false;
+        }
         println!("seed {seed}");
-        let (mut rng, mut state, mut text) =
-            (SmallRng::seed_from_u64(seed as u64), founded(FEATURE_LEVEL), first_text());
-        text.extend((seed >= keys.len()).then(|| ("derp.urls", "https://maps.example.com".into())));
+        let (mut rng, mut state, mut text) = (SmallRng::seed_from_u64(seed), founded(FEATURE_LEVEL), first_text());
+        text.extend(rng.random::<bool>().then(|| ("derp.urls", "https://maps.example.com".into())));
         let mut hosts = [1, 2, 3].map(|id| Host::new(id, &text, &mut state));
         let mut backup = state.clone();
         // Few keys, so that changes collide.
-        let keys = [seed, seed, seed + 1, rng.random_range(0..keys.len())].map(|index| keys[index % keys.len()]);
+        let keys = [own, own, own + 1, rng.random_range(0..keys.len())].map(|index| keys[index % keys.len()]);
         for step in 0..120 {
             let (key, one) = (keys[rng.random_range(0..keys.len())], rng.random_range(0..3));
             let (value, before) = (value(key, rng.random_range(0..4)), cluster_hashes(&state));
@@ -217,13 +222,13 @@ fn an_unedited_file_changes_nothing_and_every_edit_is_in_effect_or_listed() {
                 }
                 _ => {
                     let (changed, count) = hosts[one].read_and_check(&mut state, rng.random());
-                    applied.extend(changed.iter().flat_map(|name| [key_of(name).to_owned(), name.clone()]));
+                    never.retain(|key| !changed.iter().any(|name| key_of(name) == *key || name == key));
                     listed += count;
                 }
             }
         }
-    }
-    let never = Vec::from_iter(SETTINGS.iter().map(|it| it.key).chain([POLICY]).filter(|key| !applied.contains(*key)));
+        never.is_empty() && listed > 100
+    });
     assert!(never.is_empty() && listed > 100, "{listed} listed; never applied: {never:?}");
 }
 

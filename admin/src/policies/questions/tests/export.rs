@@ -6,12 +6,14 @@ use headscale::{
     access::Direction,
     plan::{self, HeadscalePolicy, ImportOptions},
 };
+use ipnet::IpNet;
 use state_machine::{Command, State};
+use test_support::check_seeds;
 
 use super::{
     agreement::paths,
     clients::{Clients, is_tailnet},
-    generator::{Generator, LOCAL_USERS, SERVICES, seeds},
+    generator::{Generator, LOCAL_USERS, SERVICES},
     tailnet::Tailnet,
 };
 
@@ -28,7 +30,9 @@ fn exported(state: &State, story: &str) -> (State, Vec<String>) {
     let plan = plan::plan(database, &options).unwrap_or_else(|problem| panic!("{problem}\n{story}\n{text}"));
     assert!(plan.access.compared, "{:?}\n{story}\n{text}", plan.access.warnings);
     let only_there = plan.access.changes.iter().filter(|change| change.direction == Direction::Narrower);
-    let only_there: Vec<_> = only_there.collect();
+    let only_there: Vec<_> = only_there
+        .filter(|change| !change.destinations.iter().all(|it| is_subnet_through_exit_node(state, it)))
+        .collect();
     assert!(only_there.is_empty(), "{only_there:?}\n{story}\n{text}");
     let mut tailnet = Tailnet::new();
     let nodes: Vec<_> = plan.converted.rows.nodes.iter().map(|node| node.id).collect();
@@ -38,11 +42,22 @@ fn exported(state: &State, story: &str) -> (State, Vec<String>) {
     (tailnet.state, notes)
 }
 
+/// A rule for a public subnet is kept for its router, and Headscale applies it at exit nodes as well.
+fn is_subnet_through_exit_node(state: &State, destination: &str) -> bool {
+    let Some((Ok(prefix), router)) = destination.split_once(" via ").map(|(it, router)| (it.parse::<IpNet>(), router))
+    else {
+        return false;
+    };
+    let routes = || state.nodes().values().flat_map(|node| node.approved_routes.iter().map(move |route| (node, route)));
+    routes().any(|(node, route)| node.given_name == router && policy::is_exit_route(route))
+        && routes().any(|(_, route)| !policy::is_exit_route(route) && route.contains(&prefix))
+}
+
 #[test]
 fn an_export_never_widens_access() {
     let (mut reasons, mut kept) = (BTreeSet::<&str>::new(), 0);
     let expected = ["a device posture", "has no services", "app connector", "cannot grant", "a recording", "restricts"];
-    for seed in seeds(SEEDS) {
+    check_seeds(SEEDS, |seed| {
         let mut generator = Generator::new(seed);
         let (mut tailnet, policy) = (generator.tailnet(), generator.policy());
         tailnet.set_policy(&policy);
@@ -66,6 +81,7 @@ fn an_export_never_widens_access() {
                 assert!(is_as_strict && before[0]["onRecordingFailure"].is_null(), "{path:?} {user} {before}\n{story}");
             }
         }
-    }
+        reasons.len() == expected.len() && kept > 1000
+    });
     assert!(reasons.len() == expected.len() && kept > 1000, "{reasons:?} {kept}");
 }

@@ -53,13 +53,6 @@ pub const SERVICES: [(u8, u16); 9] =
 /// `guest` is named by no rule.
 pub const LOCAL_USERS: [&str; 4] = ["root", "ubuntu", "u1", "guest"];
 
-/// The first `count` seeds, or those of the variable: `SEEDS=20000`, `SEEDS=30-30`.
-pub fn seeds(count: u64) -> std::ops::RangeInclusive<u64> {
-    let given = std::env::var("SEEDS").unwrap_or(count.to_string());
-    let (first, last) = given.split_once('-').unwrap_or(("1", &given));
-    first.parse().unwrap()..=last.parse().unwrap()
-}
-
 pub struct Generator(u64);
 
 impl Generator {

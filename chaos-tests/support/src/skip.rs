@@ -1,7 +1,6 @@
 //! The one way in which a test says that it did not run, or ran only in part.
 //!
-//! `make test` ends with the list of skips, and `.ci/run` fails on one that `.ci/allowed-skips.txt` does not explain.
-//! Tests of other crates include this file with `#[path]`, so it uses only the standard library.
+//! A run of suites lists the skips, and `.ci/run` fails on one that `.ci/allowed-skips.txt` does not explain.
 
 use std::{fs::OpenOptions, io::Write};
 
