@@ -5,5 +5,6 @@ mod devices;
 mod lists;
 mod lock;
 mod policy;
+mod released;
 mod revoked_keys;
 mod rust_client;
