@@ -22,6 +22,8 @@ TARGET = $${CARGO_TARGET_DIR:-target}
 SUITES_RUN = chaos-tests/suites/run.py
 # The budget of `make night`, in minutes.
 MINUTES ?= 480
+# Tests have variables of their own with such names.
+unexport MINUTES SUITE PART SINCE
 
 .PHONY: help run stop check test night test-release suite suites features lint lint-rust lint-scripts lint-dependencies audit \
 	package release test-package old-package network soak keycloak bench sim torture fuzz

@@ -29,6 +29,7 @@ class Runner(unittest.TestCase):
         self.git("init", "--quiet")
         unwanted = ("HSRAFT_TEST_SEED", "HSRAFT_ALLOWED_SKIPS")
         self.variables = {name: value for name, value in os.environ.items() if name not in unwanted}
+        self.variables["TMPDIR"] = folder.name
 
     def git(self, *arguments):
         author = ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"]
