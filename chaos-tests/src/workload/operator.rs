@@ -10,7 +10,8 @@ pub use people::{Employee, OperatorKey};
 use raft::Cluster;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use state_machine::{
-    ClientRegistration, Command, LoginId, NodeId, Outcome, PreAuthKey, Proposer, Refusal, RegisterMethod, UserId,
+    ApiKeyRole, ClientRegistration, Command, LoginId, NodeId, Outcome, PreAuthKey, Proposer, Refusal, RegisterMethod,
+    UserId,
 };
 use tailcfg::{MachineKey, NodeKey};
 use world::Entropy;
@@ -119,6 +120,7 @@ impl Operator {
             pause(&self.entropy, 10, 50).await;
         }
         self.create_services().await;
+        self.create_api_key(ApiKeyRole::Admin, None).await;
         for register in 0..REGISTERS {
             let user = self.create_user_until_done(&register_name(register, 0)).await;
             self.shared.objects.borrow_mut().registers.push(user);

@@ -59,8 +59,11 @@ impl Simulation<'_> {
             ("certain reads", verdict.reads, 20),
             ("registrations", verdict.registrations, self.plan.devices + 5),
             ("map frames", verdict.frames, 20),
-            ("changes of services and attributes", uses(&["service", "attribute"]), 10),
-            ("changes with an API key", uses(&["change with a key"]), 10),
+            (
+                "changes of services and attributes",
+                uses(&["service", "attribute", "api key", "host advertised", "host drained"]),
+                10,
+            ),
         ];
         if self.plan.script.is_some() {
             // Scripts are shorter, and stop the workload for much of their time.

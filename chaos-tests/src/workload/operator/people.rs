@@ -63,7 +63,7 @@ impl Operator {
         self.revoke(&prefix, command).await;
     }
 
-    async fn create_api_key(&self, role: ApiKeyRole, user: Option<UserId>) -> Option<OperatorKey> {
+    pub(super) async fn create_api_key(&self, role: ApiKeyRole, user: Option<UserId>) -> Option<OperatorKey> {
         let prefix = letters(&self.entropy, 12);
         let row = ApiKey { prefix: prefix.clone(), role, user, ..ApiKey::default() };
         let Outcome::ApiKey(id) = self.ask_socket(Command::CreateApiKey { key: row }).await?.ok()? else { return None };
