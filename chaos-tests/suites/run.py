@@ -22,7 +22,7 @@ import report  # noqa: E402
 import tiers  # noqa: E402
 from checkout import UsageError  # noqa: E402
 from night import Night  # noqa: E402
-from steps import INTERRUPTED, SEED, Runner, Step  # noqa: E402
+from steps import INTERRUPTED, PASSED, SEED, SKIPPED, Runner, Step  # noqa: E402
 from suite import LONG_TIERS, ROOT, Suite  # noqa: E402
 from table import SUITES  # noqa: E402
 
@@ -86,12 +86,13 @@ def run(table: Sequence[Suite], arguments: argparse.Namespace) -> int:
         steps = tiers.run_now(suites, runner, seed, getattr(arguments, "part", None))
         seconds = time.monotonic() - began
 
-    tested = any(step.name == suite.name and step.result != INTERRUPTED for step in steps for suite in suites)
+    tested = any(step.name == suite.name and step.result == PASSED for step in steps for suite in suites)
     code, verdict = (0, "Passed") if report.has_passed(steps) else (1, "FAILED")
     if processes.interrupted.is_set():
         code, verdict = 130, "Interrupted"
     elif code == 0 and not tested:
-        code, verdict = 1, "FAILED: no suite fits into the budget. Ended"
+        is_skipped = any(step.result == SKIPPED for step in steps)
+        code, verdict = 1, f"FAILED: no suite {'can run here' if is_skipped else 'fits into the budget'}. Ended"
     text = f"{heading}\n\n{report.render(steps, suites)}\n{verdict} after {report.duration(seconds)}.\n"
     if code == 130 and arguments.action in LONG_TIERS:
         text += "The same command resumes it.\n"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import re
 import shlex
 import tempfile
 import time
@@ -18,6 +19,8 @@ from suite import Build, Suite
 
 SEED = "HSRAFT_TEST_SEED"
 PASSED, FAILED, SKIPPED, INTERRUPTED = "passed", "failed", "skipped", "interrupted"
+# How the simulator and nextest report a failure before they go on. Its seed is never used again, so it must be kept.
+_FAILURE = re.compile(rb"^(seed \d+ FAILED: | +FAIL \[)", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -105,7 +108,7 @@ class Runner:
             skipped = sorted(set(Path(skips.name).read_text().splitlines()))
         result = PASSED if code == 0 else FAILED
         if code is None and (processes.interrupted.is_set() or limit_secs < hang_secs):
-            result = INTERRUPTED
+            result = FAILED if step.log and _FAILURE.search(Path(step.log).read_bytes()) else INTERRUPTED
         elif code is None:
             processes.say(f"{step.title()} did not end within {hang_minutes} minutes")
         return replace(step, result=result, seconds=time.monotonic() - began, skips=skipped)

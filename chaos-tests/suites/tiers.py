@@ -12,6 +12,7 @@ from pathlib import Path
 
 import checkout
 import processes
+import report
 from record import Entry, Record
 from steps import PASSED, Runner, Step, can_run
 from suite import BACKGROUND, FOREGROUND, WAITING, Suite
@@ -76,7 +77,7 @@ def run_recorded(suites: Sequence[Suite], runner: Runner, record: Record, first_
 
 def _still_valid(suite: Suite, part: str, entries: Sequence[Entry]) -> Entry | None:
     last = next((it for it in reversed(entries) if (it.step.name, it.step.part) == (suite.name, part)), None)
-    # A commit with modifications is not known to Git.
-    if last is None or last.step.result != PASSED or not checkout.is_known(last.commit):
+    if suite.always or last is None or last.step.result != PASSED or not report.has_passed([last.step]):
         return None
-    return None if checkout.changes(suite, last.commit) else last
+    # A commit with modifications is not known to Git.
+    return last if checkout.is_known(last.commit) and not checkout.changes(suite, last.commit) else None

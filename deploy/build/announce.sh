@@ -14,11 +14,11 @@ run)
     remains="three members on this machine, until you run: make stop"
     ;;
 check)
-    time="15 to 32 minutes the first time, then 3 to 6"
+    time="12 to 45 minutes the first time, then 3 to 6"
     packages+=", Python" cached+=", cargo-nextest"
     ;;
 test)
-    time="20 to 40 minutes the first time, then 5 to 10"
+    time="13 to 55 minutes the first time, then 4 to 10"
     packages+=", Python, Go, iproute2, procps, ssh, openssl"
     cached+=", cargo-nextest, tailscaled"
     ;;

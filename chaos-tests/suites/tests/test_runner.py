@@ -107,6 +107,27 @@ class Runner(unittest.TestCase):
         self.assertRegex(printed, r"large +\| not run(.|\n)*endless +\| interrupted(.|\n)*no suite fits")
         self.assertFalse((self.outside / "built").exists())
 
+    def test_a_seed_that_failed_before_its_step_was_stopped_fails_the_night(self):
+        self.table("""Suite("a", "night", 0.001, ["a"], seeds=9, command='echo "seed 7 FAILED: why"; sleep 600')""")
+        self.assertIn("* FAILED: a, seeds", self.expect(1, "night --minutes 0.05"))
+
+    def test_a_run_in_which_every_suite_is_skipped_fails(self):
+        self.table('Suite("a", "ci", 1, ["a"], command="true", needs_root=True)')
+        self.commit("sitecustomize.py", "import os\nos.geteuid = lambda: 1000\n")
+        self.variables |= {"PYTHONPATH": str(self.clone), "PYTHONDONTWRITEBYTECODE": "1"}
+        self.assertIn("no suite can run here", self.expect(1, "suite a"))
+
+    def test_a_release_repeats_a_suite_that_skipped_a_test_or_depends_on_the_outside(self):
+        self.table(
+            """Suite("a", "release", 1, ["a"], command='echo a >>../ran; echo "one: no tool" >>"$HSRAFT_SKIPS"')""",
+            'Suite("b", "release", 1, ["a"], command="echo b >>../ran", always=True)',
+            'Suite("c", "release", 1, ["a"], command="echo c >>../ran")',
+        )
+        self.variables["HSRAFT_ALLOWED_SKIPS"] = os.devnull
+        for _ in range(2):
+            self.expect(1, "release")
+        self.assertEqual(self.lines("ran"), list("abcab"))
+
     def test_later_nights_begin_with_the_parts_that_have_waited_longest(self):
         self.table('Suite("parts", "night", 1, ["a"], command="echo $PART >>../parts", parts=lambda: "abcde")')
         self.expect(0, "night --minutes 30")
