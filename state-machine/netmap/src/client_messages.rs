@@ -27,6 +27,7 @@ pub(crate) const NAMED_MAX: usize = 5;
 #[derive(PartialEq)]
 pub(crate) struct MessagesField {
     has_policy_problem: bool,
+    omitted_rules: usize,
     has_services: bool,
     services: Arc<AccessibleServices>,
     /// The names of the apps that have no connector online.
@@ -41,6 +42,7 @@ impl Field for MessagesField {
         let unavailable = connectors::apps_of(inputs, class).into_iter().filter(|route| !route.is_available);
         MessagesField {
             has_policy_problem: inputs.rules.problem.is_some(),
+            omitted_rules: inputs.rules.compiled.omitted_rules(class.class).count(),
             has_services: inputs.has_services,
             services: inputs.services_of(class),
             unavailable_apps: unavailable.map(|route| route.app.name.clone()).collect(),
@@ -148,10 +150,23 @@ fn messages(field: &MessagesField, viewer: &RenderedNode) -> Messages {
         messages.insert("waits-for-approval", message);
         return messages;
     }
+    if field.omitted_rules > 0 {
+        let message = DisplayMessage {
+            title: "The access rules for this machine are too large".to_owned(),
+            text: format!(
+                "The server has left out {}, so some connections to or through this machine are blocked. An \
+                 administrator can see which with: hsraft status",
+                state_machine::counted(field.omitted_rules, "rule")
+            ),
+            severity: Severity::High,
+            impacts_connectivity: true,
+        };
+        messages.insert("rules-omitted", message);
+    }
     let facts = &viewer.facts;
     // Its client shows the true cause in both cases.
     if !facts.expired && !node.locked_out {
-        feature_messages::add_postures(&mut messages, &facts.posture_failures);
+        messages.extend(facts.failed_postures.as_deref().map(feature_messages::postures_not_met));
         feature_messages::add_offers(&mut messages, viewer, &field.services);
     }
     if !field.has_services && !node.hostinfo.services_hash().is_empty() {

@@ -22,6 +22,9 @@ pub(crate) const STORE_ROUTES: &str = "store-appc-routes";
 /// resolver, clients would answer that the names do not exist.
 const DISCARD_PORT: u16 = 9;
 
+/// Domains times connectors in one map. Beyond it each app lists fewer of its connectors, and at least one.
+const RESOLVERS_MAX: usize = 20_000;
+
 /// A connector of some app.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Connector {
@@ -78,6 +81,9 @@ impl PartialEq for AppRoute {
 
 /// The apps of a class.
 pub(crate) fn apps_of(inputs: &FieldInputs, class: &Viewer) -> Vec<AppRoute> {
+    let apps = inputs.rules.compiled.apps_of_class(class.class);
+    let domains: usize = apps.iter().map(|(app, _)| app.domains.len()).sum();
+    let listed_max = (RESOLVERS_MAX / domains.max(1)).max(1);
     let route = |(app, permitted): &(Arc<ConnectorApp>, Vec<u64>)| {
         let connectors = permitted.iter().filter_map(|id| inputs.connectors.get(&NodeId(*id)));
         let usable =
@@ -85,11 +91,15 @@ pub(crate) fn apps_of(inputs: &FieldInputs, class: &Viewer) -> Vec<AppRoute> {
         let best = usable.clone().map(|(health, _)| health).max();
         AppRoute {
             app: app.clone(),
-            resolvers: usable.filter(|(health, _)| Some(*health) == best).map(|(_, url)| url.clone()).collect(),
+            resolvers: usable
+                .filter(|(health, _)| Some(*health) == best)
+                .take(listed_max)
+                .map(|(_, url)| url.clone())
+                .collect(),
             is_available: best > Some(ConnectorHealth::Offline),
         }
     };
-    inputs.rules.compiled.apps_of_class(class.class).iter().map(route).collect()
+    apps.iter().map(route).collect()
 }
 
 /// Adds the domains of apps to split DNS.

@@ -11,20 +11,27 @@ use crate::{
 };
 
 /// Says which postures the node fails, but not what they protect.
-pub(crate) fn add_postures(messages: &mut Messages, failures: &[PostureFailure]) {
+pub(crate) fn describe_postures(failures: &[PostureFailure]) -> Option<String> {
     if failures.is_empty() {
-        return;
+        return None;
     }
     let reason = |failure: &PostureFailure| match &failure.message {
         Some(message) => format!("{}: {}", failure.posture, message.trim_end_matches('.')),
-        None => format!("{} requires {}", failure.posture, failure.conditions.join(" and ")),
+        None => {
+            let conditions = &failure.conditions[..failure.conditions.len().min(NAMED_MAX)];
+            format!("{} requires {}", failure.posture, conditions.join(" and "))
+        }
     };
     let mut reasons: Vec<String> = failures.iter().take(NAMED_MAX).map(reason).collect();
     if failures.len() > NAMED_MAX {
         reasons.push(format!("{} more postures are not met", failures.len() - NAMED_MAX));
     }
+    Some(reasons.join(". "))
+}
+
+pub(crate) fn postures_not_met(reasons: &str) -> (&'static str, DisplayMessage) {
     let title = "This machine does not meet a device posture";
-    messages.insert("posture-not-met", low(title, format!("Some access is blocked. {}.", reasons.join(". "))));
+    ("posture-not-met", low(title, format!("Some access is blocked. {reasons}.")))
 }
 
 /// Says why the node gets no traffic for services that it advertises.

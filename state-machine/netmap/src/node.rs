@@ -20,6 +20,8 @@ use crate::{
 
 /// Views of one node that are kept. A host of many services has one for each combination that viewers get.
 const VARIANTS_MAX: usize = 1_024;
+/// Fewer are kept of a router with many routes.
+const VARIANT_BYTES_MAX: usize = 2 << 20;
 
 /// A node with its serialised form: its row, what other tables add to it, and its bytes in the lists of its peers.
 #[derive(Debug, PartialEq, Eq)]
@@ -111,7 +113,7 @@ impl RenderedNode {
             return json.clone();
         }
         let json = peer(&self.row, &self.facts, &self.hostinfo, look);
-        if variants.len() == VARIANTS_MAX {
+        if variants.len() >= VARIANTS_MAX.min(VARIANT_BYTES_MAX / json.len()) {
             variants.clear();
         }
         variants.insert(look.clone(), json.clone());
@@ -169,7 +171,7 @@ impl RenderedNode {
         let (old_row, new_row) = (&self.row, &new.row);
         let mut patch = PeerChange { node_id: new_row.id.0, ..PeerChange::default() };
         if old_row.home_derp != new_row.home_derp {
-            patch.derp_region = Some(new_row.home_derp).filter(|region| *region != 0)?;
+            patch.derp_region = Some(home_region(new_row)).filter(|region| *region != 0)?;
         }
         if old_row.capability_version != new_row.capability_version {
             patch.cap = Some(new_row.capability_version).filter(|version| *version != 0)?;
@@ -245,7 +247,7 @@ pub(crate) fn node<'a>(
         addresses,
         allowed_ips: view.allowed_ips,
         endpoints: addrs(row).collect(),
-        home_derp: row.home_derp,
+        home_derp: home_region(row),
         hostinfo,
         // Clients only display it, and the milliseconds would be 2% of a compressed map.
         created: time(Timestamp(row.created_at.0 / 1000 * 1000)),
@@ -271,6 +273,11 @@ pub(crate) fn addresses(row: &Node, only_ipv6: bool) -> Vec<IpNet> {
     let v4 = row.ipv4.filter(|_| !only_ipv6 || row.ipv6.is_none()).map(|ip| IpNet::from(std::net::IpAddr::from(ip)));
     let v6 = row.ipv6.map(|ip| IpNet::from(std::net::IpAddr::from(ip)));
     v4.into_iter().chain(v6).collect()
+}
+
+/// An `int` of Go, which has 32 bits on some clients.
+fn home_region(row: &Node) -> u32 {
+    if i32::try_from(row.home_derp).is_ok() { row.home_derp } else { 0 }
 }
 
 fn addrs(row: &Node) -> impl Iterator<Item = std::net::SocketAddr> + '_ {

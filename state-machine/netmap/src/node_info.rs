@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ::policy::{Capabilities, CompiledPolicy, PolicyNode, PostureFailure, UserRole, is_exit_route};
+use ::policy::{Capabilities, CompiledPolicy, PolicyNode, UserRole, is_exit_route};
 use imbl::ordmap::DiffItem;
 use ipnet::IpNet;
 use state_machine::{Affinity, Feature, LockInfo, Node, NodeId, State, Timestamp};
@@ -12,6 +12,7 @@ use state_machine::{Affinity, Feature, LockInfo, Node, NodeId, State, Timestamp}
 use crate::{
     atlas::changed_keys,
     connectors::Connector,
+    feature_messages::describe_postures,
     node::node_fqdn,
     node_routes, profiles,
     service_hosts::{self, HostedService},
@@ -73,7 +74,7 @@ node_info! { |state, policy, row|
     /// Present if it is a connector of an app.
     connector: Option<Connector>, from [Row, Presence, Expiry, Policy] = Connector::of(state, policy, row);
     /// The postures that keep it out of rules.
-    posture_failures: Vec<PostureFailure>, from [Row, User, Policy] = policy.posture_failures(row.id.0);
+    failed_postures: Option<String>, from [Row, User, Policy] = describe_postures(&policy.posture_failures(row.id.0));
 }
 
 /// The class that sees nothing, and that nothing sees.

@@ -1,12 +1,12 @@
 //! App connectors: tagged nodes that resolve chosen domains for other nodes, and route the addresses that they learn.
 
-use std::sync::LazyLock;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 
 use crate::{
     language::alias::Alias,
-    ranges::{Ranges, internet},
+    ranges::INTERNET,
     tailnet::{PolicyNode, is_exit_route},
 };
 
@@ -22,7 +22,7 @@ pub struct ConnectorApp {
     /// Routes that its connectors advertise without having learned them.
     pub routes: Vec<IpNet>,
     /// The `target` of its entry in `nodeAttrs`: other nodes are not told about the app.
-    pub(crate) targets: Vec<Alias>,
+    pub(crate) targets: Arc<[Alias]>,
     /// Byte position.
     pub(crate) at: u32,
 }
@@ -34,7 +34,7 @@ impl ConnectorApp {
         let is_target = |alias: &Alias| match alias {
             Alias::Wildcard | Alias::Tagged => true,
             Alias::Tag(tag) => node.tags.contains(tag),
-            Alias::Nets(set) => node.addresses().any(|address| set.nets.iter().any(|net| net.contains(&address))),
+            Alias::Nets(set) => node.addresses().any(|address| set.nets.containing(address).is_some()),
             _ => false,
         };
         node.app_connector
@@ -54,6 +54,5 @@ pub(crate) fn is_app_route(route: &IpNet) -> bool {
 
 /// Whether `autogroup:internet` contains the whole route.
 pub(crate) fn is_public_route(route: &IpNet) -> bool {
-    static INTERNET: LazyLock<Ranges> = LazyLock::new(internet);
     !is_exit_route(route) && INTERNET.contains_all(route)
 }

@@ -15,13 +15,14 @@ use crate::{
     error::{PolicyError, ReadError, or_convert},
     language::{
         alias::{self, AddressSet, Alias, AliasError},
-        document::{Document, SshRule, SshTest, SshUser, Test},
+        document::{Document, Rule, SshRule, SshTest, SshUser, Test},
         ports,
         references::Reference,
     },
     posture::admits,
+    prefixes::Prefixes,
     subjects::{Connection, PolicySubject, ViaRequirement, match_rule},
-    tailnet::{Tailnet, is_tailnet},
+    tailnet::{TAILNET_RANGES, Tailnet, is_tailnet},
 };
 
 /// How the message begins if a policy is refused for nothing but its tests.
@@ -123,13 +124,10 @@ pub(crate) fn run_alone(policy: &Policy) -> Result<Vec<String>, PolicyError> {
 
 /// Whether rules match only the users and tags they name: no addresses of nodes, no roles, no mail domains.
 fn is_plain(document: &Document) -> bool {
-    let network = document
-        .rules
-        .iter()
-        .flat_map(|rule| rule.sources.iter().chain(rule.targets.iter().map(|target| &target.alias)));
+    let network = document.rules.iter().flat_map(Rule::aliases);
     let ssh = document.ssh.iter().flat_map(|rule| rule.sources.iter().chain(&rule.targets));
     let names_itself = |alias: &Alias| match alias {
-        Alias::Nets(nets) => !nets.nets.iter().any(|net| is_tailnet(&net.addr()) || net.contains(&TAILNET_FIRST)),
+        Alias::Nets(nets) => !nets.nets.intersects(&TAILNET_RANGES),
         Alias::Role(_) | Alias::Domain(_) | Alias::OidcGroup(_) => false,
         _ => true,
     };
@@ -140,9 +138,6 @@ fn is_plain(document: &Document) -> bool {
     let two_ways = document.mentions.iter().any(by_mail) && document.mentions.iter().any(by_name);
     !two_ways && network.chain(ssh).chain(members).all(names_itself)
 }
-
-/// Is in every prefix that contains all tailnet addresses.
-const TAILNET_FIRST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(100, 64, 0, 0));
 
 fn failures_in(document: &Arc<Document>, tailnet: &Tailnet) -> Vec<TestFailure> {
     let mut failed = Vec::new();
@@ -308,17 +303,9 @@ fn source(document: &Document, tailnet: &Tailnet, word: &str) -> Result<Vec<Poli
 
 /// For `*` or a prefix: the nodes in it, and one address of each part of it that rules name.
 fn samples_of_range(document: &Document, tailnet: &Tailnet, word: &str) -> Option<Vec<PolicySubject>> {
-    let nets = match document.names.alias(word).ok().filter(|_| document.edition >= PolicyEdition::Third)?.0 {
-        Alias::Wildcard => TAILNET_PREFIXES.iter().filter_map(|prefix| alias::net(prefix)).collect(),
-        Alias::Nets(nets) if !is_single(&nets) => nets.nets,
-        _ => return None,
-    };
-    let is_inside = |address: &IpAddr| nets.iter().any(|net| net.contains(address));
-    let aliases = document
-        .rules
-        .iter()
-        .flat_map(|rule| rule.sources.iter().chain(rule.targets.iter().map(|target| &target.alias)));
-    let named = aliases.flat_map(|alias| if let Alias::Nets(named) = alias { named.nets.as_slice() } else { &[] });
+    let nets = range_named(document, word)?;
+    let is_inside = |address: &IpAddr| nets.containing(*address).is_some();
+    let named = document.sets_in_rules().flat_map(|set| set.iter());
     let addresses: BTreeSet<IpAddr> = nets.iter().chain(named).map(|net| net.addr()).filter(is_inside).collect();
     let nodes = tailnet.nodes.values().filter(|node| node.addresses().any(|address| is_inside(&address)));
     let others =
@@ -326,8 +313,14 @@ fn samples_of_range(document: &Document, tailnet: &Tailnet, word: &str) -> Optio
     Some(others.chain(nodes.map(|node| PolicySubject::of_node(tailnet, node))).collect())
 }
 
-/// What `*` means in a test.
-const TAILNET_PREFIXES: [&str; 2] = ["100.64.0.0/10", "fd7a:115c:a1e0::/48"];
+/// The addresses that a word of a test stands for, if they are several.
+pub(crate) fn range_named(document: &Document, word: &str) -> Option<Prefixes> {
+    match document.names.alias(word).ok().filter(|_| document.edition >= PolicyEdition::Third)?.0 {
+        Alias::Wildcard => Some(TAILNET_RANGES.each_prefix().collect()),
+        Alias::Nets(nets) if !is_single(&nets) => Some(nets.nets),
+        _ => None,
+    }
+}
 
 /// Refusals are replicated, so older editions keep their text without the hint.
 fn describe(document: &Document, error: AliasError) -> String {

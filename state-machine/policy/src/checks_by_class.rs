@@ -108,7 +108,8 @@ impl<'a> ClassEvaluator<'a> {
         let scan = self.tailnet.nodes.len();
         let cost = |(rule, _): &(usize, usize)| if document.rules[*rule].via.is_empty() { 1 } else { scan + 1 };
         let (per_target, rules) = (open.iter().map(cost).sum::<usize>(), document.rules.len());
-        let per_source = self.network.rules.iter().map(|rule| 1 + rule.sources.nets.len()).sum();
+        let prefixes = |rule: &IndexedRule| rule.sources.nets.iter().map(|(_, nets)| nets.len()).sum::<usize>();
+        let per_source = self.network.rules.iter().map(|rule| 1 + prefixes(rule)).sum();
         let target_classes = classes.as_ref().map_or(sources.len(), BTreeMap::len);
         self.spend(&[document.rules.iter().map(|rule| rule.targets.len() * rule.traffic.len()).sum()])?;
         self.spend(&[target_classes, per_target])?;

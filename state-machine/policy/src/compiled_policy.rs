@@ -12,13 +12,14 @@ use ipnet::IpNet;
 use crate::{
     Policy,
     compile::{
+        admission::Admission,
         attributes,
         bit_set::BitSet,
         classes::{ClassChange, NodeClasses},
         connectors::{self, PermittedApps},
         explain::{self, AccessVerdict, RuleExplanation, RuleId},
         filter::{Capabilities, FilterBuilder, FilterRule, FilterTemplate},
-        indexed::{Destination, IndexedDocument},
+        indexed::IndexedDocument,
         relations::{ClassRelations, SourceSet},
         routes,
         services::{self, ServiceAccess},
@@ -50,6 +51,8 @@ struct Inner {
     services: Arc<ServiceAccess>,
     /// By class; allocated when first needed, because most versions of a busy tailnet are replaced before that.
     rendered: Arc<OnceLock<Box<[Rendered]>>>,
+    /// Valid until a class gains or loses a node.
+    admission: Arc<OnceLock<Admission>>,
 }
 
 type SourceLists = Arc<[Arc<OnceLock<Arc<SourceList>>>]>;
@@ -107,6 +110,7 @@ impl CompiledPolicy {
             table,
             services: Arc::default(),
             rendered: Arc::default(),
+            admission: Arc::default(),
         }))
     }
 
@@ -134,6 +138,7 @@ impl CompiledPolicy {
             sources: old.sources_for(&table, &touched),
             services: if same_services && !reshaped { old.services.clone() } else { Arc::default() },
             rendered: if renders_alike { old.rendered.clone() } else { Arc::default() },
+            admission: if touched.is_empty() { old.admission.clone() } else { Arc::default() },
             tailnet,
             classes,
             table,
@@ -210,7 +215,37 @@ impl CompiledPolicy {
         let inner = &*self.0;
         let sources = |set: usize| self.sources(set);
         let drafter = FilterBuilder { program: &inner.program, table: &inner.table, sources: &sources };
-        drafter.template(class as usize, &inner.classes.list[class as usize].role, numbers)
+        let (class, admission) = (class as usize, self.admission());
+        let numbers = numbers.filter(|number| admission.admits(class, RuleId::Network(*number)));
+        drafter.template(class, &inner.classes.list[class].role, numbers)
+    }
+
+    pub(crate) fn admission(&self) -> &Admission {
+        let inner = &*self.0;
+        inner
+            .admission
+            .get_or_init(|| Admission::new(&inner.program, &inner.table, &inner.classes.list, &inner.tailnet))
+    }
+
+    /// The rules that are left out of the map of a class, because it would exceed the [budget](crate::budget).
+    pub fn omitted_rules(&self, class: u32) -> impl Iterator<Item = RuleId> {
+        self.admission().omitted(class as usize)
+    }
+
+    /// The nodes that have [omitted rules](CompiledPolicy::omitted_rules), each with the first of them.
+    pub fn nodes_with_omitted_rules(&self) -> impl Iterator<Item = (u64, RuleId)> {
+        let classes = self.admission().first_omitted();
+        classes.flat_map(|(class, rule)| self.0.classes.list[class].members.iter().map(move |node| (*node, rule)))
+    }
+
+    /// As the policy numbers it: `grants[3]`.
+    pub fn rule_name(&self, rule: RuleId) -> String {
+        match rule {
+            RuleId::Network(number) => {
+                crate::compile::explain::describe(self.0.program.document.rules.get(number)).rule
+            }
+            RuleId::Ssh(number) => format!("ssh[{number}]"),
+        }
     }
 
     fn sources(&self, set: usize) -> Arc<SourceList> {
@@ -242,7 +277,9 @@ impl CompiledPolicy {
 
     /// The SSH rules of a node, each with the rule of the policy that it comes from.
     pub fn ssh_by_rule(&self, node: u64) -> Vec<(RuleId, SshRule)> {
-        self.class_of(node).map(|class| self.ssh_compiler().by_rule(class as usize)).unwrap_or_default()
+        self.class_of(node)
+            .map(|class| self.ssh_compiler().by_rule(class as usize, self.admission()))
+            .unwrap_or_default()
     }
 
     /// The rule, and the names of its postures.
@@ -264,22 +301,14 @@ impl CompiledPolicy {
 
     /// The addresses and prefixes in the sources and destinations of the rules.
     pub fn named_prefixes(&self) -> Vec<IpNet> {
-        let mut prefixes = Vec::new();
-        for rule in &self.0.program.rules {
-            prefixes.extend(rule.sources.nets.iter().map(|(_, net)| *net));
-            for target in &rule.targets {
-                if let Destination::Nets(_, nets) = &target.what {
-                    prefixes.extend_from_slice(nets);
-                }
-            }
-        }
-        prefixes
+        self.0.program.document.sets_in_rules().flat_map(|nets| nets.iter().copied()).collect()
     }
 
     /// The SSH rules of a class.
     pub fn ssh_of_class(&self, class: u32) -> Arc<[SshRule]> {
         let Some(slot) = self.0.rendered(class) else { return Arc::from([]) };
-        slot.ssh_rules.get_or_init(|| self.ssh_compiler().of_class(class as usize).into()).clone()
+        let rules = || self.ssh_compiler().by_rule(class as usize, self.admission());
+        slot.ssh_rules.get_or_init(|| rules().into_iter().map(|(_, rule)| rule).collect()).clone()
     }
 
     /// The SSH rules of a node.
@@ -307,7 +336,7 @@ impl CompiledPolicy {
         let inner = &*self.0;
         let Some(slot) = inner.rendered(class) else { return Arc::default() };
         let role = &inner.classes.list[class as usize].role;
-        slot.attributes.get_or_init(|| Arc::new(attributes::of_role(&inner.program, role))).clone()
+        slot.attributes.get_or_init(|| attributes::of_role(&inner.program, role)).clone()
     }
 
     /// The attributes of a node from `nodeAttrs`.

@@ -17,9 +17,11 @@
 //! | [`compile`] | document and tailnet → relations between classes of nodes |
 //! | [`compiled_policy`] | [`CompiledPolicy`]: packet filters, SSH rules, attributes, routes, who sees whom |
 //! | [`checks`] [`checks_by_class`] [`subjects`] | the policy's own tests |
-//! | [`ranges`] | sets of addresses |
+//! | [`budget`] | limits for what a policy expands to |
+//! | [`ranges`] [`prefixes`] | sets of addresses |
 //! | [`tag`] | [`check_tag`]: what a tag is |
 
+pub mod budget;
 pub mod hujson;
 pub mod saved_text;
 pub mod wording;
@@ -36,6 +38,7 @@ mod language;
 mod policy;
 mod posture;
 mod posture_attributes;
+mod prefixes;
 mod ranges;
 mod service;
 mod subjects;

@@ -8,8 +8,10 @@ use std::{
 use ipnet::IpNet;
 
 use crate::{
+    CompiledPolicy,
     app_connector::ConnectorApp,
     attribute_effects::TailnetSettings,
+    budget::{self, PolicySize},
     compile::indexed::IndexedDocument,
     edition::PolicyEdition,
     error::{PolicyError, PolicyWarning, TextPosition},
@@ -22,7 +24,7 @@ use crate::{
     },
     posture::PostureFailure,
     posture_attributes::PostureAttributes,
-    ranges::{Ranges, internet, overlap},
+    ranges::{INTERNET, Ranges},
     service::PolicyService,
     subjects,
     tailnet::{PolicyNode, PolicyUser, Tailnet, UserRole, is_exit_route, name_key},
@@ -44,36 +46,41 @@ pub struct ParsedPolicy {
 }
 
 impl Policy {
-    /// Parses a text with bounded size, nesting and time. What depends on the tailnet is checked by [`Policy::check`].
+    /// Parses a new text, within the limits of [`crate::budget`]. What depends on the tailnet is checked by
+    /// [`Policy::check_size`] and [`Policy::check`].
     pub fn parse(text: &str) -> Result<ParsedPolicy, PolicyError> {
-        Policy::parse_as(PolicyEdition::default(), text).map_err(|mut error| {
+        Policy::read(text, PolicyEdition::default(), true).map_err(|mut error| {
             let lookalike = error.place.and_then(|place| crate::saved_text::lookalike_at(text, place));
             error.hint = lookalike.map(str::to_owned).or(error.hint);
             error
         })
     }
 
-    /// The same for a given edition.
+    /// Parses a text as every member does at a feature level. The budget is no part of an edition.
     pub fn parse_as(edition: PolicyEdition, text: &str) -> Result<ParsedPolicy, PolicyError> {
-        let (document, warnings) = read::document(text, edition)?;
+        Policy::read(text, edition, false)
+    }
+
+    fn read(text: &str, edition: PolicyEdition, has_budget: bool) -> Result<ParsedPolicy, PolicyError> {
+        let (document, warnings) = read::document(text, edition, has_budget)?;
         Ok(ParsedPolicy { policy: Policy { text: text.into(), document, outdated: Arc::default() }, warnings })
     }
 
-    /// Parses a text that was set earlier. A text that only an older edition accepts stays in force, and
-    /// [`Policy::outdated`] says why it would be refused today.
+    /// Parses a text that was set earlier. A text that exceeds the budget, or that only an older edition accepts, stays
+    /// in force, and [`Policy::outdated`] says why it would be refused today.
     pub fn parse_stored(text: &str) -> Result<Policy, PolicyError> {
         let rejection = match Policy::parse(text) {
             Ok(parsed) => return Ok(parsed.policy),
             Err(rejection) => rejection,
         };
-        let older = [PolicyEdition::Second, PolicyEdition::First];
+        let older = [PolicyEdition::default(), PolicyEdition::Second, PolicyEdition::First];
         let Some(ParsedPolicy { policy, .. }) =
             older.into_iter().find_map(|edition| Policy::parse_as(edition, text).ok())
         else {
             return Err(rejection);
         };
         let closed = policy.document.ssh.iter().filter(|rule| rule.targets.iter().any(is_several_people));
-        let closed = closed.map(|rule| PolicyWarning {
+        let closed = closed.take(read::WARNINGS_MAX).map(|rule| PolicyWarning {
             message: "this SSH rule no longer grants access to other users' nodes".to_owned(),
             place: Some(TextPosition::of(text, rule.at)),
         });
@@ -124,6 +131,12 @@ impl Policy {
         self.run_tests(tailnet)
     }
 
+    /// What the policy expands to in this tailnet, unless that exceeds the budget.
+    pub fn check_size(&self, tailnet: Tailnet) -> Result<PolicySize, PolicyError> {
+        budget::check_maps(&self.document, &CompiledPolicy::compile(self, tailnet))
+            .map_err(|error| error.in_text(&self.text))
+    }
+
     /// Whether it has tests, or names services or addresses of nodes. If not, nodes and services matter neither to
     /// [`Policy::check`] nor, tags aside, to [`Policy::absent`].
     pub fn checks_need_nodes(&self) -> bool {
@@ -153,7 +166,7 @@ impl Policy {
     pub fn rules_without_exit_node(&self, subnets: &[IpNet]) -> Vec<PolicyWarning> {
         let offers_exit_node = |target: &Target| match &target.alias {
             Alias::Wildcard | Alias::Internet => true,
-            Alias::Nets(named) => named.nets.iter().any(is_exit_route),
+            Alias::Nets(named) => named.nets.has_exit_route(),
             _ => false,
         };
         let rules = || self.document.rules.iter();
@@ -163,17 +176,14 @@ impl Policy {
             let is_user = matches!(source, Alias::User(_) | Alias::Group(_));
             served.contains(source) || served.contains(&Alias::Wildcard) || (is_user && served.contains(&Alias::Member))
         };
-        let internet = internet();
-        let has_public_part = |net: &IpNet| {
-            let alone = Ranges::of(&[*net]);
-            alone.without(&internet) != alone
-        };
         // `0.0.0.0/1` overlaps `10.0.0.0/24`, but that route leads to none of its public addresses.
-        let subnets: Vec<IpNet> = subnets.iter().copied().filter(has_public_part).collect();
-        let is_unrouted = |net: &IpNet| has_public_part(net) && !subnets.iter().any(|subnet| overlap(subnet, net));
+        let subnets = Ranges::of(&Vec::from_iter(subnets.iter().copied().filter(|net| INTERNET.overlaps(net))));
+        let is_unrouted = |net: &IpNet| INTERNET.overlaps(net) && !subnets.overlaps(net);
+        let named = BTreeSet::from_iter(rules().flat_map(|rule| &rule.targets).map(|target| &target.alias));
+        let is_public = |alias: &&Alias| matches!(alias, Alias::Nets(named) if named.nets.iter().any(is_unrouted));
+        let public: BTreeSet<&Alias> = named.into_iter().filter(is_public).collect();
         let warning = |rule: &Rule| {
-            let is_public = |alias: &&Alias| matches!(alias, Alias::Nets(named) if named.nets.iter().any(is_unrouted));
-            let alias = rule.targets.iter().map(|target| &target.alias).find(is_public)?;
+            let alias = rule.targets.iter().map(|target| &target.alias).find(|alias| public.contains(alias))?;
             let message = format!(
                 "no subnet route covers dst {:?}, and this rule does not allow exit nodes: to allow them, use \
                  autogroup:internet",
@@ -270,7 +280,8 @@ impl Policy {
             .chain(document.approvers.iter().map(|(_, approvers)| approvers))
             .chain([&document.exit_approvers])
             .chain(document.service_approvers.values())
-            .chain(document.node_attributes.iter().map(|entry| &entry.targets));
+            .map(Vec::as_slice)
+            .chain(document.node_attributes.iter().map(|entry| &entry.targets[..]));
         document.rules.iter().any(in_rule)
             || document.ssh.iter().any(|rule| rule.sources.contains(&alias) || rule.recorders.contains(&tag))
             || document.apps.iter().any(|app| app.connectors.contains(&tag) || app.targets.contains(&alias))
@@ -309,7 +320,7 @@ impl Policy {
 
     /// The addresses of an IP set, by its name with `ipset:`.
     pub fn ip_set(&self, name: &str) -> Option<&[IpNet]> {
-        self.document.names.ip_sets.get(name).map(Vec::as_slice)
+        self.document.names.ip_sets.get(name).map(|nets| &nets[..])
     }
 
     /// Whether `autoApprovers.services` approves the node as a host, by the name or a tag of the service.

@@ -1,8 +1,12 @@
 //! Sets of addresses as ranges: merged, cut, and converted back to prefixes.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    sync::LazyLock,
+};
 
-use ipnet::{IpNet, Ipv4Net, Ipv4Subnets, Ipv6Net, Ipv6Subnets};
+use ipnet::{IpNet, IpSubnets, Ipv4Subnets, Ipv6Subnets};
 
 /// Addresses of both families; ranges are sorted and do not touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,29 +108,64 @@ impl Ranges {
         ranges.get(ranges.partition_point(|(_, last)| *last < end)).is_some_and(|(first, _)| *first <= start)
     }
 
+    /// How many ranges it has.
+    pub(crate) fn len(&self) -> usize {
+        self.v4.len() + self.v6.len()
+    }
+
     /// First and last addresses, IPv4 first.
     pub fn ends(&self) -> Vec<(IpAddr, IpAddr)> {
+        self.each_range().collect()
+    }
+
+    pub(crate) fn each_range(&self) -> impl Iterator<Item = (IpAddr, IpAddr)> {
         let v4 = |bits: u128| IpAddr::V4(Ipv4Addr::from_bits(bits as u32));
         let v6 = |bits: u128| IpAddr::V6(Ipv6Addr::from_bits(bits));
-        let first = self.v4.iter().map(|(first, last)| (v4(*first), v4(*last)));
-        first.chain(self.v6.iter().map(|(first, last)| (v6(*first), v6(*last)))).collect()
+        let first = self.v4.iter().map(move |(first, last)| (v4(*first), v4(*last)));
+        first.chain(self.v6.iter().map(move |(first, last)| (v6(*first), v6(*last))))
     }
 
     /// The smallest list of prefixes that covers exactly these addresses.
     pub fn prefixes(&self) -> Vec<IpNet> {
-        let mut prefixes = Vec::new();
-        for (first, last) in self.ends() {
-            match (first, last) {
-                (IpAddr::V4(first), IpAddr::V4(last)) => {
-                    prefixes.extend(Ipv4Subnets::new(first, last, 0).map(|net: Ipv4Net| IpNet::V4(net)));
+        self.each_prefix().collect()
+    }
+
+    pub(crate) fn each_prefix(&self) -> impl Iterator<Item = IpNet> {
+        let subnets = self.each_range().filter_map(|ends| match ends {
+            (IpAddr::V4(first), IpAddr::V4(last)) => Some(IpSubnets::from(Ipv4Subnets::new(first, last, 0))),
+            (IpAddr::V6(first), IpAddr::V6(last)) => Some(IpSubnets::from(Ipv6Subnets::new(first, last, 0))),
+            _ => None,
+        });
+        subnets.flatten()
+    }
+}
+
+/// A set that is changed many times. A change costs what it adds or removes, not what the set has.
+#[derive(Default)]
+pub(crate) struct RangesBuilder([BTreeMap<u128, u128>; 2]);
+
+impl RangesBuilder {
+    pub fn add(&mut self, ranges: &Ranges) {
+        self.remove(ranges);
+        self.0[0].extend(ranges.v4.iter().copied());
+        self.0[1].extend(ranges.v6.iter().copied());
+    }
+
+    pub fn remove(&mut self, ranges: &Ranges) {
+        for (own, holes) in self.0.iter_mut().zip([&ranges.v4, &ranges.v6]) {
+            for &(first, last) in holes {
+                while let Some((&from, &to)) = own.range(..=last).next_back().filter(|(_, to)| **to >= first) {
+                    own.remove(&from);
+                    own.extend((from < first).then(|| (from, first - 1)));
+                    own.extend((to > last).then(|| (last + 1, to)));
                 }
-                (IpAddr::V6(first), IpAddr::V6(last)) => {
-                    prefixes.extend(Ipv6Subnets::new(first, last, 0).map(|net: Ipv6Net| IpNet::V6(net)));
-                }
-                _ => {}
             }
         }
-        prefixes
+    }
+
+    pub fn finish(self) -> Ranges {
+        let [v4, v6] = self.0.map(|ranges| joined(ranges.into_iter().collect()));
+        Ranges { v4, v6 }
     }
 }
 
@@ -163,19 +202,14 @@ pub(crate) fn overlap(a: &IpNet, b: &IpNet) -> bool {
 
 /// The public internet as `autogroup:internet` means it: all but private, tailnet and link-local addresses.
 pub fn internet() -> Ranges {
+    INTERNET.clone()
+}
+
+pub(crate) static INTERNET: LazyLock<Ranges> = LazyLock::new(|| {
     let net = |text: &str| text.parse::<IpNet>().expect("a prefix");
     let private = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "169.254.0.0/16", "100.64.0.0/10"];
     Ranges::of(&[net("0.0.0.0/0"), net("2000::/3")]).without(&Ranges::of(&private.map(net)))
-}
-
-/// Whether destinations give a node a route. Exit routes need all addresses of a family, and come as a pair, because
-/// clients take only a peer with both for an exit node.
-pub(crate) fn covers_route(destinations: &[IpNet], route: &IpNet) -> bool {
-    match route.prefix_len() {
-        0 => destinations.iter().any(|net| net.prefix_len() == 0),
-        _ => destinations.iter().any(|net| overlap(net, route)),
-    }
-}
+});
 
 #[cfg(test)]
 mod tests {
@@ -210,6 +244,29 @@ mod tests {
         let ends = nets(&["10.0.0.0/32", "10.0.0.3/32"]);
         assert_eq!(nets(&["10.0.0.0/30"]).without(&ends), nets(&["10.0.0.1/32", "10.0.0.2/32"]));
         assert_eq!(cut.both(&nets(&["10.0.0.0/9", "11.0.0.0/8"])), nets(&["10.0.0.0/10"]));
+    }
+
+    #[test]
+    fn a_builder_agrees_with_joining_and_cutting() {
+        for seed in test_support::seeds(200) {
+            let (mut builder, mut expected) = (RangesBuilder::default(), Ranges::default());
+            let mut bits = seed;
+            for _ in 0..12 {
+                bits = bits.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+                let [kind, one, other, ..] = bits.to_be_bytes();
+                let address = |last: u8| IpAddr::from([10, 0, 0, last % 32]);
+                let (one, other) = (address(one), address(other));
+                let operand = Ranges::between(one.min(other), one.max(other)).unwrap();
+                if kind % 2 == 0 {
+                    builder.add(&operand);
+                    expected = expected.with(&[operand]);
+                } else {
+                    builder.remove(&operand);
+                    expected = expected.without(&operand);
+                }
+            }
+            assert_eq!(builder.finish(), expected, "seed {seed}");
+        }
     }
 
     #[test]

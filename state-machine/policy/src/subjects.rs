@@ -16,7 +16,7 @@ use crate::{
         ports::{DEFAULT_PROTOCOLS, PolicyPorts},
     },
     posture,
-    ranges::{Ranges, covers_route, internet},
+    ranges::INTERNET,
     service::PolicyService,
     tailnet::{PolicyNode, PolicyUser, Tailnet, is_exit_route, is_tailnet, name_key},
 };
@@ -134,7 +134,7 @@ impl PolicySubject {
             Alias::Tag(tag) => self.tags.contains(tag),
             Alias::Tagged => !self.tags.is_empty() && self.service.is_none(),
             Alias::Service(name) => self.service.as_ref() == Some(name),
-            Alias::Nets(nets) => self.addresses.iter().any(|address| nets.nets.iter().any(|net| net.contains(address))),
+            Alias::Nets(nets) => self.addresses.iter().any(|address| nets.nets.containing(*address).is_some()),
             alias => self.user.as_ref().is_some_and(|user| means_user(names, alias, user)),
         }
     }
@@ -178,8 +178,7 @@ pub(crate) fn means_user(names: &DefinedNames, alias: &Alias, user: &PolicyUser)
 }
 
 fn is_public(address: &IpAddr) -> bool {
-    let alone = Ranges::of(&[IpNet::from(*address)]);
-    alone.without(&internet()) != alone
+    INTERNET.contains(*address)
 }
 
 /// Which parts of a rule match a connection.
@@ -288,7 +287,7 @@ pub(crate) fn is_routed_via(
     let is_named = |address: &&IpAddr| match alias {
         Alias::Wildcard => true,
         Alias::Internet => is_public(address),
-        Alias::Nets(nets) => nets.nets.iter().any(|net| net.contains(*address)),
+        Alias::Nets(nets) => nets.nets.containing(**address).is_some(),
         _ => false,
     };
     let mut addresses = connection.target.addresses.iter().filter(is_named);
@@ -318,7 +317,7 @@ fn route_covers(alias: &Alias, route: &IpNet) -> bool {
     match alias {
         Alias::Wildcard => true,
         Alias::Internet => is_exit_route(route),
-        Alias::Nets(nets) => covers_route(&nets.nets, route),
+        Alias::Nets(nets) => nets.nets.covers_route(route),
         _ => false,
     }
 }

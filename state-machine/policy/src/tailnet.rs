@@ -3,14 +3,14 @@
 use std::{
     collections::BTreeSet,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 
 use imbl::OrdMap;
 use ipnet::IpNet;
 
 pub use crate::language::alias::UserRole;
-use crate::{posture_attributes::PostureAttributes, service::PolicyService};
+use crate::{posture_attributes::PostureAttributes, ranges::Ranges, service::PolicyService};
 
 /// Users, nodes, services and primary routes. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -115,9 +115,12 @@ pub fn is_exit_route(route: &IpNet) -> bool {
 
 /// Whether nodes can have the address.
 pub(crate) fn is_tailnet(address: &IpAddr) -> bool {
-    let nets = ["100.64.0.0/10", "fd7a:115c:a1e0::/48"].map(|net| net.parse::<IpNet>().expect("a prefix"));
-    nets.iter().any(|net| net.contains(address))
+    TAILNET_RANGES.contains(*address)
 }
+
+pub(crate) static TAILNET_RANGES: LazyLock<Ranges> = LazyLock::new(|| {
+    Ranges::of(&["100.64.0.0/10", "fd7a:115c:a1e0::/48"].map(|net| net.parse::<IpNet>().expect("a prefix")))
+});
 
 impl Tailnet {
     /// Leaves each name to the oldest user who has it.

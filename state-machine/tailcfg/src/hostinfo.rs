@@ -1,13 +1,13 @@
 //! The client's description of its machine (`tailcfg.Hostinfo`).
 //!
 //! It is stored as received, in the spelling of `tailcfg.go`, including fields that only newer clients know, and is
-//! sent back to the node like that. [`hostinfo_for_peers`] selects the few fields that clients read of their peers.
+//! sent back to the node like that. [`hostinfo_for_peers`](crate::hostinfo_for_peers) selects the few fields that clients read of their peers.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use ipnet::IpNet;
-use serde::{Deserialize, Deserializer, Serialize, de};
-use serde_json::{Map, Value, value::RawValue};
+use serde::{Deserialize, Deserializer, de};
+use serde_json::{Map, Value};
 
 use crate::{
     hostinfo_limits::to_bounded_text,
@@ -92,32 +92,6 @@ impl<'de> Deserialize<'de> for Hostinfo {
 pub fn device_model(raw: &str) -> String {
     let hostinfo: Value = serde_json::from_str(raw).unwrap_or_default();
     hostinfo["DeviceModel"].as_str().unwrap_or_default().to_owned()
-}
-
-/// The Hostinfo for peers, without serial numbers, tokens and hardware addresses. An empty object for an invalid
-/// Hostinfo.
-pub fn hostinfo_for_peers(raw: &str) -> Box<RawValue> {
-    /// The fields that clients read of a peer (`ipn/ipnlocal/local.go`, `feature/taildrop`, `appc`).
-    #[derive(Default, Deserialize, Serialize)]
-    #[serde(rename_all = "PascalCase")]
-    struct Shown<'a> {
-        #[serde(borrow, rename = "OS", skip_serializing_if = "Option::is_none")]
-        os: Option<&'a RawValue>,
-        #[serde(borrow, skip_serializing_if = "Option::is_none")]
-        hostname: Option<&'a RawValue>,
-        #[serde(borrow, skip_serializing_if = "Option::is_none")]
-        sharee_node: Option<&'a RawValue>,
-        #[serde(borrow, skip_serializing_if = "Option::is_none")]
-        services: Option<&'a RawValue>,
-        #[serde(borrow, rename = "sshHostKeys", skip_serializing_if = "Option::is_none")]
-        ssh_host_keys: Option<&'a RawValue>,
-        #[serde(borrow, skip_serializing_if = "Option::is_none")]
-        app_connector: Option<&'a RawValue>,
-        #[serde(borrow, skip_serializing_if = "Option::is_none")]
-        location: Option<&'a RawValue>,
-    }
-    let shown: Shown = serde_json::from_str(raw).unwrap_or_default();
-    serde_json::value::to_raw_value(&shown).expect("pieces of JSON make JSON")
 }
 
 /// `tailcfg.Hostinfo`.
@@ -205,22 +179,3 @@ const TPM: MessageFields = MessageFields {
     ],
     keep_unknown: true,
 };
-
-#[cfg(test)]
-mod tests {
-    use super::hostinfo_for_peers;
-
-    #[test]
-    fn peers_are_told_little() {
-        let raw = r#"{"IPNVersion":"1.102.0","BackendLogID":"ab","OS":"iOS","PushDeviceToken":"secret","Hostname":"phone",
-            "WoLMACs":["02:00:00:00:00:01"],"Services":[{"Proto":"peerapi4","Port":7}],"sshHostKeys":["k"],
-            "ExitNodeID":"9","Location":{"City":"x"},"AppConnector":true,"ShareeNode":true,"New":{"a":1}}"#;
-        let reported =
-            r#"{"OS":"iOS","Hostname":"phone","ShareeNode":true,"Services":[{"Proto":"peerapi4","Port":7}],"#;
-        let rest = r#""sshHostKeys":["k"],"AppConnector":true,"Location":{"City":"x"}}"#;
-        assert_eq!(hostinfo_for_peers(raw).get(), format!("{reported}{rest}"));
-        for nothing in ["", "{}", "[]", "{\"OS\":", "null", r#"{"App":"x"}"#] {
-            assert_eq!(hostinfo_for_peers(nothing).get(), "{}", "{nothing}");
-        }
-    }
-}

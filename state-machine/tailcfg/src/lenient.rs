@@ -14,6 +14,8 @@ use serde_json::{Map, Value};
 pub const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// The maximum nesting of objects and lists; messages need five levels.
 const DEPTH_MAX: usize = 16;
+/// Each object or list takes some hundred bytes of memory, and three of text.
+const CONTAINERS_MAX: usize = 16_384;
 
 /// A message of a client.
 pub trait ClientMessage: DeserializeOwned {
@@ -26,7 +28,7 @@ pub trait ClientMessage: DeserializeOwned {
 pub struct MessageFields {
     /// Canonical names and types.
     pub known: &'static [(&'static str, FieldKind)],
-    /// Whether unknown fields are kept, for peers that know them.
+    /// Whether unknown fields are kept, for the client itself.
     pub keep_unknown: bool,
 }
 
@@ -68,6 +70,8 @@ pub enum DecodeError {
     TooLong { bytes: usize },
     /// Not JSON.
     Syntax(serde_json::Error),
+    /// It has too many objects and lists.
+    TooManyParts,
     /// The nesting is too deep.
     TooDeep,
     /// A field has the wrong type.
@@ -83,6 +87,7 @@ impl fmt::Display for DecodeError {
                 write!(f, "the message has {bytes} bytes, but the limit is {MESSAGE_BYTES_MAX}")
             }
             DecodeError::Syntax(_) => f.write_str("message is not JSON"),
+            DecodeError::TooManyParts => write!(f, "message has more than {CONTAINERS_MAX} objects and lists"),
             DecodeError::TooDeep => write!(f, "message nests deeper than {DEPTH_MAX} levels"),
             DecodeError::WrongKind { field, expected } => write!(f, "field {field} of the message is not {expected}"),
             DecodeError::Content(_) => f.write_str("message has unusable fields"),
@@ -103,6 +108,9 @@ impl std::error::Error for DecodeError {
 pub fn from_client_json<T: ClientMessage>(bytes: &[u8]) -> Result<T, DecodeError> {
     if bytes.len() > MESSAGE_BYTES_MAX {
         return Err(DecodeError::TooLong { bytes: bytes.len() });
+    }
+    if bytes.iter().filter(|byte| matches!(byte, b'{' | b'[')).count() > CONTAINERS_MAX {
+        return Err(DecodeError::TooManyParts);
     }
     let value: Value = serde_json::from_slice(bytes).map_err(DecodeError::Syntax)?;
     let value = normal_object(value, &T::FIELDS, "message", 0)?;
@@ -128,7 +136,8 @@ fn normal_object(value: Value, fields: &MessageFields, at: &str, depth: usize) -
                     normal.insert((*name).to_owned(), value);
                 }
             }
-            None if fields.keep_unknown => {
+            // Go also matches `ſ` with `s`, and would read such a field as a known one.
+            None if fields.keep_unknown && key.is_ascii() => {
                 normal.insert(key, without_nulls(value, depth + 1)?);
             }
             None => {}

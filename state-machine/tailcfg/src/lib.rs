@@ -9,6 +9,7 @@
 //! | [`lenient`] | parses messages of clients: [`from_client_json`] |
 //! | [`map_request`] [`register`] [`hostinfo`] [`requests`] [`lock`] | requests of clients, and short answers |
 //! | [`node`] [`derp_map`] [`dns`] [`filter`] [`ssh`] [`signals`] | the fields of a map |
+//! | [`peer_hostinfo`] | what peers get of a node's report |
 //! | [`early`] | the first bytes of a Noise connection |
 //!
 //! Output follows the stricter of two readers. Go's is lenient; the Rust client accepts no `null`, no missing field and
@@ -27,6 +28,7 @@ mod lenient;
 mod lock;
 mod map_request;
 mod node;
+mod peer_hostinfo;
 mod register;
 mod requests;
 mod signals;
@@ -39,7 +41,7 @@ pub use derp_map::{DerpHomeParams, DerpMap, DerpNode, DerpRegion};
 pub use dns::{DnsConfig, DnsRecord, DnsResolver};
 pub use early::{EARLY_PAYLOAD_MAGIC, EarlyNoise};
 pub use filter::{ApplicationRule, CapGrant, FilterRule, NetPortRange, NetworkRule, PortRange};
-pub use hostinfo::{Hostinfo, device_model, hostinfo_for_peers};
+pub use hostinfo::{Hostinfo, device_model};
 pub use hostinfo_limits::{
     HOSTINFO_BYTES_MAX, Omission, ROUTES_MAX, TAGS_MAX, TEXT_BYTES_MAX, only_omits_slightly_more,
 };
@@ -49,6 +51,7 @@ pub use lenient::{ClientMessage, DecodeError, FieldKind, MESSAGE_BYTES_MAX, Mess
 pub use lock::LockRequest;
 pub use map_request::{ENDPOINTS_MAX, MapRequest, MapRequestKind, ReportedEndpoint};
 pub use node::{CapMap, Node, PeerChange, UserProfile};
+pub use peer_hostinfo::{HOST_KEYS_MAX, hostinfo_for_peers};
 pub use register::{Login, OverTlsPublicKeyResponse, RegisterAuth, RegisterRequest, RegisterResponse, User};
 pub use requests::{
     AuditLogRequest, DerpAdmitClientRequest, DerpAdmitClientResponse, HealthChangeRequest, QueryFeatureRequest,
@@ -59,5 +62,5 @@ pub use signals::{
     READS_DISPLAY_MESSAGES, Severity,
 };
 pub use ssh::{SshAction, SshPolicy, SshPrincipal, SshRecordingFailure, SshRule};
-pub use text::{is_plain, strip_escaped};
+pub use text::{is_control, is_plain, strip_escaped};
 pub use time::Time;

@@ -7,6 +7,12 @@ use std::borrow::Cow;
 
 use serde::{Serializer, ser::SerializeSeq};
 
+/// Whether a character can move the cursor, start an escape sequence, end a line or reorder text (Unicode, UAX #9).
+pub fn is_control(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
 /// Whether the text needs no escapes in JSON.
 pub fn is_plain(text: &str) -> bool {
     !text.bytes().any(needs_escape)

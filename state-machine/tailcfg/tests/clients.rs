@@ -110,7 +110,8 @@ fn what_no_client_writes_is_refused() {
     let deep = |n: usize| format!(r#"{{"Hostinfo":{{"X":{}1{}}}}}"#, "[".repeat(n), "]".repeat(n));
     assert!(from_client_json::<MapRequest>(deep(8).as_bytes()).is_ok());
     assert!(matches!(from_client_json::<MapRequest>(deep(40).as_bytes()), Err(DecodeError::TooDeep)));
-    assert!(matches!(from_client_json::<MapRequest>(deep(100_000).as_bytes()), Err(DecodeError::Syntax(_))));
+    assert!(matches!(from_client_json::<MapRequest>(deep(10_000).as_bytes()), Err(DecodeError::Syntax(_))));
+    assert!(matches!(from_client_json::<MapRequest>(deep(100_000).as_bytes()), Err(DecodeError::TooManyParts)));
     let long = vec![b' '; (1 << 20) + 1];
     assert!(matches!(from_client_json::<MapRequest>(&long), Err(DecodeError::TooLong { .. })));
 

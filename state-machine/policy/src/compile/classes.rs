@@ -7,9 +7,9 @@ use ipnet::IpNet;
 use super::{bit_set::BitSet, indexed::IndexedDocument};
 use crate::{
     app_connector::is_app_route,
-    ranges::Ranges,
+    ranges::{INTERNET, Ranges},
     service::PolicyService,
-    tailnet::{PolicyNode, Tailnet},
+    tailnet::{PolicyNode, Tailnet, is_exit_route},
 };
 
 /// The index of a class in one [`NodeClasses`].
@@ -25,6 +25,9 @@ pub(crate) struct ClassKey {
     pub tagged: bool,
     /// Routes that it serves or could serve, without a connector's app routes.
     pub routes: Vec<IpNet>,
+    /// The same without exit routes.
+    pub subnets: Ranges,
+    pub is_exit: bool,
     /// Indexes in [`IndexedDocument::requirements`]: those that keep it out of a rule.
     pub unmet: BitSet,
     /// The services that it hosts.
@@ -50,6 +53,21 @@ impl ClassKey {
     /// Whether a prefix in a destination overlaps one of its app routes.
     pub fn connects_to(&self, net: &IpNet) -> bool {
         self.app_destinations.binary_search(net).is_ok()
+    }
+
+    /// Whether it serves a subnet or app route that overlaps a prefix in a destination.
+    pub fn routes_subnet(&self, net: &IpNet) -> bool {
+        self.subnets.overlaps(net) || self.connects_to(net)
+    }
+
+    /// Those of the prefixes in a destination that lead through it, as a router or as an exit node.
+    pub fn routed<'a>(&'a self, nets: &'a [IpNet]) -> impl Iterator<Item = IpNet> {
+        let nets = if self.is_router() { nets } else { &[] };
+        nets.iter().copied().filter(|net| self.routes_subnet(net) || (self.is_exit && INTERNET.overlaps(net)))
+    }
+
+    pub fn is_router(&self) -> bool {
+        !self.routes.is_empty() || !self.app_destinations.is_empty()
     }
 
     /// Whether it meets the postures of a rule whose sources name it.
@@ -225,6 +243,18 @@ impl ClassKeyBuilder<'_> {
         let routed = Ranges::of(&app_routes);
         let named = if routed.is_empty() { &[][..] } else { &program.destination_nets };
         let app_destinations = named.iter().filter(|net| routed.overlaps(net)).copied().collect();
-        ClassKey { words, user, tagged, routes, unmet, services, apps, app_destinations }
+        let subnets = Ranges::of(&Vec::from_iter(routes.iter().copied().filter(|route| !is_exit_route(route))));
+        ClassKey {
+            words,
+            user,
+            tagged,
+            is_exit: node.is_exit(),
+            routes,
+            subnets,
+            unmet,
+            services,
+            apps,
+            app_destinations,
+        }
     }
 }

@@ -12,6 +12,8 @@ use super::{
 };
 use crate::{
     app_connector::{ConnectorApp, is_public_route},
+    language::ports::PolicyPorts,
+    prefixes::Prefixes,
     ranges::Ranges,
     subjects::fits_protocol,
 };
@@ -31,11 +33,11 @@ pub(crate) struct ConnectorRelations {
 }
 
 /// The app routes that a destination covers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum AppRoutes {
     All,
     Public,
-    Overlapping(IpNet),
+    Overlapping(Prefixes),
 }
 
 /// The app routes that one class may use.
@@ -67,6 +69,9 @@ impl ConnectorRelations {
             opening.for_each(|(_, relation)| clients.add(&relation.sources));
             relations.resolvers.push((*number, clients));
         }
+        let is_routed = |net: &IpNet| connectors.iter().any(|(_, role)| role.connects_to(net));
+        let routed = program.sets().map(|(word, nets)| (word, nets.iter().copied().filter(is_routed).collect()));
+        let routed: BTreeMap<usize, Prefixes> = routed.collect();
         for (rule, relation) in program.rules.iter().zip(rules) {
             let through: Option<BitSet> = rule.via.as_ref().map(|tags| {
                 connectors.iter().filter(|(_, role)| role.words.intersects(tags)).map(|(number, _)| *number).collect()
@@ -77,10 +82,8 @@ impl ConnectorRelations {
                 match &target.what {
                     Destination::Anything => add(AppRoutes::All),
                     Destination::Internet => add(AppRoutes::Public),
-                    Destination::Nets(_, nets) => {
-                        let routed = nets.iter().filter(|net| connectors.iter().any(|(_, role)| role.connects_to(net)));
-                        routed.for_each(|net| add(AppRoutes::Overlapping(*net)));
-                    }
+                    Destination::Nets(word, _) if routed[word].is_empty() => {}
+                    Destination::Nets(word, _) => add(AppRoutes::Overlapping(routed[word].clone())),
                     Destination::Own | Destination::Owners(_) => {}
                 }
             }
@@ -91,7 +94,7 @@ impl ConnectorRelations {
     pub fn access_of(&self, class: usize) -> AppRouteAccess<'_> {
         let mut by_routers: BTreeMap<Option<&BitSet>, Vec<AppRoutes>> = BTreeMap::new();
         for ((routes, through), _) in self.users.iter().filter(|(_, users)| users.contains(class)) {
-            by_routers.entry(through.as_ref()).or_default().push(*routes);
+            by_routers.entry(through.as_ref()).or_default().push(routes.clone());
         }
         let plain = by_routers.remove(&None).map(|routes| Covered::of(&routes)).unwrap_or_default();
         let steered = by_routers.into_iter().filter_map(|(through, routes)| Some((Covered::of(&routes), through?)));
@@ -115,8 +118,8 @@ impl AppRouteAccess<'_> {
 
 impl Covered {
     fn of(list: &[AppRoutes]) -> Covered {
-        let net = |routes: &AppRoutes| if let AppRoutes::Overlapping(net) = routes { Some(*net) } else { None };
-        let ranges = Ranges::of(&list.iter().filter_map(net).collect::<Vec<_>>());
+        let nets = list.iter().flat_map(|it| if let AppRoutes::Overlapping(nets) = it { &nets[..] } else { &[] });
+        let ranges = Ranges::of(&Vec::from_iter(nets.copied()));
         Covered { all: list.contains(&AppRoutes::All), public: list.contains(&AppRoutes::Public), ranges }
     }
 
@@ -129,13 +132,17 @@ impl Covered {
 /// or to its own DNS port. The latter serves apps with private addresses, whose clients need no access to the internet.
 pub(crate) fn opens_resolver(rule: &IndexedRule, role: &ClassKey) -> bool {
     let is_via = rule.via.as_ref().is_none_or(|tags| role.words.intersects(tags));
+    if !role.is_connector() {
+        return false;
+    }
     let traffic = || rule.traffic.iter().filter(|traffic| fits_protocol(traffic, &[6, 17]));
-    role.is_connector()
+    let has_dns = |ports: &[PolicyPorts]| ports.iter().any(|ports| ports.contains(DNS_PORT));
+    let (has_traffic, grants_dns) = (traffic().next().is_some(), traffic().any(|traffic| has_dns(&traffic.ports)));
+    has_traffic
         && rule.targets.iter().any(|target| match &target.what {
-            Destination::Anything | Destination::Internet => is_via && traffic().next().is_some(),
+            Destination::Anything | Destination::Internet => is_via,
             Destination::Owners(word) | Destination::Nets(word, _) => {
-                let mut ports = traffic().flat_map(|traffic| traffic.ports.iter().chain(&target.ports));
-                rule.via.is_none() && role.words.contains(*word) && ports.any(|ports| ports.contains(DNS_PORT))
+                rule.via.is_none() && role.words.contains(*word) && (grants_dns || has_dns(&target.ports))
             }
             Destination::Own => false,
         })

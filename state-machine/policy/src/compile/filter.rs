@@ -5,7 +5,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    ops::Range,
     sync::Arc,
 };
 
@@ -15,15 +14,11 @@ use serde_json::Value;
 use super::{
     classes::{ClassKey, HostedService},
     connectors::{DNS_PORT, opens_resolver},
-    indexed::{Destination, IndexedDocument, IndexedRule, IndexedTarget},
+    indexed::{AliasId, Destination, IndexedDocument, IndexedRule, IndexedTarget},
     relations::ClassRelations,
     sources::{SourceList, internet_words, word_of},
 };
-use crate::{
-    language::ports::PolicyPorts,
-    ranges::{Ranges, internet, overlap},
-    tailnet::PolicyNode,
-};
+use crate::{language::ports::PolicyPorts, prefixes::Prefixes, ranges::Ranges, tailnet::PolicyNode};
 
 /// Lets a node receive files from a peer with Taildrop (`tailcfg.PeerCapabilityFileSharingSend`).
 pub const FILE_SEND: &str = "https://tailscale.com/cap/file-send";
@@ -81,10 +76,10 @@ pub(crate) enum DestinationTemplate {
     Mine,
     /// An address, a prefix or a range that leads to the node.
     Net(IpNet),
-    /// The same, if it contains an address of the node.
-    NetOfMine(IpNet),
-    /// The node's own addresses inside a prefix.
-    MineIn(IpNet),
+    /// Those of the prefixes that contain an address of the node.
+    NetsOfMine(Prefixes),
+    /// The node's own addresses inside the prefixes.
+    MineIn(Prefixes),
 }
 
 /// Builds templates.
@@ -105,6 +100,8 @@ struct FilterDraft {
     places: BTreeMap<(usize, Option<u8>), RulePosition>,
     /// The source sets that may already use the resolver of a connector.
     resolving: BTreeSet<usize>,
+    /// By alias, because many rules may name one long list.
+    sets: BTreeMap<AliasId, Vec<DestinationTemplate>>,
 }
 
 /// Offsets for the rules that follow from one rule of the document. Traffic comes first, protocol by protocol.
@@ -114,7 +111,7 @@ const OWN_NODE_RULES_AT: usize = 2 << 20;
 
 impl FilterBuilder<'_> {
     /// What the rules with these indexes put into the filter of a class.
-    pub fn template(&self, class: usize, role: &ClassKey, numbers: Range<usize>) -> FilterTemplate {
+    pub fn template(&self, class: usize, role: &ClassKey, numbers: impl Iterator<Item = usize>) -> FilterTemplate {
         let mut draft = FilterDraft::default();
         for number in numbers {
             let (rule, relation) = (&self.program.rules[number], &self.table.rules[number]);
@@ -139,21 +136,30 @@ impl FilterBuilder<'_> {
         FilterTemplate { rules: draft.rules.into_values().collect() }
     }
 
-    fn inbound(&self, draft: &mut FilterDraft, number: usize, app: Option<&Capabilities>, set: usize, role: &ClassKey) {
+    fn inbound(
+        &self,
+        draft: &mut FilterDraft,
+        number: usize,
+        app: Option<&Arc<Capabilities>>,
+        set: usize,
+        role: &ClassKey,
+    ) {
         let rule = &self.program.rules[number];
         let is_empty = self.table.source_sets[set].is_empty();
-        for (traffic, (_, at)) in rule.traffic.iter().zip(rule_positions(number, rule, false)).filter(|_| !is_empty) {
+        let mut named = Vec::new();
+        for target in rule.targets.iter().filter(|_| !is_empty && !rule.traffic.is_empty()) {
+            let mut entries = entries_of_target(draft, target, role, rule.via.is_some());
+            match rule.via {
+                None => entries.extend(service_entries(target, role)),
+                Some(_) => entries = entries.into_iter().flat_map(|entry| without_services(entry, role)).collect(),
+            }
+            named.extend(entries.into_iter().map(|entry| (entry, &target.ports)));
+        }
+        for (traffic, (_, at)) in rule.traffic.iter().zip(rule_positions(number, rule, false)) {
             let mut entries = Vec::new();
-            for target in &rule.targets {
-                let ports = if target.ports.is_empty() { &traffic.ports } else { &target.ports };
-                let mut named = entries_of_target(target, role, rule.via.is_some());
-                match rule.via {
-                    None => named.extend(service_entries(target, role)),
-                    Some(_) => named = named.into_iter().flat_map(|entry| without_services(entry, role)).collect(),
-                }
-                for entry in named {
-                    entries.extend(ports.iter().map(|ports| (entry.clone(), *ports)));
-                }
+            for (entry, ports) in &named {
+                let ports = if ports.is_empty() { &traffic.ports } else { ports };
+                entries.extend(ports.iter().map(|ports| (entry.clone(), *ports)));
             }
             self.network(draft, role, at, set, entries, traffic.protocol);
         }
@@ -167,7 +173,7 @@ impl FilterBuilder<'_> {
         let names_sources = self.program.written(rule).is_some_and(|written| !written.sources.is_empty());
         if let Some(app) = app.filter(|_| names_sources) {
             let entries = rule.targets.iter().flat_map(|target| app_entries(target, role)).collect();
-            self.application(draft, (number, APPLICATION_RULES_AT), set, entries, Arc::new(app.clone()));
+            self.application(draft, (number, APPLICATION_RULES_AT), set, entries, app.clone());
         }
     }
 
@@ -175,7 +181,7 @@ impl FilterBuilder<'_> {
         &self,
         draft: &mut FilterDraft,
         number: usize,
-        app: Option<&Capabilities>,
+        app: Option<&Arc<Capabilities>>,
         set: usize,
         role: &ClassKey,
     ) {
@@ -194,7 +200,7 @@ impl FilterBuilder<'_> {
         }
         if let Some(app) = app {
             let at = OWN_NODE_RULES_AT + APPLICATION_RULES_AT;
-            self.application(draft, (number, at), set, vec![DestinationTemplate::Mine], Arc::new(app.clone()));
+            self.application(draft, (number, at), set, vec![DestinationTemplate::Mine], app.clone());
         }
     }
 
@@ -237,7 +243,7 @@ impl FilterBuilder<'_> {
         &self,
         draft: &mut FilterDraft,
         at: RulePosition,
-        app: Option<&Capabilities>,
+        app: Option<&Arc<Capabilities>>,
         set: usize,
         mine: &[DestinationTemplate],
     ) {
@@ -263,26 +269,43 @@ pub(crate) fn rule_positions(
     rule.traffic.iter().enumerate().map(move |(step, traffic)| (traffic.protocol, (number, base + step)))
 }
 
-fn entries_of_target(target: &IndexedTarget, role: &ClassKey, via: bool) -> Vec<DestinationTemplate> {
+fn entries_of_target(
+    draft: &mut FilterDraft,
+    target: &IndexedTarget,
+    role: &ClassKey,
+    via: bool,
+) -> Vec<DestinationTemplate> {
     match &target.what {
         Destination::Anything => vec![DestinationTemplate::Anything],
-        Destination::Internet if role.is_connector() || role.routes.iter().any(crate::tailnet::is_exit_route) => {
+        Destination::Internet if role.is_connector() || role.is_exit => {
             vec![DestinationTemplate::Internet]
         }
         Destination::Owners(word) if role.words.contains(*word) && !via => vec![DestinationTemplate::Mine],
         Destination::Nets(word, nets) => {
-            let mine = role.words.contains(*word) && !via;
-            nets.iter().filter_map(|net| literal(net, nets.len(), mine, role)).collect()
+            let is_mine = role.words.contains(*word) && !via;
+            match &nets[..] {
+                [net] if is_mine => vec![DestinationTemplate::Net(*net)],
+                _ if !role.is_router() => {
+                    is_mine.then(|| DestinationTemplate::NetsOfMine(nets.clone())).into_iter().collect()
+                }
+                _ => {
+                    let all = draft.sets.entry(*word).or_insert_with(|| entries_of_router(*word, nets, role));
+                    all.iter()
+                        .filter(|entry| is_mine || matches!(entry, DestinationTemplate::Net(_)))
+                        .cloned()
+                        .collect()
+                }
+            }
         }
         Destination::Internet | Destination::Owners(_) | Destination::Own => Vec::new(),
     }
 }
 
 /// The addresses of the hosted services that a target names. `*` needs none: it is sent as it is.
-fn service_entries(target: &IndexedTarget, role: &ClassKey) -> impl Iterator<Item = DestinationTemplate> {
+pub(super) fn service_entries(target: &IndexedTarget, role: &ClassKey) -> impl Iterator<Item = DestinationTemplate> {
     let is_named = |hosted: &HostedService, address: &IpAddr| match &target.what {
         Destination::Owners(word) => hosted.words.contains(*word),
-        Destination::Nets(word, nets) => hosted.words.contains(*word) && nets.iter().any(|net| net.contains(address)),
+        Destination::Nets(word, nets) => hosted.words.contains(*word) && nets.containing(*address).is_some(),
         Destination::Anything | Destination::Internet | Destination::Own => false,
     };
     let named = role
@@ -307,22 +330,12 @@ fn without_services(entry: DestinationTemplate, role: &ClassKey) -> Vec<Destinat
     }
 }
 
-/// An address or prefix concerns a node whose address it contains, or whose route it overlaps. If the alias consists of
-/// several, each node must be checked.
-fn literal(net: &IpNet, together: usize, mine: bool, role: &ClassKey) -> Option<DestinationTemplate> {
-    let leads_there = role.routes.iter().any(|route| match crate::tailnet::is_exit_route(route) {
-        true => {
-            let alone = Ranges::of(&[*net]);
-            alone.without(&internet()) != alone
-        }
-        false => overlap(route, net),
-    });
-    match (leads_there || role.connects_to(net), mine) {
-        (true, _) => Some(DestinationTemplate::Net(*net)),
-        (false, true) if together == 1 => Some(DestinationTemplate::Net(*net)),
-        (false, true) => Some(DestinationTemplate::NetOfMine(*net)),
-        (false, false) => None,
-    }
+/// A prefix concerns a router whose route it overlaps. Which of the others has an address of the node depends on the node.
+fn entries_of_router(word: AliasId, nets: &Prefixes, role: &ClassKey) -> Vec<DestinationTemplate> {
+    let routed: Vec<IpNet> = role.routed(nets).collect();
+    let others = || nets.iter().copied().filter(|net| routed.binary_search(net).is_err()).collect();
+    let mine = role.words.contains(word).then(|| DestinationTemplate::NetsOfMine(others()));
+    routed.into_iter().map(DestinationTemplate::Net).chain(mine).collect()
 }
 
 fn app_entries(target: &IndexedTarget, role: &ClassKey) -> Vec<DestinationTemplate> {
@@ -333,12 +346,8 @@ fn app_entries(target: &IndexedTarget, role: &ClassKey) -> Vec<DestinationTempla
         }
         Destination::Owners(word) if role.words.contains(*word) => vec![DestinationTemplate::Mine],
         Destination::Nets(word, nets) => {
-            let mine = nets.iter().filter(|_| role.words.contains(*word)).map(|net| DestinationTemplate::MineIn(*net));
-            let subnet = |net: &&IpNet| {
-                role.connects_to(net)
-                    || role.routes.iter().any(|route| !crate::tailnet::is_exit_route(route) && overlap(route, net))
-            };
-            mine.chain(nets.iter().filter(subnet).map(|net| DestinationTemplate::Net(*net))).collect()
+            let mine = role.words.contains(*word).then(|| DestinationTemplate::MineIn(nets.clone()));
+            role.routed(nets).filter(|net| role.routes_subnet(net)).map(DestinationTemplate::Net).chain(mine).collect()
         }
         _ => Vec::new(),
     };
@@ -356,7 +365,7 @@ fn entries_of_source(rule: &IndexedRule, role: &ClassKey) -> Vec<DestinationTemp
         .nets
         .iter()
         .filter(|(word, _)| role.words.contains(*word))
-        .map(|(_, net)| DestinationTemplate::MineIn(*net))
+        .map(|(_, nets)| DestinationTemplate::MineIn(nets.clone()))
         .collect()
 }
 
@@ -383,10 +392,11 @@ impl TemplateRule {
                             destinations.extend(mine.iter().map(|address| (address.to_string(), *ports)))
                         }
                         DestinationTemplate::Net(net) => destinations.push((word_of(net), *ports)),
-                        DestinationTemplate::NetOfMine(net) if mine.iter().any(|address| net.contains(address)) => {
-                            destinations.push((word_of(net), *ports));
+                        DestinationTemplate::NetsOfMine(nets) => {
+                            let own = mine.iter().filter_map(|address| nets.containing(*address));
+                            destinations.extend(own.map(|net| (word_of(net), *ports)));
                         }
-                        DestinationTemplate::NetOfMine(_) | DestinationTemplate::MineIn(_) => {}
+                        DestinationTemplate::MineIn(_) => {}
                     }
                 }
                 let rule = FilterRule::Network { sources: sources.clone(), destinations, protocol: *protocol };
@@ -400,14 +410,14 @@ impl TemplateRule {
                         DestinationTemplate::Mine => {
                             destinations.extend(mine.iter().map(|address| IpNet::from(*address)))
                         }
-                        DestinationTemplate::MineIn(net) => {
-                            let inside = mine.iter().filter(|address| net.contains(*address));
+                        DestinationTemplate::MineIn(nets) => {
+                            let inside = mine.iter().filter(|address| nets.containing(**address).is_some());
                             destinations.extend(inside.map(|address| IpNet::from(*address)));
                         }
                         DestinationTemplate::Net(net) => destinations.push(*net),
                         DestinationTemplate::Anything
                         | DestinationTemplate::Internet
-                        | DestinationTemplate::NetOfMine(_) => {}
+                        | DestinationTemplate::NetsOfMine(_) => {}
                     }
                 }
                 destinations.sort_unstable();

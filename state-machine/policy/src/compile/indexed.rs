@@ -11,7 +11,7 @@ use std::{
 
 use ipnet::IpNet;
 
-use super::{bit_set::BitSet, filter::Capabilities};
+use super::{attributes::AttributeCache, bit_set::BitSet, filter::Capabilities};
 use crate::{
     app_connector::ConnectorApp,
     language::{
@@ -21,6 +21,7 @@ use crate::{
         ssh::is_several_people,
     },
     posture::admits,
+    prefixes::Prefixes,
     service::PolicyService,
     tailnet::{PolicyNode, PolicyUser},
 };
@@ -43,6 +44,7 @@ pub(crate) struct IndexedDocument {
     pub apps: Vec<Arc<ConnectorApp>>,
     /// The prefixes in destinations, sorted; only if there are apps.
     pub destination_nets: Vec<IpNet>,
+    pub attribute_cache: AttributeCache,
     words: AliasIndex,
 }
 
@@ -104,7 +106,7 @@ pub(crate) struct IndexedSources {
     /// Users, groups, tags and autogroups.
     pub owners: BitSet,
     /// Addresses and prefixes, each with its alias.
-    pub nets: Vec<(AliasId, IpNet)>,
+    pub nets: Vec<(AliasId, Prefixes)>,
 }
 
 #[derive(Debug)]
@@ -122,7 +124,7 @@ pub(crate) enum Destination {
     /// Users, groups, tags, autogroups and services.
     Owners(AliasId),
     /// Addresses and prefixes.
-    Nets(AliasId, Vec<IpNet>),
+    Nets(AliasId, Prefixes),
 }
 
 #[derive(Debug)]
@@ -168,11 +170,15 @@ struct AliasIndex {
 impl IndexedDocument {
     /// The prefixes in all aliases.
     pub fn named_prefixes(&self) -> impl Iterator<Item = IpNet> {
-        let sets = self.words.numbers.keys().filter_map(|alias| match alias {
-            Alias::Nets(set) => Some(set),
+        self.sets().flat_map(|(_, nets)| nets.iter().copied())
+    }
+
+    /// The aliases that stand for addresses.
+    pub fn sets(&self) -> impl Iterator<Item = (AliasId, &Prefixes)> {
+        self.words.numbers.iter().filter_map(|(alias, word)| match alias {
+            Alias::Nets(set) => Some((*word, &set.nets)),
             _ => None,
-        });
-        sets.flat_map(|set| set.nets.iter().copied())
+        })
     }
 
     /// `unset`: no policy is set, and everything is allowed.
@@ -222,11 +228,21 @@ impl IndexedDocument {
         let needs_user = rules.iter().any(own) || ssh.iter().any(|rule| rule.own || rule.local_parts);
         let apps: Vec<Arc<ConnectorApp>> = document.apps.iter().cloned().map(Arc::new).collect();
         let targets = rules.iter().flat_map(|rule| &rule.targets).filter(|_| !apps.is_empty());
-        let nets =
-            targets.flat_map(|target| if let Destination::Nets(_, nets) = &target.what { &nets[..] } else { &[] });
-        let destination_nets = nets.copied().collect::<BTreeSet<IpNet>>().into_iter().collect();
-        let requirements = requirements.list;
-        IndexedDocument { document, rules, ssh, attributes, needs_user, requirements, apps, destination_nets, words }
+        let sets = targets
+            .filter_map(|it| if let Destination::Nets(word, nets) = &it.what { Some((word, nets)) } else { None });
+        let nets = BTreeMap::from_iter(sets).into_values().flat_map(|nets| nets.iter().copied());
+        IndexedDocument {
+            destination_nets: nets.collect::<BTreeSet<IpNet>>().into_iter().collect(),
+            requirements: requirements.list,
+            attribute_cache: AttributeCache::default(),
+            document,
+            rules,
+            ssh,
+            attributes,
+            needs_user,
+            apps,
+            words,
+        }
     }
 
     /// The aliases that match a service: its name, tags and addresses, but no autogroup.
@@ -290,7 +306,7 @@ impl IndexedDocument {
     }
 
     /// The capabilities that a rule grants. A rule with `via` grants none.
-    pub fn app(&self, rule: &IndexedRule) -> Option<&Capabilities> {
+    pub fn app(&self, rule: &IndexedRule) -> Option<&Arc<Capabilities>> {
         let written = self.written(rule).filter(|_| rule.via.is_none());
         written.map(|written| &written.app).filter(|app| !app.is_empty())
     }
@@ -373,8 +389,7 @@ impl AliasIndex {
                 Alias::Wildcard => sources.tailnet = true,
                 Alias::AnyAddress => sources.anything = true,
                 Alias::Nets(AddressSet { nets, .. }) => {
-                    let word = self.number(document, alias);
-                    sources.nets.extend(nets.iter().map(|net| (word, *net)));
+                    sources.nets.push((self.number(document, alias), nets.clone()));
                 }
                 alias => sources.owners.insert(self.number(document, alias)),
             }

@@ -7,9 +7,11 @@
 //! | [`relations`] | sources and targets of every rule, and who sees whom |
 //! | [`sources`] [`filter`] | packet filters |
 //! | [`ssh`] [`attributes`] [`routes`] | SSH rules, node attributes, routes |
+//! | [`admission`] | which rules fit into the maps |
 //! | [`services`] [`connectors`] | who may use which service, app connector and app route |
 //! | [`explain`] | which rule allows a connection |
 
+pub(crate) mod admission;
 pub(crate) mod attributes;
 pub(crate) mod bit_set;
 pub(crate) mod classes;

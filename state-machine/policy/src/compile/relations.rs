@@ -2,23 +2,19 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 
 use ipnet::IpNet;
 
 use super::{
     bit_set::BitSet,
-    classes::{ClassKey, ClassList, NodeClass},
+    classes::{ClassKey, ClassList},
     connectors::ConnectorRelations,
     filter::{COUNTERPARTS, Capabilities, RulePosition, rule_positions},
-    indexed::{Destination, IndexedDocument, IndexedRule, IndexedSources},
+    indexed::{AliasId, Destination, IndexedDocument, IndexedRule, IndexedSources},
 };
-use crate::{
-    posture::NODE_ADDRESSES,
-    ranges::{Ranges, covers_route, internet, overlap},
-    tailnet::is_exit_route,
-};
+use crate::{posture::NODE_ADDRESSES, prefixes::Prefixes, ranges::Ranges, tailnet::is_exit_route};
 
 /// Relations between classes. They depend on the class keys, not on the number of nodes.
 #[derive(Debug)]
@@ -32,8 +28,8 @@ pub(crate) struct ClassRelations {
     pub of_user: BTreeMap<u64, BitSet>,
     /// Route → classes that may use it through the primary.
     plain_users: BTreeMap<IpNet, BitSet>,
-    /// Route → for each rule with `via` that covers it: the classes that may use it, and those of its routers.
-    via_users: BTreeMap<IpNet, Vec<(BitSet, BitSet)>>,
+    /// Route → the rules with `via` that cover it.
+    via_rules: BTreeMap<IpNet, BitSet>,
     pub connectors: ConnectorRelations,
     /// All source sets.
     pub source_sets: Vec<SourceSet>,
@@ -54,6 +50,8 @@ pub(crate) struct RuleClasses {
     pub reaching: BitSet,
     /// By address, by a route or as the host of a service.
     pub reached: BitSet,
+    /// The classes with a tag of the rule's `via`.
+    pub through: BitSet,
     /// Index in [`ClassRelations::source_sets`].
     pub source_set: usize,
     /// The targets as sources, for capabilities that need a counterpart.
@@ -71,11 +69,11 @@ pub(crate) struct SourceSet {
     pub anything: bool,
     /// Classes whose nodes are sources with all their addresses.
     pub classes: BitSet,
-    /// Sorted; without addresses of these classes.
-    pub nets: Vec<IpNet>,
+    /// Without addresses of these classes. See [`shared`].
+    pub nets: Vec<Prefixes>,
     /// Under a posture: classes whose nodes are sources with their addresses in `within`.
     pub partly: BitSet,
-    pub within: Ranges,
+    pub within: Vec<Prefixes>,
     /// Destinations that are ranges.
     pub internet: bool,
 }
@@ -105,14 +103,14 @@ impl ClassRelations {
         for (number, class) in living().filter(|(_, class)| !class.role.tagged && program.needs_user) {
             of_user.entry(class.role.user).or_default().insert(number);
         }
-        let index = ClassIndex::new(classes);
+        let index = ClassIndex::new(program, classes, &subnets);
         let mut table = ClassRelations {
             rules: Vec::with_capacity(program.rules.len()),
             sees: Vec::new(),
             subnets,
             of_user: BTreeMap::new(),
             plain_users: BTreeMap::new(),
-            via_users: BTreeMap::new(),
+            via_rules: BTreeMap::new(),
             connectors: ConnectorRelations::default(),
             source_sets: Vec::new(),
             firsts: BTreeMap::new(),
@@ -135,10 +133,10 @@ impl ClassRelations {
             let reached = index.reached(rule);
             let source_set = match rule.requirement {
                 None => index.source_set(&rule.sources, &sources),
-                Some(_) => index.source_set_under_posture(&rule.sources, &sources, &table.subnets),
+                Some(_) => index.source_set_under_posture(&rule.sources, &sources),
             };
             let source_set = intern(&mut table, source_set);
-            let looks_back = program.app(rule).is_some_and(looks_back);
+            let looks_back = program.app(rule).is_some_and(|app| looks_back(app));
             let target_set = looks_back.then(|| intern(&mut table, index.target_set(rule)));
             // Rules with `autogroup:self` or `via` are only in the filters of nodes that they concern.
             let only_own =
@@ -174,6 +172,7 @@ impl ClassRelations {
                 sources,
                 reaching,
                 reached,
+                through: rule.via.as_ref().map(|tags| index.with_words(tags)).unwrap_or_default(),
                 source_set,
                 target_set,
                 own_sets,
@@ -214,17 +213,12 @@ impl ClassRelations {
     fn routes(&mut self, program: &IndexedDocument, classes: &ClassList) {
         let routes: BTreeSet<IpNet> = classes.iter().flat_map(|class| &class.role.routes).copied().collect();
         for route in routes {
-            let (mut plain, mut via) = (BitSet::default(), Vec::new());
-            for (rule, relation) in program.rules.iter().zip(&self.rules) {
+            let (mut plain, mut via) = (BitSet::default(), BitSet::default());
+            for (number, (rule, relation)) in program.rules.iter().zip(&self.rules).enumerate() {
                 if targets_cover_route(rule, &route) {
                     match &rule.via {
                         None => plain.add(&relation.reaching),
-                        Some(tags) => {
-                            let has_tag = |(_, class): &(usize, &NodeClass)| class.role.words.intersects(tags);
-                            let through =
-                                classes.iter().enumerate().filter(has_tag).map(|(number, _)| number).collect();
-                            via.push((relation.reaching.clone(), through));
-                        }
+                        Some(_) => via.insert(number),
                     }
                 }
                 if rule.via.is_none() && sources_cover_route(rule, &route) {
@@ -233,13 +227,13 @@ impl ClassRelations {
             }
             // Standby routers must see the primary.
             for (number, class) in classes.iter().enumerate() {
-                if !is_exit_route(&route) && class.role.routes.contains(&route) {
+                if !is_exit_route(&route) && class.role.routes.binary_search(&route).is_ok() {
                     plain.insert(number);
                 }
             }
             self.plain_users.insert(route, plain);
             if !via.is_empty() {
-                self.via_users.insert(route, via);
+                self.via_rules.insert(route, via);
             }
         }
     }
@@ -266,11 +260,8 @@ impl ClassRelations {
     /// The classes of routers that a class must use for a route.
     pub fn steered(&self, class: usize, route: &IpNet) -> BitSet {
         let mut through = BitSet::default();
-        for (users, routers) in self.via_users.get(route).into_iter().flatten() {
-            if users.contains(class) {
-                through.add(routers);
-            }
-        }
+        let rules = self.via_rules.get(route).into_iter().flat_map(BitSet::iter).map(|number| &self.rules[number]);
+        rules.filter(|rule| rule.reaching.contains(class)).for_each(|rule| through.add(&rule.through));
         through
     }
 }
@@ -286,7 +277,7 @@ fn targets_cover_route(rule: &IndexedRule, route: &IpNet) -> bool {
         Destination::Anything => true,
         Destination::Internet => is_exit_route(route),
         Destination::Own | Destination::Owners(_) => false,
-        Destination::Nets(_, nets) => covers_route(nets, route),
+        Destination::Nets(_, nets) => nets.covers_route(route),
     })
 }
 
@@ -294,7 +285,7 @@ fn targets_cover_route(rule: &IndexedRule, route: &IpNet) -> bool {
 fn sources_cover_route(rule: &IndexedRule, route: &IpNet) -> bool {
     let sources = &rule.sources;
     !is_exit_route(route)
-        && (sources.anything || sources.tailnet || sources.nets.iter().any(|(_, net)| overlap(net, route)))
+        && (sources.anything || sources.tailnet || sources.nets.iter().any(|(_, nets)| nets.overlaps(route)))
 }
 
 /// Finds classes by aliases and routes.
@@ -306,23 +297,26 @@ struct ClassIndex<'a> {
     by_service_word: Vec<BitSet>,
     /// Requirement → classes that it keeps out.
     by_unmet: Vec<BitSet>,
-    /// Prefix in a destination → classes with an app route that overlaps it.
-    by_app_destination: BTreeMap<IpNet, BitSet>,
+    /// Alias of addresses → classes with an app route that overlaps them.
+    by_app_destination: BTreeMap<AliasId, BitSet>,
+    /// The same for subnet routes.
+    by_subnet: BTreeMap<AliasId, BitSet>,
+    /// Alias of addresses → those that no node can have; only if rules have postures.
+    beyond_nodes: BTreeMap<AliasId, Prefixes>,
+    /// The same for all subnet routes.
+    subnets_beyond_nodes: Prefixes,
     connectors: BitSet,
     all: BitSet,
-    /// Classes with subnet routes, each with its routes.
-    routers: Vec<(usize, Vec<IpNet>)>,
     with_subnets: BitSet,
     exits: BitSet,
-    internet: Ranges,
 }
 
-impl ClassIndex<'_> {
-    fn new(classes: &ClassList) -> ClassIndex<'_> {
+impl<'a> ClassIndex<'a> {
+    fn new(program: &IndexedDocument, classes: &'a ClassList, subnets: &BTreeSet<IpNet>) -> ClassIndex<'a> {
         let [mut by_word, mut by_service_word, mut by_unmet]: [Vec<BitSet>; 3] = Default::default();
-        let mut by_app_destination: BTreeMap<IpNet, BitSet> = BTreeMap::new();
+        let [mut by_app_destination, mut by_subnet]: [BTreeMap<AliasId, BitSet>; 2] = Default::default();
         let mut connectors = BitSet::default();
-        let (mut routers, mut exits) = (Vec::new(), BitSet::default());
+        let (mut with_subnets, mut exits) = (BitSet::default(), BitSet::default());
         // Classes without members are kept, so that the indexes of others do not change. Nothing refers to them.
         for (number, class) in classes.iter().enumerate().filter(|(_, class)| !class.members.is_empty()) {
             let list = |index: &mut Vec<BitSet>, keys: &BitSet| {
@@ -334,38 +328,42 @@ impl ClassIndex<'_> {
             list(&mut by_word, &class.role.words);
             list(&mut by_unmet, &class.role.unmet);
             class.role.services.iter().for_each(|hosted| list(&mut by_service_word, &hosted.words));
-            class
-                .role
-                .app_destinations
-                .iter()
-                .for_each(|net| by_app_destination.entry(*net).or_default().insert(number));
+            for (word, nets) in class.role.is_router().then(|| program.sets()).into_iter().flatten() {
+                if nets.intersects(&class.role.subnets) {
+                    by_subnet.entry(word).or_default().insert(number);
+                }
+                if class.role.is_connector() && nets.iter().any(|net| class.role.connects_to(net)) {
+                    by_app_destination.entry(word).or_default().insert(number);
+                }
+            }
             if class.role.is_connector() {
                 connectors.insert(number);
             }
-            let (exit, subnets): (Vec<IpNet>, Vec<IpNet>) =
-                class.role.routes.iter().partition(|route| is_exit_route(route));
-            if !subnets.is_empty() {
-                routers.push((number, subnets));
+            if !class.role.subnets.is_empty() {
+                with_subnets.insert(number);
             }
-            if !exit.is_empty() {
+            if class.role.is_exit {
                 exits.insert(number);
             }
         }
         let living = classes.iter().enumerate().filter(|(_, class)| !class.members.is_empty());
         let all = living.map(|(number, _)| number).collect();
-        let with_subnets = routers.iter().map(|(number, _)| *number).collect();
+        let has_postures = !program.requirements.is_empty();
+        let sets = has_postures.then(|| program.sets()).into_iter().flatten();
+        let subnets = Vec::from_iter(subnets.iter().copied().filter(|_| has_postures));
         ClassIndex {
             classes,
             by_word,
             by_service_word,
             by_unmet,
             by_app_destination,
+            by_subnet,
+            beyond_nodes: sets.map(|(word, nets)| (word, beyond_nodes(&Ranges::of(nets)))).collect(),
+            subnets_beyond_nodes: beyond_nodes(&Ranges::of(&subnets)),
             connectors,
             all,
-            routers,
             with_subnets,
             exits,
-            internet: internet(),
         }
     }
 
@@ -373,6 +371,12 @@ impl ClassIndex<'_> {
         if let Some(classes) = self.by_word.get(word) {
             into.add(classes);
         }
+    }
+
+    fn with_words(&self, words: &BitSet) -> BitSet {
+        let mut classes = BitSet::default();
+        words.iter().for_each(|word| self.word(word, &mut classes));
+        classes
     }
 
     /// By address.
@@ -394,16 +398,8 @@ impl ClassIndex<'_> {
         if sources.tailnet || sources.anything {
             classes.add(&self.with_subnets);
         }
-        sources.nets.iter().for_each(|(_, net)| self.routers_to(net, &mut classes));
+        sources.nets.iter().filter_map(|(word, _)| self.by_subnet.get(word)).for_each(|more| classes.add(more));
         classes
-    }
-
-    fn routers_to(&self, net: &IpNet, into: &mut BitSet) {
-        for (number, subnets) in &self.routers {
-            if subnets.iter().any(|subnet| overlap(subnet, net)) {
-                into.insert(*number);
-            }
-        }
     }
 
     /// The nodes that an alias matches, and the hosts of the services that it matches.
@@ -435,11 +431,10 @@ impl ClassIndex<'_> {
                     if rule.via.is_none() {
                         self.nodes_and_hosts(*word, &mut classes);
                     }
-                    nets.iter()
-                        .filter_map(|net| self.by_app_destination.get(net))
-                        .for_each(|more| connectors.add(more));
-                    nets.iter().for_each(|net| self.routers_to(net, &mut classes));
-                    if self.holds_public_addresses(nets) {
+                    self.by_app_destination.get(word).into_iter().for_each(|more| connectors.add(more));
+                    self.by_subnet.get(word).into_iter().for_each(|more| classes.add(more));
+                    // An exit node serves public addresses, not private ones.
+                    if nets.has_public_address() {
                         classes.add(&self.exits);
                     }
                 }
@@ -461,19 +456,12 @@ impl ClassIndex<'_> {
         }
     }
 
-    /// An exit node serves public addresses, not private ones.
-    fn holds_public_addresses(&self, nets: &[IpNet]) -> bool {
-        let nets = Ranges::of(nets);
-        nets.without(&self.internet) != nets
-    }
-
     fn source_set(&self, sources: &IndexedSources, by_address: &BitSet) -> SourceSet {
         if sources.anything {
             // `*` includes all other sources.
             return SourceSet { anything: true, ..SourceSet::default() };
         }
-        let mut classes = BitSet::default();
-        sources.owners.iter().for_each(|word| self.word(word, &mut classes));
+        let classes = self.with_words(&sources.owners);
         debug_assert!(sources.tailnet || classes.iter().all(|class| by_address.contains(class)));
         SourceSet {
             tailnet: sources.tailnet,
@@ -485,39 +473,29 @@ impl ClassIndex<'_> {
 
     /// A range would admit the nodes in it that fail the posture. So ranges lose all addresses that nodes can have, and
     /// the nodes that are `admitted` are listed one by one.
-    fn source_set_under_posture(
-        &self,
-        sources: &IndexedSources,
-        admitted: &BitSet,
-        subnets: &BTreeSet<IpNet>,
-    ) -> SourceSet {
+    fn source_set_under_posture(&self, sources: &IndexedSources, admitted: &BitSet) -> SourceSet {
         let mut owned = if sources.tailnet || sources.anything { admitted.clone() } else { BitSet::default() };
-        sources.owners.iter().for_each(|word| self.word(word, &mut owned));
-        let mut nets: Vec<IpNet> = sources.nets.iter().map(|(_, net)| *net).collect();
+        owned.add(&self.with_words(&sources.owners));
         let partly = admitted.without(&owned);
-        let within = if partly.is_empty() { Ranges::default() } else { Ranges::of(&nets) };
-        if sources.tailnet {
-            nets.extend(subnets);
-        }
-        let all = if sources.anything { Ranges::of_words(&["*".to_owned()]) } else { Ranges::of(&nets) };
-        let nets = all.without(&NODE_ADDRESSES).prefixes();
+        let merge = |nets: Vec<IpNet>| Ranges::of(&nets).each_prefix().collect();
+        let within = shared(sources.nets.iter().map(|(_, nets)| nets).filter(|_| !partly.is_empty()), merge);
+        let named = sources.nets.iter().map(|(word, _)| &self.beyond_nodes[word]);
+        let nets = match sources.anything {
+            true => vec![ALL_BEYOND_NODES.clone()],
+            false => shared(named.chain(sources.tailnet.then_some(&self.subnets_beyond_nodes)), merge),
+        };
         SourceSet { classes: owned.both(admitted), nets, partly, within, ..SourceSet::default() }
     }
 
     /// The address of a node that is in the set anyway is left out, so that equal sets are equal values.
-    fn literals(&self, nets: &[(usize, IpNet)], listed: &BitSet) -> Vec<IpNet> {
+    fn literals(&self, sets: &[(AliasId, Prefixes)], listed: &BitSet) -> Vec<Prefixes> {
         // The alias of an IP set does not tell which of its addresses a node has.
-        let mut first: BTreeMap<usize, IpNet> = BTreeMap::new();
-        let others = nets.iter().filter(|(word, net)| first.entry(*word).or_insert(*net) != net);
-        let with_several: BitSet = others.map(|(word, _)| *word).collect();
-        let is_listed = |word: usize, net: &IpNet| {
-            net.prefix_len() == net.max_prefix_len()
-                && !with_several.contains(word)
+        let is_listed = |word: AliasId, nets: &[IpNet]| {
+            matches!(nets, [net] if net.prefix_len() == net.max_prefix_len())
                 && self.by_word.get(word).is_some_and(|owner| owner.intersects(listed))
         };
-        let nets: BTreeSet<IpNet> =
-            nets.iter().filter(|(word, net)| !is_listed(*word, net)).map(|(_, net)| *net).collect();
-        nets.into_iter().collect()
+        let others = sets.iter().filter(|(word, nets)| !is_listed(*word, nets)).map(|(_, nets)| nets);
+        shared(others, |nets| BTreeSet::from_iter(nets).into_iter().collect())
     }
 
     /// The targets of a rule as a source set.
@@ -529,10 +507,27 @@ impl ClassIndex<'_> {
                 Destination::Internet => set.internet = true,
                 Destination::Own => {}
                 Destination::Owners(word) => self.word(*word, &mut set.classes),
-                Destination::Nets(word, literals) => nets.extend(literals.iter().map(|net| (*word, *net))),
+                Destination::Nets(word, literals) => nets.push((*word, literals.clone())),
             }
         }
         set.nets = self.literals(&nets, &set.classes);
         set
     }
 }
+
+/// Longer lists are not copied for each rule.
+const MERGED_PREFIXES_MAX: usize = 16;
+
+/// The long lists as they are, and the short ones merged, so that different spellings of the same sources are equal.
+fn shared<'a>(lists: impl Iterator<Item = &'a Prefixes>, merge: impl Fn(Vec<IpNet>) -> Prefixes) -> Vec<Prefixes> {
+    let (short, long): (Vec<_>, Vec<_>) = lists.partition(|nets| nets.len() <= MERGED_PREFIXES_MAX);
+    let merged = Some(merge(short.into_iter().flat_map(|nets| nets.iter().copied()).collect()));
+    let all = long.into_iter().cloned().chain(merged.filter(|nets| !nets.is_empty()));
+    BTreeSet::from_iter(all).into_iter().collect()
+}
+
+fn beyond_nodes(ranges: &Ranges) -> Prefixes {
+    ranges.without(&NODE_ADDRESSES).each_prefix().collect()
+}
+
+static ALL_BEYOND_NODES: LazyLock<Prefixes> = LazyLock::new(|| beyond_nodes(&Ranges::of_words(&["*".to_owned()])));

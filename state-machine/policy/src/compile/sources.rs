@@ -6,7 +6,7 @@ use ipnet::IpNet;
 
 use super::{bit_set::BitSet, classes::ClassList, relations::SourceSet};
 use crate::{
-    ranges::{Ranges, internet},
+    ranges::{INTERNET, Ranges},
     tailnet::Tailnet,
 };
 
@@ -56,8 +56,10 @@ impl SourceList {
             members.sort_unstable();
             members.into_iter().filter_map(|member| tailnet.nodes.get(&member)).flat_map(|node| node.addresses())
         };
-        let inside = addresses(&set.partly).filter(|address| set.within.contains(*address));
-        let (nodes, after) = (addresses(&set.classes).chain(inside).collect(), set.nets.iter().map(word_of).collect());
+        let is_within = |address: &IpAddr| set.within.iter().any(|nets| nets.containing(*address).is_some());
+        let nodes = addresses(&set.classes).chain(addresses(&set.partly).filter(is_within)).collect();
+        let after =
+            BTreeSet::from_iter(set.nets.iter().flat_map(|nets| nets.iter())).into_iter().map(word_of).collect();
         let list = SourceList { before: words, nodes, after, ..SourceList::default() };
         match set.tailnet && !set.nets.is_empty() {
             true => {
@@ -111,5 +113,5 @@ pub(crate) fn word_of(net: &IpNet) -> String {
 
 /// The public internet.
 pub(crate) fn internet_words() -> Vec<String> {
-    internet().ends().iter().map(|(first, last)| format!("{first}-{last}")).collect()
+    INTERNET.each_range().map(|(first, last)| format!("{first}-{last}")).collect()
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use super::{
+    admission::Admission,
     bit_set::BitSet,
     classes::{ClassKey, NodeClasses},
     explain::RuleId,
@@ -51,14 +52,12 @@ pub(crate) struct SshCompiler<'a> {
 
 impl SshCompiler<'_> {
     /// The rules for all nodes of a class. Rules with a check come first, because the first match decides.
-    pub fn of_class(&self, class: usize) -> Vec<SshRule> {
-        self.by_rule(class).into_iter().map(|(_, rule)| rule).collect()
-    }
-
-    pub fn by_rule(&self, class: usize) -> Vec<(RuleId, SshRule)> {
+    pub fn by_rule(&self, class: usize, admission: &Admission) -> Vec<(RuleId, SshRule)> {
         let (mut rules, mut part) = (Vec::new(), Vec::new());
         for (number, (code, rule)) in self.program.ssh.iter().zip(&self.program.document.ssh).enumerate() {
-            self.rule(class, code, rule, &mut part);
+            if admission.admits(class, RuleId::Ssh(number)) {
+                self.rule(class, code, rule, &mut part);
+            }
             rules.extend(part.drain(..).map(|rule| (RuleId::Ssh(number), rule)));
         }
         rules.sort_by_key(|(_, rule)| !rule.check);
@@ -138,16 +137,13 @@ impl SshCompiler<'_> {
         if principals.is_empty() {
             return;
         }
+        let recorders = self.addresses(&self.meant(&code.recorders));
         let of = |users| SshRule {
             principals: principals.clone(),
             users,
             check: rule.check,
             accept_env: rule.accept_env.clone(),
-            recorders: self
-                .addresses(&self.meant(&code.recorders))
-                .into_iter()
-                .map(|ip| SocketAddr::new(ip, RECORDER_PORT))
-                .collect(),
+            recorders: recorders.iter().map(|ip| SocketAddr::new(*ip, RECORDER_PORT)).collect(),
             enforce_recorder: rule.enforce_recorder,
         };
         rules.push(of(shared_users(rule)));

@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use ipnet::IpNet;
 
-use crate::{edition::PolicyEdition, error::or_convert, posture::Postures, service::check_service_name};
+use crate::{
+    edition::PolicyEdition, error::or_convert, posture::Postures, prefixes::Prefixes, service::check_service_name,
+};
 
 /// A name for nodes or addresses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,8 +46,8 @@ pub(crate) enum Alias {
 pub(crate) struct AddressSet {
     /// As written: the name of a host, or the address itself.
     pub name: String,
-    /// Without host bits, sorted.
-    pub nets: Vec<IpNet>,
+    /// Without host bits.
+    pub nets: Prefixes,
 }
 
 /// The role of a user, as far as policies need it.
@@ -93,7 +95,7 @@ pub(crate) struct DefinedNames {
     /// Host → its addresses.
     pub hosts: BTreeMap<String, IpNet>,
     /// `ipset:…` → its addresses.
-    pub ip_sets: BTreeMap<String, Vec<IpNet>>,
+    pub ip_sets: BTreeMap<String, Prefixes>,
     /// `tag:…` → its owners.
     pub tag_owners: BTreeMap<String, Vec<Alias>>,
     pub postures: Postures,
@@ -183,7 +185,7 @@ impl DefinedNames {
         }
         let host = word.strip_prefix("host:").unwrap_or(word);
         if let Some(net) = self.hosts.get(host).copied().or_else(|| net(word)) {
-            return plain(Alias::Nets(AddressSet { name: word.to_owned(), nets: vec![net] }));
+            return plain(Alias::Nets(AddressSet { name: word.to_owned(), nets: Prefixes::from_iter([net]) }));
         }
         let name = !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
         let hint = format!("for a user write {:?}; a host must be defined in \"hosts\"", modern_user(word));

@@ -1,7 +1,10 @@
 //! Parses the values of `tailscale.com/app-connectors` (`appctype.AppConnectorAttr`), and warns about apps that cannot
 //! work.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use ipnet::IpNet;
 
@@ -36,7 +39,7 @@ const CHECKED_TAGS_MAX: usize = 64;
 pub(crate) fn read(
     reader: &mut PolicyReader,
     names: &DefinedNames,
-    (capabilities, targets): (&LocatedValue, &[Alias]),
+    (capabilities, targets): (&LocatedValue, &Arc<[Alias]>),
     apps: &mut Vec<ConnectorApp>,
 ) -> Result<(), ReadError> {
     let given = entries(capabilities, "app")?.iter().rfind(|(key, _)| key.name == APP_CONNECTORS);
@@ -81,10 +84,10 @@ fn app(
     reader: &mut PolicyReader,
     names: &DefinedNames,
     value: &LocatedValue,
-    targets: &[Alias],
+    targets: &Arc<[Alias]>,
 ) -> Result<ConnectorApp, ReadError> {
     let mut fields = reader.fields(value, "an app")?;
-    let mut app = ConnectorApp { targets: targets.to_vec(), at: value.at, ..ConnectorApp::default() };
+    let mut app = ConnectorApp { targets: targets.clone(), at: value.at, ..ConnectorApp::default() };
     let (name, at) = fields.text("name")?.unwrap_or_default();
     if name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
         return Err(ReadError::new(
@@ -139,11 +142,15 @@ pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
     let mut learning = BTreeSet::new();
     let mut routes = BTreeMap::<_, BTreeSet<&IpNet>>::new();
     for app in &document.apps {
+        if !reader.has_room_for_warnings() {
+            return;
+        }
         let mut warn = |what: String| reader.warn(app.at, format!("app {:?}: {what}", app.name));
         if app.connectors.is_empty() {
             warn("it has no connectors: add \"connectors\": [\"tag:…\"]".into());
         }
-        for tag in &app.connectors {
+        let mut seen = BTreeSet::new();
+        for tag in app.connectors.iter().filter(|tag| seen.insert(*tag)) {
             if tag == "*" {
                 warn("connectors \"*\" means every tagged node that advertises a connector: use a tag".into());
                 continue;

@@ -1,6 +1,6 @@
 //! A parsed policy: all names are resolved, all rules are in their sections.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use ipnet::IpNet;
 use serde_json::Value;
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     app_connector::ConnectorApp, attribute_effects::Requirement, compile::bit_set::BitSet, edition::PolicyEdition,
-    posture_attributes::PostureAttributes, tailnet::PolicyNode,
+    posture_attributes::PostureAttributes, prefixes::Prefixes, tailnet::PolicyNode,
 };
 
 /// All sections.
@@ -49,6 +49,15 @@ pub(crate) struct Document {
 }
 
 impl Document {
+    /// The addresses and prefixes in the sources and destinations of rules; each set once.
+    pub fn sets_in_rules(&self) -> impl Iterator<Item = &Prefixes> {
+        let sets = self.rules.iter().flat_map(Rule::aliases).filter_map(|alias| match alias {
+            Alias::Nets(set) => Some((&set.name, &set.nets)),
+            _ => None,
+        });
+        BTreeMap::from_iter(sets).into_values()
+    }
+
     /// Whether the node is a connector of any app.
     pub fn is_connector(&self, node: &PolicyNode) -> bool {
         node.app_connector && self.apps.iter().any(|app| app.has_connector(node))
@@ -78,11 +87,18 @@ pub(crate) struct Rule {
     /// The allowed traffic; a grant may have several protocols.
     pub traffic: Vec<Traffic>,
     /// Capability → values.
-    pub app: BTreeMap<String, Vec<Value>>,
+    pub app: Arc<BTreeMap<String, Vec<Value>>>,
     /// Tags of the routers that must be used; empty: any.
     pub via: Vec<String>,
     /// A source must meet one of them; empty: no condition. The default is already applied.
     pub postures: BitSet,
+}
+
+impl Rule {
+    /// Its sources and destinations.
+    pub fn aliases(&self) -> impl Iterator<Item = &Alias> {
+        self.sources.iter().chain(self.targets.iter().map(|target| &target.alias))
+    }
 }
 
 /// The section of a rule.
@@ -150,7 +166,9 @@ pub(crate) enum SshUser {
 
 #[derive(Clone, Debug)]
 pub(crate) struct NodeAttributes {
-    pub targets: Vec<Alias>,
+    /// Byte position.
+    pub at: u32,
+    pub targets: Arc<[Alias]>,
     pub attributes: Vec<String>,
     /// Capability → values.
     pub app: BTreeMap<String, Vec<Value>>,

@@ -2,14 +2,19 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use ipnet::IpNet;
-
 use super::{
     alias::{Alias, DefinedNames},
     fields::{entries, texts},
+    read::PolicyReader,
     tree::{LocatedKey, LocatedValue},
 };
-use crate::{edition::PolicyEdition, error::ReadError, ranges::Ranges};
+use crate::{
+    budget::SET_PREFIXES_MAX,
+    edition::PolicyEdition,
+    error::ReadError,
+    prefixes::Prefixes,
+    ranges::{Ranges, RangesBuilder},
+};
 
 /// The maximum nesting of sets.
 const DEPTH_MAX: usize = 20;
@@ -19,13 +24,14 @@ const COPIED_MAX: usize = 100_000;
 
 /// `"ipset:name": ["add 10.0.0.0/8", "remove host:x", "100.64.0.1", "add ipset:other"]`.
 pub(crate) fn ip_sets(
-    edition: PolicyEdition,
+    reader: &PolicyReader,
     names: &DefinedNames,
     value: Option<&LocatedValue>,
-) -> Result<BTreeMap<String, Vec<IpNet>>, ReadError> {
+) -> Result<BTreeMap<String, Prefixes>, ReadError> {
     let given = value.map_or(Ok(&[][..]), |value| entries(value, "ipsets"))?;
     let by_name = given.iter().map(|(key, value)| (key.name.as_str(), value)).collect();
-    let mut sets = Sets { edition, names, by_name, read: BTreeMap::new(), open: Vec::new(), copied: 0 };
+    let (edition, room) = (reader.edition, if reader.has_budget { SET_PREFIXES_MAX } else { usize::MAX });
+    let mut sets = Sets { edition, names, by_name, read: BTreeMap::new(), open: Vec::new(), copied: 0, room };
     for (LocatedKey { at, name }, _) in given {
         if name.strip_prefix("ipset:").is_none_or(str::is_empty) {
             return Err(ReadError::new(*at, format!("ipsets[{name:?}]: names must start with \"ipset:\"")));
@@ -39,10 +45,12 @@ struct Sets<'a> {
     edition: PolicyEdition,
     names: &'a DefinedNames,
     by_name: BTreeMap<&'a str, &'a LocatedValue>,
-    read: BTreeMap<&'a str, Vec<IpNet>>,
+    read: BTreeMap<&'a str, Prefixes>,
     /// The sets that are being resolved, to detect cycles.
     open: Vec<&'a str>,
     copied: usize,
+    /// How many more prefixes the sets may have.
+    room: usize,
 }
 
 impl<'a> Sets<'a> {
@@ -51,9 +59,7 @@ impl<'a> Sets<'a> {
             return Ok(());
         };
         self.open.push(set);
-        let mut ranges = Ranges::default();
-        // Merged once: merging each item alone would cost the whole set each time.
-        let mut added: Vec<Ranges> = Vec::new();
+        let mut ranges = RangesBuilder::default();
         for (entry, at) in texts(value, set)? {
             let (remove, word) = match entry.trim().split_once(' ') {
                 Some(("add", word)) => (false, word.trim()),
@@ -62,12 +68,17 @@ impl<'a> Sets<'a> {
             };
             let operand = self.operand(set, entry, word, at)?;
             match remove {
-                false => added.push(operand),
-                true => ranges = ranges.with(&std::mem::take(&mut added)).without(&operand),
+                false => ranges.add(&operand),
+                true => ranges.remove(&operand),
             }
         }
         self.open.pop();
-        self.read.insert(set, ranges.with(&added).prefixes());
+        let nets: Prefixes = ranges.finish().each_prefix().take(self.room.saturating_add(1)).collect();
+        self.room = self.room.checked_sub(nets.len()).ok_or_else(|| {
+            let message = format!("ipsets[{set:?}]: all sets together expand to more than {SET_PREFIXES_MAX} prefixes");
+            ReadError::new(value.at, message).hint("one range or removal can take 250 prefixes: write prefixes instead")
+        })?;
+        self.read.insert(set, nets);
         Ok(())
     }
 
@@ -101,7 +112,7 @@ impl<'a> Sets<'a> {
             return Err(NestedSetError::Wrong("sets stand too deep in each other"));
         }
         self.read(set).map_err(NestedSetError::Fault)?;
-        let nets = self.read.get(set).map(Vec::as_slice).unwrap_or_default();
+        let nets = self.read.get(set).map(|nets| &nets[..]).unwrap_or_default();
         self.copied += nets.len();
         match self.copied > COPIED_MAX {
             true => Err(NestedSetError::Wrong("sets name each other too often")),

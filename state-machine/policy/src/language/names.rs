@@ -154,9 +154,9 @@ pub(crate) fn tag_owners(
     let mut owners_of = BTreeMap::new();
     for (key, value) in given {
         let tag = key.name.as_str();
-        let mut owners = Vec::new();
+        let (mut owners, what) = (Vec::new(), format!("tagOwners[{tag:?}]"));
         for (word, at) in texts(value, tag)? {
-            owners.push(owner(reader, &names, word, at, &format!("tagOwners[{tag:?}]"))?);
+            owners.push(owner(reader, &names, word, at, &what)?);
         }
         owners_of.insert(tag.to_owned(), owners);
     }

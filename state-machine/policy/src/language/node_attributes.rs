@@ -1,5 +1,7 @@
 //! Parses an entry of `nodeAttrs`, and warns about each part of it that has no effect.
 
+use std::sync::Arc;
+
 use ipnet::IpNet;
 
 use super::{
@@ -38,6 +40,7 @@ pub(crate) fn entry(
             Err(error) => return Err(ReadError { hint: error.hint, ..wrong(error.message) }),
         }
     }
+    let targets: Arc<[Alias]> = targets.into();
     if targets.is_empty() {
         reader.warn(value.at, "this entry of nodeAttrs has no effect: it has no target".into());
     }
@@ -49,7 +52,7 @@ pub(crate) fn entry(
     }
     let pools = pools(reader, &mut fields, &targets)?;
     fields.finish()?;
-    Ok(NodeAttributes { targets, attributes, app, pools })
+    Ok(NodeAttributes { at: value.at, targets, attributes, app, pools })
 }
 
 fn attributes(
@@ -59,6 +62,7 @@ fn attributes(
 ) -> Result<Vec<String>, ReadError> {
     let given = fields.texts("attr")?;
     let first_profile = given.iter().filter_map(|(word, _)| NextDns::profile_in(word)).min();
+    let is_for_all = targets.contains(&Alias::Wildcard);
     let mut attributes = Vec::new();
     for &(word, at) in &given {
         if word.trim().is_empty() {
@@ -87,7 +91,7 @@ fn attributes(
             None if reader.has_room_for_warnings() => reader.warn(at, unknown(word)),
             None => {}
         }
-        if word == SUGGEST_EXIT_NODE && !targets.contains(&Alias::Wildcard) {
+        if word == SUGGEST_EXIT_NODE && !is_for_all {
             let why = "clients are always offered every approved exit node that they are allowed to use";
             reader.warn(at, format!("attr {word:?} is not needed in hsraft: {why}"));
         }

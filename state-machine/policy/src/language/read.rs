@@ -30,6 +30,8 @@ const OWN_RULES_MAX: usize = 1_000;
 /// The state while reading.
 pub(crate) struct PolicyReader<'a> {
     pub edition: PolicyEdition,
+    /// Whether the limits of [`crate::budget`] apply.
+    pub has_budget: bool,
     text: &'a str,
     warnings: Vec<PolicyWarning>,
     mentions: Vec<Reference>,
@@ -81,7 +83,11 @@ impl PolicyReader<'_> {
 }
 
 /// Parses a text.
-pub(crate) fn document(text: &str, edition: PolicyEdition) -> Result<(Arc<Document>, Vec<PolicyWarning>), PolicyError> {
+pub(crate) fn document(
+    text: &str,
+    edition: PolicyEdition,
+    has_budget: bool,
+) -> Result<(Arc<Document>, Vec<PolicyWarning>), PolicyError> {
     let plain = hujson::standardize(text).map_err(|error| match looks_like_yaml(text) {
         true => PolicyError {
             hint: Some("this looks like YAML: hsraft policy convert writes it as HuJSON".into()),
@@ -91,7 +97,7 @@ pub(crate) fn document(text: &str, edition: PolicyEdition) -> Result<(Arc<Docume
     })?;
     let tree = tree::build(&plain);
     let (warnings, mentions, requirements, withheld) = Default::default();
-    let mut reader = PolicyReader { edition, text, warnings, mentions, requirements, withheld };
+    let mut reader = PolicyReader { edition, has_budget, text, warnings, mentions, requirements, withheld };
     let document = sections(&mut reader, &tree).map_err(|fault| fault.in_text(text))?;
     host_bits::warn(&mut reader, &tree);
     let PolicyReader { warnings, mentions, requirements, withheld, .. } = reader;
@@ -111,7 +117,7 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     let groups = names::groups(reader, fields.take("groups")?)?;
     let mut known = DefinedNames { edition: reader.edition, groups, ..DefinedNames::default() };
     known.hosts = names::hosts(fields.take("hosts")?)?;
-    known.ip_sets = ip_sets::ip_sets(reader.edition, &known, fields.take("ipsets")?)?;
+    known.ip_sets = ip_sets::ip_sets(reader, &known, fields.take("ipsets")?)?;
     known.tag_owners = names::tag_owners(reader, &known.groups, fields.take("tagOwners")?)?;
     known.postures = postures::sections(reader, &mut fields)?;
 
@@ -156,6 +162,9 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     refuse_foreign_sections(&mut fields)?;
     fields.finish()?;
     document.names = known;
+    if reader.has_budget {
+        crate::budget::check_document(&document)?;
+    }
     super::recorders::warn(reader, &document);
     super::ssh_checks::warn(reader, &document);
     postures::warn(reader, &document);

@@ -9,7 +9,7 @@ use super::{
     document::{Document, Rule, SshRule},
     read::PolicyReader,
 };
-use crate::tailnet::is_tailnet;
+use crate::tailnet::TAILNET_RANGES;
 
 /// Session recorders listen here (`ssh/tailssh`, `dialTo recorder`).
 pub(crate) const RECORDER_PORT: u16 = 80;
@@ -108,10 +108,7 @@ fn opens(rule: &Rule, recorder: &str) -> bool {
     rule.targets.iter().any(|target| {
         let is_recorder = match &target.alias {
             Alias::Tag(tag) => tag == recorder,
-            Alias::Nets(set) => set
-                .nets
-                .iter()
-                .any(|net| is_tailnet(&net.addr()) || is_tailnet(&net.broadcast()) || net.prefix_len() == 0),
+            Alias::Nets(set) => set.nets.intersects(&TAILNET_RANGES),
             alias => matches!(alias, Alias::Wildcard | Alias::AnyAddress | Alias::Tagged),
         };
         is_recorder && (is_granted || has_tcp && target.ports.iter().any(|ports| ports.contains(RECORDER_PORT)))

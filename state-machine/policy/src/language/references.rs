@@ -73,7 +73,7 @@ impl Reference {
 /// The single address of an alias, if nodes can have it. 100.100.100.100 is answered by every client itself.
 fn address_of(nets: &AddressSet) -> Option<IpAddr> {
     let is_service = |address: &IpAddr| ["100.100.100.100", "fd7a:115c:a1e0::53"].contains(&&*address.to_string());
-    match nets.nets.as_slice() {
+    match &nets.nets[..] {
         [net] if net.prefix_len() == net.max_prefix_len() => {
             Some(net.addr()).filter(|address| is_tailnet(address) && !is_service(address))
         }

@@ -1,6 +1,6 @@
 //! Parses an ACL or a grant.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::Value;
 
@@ -64,7 +64,7 @@ pub(crate) fn acl(
         sources,
         targets,
         traffic,
-        app: BTreeMap::new(),
+        app: Arc::default(),
         via: Vec::new(),
         postures,
     };
@@ -98,7 +98,7 @@ pub(crate) fn grant(
             None => traffic.push(Traffic { protocol, ports }),
         }
     }
-    let app = app(reader, fields.take("app")?, AppPlace::Grant)?;
+    let app = Arc::new(app(reader, fields.take("app")?, AppPlace::Grant)?);
     if traffic.is_empty() && app.is_empty() {
         return Err(ReadError::new(value.at, "ip and app can not both be empty")
             .hint("write \"ip\": [\"*\"] to allow everything"));
@@ -203,7 +203,7 @@ fn destination(
     })?;
     match &alias {
         Alias::AnyAddress => return Err(ReadError::new(at, "cannot use autogroup:danger-all as a dst")),
-        Alias::Nets(nets) if nets.nets.iter().any(|net| net.prefix_len() == 0) => {
+        Alias::Nets(nets) if nets.nets.has_exit_route() => {
             // Headscale refuses only the prefix itself, and only in grants.
             let is_allowed = section == Section::Acls || names.hosts.contains_key(word.trim());
             if !is_allowed || reader.edition < PolicyEdition::Third {

@@ -1,5 +1,7 @@
 //! Parses an SSH rule.
 
+use std::collections::BTreeSet;
+
 use super::{
     alias::{Alias, DefinedNames},
     document::{CheckPeriod, SshRule, SshUser},
@@ -162,6 +164,7 @@ fn end(
 /// Tagged nodes may not log in to nodes of users, and nodes of a user are only for that user.
 fn whose_nodes(edition: PolicyEdition, sources: &[Alias], targets: &[Alias], at: u32) -> Result<(), ReadError> {
     let tags = sources.iter().any(|alias| matches!(alias, Alias::Tag(_) | Alias::Tagged));
+    let sources = BTreeSet::from_iter(sources);
     for target in targets {
         match target {
             Alias::SelfNodes if tags => {
@@ -172,7 +175,7 @@ fn whose_nodes(edition: PolicyEdition, sources: &[Alias], targets: &[Alias], at:
                 return Err(ReadError::new(at, "tags in SSH source cannot access user-owned devices")
                     .hint("name tags as dst, or users as src"));
             }
-            Alias::User(_) if sources.iter().any(|source| source != target) => {
+            Alias::User(_) if sources.iter().any(|source| *source != target) => {
                 let message =
                     format!("user destination requires source to contain only that same user {:?}", target.to_string());
                 return Err(ReadError::new(at, message).hint("write \"dst\": [\"autogroup:self\"]"));

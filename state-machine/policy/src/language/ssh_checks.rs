@@ -18,8 +18,11 @@ pub(crate) fn warn(reader: &mut PolicyReader, document: &Document) {
     {
         let is_weaker = |rule: &SshRule| rule.postures.is_empty() || !rule.postures.is_subset(&check.postures);
         let (sources, targets) = (Owners::of(&check.sources), Owners::of(&check.targets));
+        let accounts = BTreeSet::from_iter(check.users.iter().map(is_root));
         let overlaps = |rule: &SshRule| {
-            sources.may_overlap(&rule.sources) && targets.may_overlap(&rule.targets) && share_an_account(check, rule)
+            sources.may_overlap(&rule.sources)
+                && targets.may_overlap(&rule.targets)
+                && rule.users.iter().any(|user| accounts.contains(&is_root(user)))
         };
         if document.ssh.iter().any(|rule| !rule.check && is_weaker(rule) && overlaps(rule)) {
             let text = "a node that fails the posture of this rule may log in without a check, through an accept rule with \
@@ -55,10 +58,7 @@ impl<'a> Owners<'a> {
     }
 }
 
-/// Whether both rules allow root, or both allow another account.
-fn share_an_account(one: &SshRule, other: &SshRule) -> bool {
-    let allows = |rule: &SshRule, root: bool| {
-        rule.users.iter().any(|user| matches!(user, SshUser::Name(name) if name == "root") == root)
-    };
-    [true, false].into_iter().any(|root| allows(one, root) && allows(other, root))
+/// All other accounts are assumed to overlap.
+fn is_root(user: &SshUser) -> bool {
+    matches!(user, SshUser::Name(name) if name == "root")
 }
