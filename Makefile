@@ -141,7 +141,7 @@ network: $(if $(DEB),,test-package)
 	@$(PREPARE) $(CLIENT_TOOLS) $(NETWORK_TOOLS)
 	@clients="$$(chaos-tests/tailscale/build.sh)"; \
 	old="$(OLD_DEB)"; \
-	bench="$(if $(filter all soak upgrade-under-load,$(NETWORK)),$$($(PROGRAM) bench))"; \
+	bench="$(if $(filter all soak upgrade-under-load abuse%,$(NETWORK)),$$($(PROGRAM) bench))"; \
 	chaos-tests/network/run.py --deb $(or $(DEB),dist/network/*.deb) $${old:+--old-deb "$$old"} $${bench:+--bench "$$bench"} \
 		--tailscale "$$clients" $(NETWORK)
 

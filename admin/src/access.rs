@@ -7,10 +7,8 @@
 //! | module | holds |
 //! |---|---|
 //! | [`permission`] | what a route needs |
-//! | [`change_rates`] | how often users may change their own objects |
 //! | [`middleware`] | from a request to its caller |
 
-mod change_rates;
 #[cfg(test)]
 mod identity_tests;
 #[cfg(test)]
@@ -32,10 +30,11 @@ pub(crate) mod sample;
 #[cfg(test)]
 mod table;
 #[cfg(test)]
+mod tag_limit_tests;
+#[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod trust_tests;
 
-pub use change_rates::ChangeRates;
 pub use permission::{ANY_KEY, Permission, read, scope_name, write};
 pub use state_machine::access::{Rights, Scope};

@@ -12,6 +12,7 @@ use std::{
 
 use api::key_format;
 use axum::{
+    extract::Request,
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -30,13 +31,13 @@ use tokio::{
 
 use crate::{
     Api, CATCH_UP,
-    access::{ANY_KEY, ChangeRates, Permission, Rights},
+    access::{ANY_KEY, Permission, Rights},
     consistency::RequestProgress,
     console::session,
     idempotency::IdempotencyKey,
+    limits::{Source, body::Meter, throttle::Activity},
     refused_keys::{KeyFault, KeyKind, RefusedKeyLog},
     status::ApiError,
-    throttle::Throttle,
 };
 
 /// Who makes a request.
@@ -78,6 +79,17 @@ impl Caller {
         self.request.is_none()
     }
 
+    /// Whom its requests count for: the person behind a personal key or session, or else the key.
+    pub fn source(&self) -> Option<Source> {
+        self.credential.as_ref().map(|credential| self.rights.own.map_or(Source::ApiKey(credential.key), Source::User))
+    }
+
+    /// Moves the request from the budget of strangers to that of this caller.
+    pub fn take_over(&self, request: &Request) -> Result<(), ApiError> {
+        let meter = request.extensions().get::<Meter>().zip(self.source());
+        Ok(meter.map_or(Ok(()), |(meter, source)| meter.authenticate(source))?)
+    }
+
     /// Who it is, wherever it calls from.
     pub fn name(&self) -> &str {
         without_address(&self.by)
@@ -94,9 +106,7 @@ pub fn without_address(by: &str) -> &str {
 /// State shared by all requests.
 #[derive(Default)]
 pub struct AuthState {
-    throttle: Throttle,
     refused_keys: RefusedKeyLog,
-    pub change_rates: ChangeRates,
     /// When a key's last use was last written to the log, by prefix.
     touched: Mutex<BTreeMap<String, Instant>>,
 }
@@ -117,11 +127,8 @@ pub enum AuthError {
 /// Counts a failed authentication by address.
 pub fn record_failure(api: &Api, from: Option<IpAddr>) -> AuthError {
     // A good key is served even from an address where others fail: behind a NAT all callers share one.
-    if let Some(wait) = api.guard.throttle.wait(from, Instant::now()) {
-        return AuthError::RateLimited(wait);
-    }
-    api.guard.throttle.failed(from, Instant::now());
-    AuthError::InvalidKey
+    let counted = api.options.limits.throttle.try_pass(Activity::FailedAuthentication, Source::address(from));
+    counted.map_or_else(|throttled| AuthError::RateLimited(throttled.0), |()| AuthError::InvalidKey)
 }
 
 /// Logs why the ID token of a workload was refused.
@@ -169,9 +176,7 @@ pub async fn key_by_prefix(api: &Api, prefix: &str, from: Option<IpAddr>) -> Opt
     if let Some(key) = api.backend.latest().api_key_by_prefix(prefix) {
         return Some((**key).clone());
     }
-    if api.guard.throttle.wait(from, Instant::now()).is_some() {
-        return None;
-    }
+    check_not_throttled(api, from).ok()?;
     let state = tokio::time::timeout(CATCH_UP, api.backend.confirm()).await.ok()?.ok()?;
     state.api_key_by_prefix(prefix).map(|key| (**key).clone())
 }
@@ -202,7 +207,8 @@ async fn known_key(api: &Api, text: &str, from: Option<IpAddr>) -> Result<ApiKey
 
 /// Before a check that is expensive.
 fn check_not_throttled(api: &Api, from: Option<IpAddr>) -> Result<(), KeyFault> {
-    api.guard.throttle.wait(from, Instant::now()).map_or(Ok(()), |_| Err(KeyFault::Unconfirmed))
+    let is_exhausted = api.options.limits.throttle.is_exhausted(Activity::FailedAuthentication, Source::address(from));
+    if is_exhausted { Err(KeyFault::Unconfirmed) } else { Ok(()) }
 }
 
 /// The first use of a key with a bcrypt hash of another server: its SHA-256 is stored, so that later uses are fast.

@@ -72,6 +72,10 @@ pub trait Backend: Send + Sync + 'static {
     fn connect_to<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, Result<MemberId, BackendError>> {
         Box::pin(async { Err(BackendError::InvalidRequest("there is no other member".into())) })
     }
+    /// Has all members continue without the log entry at which they wait.
+    fn skip_entry<'a>(&'a self, _index: u64, _by: &'a str) -> BoxFuture<'a, Result<raft::FailedEntry, BackendError>> {
+        Box::pin(async { Err(BackendError::InvalidRequest("there is no log".into())) })
+    }
     /// Has all members compare their states at one log index.
     fn compare_states(&self) -> BoxFuture<'_, Result<raft::StateComparison, BackendError>> {
         Box::pin(async { Err(BackendError::InvalidRequest("there are no members to compare".into())) })

@@ -76,6 +76,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     // Holds hashes of every secret.
     GET "/api/v1/cluster/backup" => backup::save, write(Cluster), "SaveBackup", "Create a full backup and return its file name and base64-encoded contents";
     POST "/api/v1/cluster/verify" => verify::compare, write(Cluster), "CompareStates", "Compare the states of all members";
+    POST "/api/v1/cluster/skip-entry" => verify::skip_entry, write(Cluster), "SkipEntry", "Continue without the log entry that the members cannot apply; only on a member's Unix socket";
     GET "/api/v1/cluster/scrub" => verify::scrub, read(Cluster), "ScrubStatus", "Show the progress of disk verification on this member";
     POST "/api/v1/cluster/scrub" => verify::begin_scrub, write(Cluster), "BeginScrub", "Verify the disk of this member";
     GET "/api/v1/cluster/drill" => drills::look, read(Cluster).or_drill_token(), "DrillStatus", "Show the drill running on this member";

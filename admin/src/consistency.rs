@@ -12,12 +12,15 @@ use std::sync::{
 };
 
 use state_machine::{
-    ApiRequest, Command, CommandResult, Creator, Feature, Outcome, Proposer, Refusal, RequestId, State, Version, access,
+    ApiRequest, Command, CommandResult, Creator, Feature, LogEntry, Outcome, Proposer, Refusal, RequestId, State,
+    Version,
+    access::{self, Ground},
 };
 
 use crate::{
     Api, CATCH_UP,
     auth::Caller,
+    limits::throttle::Activity,
     request::{Consistency, Query},
     stale,
     status::ApiError,
@@ -152,7 +155,7 @@ impl Api {
         let now = self.now();
         let rights = caller.rights_in(&state, now)?;
         let ground = access::authorize(&state, &rights, now, &command)?;
-        self.guard.change_rates.count(ground, rights.own, now)?;
+        let throttled = caller.source().filter(|_| !rights.is_admin());
         match &mut proposer.api {
             Some(request) => (request.idempotent, request.based_on) = (caller.request.is_some(), based_on),
             None => {
@@ -164,7 +167,40 @@ impl Api {
                 };
             }
         }
+        if let Some(source) = throttled {
+            // The refusal of a request that may be repeated is stored, so that a late copy of it cannot succeed.
+            if caller.may_skip_log()
+                && let Some(refusal) = self.certain_refusal(caller, &proposer, &command).await?
+            {
+                return Ok(Err(refusal));
+            }
+            let activity = match ground {
+                Ground::SelfService => Activity::SelfService,
+                _ if proposer.api.as_ref().is_some_and(|it| state.is_routine_change(it, &command)) => {
+                    Activity::RoutineChange
+                }
+                Ground::Administrator => Activity::LimitedChange,
+            };
+            let passed = self.options.limits.throttle.pass_command(activity, source, &command).await;
+            passed.map_err(|throttled| ApiError::throttled(activity, throttled))?;
+        }
         Ok(self.backend.propose_as(id, proposer, command).await?)
+    }
+
+    /// What the confirmed state answers to a command, if that is a refusal.
+    async fn certain_refusal(
+        &self,
+        caller: &Caller,
+        proposer: &Proposer,
+        command: &Command,
+    ) -> Result<Option<Refusal>, ApiError> {
+        let (by, api) = (proposer.by.clone(), proposer.api.clone());
+        let entry = LogEntry { request: None, at: self.now(), by, command: command.clone(), api };
+        let refusal = |state: Arc<State>| State::clone(&state).apply_entry(state.revision(), &entry).err();
+        match refusal(self.backend.latest()) {
+            Some(_) => Ok(refusal(self.confirm_once(Some(caller)).await?)),
+            None => Ok(None),
+        }
     }
 
     /// The caller as an entry of the log names it.

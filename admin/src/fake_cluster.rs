@@ -164,6 +164,7 @@ impl FakeCluster {
     pub(crate) fn api(self: &Arc<FakeCluster>, trusted: bool) -> Api {
         let (for_rng, for_clock) = (self.clone(), self.clone());
         let options = RouterOptions {
+            limits: Arc::default(),
             console: crate::ConsoleFiles::new(console_files::FILES),
             ask_client: Arc::new(|_, _| Box::pin(std::future::ready(None))),
             send_test_event: Arc::new(|webhook, _| {

@@ -25,8 +25,6 @@ pub use issuers::IssuerClient;
 use serde::{Deserialize, Serialize};
 use state_machine::{Creator, Federation};
 
-use crate::throttle::Throttle;
-
 /// A caller's name, with its address, must fit into the 255 bytes of a policy's author.
 const NAMED_SUBJECT_BYTES_MAX: usize = 170;
 
@@ -34,9 +32,6 @@ const NAMED_SUBJECT_BYTES_MAX: usize = 170;
 #[derive(Default)]
 pub(crate) struct FederationState {
     issuers: issuers::IssuerCache,
-    /// How often the refused requests of one address make this member ask the leader. It is apart from the throttle of
-    /// API keys, so that failing jobs do not affect other callers behind the same NAT.
-    confirmations: Throttle,
     sweep: spent_keys::Sweep,
 }
 

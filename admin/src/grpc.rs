@@ -84,7 +84,7 @@ async fn check(Shared(api): Shared<Api>, mut request: Request, next: Next) -> Re
         true => Ok(Caller::local()),
         false => authorize_call(&api, &CallMetadata::of(&request)).await,
     };
-    match caller {
+    match caller.and_then(|caller| Ok(caller.take_over(&request).map(|()| caller)?)) {
         Ok(caller) => {
             request.extensions_mut().insert(caller);
             next.run(request).await

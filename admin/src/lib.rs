@@ -17,7 +17,8 @@
 //! | `grpc` | the same operations for Headscale's own command line |
 //! | `console` | the files of the web console, and its sessions |
 //! | `access` | what each role may do, and the check of each request and change |
-//! | [`auth`], [`throttle`], [`refused_keys`] | API keys, how often one may fail, and the log line when it does |
+//! | [`auth`], [`refused_keys`] | API keys, and the log line for one that is refused |
+//! | [`limits`] | the memory and the entries of the log that one source can take |
 //! | `federation` | access tokens for workloads that present an OIDC token |
 //! | `openapi` | OpenAPI, Swagger and a page, derived from the routes and the types of their handlers |
 //! | `request`, [`idempotency`] | reading requests; one that is sent twice changes once |
@@ -48,6 +49,7 @@ mod grpc;
 mod health;
 mod idempotency;
 mod keys;
+pub mod limits;
 mod lock;
 mod logins;
 pub mod nodes;
@@ -65,7 +67,6 @@ mod services;
 pub mod settings;
 pub mod stale;
 mod status;
-pub mod throttle;
 mod token_keys;
 mod transfer;
 mod users;
@@ -77,7 +78,7 @@ pub use console::{files::ConsoleFiles, session};
 pub use diagnosis::clients::{AskClient, ClientQuestion, PingKind};
 pub use federation::IssuerClient;
 pub use policies::offload;
-pub use policies::questions::nodes_losing_access;
+pub use policies::questions::{check_policy_file, nodes_losing_access};
 pub use token_keys::TokenKeys;
 
 use std::{sync::Arc, time::Duration};
@@ -110,6 +111,8 @@ pub struct RouterOptions {
     /// How webhooks are tried.
     pub send_test_event: SendTestEvent,
     pub ask_client: AskClient,
+    /// Shared with the other ports of the member.
+    pub limits: Arc<limits::Limits>,
     /// Fetches the public keys of the issuers of federated identities.
     pub issuers: Arc<dyn IssuerClient>,
     /// The time of day: the world's clock.
@@ -139,7 +142,8 @@ pub struct RouterOptions {
 /// speak HTTP/2.
 ///
 /// On the client port callers prove themselves with an API key, and a request should carry
-/// `axum::extract::ConnectInfo<SocketAddr>` as an extension, so that failures are counted by address. On the unix socket
+/// `axum::extract::ConnectInfo<SocketAddr>` as an extension, so that it counts for its address; and the router must be inside
+/// [`limits::body::metered`]. On the unix socket
 /// ([`RouterOptions::trusted`]) no key is asked for.
 pub fn router(cluster: raft::Cluster, options: RouterOptions) -> Router {
     router_over(Api::new(Arc::new(cluster), options))

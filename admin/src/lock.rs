@@ -1,10 +1,10 @@
 //! `/api/v1/cluster/lock`: what operators see and decide of tailnet lock. Everything that is signed comes from nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::lock::{LockKey, LockProblem, LockStatus, LockedNode};
 use axum::{Extension, Json as Reply};
-use state_machine::{Command, Node, State, tailnet_lock::KEYS_MAX};
+use state_machine::{Command, Node, State, UserId, tailnet_lock::KEYS_MAX};
 
 use crate::{
     Api,
@@ -96,13 +96,19 @@ pub(crate) fn warnings(state: &State) -> Vec<String> {
     let nodes = Vec::from_iter(problems(state).into_iter().filter(is_lasting));
     let line = |node: &LockedNode| format!("node {} ({}): {}", node.id, node.name, node.text());
     let kinds = nodes.chunk_by(|one, next| one.problem == next.problem);
-    kinds.flat_map(|nodes| first_few(nodes.iter().map(line))).chain(key_warnings(state)).collect()
+    // A provider offboards users, and keys expire, without a reply in which that could be said.
+    let inactive = state.signing_nodes().filter(|node| state.active_node(node.id).is_err());
+    let inactive =
+        inactive.map(|node| format!("{} has lost its access, but {}", node.given_name, still_trusted(state, node)));
+    let problems = kinds.flat_map(|nodes| first_few(nodes.iter().map(line)));
+    problems.chain(first_few(inactive)).chain(key_warnings(state)).collect()
 }
 
 /// One for each key.
 fn usable_signers(state: &State) -> Vec<&Node> {
-    let nodes = state.signing_nodes().filter(|node| state.active_node(node.id).is_ok());
-    BTreeMap::from_iter(nodes.map(|node| (node.nl_key, &**node))).into_values().collect()
+    let nodes = Vec::from_iter(state.signing_nodes().filter(|node| state.active_node(node.id).is_ok()));
+    // Any node can report a key, which is public. The oldest one is least likely to have copied it.
+    BTreeMap::from_iter(nodes.into_iter().rev().map(|node| (node.nl_key, &**node))).into_values().collect()
 }
 
 fn key_warnings(state: &State) -> Vec<String> {
@@ -130,12 +136,26 @@ pub(crate) fn after_deletion(state: &State, node: &Node) -> Vec<String> {
     if !is_signing(state, node) {
         return Vec::new();
     }
-    let text = format!(
-        "the key of {} is still trusted; run on a signing node: tailscale lock remove {}",
-        node.given_name,
-        node.nl_key.for_people()
-    );
-    [text].into_iter().chain(key_warnings(state)).collect()
+    [still_trusted(state, node)].into_iter().chain(key_warnings(state)).collect()
+}
+
+/// After these users have lost access or a role.
+pub(crate) fn trusted_keys_of(state: &State, users: &BTreeSet<UserId>) -> Vec<String> {
+    let nodes = state.signing_nodes().filter(|node| node.user.is_some_and(|user| users.contains(&user)));
+    first_few(nodes.map(|node| still_trusted(state, node)))
+}
+
+/// Only the node says that the key is its own. One that names another node's key must not get that key removed.
+fn still_trusted(state: &State, node: &Node) -> String {
+    let (name, key) = (&node.given_name, node.nl_key.for_people());
+    match state.signing_nodes().find(|other| other.nl_key == node.nl_key && other.machine_key != node.machine_key) {
+        Some(other) => format!(
+            "{name} and {} both report the trusted key {key} of tailnet lock as their own; before you remove it, see \
+             which one has it with: tailscale lock status",
+            other.given_name
+        ),
+        None => format!("the key of {name} is still trusted; run on a signing node: tailscale lock remove {key}"),
+    }
 }
 
 pub(crate) fn is_signing(state: &State, node: &Node) -> bool {

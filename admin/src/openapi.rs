@@ -13,7 +13,7 @@ mod tests;
 use std::sync::LazyLock;
 
 use axum::{
-    Json as Reply, Router,
+    Router,
     http::header,
     response::{Html, IntoResponse, Response},
     routing::get,
@@ -25,6 +25,8 @@ pub(crate) use signature::{Handler, Input, Output, Signature, Written};
 
 static OPENAPI: LazyLock<Value> = LazyLock::new(document::build);
 static SWAGGER: LazyLock<Value> = LazyLock::new(|| swagger::convert(&OPENAPI));
+/// Anybody may ask, so no request gets a copy.
+static TEXTS: LazyLock<[String; 2]> = LazyLock::new(|| [OPENAPI.to_string(), SWAGGER.to_string()]);
 static PAGE: LazyLock<String> = LazyLock::new(|| page::render(&OPENAPI));
 static YAML: LazyLock<String> =
     LazyLock::new(|| yaml_serde::to_string(&*OPENAPI).expect("JSON can be written as YAML"));
@@ -33,10 +35,14 @@ static YAML: LazyLock<String> =
 pub(crate) fn routes() -> Router<Api> {
     Router::new()
         .route("/swagger", get(async || Html(PAGE.as_str())))
-        .route("/swagger/v1/openapiv2.json", get(async || Reply(&*SWAGGER)))
+        .route("/swagger/v1/openapiv2.json", get(async || json(&TEXTS[1])))
         .route("/api/v1/docs", get(async || Html(PAGE.as_str())))
-        .route("/api/v1/openapi.json", get(async || Reply(&*OPENAPI)))
+        .route("/api/v1/openapi.json", get(async || json(&TEXTS[0])))
         .route("/api/v1/openapi.yaml", get(yaml))
+}
+
+fn json(text: &'static str) -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
 async fn yaml() -> Response {

@@ -4,9 +4,10 @@
 
 use std::net::IpAddr;
 
-use tokio::time::Instant;
-
-use crate::throttle::Throttle;
+use crate::limits::{
+    Source,
+    throttle::{Activity, Throttle},
+};
 
 /// What was presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +42,7 @@ pub struct RefusedKeyLog {
 impl RefusedKeyLog {
     /// `path` is where the interface begins, not what the request said.
     pub fn record(&self, kind: KeyKind, fault: KeyFault, from: Option<IpAddr>, path: &'static str) {
-        if !self.has_room(fault, from, Instant::now()) {
+        if !self.has_room(fault, from) {
             return;
         }
         let what = match kind {
@@ -62,19 +63,15 @@ impl RefusedKeyLog {
 
     /// A refused ID token is no guess, so its line is one that fail2ban does not match: jobs share their addresses.
     pub(crate) fn record_token(&self, reason: &'static str, identity: Option<&str>, from: Option<IpAddr>) {
-        if self.has_room(KeyFault::Unconfirmed, from, Instant::now()) {
+        if self.has_room(KeyFault::Unconfirmed, from) {
             let from = from.map(|from| tracing::field::display(from.to_canonical()));
             tracing::warn!(reason, from, identity, "ID token refused");
         }
     }
 
-    fn has_room(&self, fault: KeyFault, from: Option<IpAddr>, now: Instant) -> bool {
+    fn has_room(&self, fault: KeyFault, from: Option<IpAddr>) -> bool {
         let lines = if fault == KeyFault::Unknown { &self.guesses } else { &self.others };
-        let has_room = lines.wait(from, now).is_none();
-        if has_room {
-            lines.failed(from, now);
-        }
-        has_room
+        lines.try_pass(Activity::FailedAuthentication, Source::address(from)).is_ok()
     }
 }
 
@@ -82,10 +79,10 @@ impl RefusedKeyLog {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_flood_is_bounded_and_hides_no_guess() {
-        let (log, now) = (RefusedKeyLog::default(), Instant::now());
-        let lines = |fault, from: [u8; 4]| (0..100).filter(|_| log.has_room(fault, Some(from.into()), now)).count();
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_is_bounded_and_hides_no_guess() {
+        let log = RefusedKeyLog::default();
+        let lines = |fault, from: [u8; 4]| (0..100).filter(|_| log.has_room(fault, Some(from.into()))).count();
         assert_eq!(lines(KeyFault::Expired, [192, 0, 2, 1]), 30);
         assert_eq!(lines(KeyFault::Unknown, [192, 0, 2, 1]), 30);
         assert_eq!(lines(KeyFault::Unknown, [192, 0, 2, 2]), 30);

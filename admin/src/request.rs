@@ -17,7 +17,6 @@ use axum::{
     extract::{ConnectInfo, FromRequest, FromRequestParts, Request},
     http::{Uri, request::Parts},
 };
-use http_body_util::{BodyExt, Limited};
 use serde::de::DeserializeOwned;
 
 use crate::{Api, auth::Caller, status::ApiError};
@@ -149,13 +148,7 @@ impl<S: Sync> FromRequest<S> for Text {
 }
 
 pub async fn read(body: Body, bytes_max: usize) -> Result<bytes::Bytes, ApiError> {
-    match Limited::new(body, bytes_max).collect().await {
-        Ok(body) => Ok(body.to_bytes()),
-        Err(error) if error.is::<http_body_util::LengthLimitError>() => {
-            Err(ApiError::too_large(format!("the request body is larger than {bytes_max} bytes")))
-        }
-        Err(error) => Err(ApiError::invalid(format!("the request body is incomplete: {error}"))),
-    }
+    Ok(crate::limits::body::read(body, bytes_max).await?)
 }
 
 /// The caller's address; none on the unix socket.

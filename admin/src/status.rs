@@ -10,6 +10,10 @@ use serde::Serialize;
 use state_machine::{Outcome, Refusal, access::Denial, codes};
 
 use crate::backend::BackendError;
+use crate::limits::{
+    body::BodyError,
+    throttle::{Activity, Throttled},
+};
 
 /// The numbers gRPC gave to kinds of failure; consoles of Headscale up to 0.29 find them in `code`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -179,6 +183,16 @@ impl ApiError {
         ApiError { status, code, hsr: &codes::QUOTA, message: message.into() }
     }
 
+    /// The caller has exceeded the limit for an activity.
+    pub fn throttled(activity: Activity, throttled: Throttled) -> ApiError {
+        let rate = activity.rate();
+        if activity == Activity::SelfService {
+            return ApiError::over_quota(format!("more than {} changes in a short time; wait a minute", rate.burst));
+        }
+        let message = format!("too many {}; try again in {} s", rate.what, throttled.retry_after_secs());
+        ApiError { hsr: &codes::THROTTLED, ..ApiError::over_quota(message) }
+    }
+
     /// The body is longer than anybody needs.
     pub fn too_large(message: impl Into<String>) -> ApiError {
         ApiError {
@@ -277,6 +291,18 @@ impl From<BackendError> for ApiError {
             BackendError::Stopped(why) => format!("this member is not serving ({why}); use another member"),
         };
         ApiError { status, code, hsr, message }
+    }
+}
+
+impl From<BodyError> for ApiError {
+    fn from(error: BodyError) -> ApiError {
+        let message = error.to_string();
+        match error {
+            BodyError::TooLarge(_) => ApiError::too_large(message),
+            BodyError::Busy => ApiError { hsr: &codes::THROTTLED, ..ApiError::over_quota(message) },
+            BodyError::TimedOut(_) => ApiError { status: StatusCode::REQUEST_TIMEOUT, ..ApiError::invalid(message) },
+            BodyError::Incomplete => ApiError::invalid(message),
+        }
     }
 }
 

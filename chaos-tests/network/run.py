@@ -25,6 +25,7 @@ from admin_api import ApiError
 from lab import Lab, Options
 from report import Results, render
 from scenarios import (
+    abuse,
     bad_address,
     client_cost,
     create,
@@ -59,6 +60,7 @@ from system import ScenarioError
 # The longest come first, so that parallel jobs end at about the same time.
 SCENARIOS: dict[str, Callable[[Context], None]] = {
     "soak": soak.run,
+    **abuse.SCENARIOS,
     "provider-faults": offboarding.provider_faults,
     "offboarding": offboarding.departures,
     **drills.SCENARIOS,
@@ -182,7 +184,7 @@ def parse_arguments() -> argparse.Namespace:
 
     for option, value, needing in (
         ("--old-deb", arguments.old_deb, {"upgrade", "upgrade-under-load", "finalize", "join-older", "all"}),
-        ("--bench", arguments.bench, {"soak", "upgrade-under-load", "all"}),
+        ("--bench", arguments.bench, {"soak", "upgrade-under-load", "abuse", *abuse.SCENARIOS, "all"}),
     ):
         if value is None and (chosen := needing & set(arguments.scenarios)):
             parser.error(f"`{min(chosen)}` needs {option}")

@@ -163,6 +163,11 @@ impl Connection {
         Connection { is_go: true, ..self }
     }
 
+    /// For requests that no client would send.
+    pub fn requests(&self) -> h2::client::SendRequest<Bytes> {
+        self.requests.clone()
+    }
+
     /// `host:port`, as it was dialled.
     pub fn server(&self) -> &str {
         &self.authority
@@ -312,7 +317,8 @@ impl Connection {
         serde_json::from_slice(&body).with_context(|| format!("{path} did not answer JSON"))
     }
 
-    async fn post(&self, path: &str, request: &Value) -> Result<Vec<u8>> {
+    /// Any request; an answer other than 200 is an error.
+    pub async fn post(&self, path: &str, request: &Value) -> Result<Vec<u8>> {
         let answer = async {
             let response = self.send(path, request).await?;
             let status = response.status();

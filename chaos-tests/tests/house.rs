@@ -4,6 +4,8 @@
 mod alerts;
 #[path = "house/features.rs"]
 mod features;
+#[path = "house/inputs.rs"]
+mod inputs;
 #[path = "house/modules.rs"]
 mod modules;
 #[path = "house/operators.rs"]
@@ -65,6 +67,7 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     (
         "chaos-tests",
         &[
+            "admin",
             "api",
             "bucket",
             "cli",

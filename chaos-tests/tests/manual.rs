@@ -7,6 +7,8 @@ mod api_reference;
 mod cli_reference;
 #[path = "manual/commands.rs"]
 mod commands;
+#[path = "manual/limits.rs"]
+mod limits;
 #[path = "manual/links.rs"]
 mod links;
 #[path = "manual/page.rs"]

@@ -31,7 +31,9 @@ async fn carry_out(cli: Cli, output: &Output, world: &World) -> Result<i32, Prob
             return backup::snapshot(command, global, output, world).await;
         }
         CliCommand::Data(command) => data::run(command, global, output, world),
-        CliCommand::Recover(args) => return backup::recover(args, global, output, world).await,
+        CliCommand::Recover(args) if !matches!(args.word, Some(cli::backup::RecoverCommand::SkipEntry { .. })) => {
+            return backup::recover(args, global, output, world).await;
+        }
         CliCommand::Verify(args) if args.is_offline() => {
             backup::verify_data_dir(&args.data_dir.unwrap_or_default(), output, world).await
         }

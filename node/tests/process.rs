@@ -5,6 +5,8 @@
 mod backup;
 #[path = "process/check.rs"]
 mod check;
+#[path = "process/failed_entry.rs"]
+mod failed_entry;
 #[path = "../../raft/tests/common/held_port.rs"]
 mod held_port;
 #[path = "process/language.rs"]

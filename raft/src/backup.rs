@@ -40,7 +40,7 @@ pub use format::{
     FullBackup, FullBackupHeader, LogSegmentHeader, full_from_file as read_full, full_to_file as write_full,
 };
 pub use probe::{StorageProbe, probe_storage};
-pub use recover::{SurvivingMember, inspect_folder, recover, sealing_key_of};
+pub use recover::{SurvivingMember, inspect_folder, inspect_folder_before, recover, sealing_key_of};
 pub use recovery_key::RecoveryKey;
 pub use replay::{ReplayResult, ReplayStart, contiguous_end, replay};
 pub use repository::{BackupObject, BackupRepository, RetentionPolicy, find_repositories};

@@ -3,6 +3,7 @@
 pub mod apply;
 #[cfg(test)]
 mod conformance;
+pub mod failed_entry;
 pub mod handle;
 pub mod heartbeat;
 pub mod leadership;

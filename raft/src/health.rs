@@ -29,8 +29,8 @@ use crate::{
 };
 
 pub use reports::{
-    BackupHealth, ClientCertificate, ClusterHealth, Detour, HealthReport, MemberCertificate, MemberHealth, PortProbe,
-    PublicPort, ReportResponse, WireClusterHealth, WireMemberHealth,
+    BackupHealth, ClientCertificate, ClientNotice, ClusterHealth, Detour, HealthReport, MemberCertificate,
+    MemberHealth, PortProbe, PublicPort, ReportResponse, WireClusterHealth, WireMemberHealth,
 };
 
 /// Entries that wait for this long are worth a warning.
@@ -80,6 +80,8 @@ pub struct Inner {
     pub relay_hosts: BTreeMap<u32, Instant>,
     pub maps_delivered: Option<(u64, u64)>,
     duplicated_nodes: Vec<NodeId>,
+    pub client_notices: Vec<ClientNotice>,
+    pub failed_entry: Option<crate::engine::failed_entry::FailedEntry>,
     pub staleness: staleness::Staleness,
     pub write_check: WriteCheck,
     pub detours: BTreeMap<u64, Detour>,
@@ -209,6 +211,10 @@ impl HealthTracker {
 
     pub fn duplicated_nodes(&self) -> Vec<NodeId> {
         self.inner().duplicated_nodes.clone()
+    }
+
+    pub fn client_notices(&self) -> Vec<ClientNotice> {
+        self.inner().client_notices.clone()
     }
 
     pub fn failing_services(&self) -> BTreeMap<String, String> {

@@ -4,3 +4,4 @@ pub mod damage;
 pub mod fingerprints;
 pub mod quarantine;
 pub mod scrub;
+pub mod skip_entry;

@@ -39,10 +39,10 @@ mod sealing;
 mod storage;
 mod transport;
 
-pub use engine::{log::LogEntryInfo, timing_profile};
+pub use engine::{failed_entry::FailedEntry, log::LogEntryInfo, timing_profile};
 pub use health::{
-    ClientCertificate, ClusterHealth, Detour, HealthReport, MemberCertificate, MemberHealth, PortProbe, PublicPort,
-    staleness::STALE_AFTER,
+    ClientCertificate, ClientNotice, ClusterHealth, Detour, HealthReport, MemberCertificate, MemberHealth, PortProbe,
+    PublicPort, staleness::STALE_AFTER,
 };
 pub use integrity::{
     damage::StateComparison,

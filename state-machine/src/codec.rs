@@ -48,6 +48,11 @@ pub enum DecodeError {
     Checksum,
 }
 
+/// The size of a command in the log.
+pub fn command_bytes(command: &crate::Command) -> usize {
+    encode(command).len()
+}
+
 /// Encodes an entry of the log.
 pub fn encode_entry(entry: &LogEntry) -> Vec<u8> {
     encode(entry)

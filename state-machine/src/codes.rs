@@ -103,6 +103,7 @@ table! {
     STOPPED 2004, "this member is stopping or has failed", "it is draining, or its Raft engine has stopped", "use another member, and check this member's log";
     NO_SPACE 2020, "the leader's disk is full", "free space fell below cluster.disk_low_mib, and no other voter with free space could become leader; the disk reserve was released, and reads still work", "free or add the required space on the volume of cluster.data_dir; writes resume automatically within seconds";
     STATES_DIFFER 2021, "the members' states differ", "faulty memory, a faulty disk or a bug changed a member's state, and no majority of voters agrees, so the faulty member is unknown", "compare the states: hsraft verify --cluster; start the missing voters, or stop the member with a history of faults; see docs/incidents/troubleshooting.md#state-hashes-differ";
+    ENTRY_FAILED 2026, "a log entry cannot be applied", "the member ended twice while applying one entry, because of a bug or a lack of memory; it serves clients from the state before the entry", "see the entry and its author with hsraft status; to continue without it, run: hsraft recover skip-entry INDEX";
     AUDIT_BROKEN 2022, "the audit log is inconsistent", "someone with write access to the disks or the exported file changed, deleted or inserted an entry", "compare the log with the last hash that you stored elsewhere, check who had access, and keep the exported file";
     SEALING_KEY_HELD_UP 2023, "the sealing key cannot be rotated now", "an active member cannot store the new key, or there is no recovery key, which is needed to decrypt earlier backups", "fix the problem in the message, then try again: hsraft key rotate --sealing-key";
     AUDIT_GAP 2025, "the export of the audit log is not continuous", "the cluster has discarded entries since the last export, or was restored to an earlier time", "the entries that exist were exported; take missing ones from the audit directory of the backup location, and export more often";
@@ -113,6 +114,7 @@ table! {
     QUOTA 2120, "the user has reached a limit", "users without an administrator role can create only a limited number of pre-auth keys and changes", "expire keys that you do not need, wait a minute, or ask an administrator";
     REQUEST_KEY_REUSED 2121, "the Idempotency-Key was used for another request", "a key identifies one request with one body; nothing was changed", "send the request with a new Idempotency-Key";
     TOO_MANY_REQUEST_KEYS 2122, "too many changes have an Idempotency-Key", "the cluster remembers such a change for ten minutes, and at most 200,000 of them; nothing was changed", "wait a minute and send the request again";
+    THROTTLED 2123, "the caller has exceeded a limit", "each member limits the open requests and the changes of one address, node or key; nothing was changed", "wait for the time given in the response; hsraft status names the source";
     TOO_LARGE 2103, "the request is too large", "the request exceeds the size limit", "split it into smaller requests";
     INTERNAL 2104, "internal error", "the cause is a bug or damaged data", "report the error with the last lines of the member's log";
 

@@ -64,13 +64,16 @@ pub(crate) fn configured_labels(settings: &Settings) -> impl Iterator<Item = Str
     names.map(move |name| zone.short(name)).filter(|name| !name.contains('.'))
 }
 
-/// The labels that a node cannot choose for itself. The target of an alias is left to tagged nodes, because a server that
-/// is deployed again must get its name back.
-pub(crate) fn reserved_labels(settings: &Settings, is_tagged: bool) -> BTreeSet<String> {
+/// The labels that a node cannot choose for itself. The target of an alias is left to servers.
+pub(crate) fn reserved_labels(settings: &Settings, is_server: bool) -> BTreeSet<String> {
     let zone = Zone(normalize(&settings.base_domain));
-    let targets = settings.dns_aliases.values().filter(|_| !is_tagged);
-    let others = targets.chain(settings.split_dns.keys().filter(|domain| domain.contains('.')));
-    configured_labels(settings).chain(others.map(|name| zone.short(name))).collect()
+    let domains = settings.split_dns.keys().filter(|domain| domain.contains('.')).map(|name| zone.short(name));
+    configured_labels(settings).chain(alias_targets(settings).filter(|_| !is_server)).chain(domains).collect()
+}
+
+pub(crate) fn alias_targets(settings: &Settings) -> impl Iterator<Item = String> {
+    let zone = Zone(normalize(&settings.base_domain));
+    settings.dns_aliases.values().map(move |name| zone.short(name))
 }
 
 /// How many aliases may lead to each other.

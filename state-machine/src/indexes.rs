@@ -345,17 +345,54 @@ impl Indexes {
 pub(crate) struct AuditIndex {
     pub numbers: imbl::OrdSet<u64>,
     pub bytes: u64,
+    by_source: OrdMap<AuditSource, SourceEntries>,
+    /// By [`SourceEntries::weight`].
+    sources: imbl::OrdSet<(u64, AuditSource)>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+struct SourceEntries {
+    numbers: imbl::OrdSet<u64>,
+    /// The share of the log that they take, in entries of the usual size.
+    weight: u64,
 }
 
 impl AuditIndex {
+    /// What the limit of routine entries allows for each.
+    pub const BYTES_PER_ROW: u64 = 2_048;
+
     pub fn add(&mut self, row: &AuditRow) {
         self.numbers.insert(row.number);
         self.bytes += row.text.len() as u64;
+        self.change_source(row, |entries, weight| {
+            entries.numbers.insert(row.number);
+            entries.weight += weight;
+        });
     }
 
     pub fn remove(&mut self, row: &AuditRow) {
         self.numbers.remove(&row.number);
         self.bytes -= row.text.len() as u64;
+        self.change_source(row, |entries, weight| {
+            entries.numbers.remove(&row.number);
+            entries.weight -= weight;
+        });
+    }
+
+    /// The weight and the entries of the source that has the most.
+    pub fn largest_source(&self) -> Option<(u64, &imbl::OrdSet<u64>)> {
+        self.sources.get_max().map(|(weight, source)| (*weight, &self.by_source[source].numbers))
+    }
+
+    fn change_source(&mut self, row: &AuditRow, change: impl FnOnce(&mut SourceEntries, u64)) {
+        let Some(source) = row.source else { return };
+        let mut entries = self.by_source.remove(&source).unwrap_or_default();
+        self.sources.remove(&(entries.weight, source));
+        change(&mut entries, (row.text.len() as u64).div_ceil(AuditIndex::BYTES_PER_ROW));
+        if !entries.numbers.is_empty() {
+            self.sources.insert((entries.weight, source));
+            self.by_source.insert(source, entries);
+        }
     }
 }
 

@@ -14,6 +14,8 @@
 //! | [`access`], [`version`] | whether a caller may make a change, and whether its object is still as the caller read it |
 //! | [`replies`] | the object of a change as that change found it and left it |
 //! | [`allocate`], [`free_ranges`], [`names`], [`primaries`] | deterministic choices |
+//! | [`freed_addresses`], [`retired_names`] | what deleted nodes had, and is not given to others soon |
+//! | [`eviction`] | which row a full table drops |
 //! | [`hosts`], [`service_ports`], [`placement`] | which nodes may serve a service, and which one each viewer uses |
 //! | [`policy_input`] | the tailnet in the types of the policy compiler |
 //! | [`subset`] | a part of a state, for callers with limited rights |
@@ -37,6 +39,7 @@ pub mod command;
 mod command_names;
 mod deadlines;
 mod dns_names;
+mod eviction;
 mod free_ranges;
 mod freed_addresses;
 mod hosts;
@@ -52,6 +55,7 @@ pub mod policy_input;
 mod primaries;
 mod reason;
 mod replies;
+mod retired_names;
 mod revocations;
 mod rows;
 mod service_ports;
@@ -73,6 +77,7 @@ pub use command::{
     ApiRequest, ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange, Proposer,
 };
 pub use dns_names::DnsNames;
+pub use eviction::address_block;
 pub use model::*;
 pub use mutants;
 pub use offboarding::{CHECK_LEASE, CHECK_SPACING, CheckState};
@@ -83,6 +88,7 @@ pub use revocations::Revocation;
 pub use service_ports::ports_include;
 pub use settings_history::SettingsVersion;
 pub use state::State;
+pub use tailcfg::is_control;
 pub use tailnet_lock;
 pub use text::{counted, shell_word};
 pub use upgrade_losses::UpgradeLoss;

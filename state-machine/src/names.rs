@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tailcfg::TAGS_MAX;
 
-use crate::{Reason, apply::Feature, model::*, reason, state::State};
+use crate::{Reason, apply::Feature, model::*, reason, retired_names::Claimant, state::State};
 
 /// RFC 1035, 2.3.4.
 pub(crate) const LABEL_BYTES_MAX: usize = 63;
@@ -89,10 +89,10 @@ impl State {
     }
 
     /// A free name from the host name, or from the device's model if that is a placeholder.
-    pub(crate) fn name_for_new_node(&self, hostname: &str, hostinfo: &Hostinfo, is_tagged: bool) -> String {
+    pub(crate) fn name_for_new_node(&self, hostname: &str, hostinfo: &Hostinfo, claimant: Claimant) -> String {
         let label = self.label_of(hostname);
         let model = self.is_placeholder(&label).then(|| sanitize(&tailcfg::device_model(&hostinfo.raw)));
-        self.unique_name(&model.filter(|model| !model.is_empty()).unwrap_or(label), None, is_tagged)
+        self.unique_name(&model.filter(|model| !model.is_empty()).unwrap_or(label), None, claimant)
     }
 
     /// Checks all tags, and their number.
@@ -112,15 +112,16 @@ impl State {
     ///
     /// Small numbers are tried in order. A thousand containers with the same name must not cost a thousand look-ups for
     /// the next one, so the search then doubles its steps, and narrows down to a free number after a used one.
-    pub(crate) fn unique_name(&self, label: &str, node: Option<NodeId>, is_tagged: bool) -> String {
+    pub(crate) fn unique_name(&self, label: &str, node: Option<NodeId>, claimant: Claimant) -> String {
         let reserved = match self.has(Feature::ReservedNames) {
-            true => crate::dns_names::reserved_labels(self.settings(), is_tagged),
+            true => self.configured_names(claimant),
             false => Default::default(),
         };
         let free = |name: &str| {
             self.node_by_name(name).is_none_or(|other| Some(other.id) == node)
                 && self.service_by_label(name).is_none()
                 && !reserved.contains(name)
+                && (self.node_by_name(name).is_some() || !self.is_name_retired(name, claimant))
         };
         if free(label) && !self.is_placeholder(label) {
             return label.to_owned();

@@ -53,6 +53,7 @@ macro_rules! every_table {
             33 "user_checks" user_checks;
             34 "lock_updates" lock_updates;
             35 "disabled_locks" disabled_locks;
+            36 "retired_names" retired_names;
         }
     };
 }
@@ -344,6 +345,7 @@ rows_without_ids! {
     Arc<ManagedCertificate>: String;
     NodeId: IpNet;
     crate::freed_addresses::FreedAddress: IpNet;
+    Arc<crate::retired_names::RetiredName>: String;
     Arc<crate::DrillWriter>: String;
     Arc<crate::state::StoredAnswer>: RequestId;
 }

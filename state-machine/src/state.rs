@@ -19,6 +19,7 @@ use crate::{
     model::*,
     outcome::CommandResult,
     replies::{Image, SettingsUndo},
+    retired_names::RetiredName,
 };
 
 /// The tables and their indexes. The default is the state before the first command.
@@ -72,6 +73,7 @@ pub(crate) struct Tables {
     /// The chain of tailnet lock, by position; empty while it is off.
     pub lock_updates: OrdMap<u64, tailcfg::Blob>,
     pub disabled_locks: OrdMap<u64, Arc<DisabledLock>>,
+    pub retired_names: OrdMap<String, Arc<RetiredName>>,
 }
 
 /// The position in the log, and the time.

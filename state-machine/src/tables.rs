@@ -150,6 +150,9 @@ impl State {
             node.attributes.clear();
             node.expiry_disabled = false;
             self.withdraw_host_approvals(node.id);
+            if self.has(Feature::SshChecksEndWithOwner) {
+                self.drop_ssh_checks_of(node.id);
+            }
         }
         if !self.has(Feature::ApprovalOrigins) {
             return node;
@@ -168,15 +171,20 @@ impl State {
         if let Some(presence) = self.tables.presences.remove(&id) {
             self.indexes.presence(id, Some(&presence), None);
         }
-        let checks = self.ssh_checks().values().filter(|check| check.source == id || check.target == id);
-        let checks: Vec<String> = checks.map(|check| check.id.clone()).collect();
-        checks.iter().for_each(|check| self.drop_ssh_check(check));
+        self.drop_ssh_checks_of(id);
         self.end_text_records(id);
         self.withdraw_host_approvals(id);
         if let Some(old) = self.tables.nodes.remove(&id) {
             self.reindex_node(id, Some(&old), None);
+            self.retire_name_of(&old);
         }
         self.indexes.node_deadlines(due, [None, None]);
+    }
+
+    fn drop_ssh_checks_of(&mut self, id: NodeId) {
+        let checks = self.ssh_checks().values().filter(|check| check.source == id || check.target == id);
+        let checks: Vec<String> = checks.map(|check| check.id.clone()).collect();
+        checks.iter().for_each(|check| self.drop_ssh_check(check));
     }
 
     fn reindex_node(&mut self, id: NodeId, old: Option<&Node>, new: Option<&Node>) {
@@ -231,6 +239,7 @@ impl State {
     pub(crate) fn drop_service(&mut self, name: &str) {
         if let Some(old) = self.tables.services.remove(name) {
             self.indexes.service(Some(&old), None);
+            self.retire_name(old.label(), None, old.tags.iter().cloned().collect());
             self.record_freed((old.ipv4, old.ipv6), (None, None), false);
             self.review_hosts(self.offering(name).map(|node| (name.to_owned(), node)).collect::<Vec<_>>());
         }

@@ -282,6 +282,25 @@ fn the_oldest_pending_login_makes_room_for_a_new_one() {
 }
 
 #[test]
+fn a_full_table_of_logins_drops_those_of_the_source_with_the_most() {
+    let (mut state, revision) = (State::default(), 1);
+    let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: FEATURE_LEVEL, ..Member::default() };
+    let found = Command::Found { cluster_id: "c".into(), member, settings: Settings::default(), secrets: vec![] };
+    state.apply(ApplyContext { at: Timestamp(1), revision: Revision(revision) }, found).unwrap();
+    let id = |number: u64| LoginId(format!("login{number}"));
+    for number in 1..=4_120u64 {
+        let key = std::array::from_fn(|at| number.to_be_bytes()[at % 8]);
+        // Another address, another machine at the flooding address, and the flood.
+        let (host, machine) = [(1, 1), (2, 2)].get(number as usize - 1).copied().unwrap_or((2, 3));
+        let (machine_key, source) = (tailcfg::MachineKey([machine; 32]), Some([192, 0, 2, host].into()));
+        let client = ClientRegistration { machine_key, node_key: tailcfg::NodeKey(key), source, ..Default::default() };
+        let context = ApplyContext { at: Timestamp(state.now().0 + 1), revision: Revision(revision + number) };
+        state.apply(context, Command::BeginLogin { client, id: id(number) }).unwrap();
+    }
+    assert_eq!([1, 2, 3, 4_120].map(|number| state.login(&id(number)).is_some()), [true, true, false, true]);
+}
+
+#[test]
 fn a_burst_of_jobs_leaves_few_keys_and_takes_no_freed_address() {
     let mut state = State::default();
     let apply = |state: &mut State, command| {

@@ -489,6 +489,17 @@ pub struct ActiveFault {
     pub lasts_ms: u64,
 }
 
+/// A log entry that the members have left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct SkippedEntry {
+    pub index: u64,
+    /// The name of its command, such as `set_policy`.
+    pub command: String,
+    /// Who proposed it.
+    pub by: String,
+}
+
 /// The status of the running or most recent disk verification.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

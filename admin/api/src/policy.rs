@@ -20,6 +20,49 @@ use crate::types::Moment;
 pub struct PolicyCheckReply {
     /// Warnings about parts of the policy that are valid but deprecated or have no effect.
     pub warnings: Vec<String>,
+    /// What the policy expands to with the current nodes and routes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<PolicySize>,
+}
+
+/// The estimated sizes of a policy, with their limits.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PolicySize {
+    /// The memory for the parsed policy, on each member.
+    pub policy: PolicyUsage,
+    /// The memory for the rules in the maps of all nodes, on each member.
+    pub all_maps: PolicyUsage,
+    /// The rules in the largest map of one node.
+    pub largest_map: PolicyUsage,
+    /// The name of a node that has that map. Empty without nodes.
+    pub largest_node: String,
+}
+
+/// One of the sizes of a policy.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PolicyUsage {
+    pub bytes: u64,
+    pub limit_bytes: u64,
+    /// The part of the policy that takes the most, such as `grants[3]`.
+    pub largest_part: String,
+}
+
+impl PolicySize {
+    pub fn of(size: policy::budget::PolicySize, name_of: impl FnOnce(u64) -> Option<String>) -> PolicySize {
+        let [policy, all_maps, largest_map] = [size.policy, size.all_maps, size.largest_map].map(|usage| PolicyUsage {
+            bytes: usage.bytes,
+            limit_bytes: usage.limit,
+            largest_part: usage.largest_part.unwrap_or_default(),
+        });
+        PolicySize {
+            policy,
+            all_maps,
+            largest_map,
+            largest_node: size.largest_node.and_then(name_of).unwrap_or_default(),
+        }
+    }
 }
 
 /// An explanation of whether a source can reach a destination.

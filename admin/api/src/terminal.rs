@@ -1,10 +1,6 @@
 //! Text of nodes and users, made safe for a terminal.
 
-/// Whether a character can move the cursor, start an escape sequence, end a line or reorder text (Unicode, UAX #9).
-pub fn is_control(c: char) -> bool {
-    c.is_control()
-        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
+pub use state_machine::is_control;
 
 /// A value as one line: line breaks and tabs become spaces, other control characters `?`. It never grows.
 pub fn clean_line(text: &str) -> String {

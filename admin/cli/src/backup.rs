@@ -1,6 +1,6 @@
 //! `snapshot`, `recover`, `recovery-key`: backups and recovery.
 //!
-//! Only `snapshot save`, `snapshot agent` and `recovery-key` call a member. Everything else works on files and buckets,
+//! Only `snapshot save`, `snapshot agent`, `recover skip-entry` and `recovery-key` call a member. Everything else works on files and buckets,
 //! on a machine where no member runs.
 
 mod agent;
@@ -134,6 +134,9 @@ pub struct RecoverArgs {
     /// Last log index that `recover plan` printed
     #[arg(long, value_name = "INDEX")]
     pub expect_last_log: Option<u64>,
+    /// Leave out the log entry with this index and all later ones
+    #[arg(long, value_name = "INDEX")]
+    pub before: Option<u64>,
     /// Accept the loss of writes that this member never received
     #[arg(long)]
     pub acknowledge_data_loss: bool,
@@ -156,7 +159,29 @@ pub enum RecoverCommand {
         /// Location of backups that may be newer: a directory or s3://bucket/prefix
         #[arg(long, value_name = "TARGET")]
         backup: Option<String>,
+        /// Leave out the log entry with this index and all later ones
+        #[arg(long, value_name = "INDEX")]
+        before: Option<u64>,
     },
+    /// Continue without a log entry that ends the members; needs a majority of them running, and no backup
+    #[command(after_help = "Example:\n  hsraft recover skip-entry 4711")]
+    SkipEntry {
+        /// Index of the entry, as shown by `status`
+        index: u64,
+    },
+}
+
+/// `recover skip-entry`.
+pub async fn skip_entry(index: u64, ctx: &CommandContext) -> Result<(), Problem> {
+    let entry: api::cluster::SkippedEntry =
+        ctx.client.post("/api/v1/cluster/skip-entry", json!({ "index": index })).await?;
+    ctx.output.show_native(&entry, || {
+        format!(
+            "Skipped log entry {index} ({} by {:?}); changes are accepted again. The same change would end the \
+             members again.\n",
+            entry.command, entry.by
+        )
+    })
 }
 
 /// What can be done with the recovery key.

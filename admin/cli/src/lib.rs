@@ -281,7 +281,7 @@ pub enum CliCommand {
     /// Manage the recovery key, which decrypts backups
     #[command(subcommand)]
     RecoveryKey(backup::RecoveryKeyCommand),
-    /// Recover when a majority of the members is permanently lost
+    /// Recover when a majority of the members is lost, or all end at one log entry
     #[command(
         after_help = "Example:\n  hsraft recover plan --survivor /var/lib/hsraft\n  hsraft recover --force-new-cluster --data-dir /var/lib/hsraft --expect-last-log 184223 --acknowledge-data-loss"
     )]
@@ -487,6 +487,9 @@ async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result
         CliCommand::Undrain(args) => cluster::drain(args, false, ctx).await,
         CliCommand::Health => return server::health(ctx).await,
         CliCommand::Verify(args) => return verify::run(args, ctx).await,
+        CliCommand::Recover(backup::RecoverArgs {
+            word: Some(backup::RecoverCommand::SkipEntry { index }), ..
+        }) => backup::skip_entry(index, ctx).await,
         CliCommand::RecoveryKey(command) => backup::recovery_key(command, ctx).await,
         CliCommand::Snapshot(backup::SnapshotCommand::Agent(_)) => return backup::agent_status(ctx).await,
         CliCommand::Cert(command) => certificates::cert(command, ctx).await,

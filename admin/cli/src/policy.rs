@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use api::{
     files,
-    policy::{AccessExplanation, PolicyCheckReply, PolicyImpact, forms::PolicySection, lines},
+    policy::{AccessExplanation, PolicyCheckReply, PolicyImpact, PolicySize, forms::PolicySection, lines},
     problem::{Problem, exit},
     types::{Policy as PolicyText, PolicyHistory, WithWarnings},
 };
@@ -254,6 +254,7 @@ async fn carry_out(word: PolicyCommand, ctx: &CommandContext) -> Result<(), Prob
             let checked: PolicyCheckReply =
                 ctx.client.post("/api/v1/cluster/policy/check", json!({ "policy": text })).await?;
             ctx.output.warn(&checked.warnings);
+            checked.size.iter().for_each(|size| ctx.output.notice(&size_text(size)));
             ctx.output.done("Policy is valid")
         }
         PolicyCommand::History => {
@@ -287,6 +288,26 @@ async fn carry_out(word: PolicyCommand, ctx: &CommandContext) -> Result<(), Prob
         PolicyCommand::TagOwners(args) => forms::lists(ctx, PolicySection::TagOwners, args).await,
         PolicyCommand::Grants(args) => forms::grants(ctx, args).await,
     }
+}
+
+fn size_text(size: &PolicySize) -> String {
+    let largest = match size.largest_node.as_str() {
+        "" => "rules in the largest map".to_owned(),
+        node => format!("rules in the largest map ({node})"),
+    };
+    let rows = [
+        ("memory for the policy", &size.policy),
+        ("memory for all maps", &size.all_maps),
+        (largest.as_str(), &size.largest_map),
+    ]
+    .map(|(what, usage)| {
+        let (bytes, limit) = (::policy::budget::shown(usage.bytes), ::policy::budget::shown(usage.limit_bytes));
+        match usage.largest_part.as_str() {
+            "" => format!("{what}: {bytes} of {limit}"),
+            part => format!("{what}: {bytes} of {limit}; most for {part}"),
+        }
+    });
+    api::terminal::clean_text(&rows.join("\n"))
 }
 
 /// Works without a member. Warnings about the new text are printed at the end.

@@ -206,6 +206,7 @@ fn accepted(text: &mut Converted, tailnet: &Tailnet, warnings: &mut Vec<String>)
             checked(&text.text).map_err(invalid)?
         }
     };
+    parsed.policy.check_size(tailnet.clone()).map_err(invalid)?;
     let absent = parsed.policy.absent(tailnet).into_iter().filter(|name| name.kind != UnmatchedKind::Tag);
     warnings.extend(parsed.warnings.iter().map(ToString::to_string).chain(absent.map(|name| name.to_string())));
     Ok(parsed.policy)

@@ -112,6 +112,9 @@ async fn run(api: Api, interface: Interface, credential: String, mut request: Re
         Err(AuthError::RateLimited(wait)) => return auth::too_many(wait),
         Err(AuthError::Forbidden(error)) => return error.into_response(),
     };
+    if let Err(error) = caller.take_over(&request) {
+        return error.into_response();
+    }
     if must_confirm_first(&api, &caller, request.method())
         && let Err(error) = confirm(&api, &caller, &mut request).await
     {

@@ -205,7 +205,7 @@ async fn only_a_preauthorized_key_approves() {
     assert_eq!(sample.ask("mia", "POST", "/api/v1/preauthkey", request).await.0, 403);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_have_quotas() {
     let sample = Sample::new().await;
     let mut statuses = Vec::new();
@@ -216,7 +216,7 @@ async fn members_have_quotas() {
         statuses.push(sample.ask("mia", "POST", &format!("/api/v1/node/7/rename/name{number}"), json!({})).await.0);
     }
     assert_eq!(statuses, [vec![200; 20], vec![429], vec![200; 30], vec![429]].concat());
-    sample.cluster.advance(Duration::from_secs(60));
+    tokio::time::advance(Duration::from_secs(60)).await;
     sample.done_by("mia", "POST", "/api/v1/node/7/rename/again", json!({})).await;
 }
 

@@ -197,6 +197,10 @@ impl Backend for Cluster {
         Box::pin(async move { Ok(Cluster::connect_to(self, address).await?) })
     }
 
+    fn skip_entry<'a>(&'a self, index: u64, by: &'a str) -> BoxFuture<'a, Result<raft::FailedEntry, BackendError>> {
+        Box::pin(async move { Ok(Cluster::skip_entry(self, index, by).await?) })
+    }
+
     fn compare_states(&self) -> BoxFuture<'_, Result<raft::StateComparison, BackendError>> {
         Box::pin(async move { Ok(Cluster::compare_states(self).await?) })
     }

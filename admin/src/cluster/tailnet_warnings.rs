@@ -1,6 +1,9 @@
 //! Warnings of `hsraft status` about users, nodes, relays, services and apps that do not work.
 
-use state_machine::{Feature, State};
+use std::collections::BTreeSet;
+
+use raft::ClientNotice;
+use state_machine::{Feature, NodeId, State, counted};
 
 use super::view::RaftView;
 use crate::{nodes::warnings::first_few, policies::warnings::inactive_connectors};
@@ -15,6 +18,7 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         )
     });
     duplicated
+        .chain(client_notices(state, raft_view))
         .chain(super::relay_hosts::warnings(state, raft_view.now))
         .chain(super::urls::warnings(state))
         .chain(
@@ -27,6 +31,31 @@ pub(super) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
         .chain(crate::lock::warnings(state))
         .chain(upkeep(state))
         .collect()
+}
+
+/// One line for a notice, however many members have it.
+fn client_notices(state: &State, raft_view: &RaftView) -> Vec<String> {
+    let notices = BTreeSet::from_iter(raft_view.reports().flat_map(|(_, report)| &report.client_notices));
+    let named = |id: &NodeId| state.node(*id).map(|node| format!("node {id} ({})", node.given_name));
+    let line = |notice: &ClientNotice| match notice {
+        ClientNotice::Reconnects { node } => Some(format!(
+            "{} reconnects just after each first map, so it may not be able to read it, and then keeps its old peers \
+             and rules; check the tailscaled log on the node, and update its client",
+            named(node)?
+        )),
+        ClientNotice::RulesOmitted { node, rule, nodes } => Some(format!(
+            "the rules for {}{} exceed the limit of a map, so {rule} and possibly later rules are left out, and what \
+             they allow is blocked; see the sizes with: hsraft policy get | hsraft policy check -",
+            named(node)?,
+            if *nodes > 1 { format!(" and {}", counted(nodes - 1, "other node")) } else { String::new() }
+        )),
+        ClientNotice::Throttled { source, activity } => Some(format!(
+            "{source} exceeds the limit for {activity}, and is being throttled; if you do not know why, block the \
+             address, expire the key or delete the node"
+        )),
+        ClientNotice::Unknown => None,
+    };
+    notices.into_iter().filter_map(line).map(|line| api::terminal::clean_line(&line)).collect()
 }
 
 /// What clients cannot use now.

@@ -1,11 +1,13 @@
-//! Compares the states of all members, and verifies the checksums of this member's disk.
+//! Compares the states of all members, verifies the checksums of this member's disk, and skips an entry that fails.
 
 use api::{
     Empty,
-    cluster::{MemberStateHash, ScrubReport, ScrubStatus, StateComparisonReply},
+    cluster::{MemberStateHash, ScrubReport, ScrubStatus, SkippedEntry, StateComparisonReply},
 };
 use axum::{Extension, Json as Reply};
 use raft::{StateAgreement, StateComparison};
+use schemars::JsonSchema;
+use serde::Deserialize;
 use state_machine::State;
 
 use crate::{
@@ -47,6 +49,23 @@ pub(crate) async fn compare(
     tracing::info!(by = caller.by, "comparing states");
     let comparison = api.backend.compare_states().await?;
     Ok(Reply(compared(&api.backend.latest(), &comparison)))
+}
+
+/// The log entry to skip.
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct SkipEntryRequest {
+    /// As `hsraft status` shows it.
+    index: u64,
+}
+
+/// `POST /cluster/skip-entry`. No key can be confirmed while the members wait, so it works only on the socket.
+pub(crate) async fn skip_entry(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Json(SkipEntryRequest { index }): Json<SkipEntryRequest>,
+) -> Result<Reply<SkippedEntry>, ApiError> {
+    let raft::FailedEntry { index, command, by } = api.backend.skip_entry(index, &caller.by).await?;
+    Ok(Reply(SkippedEntry { index, command, by }))
 }
 
 /// `POST /cluster/scrub`: begins to read the disk of the member that answers, unless it is being read.

@@ -441,7 +441,8 @@ fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict
         return Verdict {
             verdict: ClusterVerdict::NoQuorum,
             can_lose: None,
-            findings: [vec![no_quorum], diagnosis::own_findings(state, raft_view)].concat(),
+            findings: [vec![no_quorum], failed_entries(state, raft_view), diagnosis::own_findings(state, raft_view)]
+                .concat(),
         };
     }
     let halted = raft_view.halted.as_ref().map(|why| {
@@ -451,13 +452,13 @@ fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict
         );
         diagnosis::of_cluster(Cause::Halted, text)
     });
+    let halted = failed_entries(state, raft_view).into_iter().chain(halted);
     let slow = (raft_view.quorum == Quorum::Slow).then(|| {
         let text = "writes are delayed while a large entry or a snapshot is sent over a slow link; the transfer is \
                     making progress";
         diagnosis::of_cluster(Cause::SlowTransfer, text.to_owned())
     });
-    let findings: Vec<Finding> =
-        halted.into_iter().chain(slow).chain(diagnosis::findings(state, raft_view, members)).collect();
+    let findings: Vec<Finding> = halted.chain(slow).chain(diagnosis::findings(state, raft_view, members)).collect();
     let takes_entries = |id: &MemberId| {
         let is_stuck =
             |contact: &MemberContact| contact.stalled || contact.disk_space.is_some_and(|disk| disk.exhausted);
@@ -472,6 +473,19 @@ fn judge(state: &State, raft_view: &RaftView, members: &[MemberInfo]) -> Verdict
         can_lose: raft_view.is_fresh().then(|| failures_tolerated(&usable, raft_view.voters.len() / 2 + 1, reach)),
         findings,
     }
+}
+
+/// One finding for each entry at which members wait.
+fn failed_entries(state: &State, raft_view: &RaftView) -> Vec<Finding> {
+    let mut waiting = BTreeMap::new();
+    for (id, entry) in raft_view.reports().filter_map(|(id, report)| Some((id, report.failed_entry.as_ref()?))) {
+        waiting.entry(entry.index).or_insert((entry, BTreeSet::new())).1.insert(name_of(state, id));
+    }
+    let finding = |(entry, names): (&raft::FailedEntry, BTreeSet<String>)| {
+        let advice = entry.advice(&Vec::from_iter(names).join(", "));
+        diagnosis::of_cluster(Cause::Halted, format!("{advice} [{}]", codes::ENTRY_FAILED))
+    };
+    waiting.into_values().map(finding).collect()
 }
 
 fn summary(state: &State, raft_view: &RaftView, verdict: &Verdict) -> ClusterSummary {

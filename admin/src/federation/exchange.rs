@@ -12,7 +12,6 @@ use axum::{
 use schemars::JsonSchema;
 use serde::{Deserialize, de::IgnoredAny};
 use state_machine::{ApiKey, Federation, State};
-use tokio::time::Instant;
 
 use super::{
     Workload,
@@ -25,6 +24,7 @@ use crate::{
     access::Rights,
     auth,
     keys::oauth::{self, TokenError, TokenReply},
+    limits::{Source, throttle::Activity},
     openapi::{Input, Signature},
     request::{RemoteAddress, Shared, from_pairs, refuse_query},
     status::ApiError,
@@ -126,11 +126,7 @@ fn find(state: &State, client_id: &str) -> Option<Arc<ApiKey>> {
 }
 
 async fn confirm(api: &Api, from: Option<IpAddr>) -> Option<Arc<State>> {
-    let throttle = &api.federation.confirmations;
-    if throttle.wait(from, Instant::now()).is_some() {
-        return None;
-    }
-    throttle.failed(from, Instant::now());
+    api.options.limits.throttle.try_pass(Activity::RefusedIdToken, Source::address(from)).ok()?;
     api.confirm_soon().await
 }
 

@@ -17,7 +17,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// The service.
 pub fn service(api: Api) -> HealthServer<Wellness> {
-    HealthServer::new(Wellness(api))
+    // Its buffer is allocated at the length that a message claims.
+    HealthServer::new(Wellness(api)).max_decoding_message_size(1 << 10)
 }
 
 /// Answers probes.

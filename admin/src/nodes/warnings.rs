@@ -29,9 +29,14 @@ const FLAGS: [(&str, &str); 3] = [
     ),
 ];
 
-/// The meaning of a flag; unknown flags stay as they are.
-fn in_words(flag: &str) -> &str {
-    FLAGS.iter().find(|(known, _)| *known == flag).map_or(flag, |(_, words)| words)
+/// The meaning of a flag; unknown flags are quoted.
+fn in_words(flag: &str) -> String {
+    FLAGS.iter().find(|(known, _)| *known == flag).map_or_else(|| quoted(flag), |(_, words)| (*words).to_owned())
+}
+
+/// A node can say anything, so its text must not look like the server's advice, and cannot end its own quotation.
+fn quoted(text: &str) -> String {
+    format!("the client reports: \"{}\"", api::terminal::clean_line(text).replace('"', "'"))
 }
 
 /// A sentence each.
@@ -42,13 +47,8 @@ pub fn of(state: &State, node: &Node) -> Vec<String> {
 pub(super) fn without_lock(state: &State, node: &Node) -> Vec<String> {
     // Everything with a flag is also in the client's own list of warnings.
     let is_new = |name: &str| !node.debug_flags.contains(&format!("warn-{name}"));
-    let health = node.health.iter().filter(|(name, _)| is_new(name)).map(|(_, text)| text.clone());
-    node.debug_flags
-        .iter()
-        .map(|flag| in_words(flag).to_owned())
-        .chain(health)
-        .chain(found_by_server(state, node))
-        .collect()
+    let health = node.health.iter().filter(|(name, _)| is_new(name)).map(|(_, text)| quoted(text));
+    node.debug_flags.iter().map(|flag| in_words(flag)).chain(health).chain(found_by_server(state, node)).collect()
 }
 
 fn found_by_server(state: &State, node: &Node) -> Vec<String> {
@@ -165,11 +165,15 @@ mod tests {
         let text = |text: &str| text.to_owned();
         let node = Node {
             debug_flags: [text("warn-ip-forwarding-off"), text("warn-new")].into(),
-            health: [(text("ip-forwarding-off"), text("Subnet routing is off")), (text("dns"), text("DNS is slow"))]
-                .into(),
+            health: [
+                (text("ip-forwarding-off"), text("Subnet routing is off")),
+                (text("dns"), text("DNS is \"slow\"")),
+            ]
+            .into(),
             ..Node::default()
         };
-        assert_eq!(of(&State::default(), &node), [FLAGS[0].1, "warn-new", "DNS is slow"]);
+        let quoted = ["the client reports: \"warn-new\"", "the client reports: \"DNS is 'slow'\""];
+        assert_eq!(of(&State::default(), &node), [FLAGS[0].1, quoted[0], quoted[1]]);
     }
 
     #[test]

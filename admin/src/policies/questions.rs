@@ -31,7 +31,7 @@ mod why;
 
 use api::{
     policy::{
-        AccessExplanation, PolicyCheckReply, PolicyImpact,
+        AccessExplanation, PolicyCheckReply, PolicyImpact, PolicySize,
         review::{AccessMatrix, AccessReview},
     },
     types::{Policy, WithWarnings},
@@ -43,7 +43,7 @@ use axum::{
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, State};
+use state_machine::{Command, NodeId, State};
 
 use self::reach::NodeReach;
 pub(crate) use self::{
@@ -77,8 +77,12 @@ pub(crate) async fn check(
     Json(request): PolicyJson<PolicyRequest>,
 ) -> Result<Reply<PolicyCheckReply>, ApiError> {
     let state = api.current().await?;
-    let warnings = SHORT.run(|| v1::judge(&request.policy, &state).map(|it| policy_warnings(&it, &state))).await?;
-    Ok(Reply(PolicyCheckReply { warnings }))
+    let check = || {
+        let (parsed, size) = v1::judge_with_size(&request.policy, &state)?;
+        let size = PolicySize::of(size, |id| state.node(NodeId(id)).map(|node| node.given_name.clone()));
+        Ok(Reply(PolicyCheckReply { warnings: policy_warnings(&parsed, &state), size: Some(size) }))
+    };
+    SHORT.run(check).await
 }
 
 /// Errors of the current policy, for the cluster status.
@@ -195,11 +199,9 @@ async fn under<T>(
 ) -> Result<T, ApiError> {
     LONG.run(|| {
         let Some(text) = draft else { return answer(state).map_err(ApiError::invalid) };
-        match state.preview(Command::SetPolicy { text: text.as_str().into(), author: "draft".into() }) {
-            Ok(state) => answer(&state).map_err(ApiError::invalid),
-            // The same checks, with hints.
-            Err(refusal) => v1::judge(&text, state).and(Err(refusal.into())),
-        }
+        v1::judge(&text, state)?;
+        let state = state.preview(Command::SetPolicy { text: text.into(), author: "draft".into() })?;
+        answer(&state).map_err(ApiError::invalid)
     })
     .await
 }
@@ -212,6 +214,15 @@ pub(crate) async fn impact(
     let state = api.current().await?;
     SHORT.run(|| v1::judge(&request.policy, &state)).await?;
     compare(&state, &request.policy).await.map(Reply).map_err(ApiError::invalid)
+}
+
+/// Why a policy from a file must not be proposed: it is invalid, or exceeds the budget.
+pub async fn check_policy_file(state: &State, text: &str) -> Option<String> {
+    let check = || match policy::Policy::parse(text) {
+        Ok(parsed) => parsed.policy.check_size(state.inventory()).err(),
+        Err(error) => Some(error),
+    };
+    SHORT.run(check).await.map(|error| error.to_string())
 }
 
 /// How many nodes could no longer reach something under this policy; none if there is too much to compare.
@@ -250,7 +261,7 @@ pub(crate) async fn rollback(
         .get(&number)
         .ok_or_else(|| ApiError::not_found(format!("policy {number} not found; see: hsraft policy history")))?;
     v1::refuse_in_file_mode(&api)?;
-    let mut warnings = policy_warnings(&v1::judge(&version.text, &state)?, &state);
+    let mut warnings = SHORT.run(|| v1::judge(&version.text, &state).map(|it| policy_warnings(&it, &state))).await?;
     let author = format!("{} (back to {number})", caller.by);
     // "The one before" is another version once somebody else has set a policy.
     let over = state.policy().map(|current| current.number).filter(|_| request.number.is_none());

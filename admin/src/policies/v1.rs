@@ -1,6 +1,6 @@
 //! `/api/v1/policy`: the current policy and its earlier versions.
 
-use ::policy::{ParsedPolicy, PolicyEdition};
+use ::policy::{ParsedPolicy, PolicyEdition, budget::PolicySize};
 use api::{
     Empty,
     types::{Policy, PolicyHistory, PolicyVersion, WithWarnings},
@@ -14,7 +14,7 @@ use crate::{
     Api,
     auth::Caller,
     nodes::warnings::outlived_approvals,
-    policies::warnings::policy_warnings,
+    policies::{offload::SHORT, warnings::policy_warnings},
     request::{Json, PolicyJson, Query, Shared, StrictPolicyJson},
     status::ApiError,
 };
@@ -91,7 +91,7 @@ pub(crate) async fn check(
     Json(request): PolicyJson<SetPolicyRequest>,
 ) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
     let state = api.current().await?;
-    let warnings = policy_warnings(&judge(&request.policy, &state)?, &state);
+    let warnings = SHORT.run(|| judge(&request.policy, &state).map(|it| policy_warnings(&it, &state))).await?;
     Ok(Reply(WithWarnings { reply: Empty {}, warnings }))
 }
 
@@ -103,6 +103,10 @@ const ALLOW_ALL: &str = r#"{"acls": [{"action": "accept", "src": ["*"], "dst": [
 ///
 /// Until an upgrade is finished the log judges as the older program did; then both have to agree.
 pub(crate) fn judge(text: &str, state: &State) -> Result<ParsedPolicy, ApiError> {
+    judge_with_size(text, state).map(|(parsed, _)| parsed)
+}
+
+pub(crate) fn judge_with_size(text: &str, state: &State) -> Result<(ParsedPolicy, PolicySize), ApiError> {
     if text.trim().is_empty() {
         return Err(ApiError::invalid(format!(
             "parsing policy from bytes: the policy is empty; to allow everything: {ALLOW_ALL}"
@@ -110,14 +114,15 @@ pub(crate) fn judge(text: &str, state: &State) -> Result<ParsedPolicy, ApiError>
     }
     let rejected = |error: &dyn std::fmt::Display| ApiError::invalid(format!("parsing policy from bytes: {error}"));
     let parsed = ::policy::Policy::parse(text).map_err(|error| rejected(&error))?;
-    let tailnet = state.inventory_to_check(&parsed.policy);
+    let tailnet = state.inventory();
+    let size = parsed.policy.check_size(tailnet.clone()).map_err(|error| rejected(&error))?;
     parsed.policy.check(&tailnet).map_err(|error| rejected(&error))?;
     let edition = state.policy_edition();
     if edition < PolicyEdition::default() {
         let taken = ::policy::Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(&tailnet));
         taken.map_err(|error| ApiError::invalid(format!("{error}; it becomes valid after hsraft upgrade finalize")))?;
     }
-    Ok(parsed)
+    Ok((parsed, size))
 }
 
 /// The text begins as Headscale's does.

@@ -16,6 +16,7 @@ use state_machine::{Command, ObjectKind, Refusal, State};
 
 use super::{
     document::PolicyDocument,
+    offload::SHORT,
     v1::{judge, refuse_in_file_mode},
     warnings::policy_warnings,
 };
@@ -139,7 +140,8 @@ pub(super) async fn replace(
         Some(DEFAULT_ETAG) => text(&state) == DEFAULT_POLICY,
         Some(tag) => tag == etag(text(&state)) || tag == etag_of_bytes(text(&state)),
     };
-    let parsed = fits.then(|| judge(requested, &state)).transpose()?;
+    let judged = || judge(requested, &state).map(|parsed| policy_warnings(&parsed, &state));
+    let warnings = if fits { SHORT.run(judged).await? } else { Vec::new() };
     if !fits && caller.may_skip_log() {
         return Err(Refusal::Changed { what: ObjectKind::Policy }.into());
     }
@@ -152,7 +154,7 @@ pub(super) async fn replace(
         None => Command::SetPolicy { text, author },
     };
     api.propose(caller, command).await?;
-    Ok(parsed.map(|parsed| policy_warnings(&parsed, &state)).unwrap_or_default())
+    Ok(warnings)
 }
 
 /// The result of a validation. Empty if the policy is valid.
@@ -178,9 +180,9 @@ pub async fn validate(
         Some(tests) => {
             let mut now = hujson::parse(text(&state)).map_err(|error| ApiError::internal(error.to_string()))?;
             now["tests"] = tests;
-            judge(&now.to_string(), &state)
+            SHORT.run(|| judge(&now.to_string(), &state)).await
         }
-        None => judge(&request, &state),
+        None => SHORT.run(|| judge(&request, &state)).await,
     };
     let invalid = |error: ApiError| Validation {
         message: Some(error.message().to_owned()),

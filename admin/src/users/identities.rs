@@ -1,12 +1,15 @@
 //! `/api/v1/cluster/users`: linking, merging and offboarding users. Each has a dry run with the same reply.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use api::identities::{UserChange, UserChanges};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, State, User, UserId, access, provider_id};
+use state_machine::{Command, Node, State, User, UserId, access, provider_id};
 
 use super::find;
 use crate::{
@@ -147,6 +150,7 @@ async fn change(
     });
     let mut warnings = new_policy_warnings(&before, &after);
     warnings.extend(moved_nodes(&before, &after));
+    warnings.extend(crate::lock::trusted_keys_of(&after, &losing_access(&before, &after)));
     Ok(Reply(UserChanges { users: users.filter(|user| !user.changes.is_empty()).collect(), warnings }))
 }
 
@@ -173,6 +177,23 @@ fn differences(before: &State, after: &State, old: &User, ended_keys: &BTreeMap<
     lines.extend(new.groups.difference(&old.groups).map(|group| format!("joins oidc:{group}")));
     lines.extend(ended_keys.get(&old.id).map(|count| format!("sessions and API keys that end: {count}")));
     lines
+}
+
+/// The users who lose a role, a group, their identity, or the use of a node.
+fn losing_access(before: &State, after: &State) -> BTreeSet<UserId> {
+    let loses = |old: &User, new: &User| {
+        let has_lost_node = |node: &Arc<Node>| after.active_node(node.id).is_err();
+        (old.role != new.role && !old.role.is_member())
+            || !old.groups.is_subset(&new.groups)
+            || (new.provider_id.is_empty() && !old.provider_id.is_empty())
+            || before.nodes_of_user(old.id).filter(|node| before.active_node(node.id).is_ok()).any(has_lost_node)
+    };
+    before
+        .users()
+        .values()
+        .filter(|old| after.user(old.id).is_some_and(|new| loses(old, new)))
+        .map(|it| it.id)
+        .collect()
 }
 
 fn moved_nodes(before: &State, after: &State) -> Vec<String> {

@@ -6,7 +6,7 @@ use api::types::{OneUser, SuspendedUser, WithWarnings};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, Delegation, Node, PreAuthKeyId};
+use state_machine::{Command, Delegation, Node, PreAuthKeyId, Role};
 
 use crate::{
     Api,
@@ -76,6 +76,9 @@ pub(crate) async fn set_role(
             node.origin.users.contains(&user.id) && (node.is_tagged() || node.user != Some(user.id))
         }));
     }
+    if role != user.role && !matches!(role, Role::Owner | Role::Admin) {
+        warnings.extend(crate::lock::trusted_keys_of(&after, &[user.id].into()));
+    }
     let Reply(reply) = users::reply(&after, user.id)?;
     Ok(Reply(WithWarnings { reply, warnings }))
 }
@@ -99,7 +102,7 @@ pub(crate) async fn suspend(
     api.propose(&caller, Command::SuspendUser { user: id }).await?;
     let state = api.written().with_origins();
     let mut program_keys = program_keys(&state, |origin, of| origin.users.contains(&id) && of != Some(id));
-    let mut warnings = Vec::new();
+    let mut warnings = crate::lock::trusted_keys_of(&state, &[id].into());
     for key in program_keys.iter_mut().filter(|_| request.expire_keys) {
         let command = match key.kind == PRE_AUTH_KEY {
             true => Command::ExpirePreAuthKey { id: PreAuthKeyId(key.id) },

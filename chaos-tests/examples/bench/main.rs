@@ -3,6 +3,7 @@
 //! `make bench` runs `failover`, `capacity`, `load`, `services` and `relay`. They start real members, and need the `hsraft`
 //! program (the development build, or the one that HSRAFT_BIN names).
 
+mod abuse;
 mod access;
 mod ageing;
 mod background;
@@ -56,6 +57,9 @@ enum Benchmark {
     /// Clients and CI jobs for the network scenarios.
     #[command(hide = true)]
     Background(background::Arguments),
+    /// Strangers and nodes that misbehave, for the network scenarios.
+    #[command(hide = true)]
+    Abuse(abuse::Arguments),
 }
 
 fn main() -> Result<()> {
@@ -80,6 +84,7 @@ fn run(what: Benchmark, runtime: &tokio::runtime::Runtime) -> Result<()> {
         Benchmark::Ageing(arguments) => one_thread()?.block_on(ageing::run(arguments)),
         Benchmark::Placement(arguments) => one_thread()?.block_on(placement::run(arguments)),
         Benchmark::Background(arguments) => one_thread()?.block_on(background::run(arguments)),
+        Benchmark::Abuse(arguments) => one_thread()?.block_on(abuse::run(arguments)),
         Benchmark::Handover(arguments) => runtime.block_on(handover::run(arguments)),
     }
 }

@@ -154,6 +154,7 @@ impl Disk for SimDisk {
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.writable()?;
         self.files.lock().expect("no panic while locked").remove(path);
+        self.older_notes.lock().expect("no panic while locked").remove(path);
         Ok(())
     }
 

@@ -18,7 +18,8 @@
 //! | [`offered_services`] | the same for the services that a node offers |
 //! | [`live_questions`] | the same for the pings and questions of `hsraft diagnose` |
 //! | [`host_loss`] | notices at once that a service host was stopped |
-//! | [`route_pacing`] | limits how often an app connector's routes are written |
+//! | [`proposals`] | the way into the log for what clients ask for, with its throttle |
+//! | [`client_notices`] | tells `hsraft status` who is throttled or cannot use its map |
 //! | [`relay_hosts`] | `/machine/relay/…`: admits relay hosts, and sends them the keys of the nodes |
 //! | [`lock`] | `/machine/tka/…`: tailnet lock |
 //! | [`login_url`] | which of the server's URLs a node uses |
@@ -32,6 +33,7 @@
 pub mod atlas;
 pub mod body;
 mod c2n;
+pub(crate) mod client_notices;
 pub mod connection;
 pub(crate) mod delivery;
 pub(crate) mod draining;
@@ -51,13 +53,13 @@ pub mod noise;
 pub mod offered_services;
 pub(crate) mod placement;
 pub(crate) mod presence;
+pub(crate) mod proposals;
 pub mod redial;
 mod refused_keys;
 pub mod register;
 pub(crate) mod relay_hosts;
 pub mod reports;
 pub mod rounds;
-mod route_pacing;
 pub(crate) mod router_probes;
 mod session;
 mod set_dns;
@@ -71,6 +73,8 @@ use std::{
     time::Duration,
 };
 
+use admin::limits::{Limits, Source, body::BodyLimit};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use h2::RecvStream;
 use http::{Method, Request, StatusCode};
@@ -118,11 +122,9 @@ pub struct Control {
     /// The URLs that this member was started for.
     urls: Vec<String>,
     net: Arc<dyn world::Net>,
-    relay_reports: relay_hosts::ReportLimiter,
+    /// What each address, node and key may take from this member.
+    pub callers: Arc<Limits>,
     open_questions: live_questions::OpenQuestions,
-    route_pacing: route_pacing::RoutePacing,
-    /// When a disablement secret of tailnet lock may be checked again.
-    next_disablement: tokio::sync::Mutex<tokio::time::Instant>,
     pub(crate) proxies: Arc<TrustedProxies>,
     refused_keys: refused_keys::RefusedPreAuthKeys,
     /// Cancelled when the member shuts down.
@@ -181,6 +183,22 @@ pub struct NoisePeer {
     pub link: ClientLink,
 }
 
+impl NoisePeer {
+    /// The machine is a node's: its connection no longer counts for its address.
+    fn authenticated(&self) {
+        self.slot.proved_by(self.machine_key);
+    }
+
+    fn address(&self) -> Source {
+        Source::address(Some(self.source))
+    }
+
+    /// The node as the audit log names it.
+    fn actor(&self, node: state_machine::NodeId) -> String {
+        format!("node {node} from {}", self.source.to_canonical())
+    }
+}
+
 impl Control {
     /// Moves the current clients to other members, spread over some seconds.
     pub fn send_away(&self) {
@@ -219,11 +237,9 @@ impl Control {
             metrics: parts.metrics,
             has_probes: parts.has_probes,
             urls: parts.urls,
-            relay_reports: relay_hosts::ReportLimiter::default(),
+            callers: Arc::default(),
             open_questions: live_questions::OpenQuestions::default(),
             net: parts.net,
-            route_pacing: route_pacing::RoutePacing::default(),
-            next_disablement: tokio::time::Instant::now().into(),
             proxies: Arc::new(TrustedProxies::new(parts.trusted_proxies)),
             refused_keys: refused_keys::RefusedPreAuthKeys::default(),
             name: parts.name,
@@ -255,28 +271,54 @@ impl Control {
     /// Answers one request inside Noise.
     pub async fn answer(self: Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
         let (machine_key, link) = (peer.machine_key, peer.link.clone());
-        let (path, method) = (request.uri().path().to_owned(), request.method().clone());
-        let (label, answer): (_, BoxFuture<'_, _>) = match (method, path.as_str()) {
-            (Method::POST, "/machine/register") => ("register", Box::pin(register::answer(&self, peer, request))),
-            (Method::GET, path) if path.starts_with("/machine/ssh/action/") => {
-                ("ssh", Box::pin(ssh::answer(&self, peer, request)))
-            }
-            (Method::POST, "/machine/map") => ("map", Box::pin(map::answer(&self, peer, request))),
-            (Method::POST, "/machine/set-dns") => ("set-dns", Box::pin(set_dns::answer(&self, peer, request))),
-            (Method::POST, path) if path.starts_with("/machine/relay/") => {
-                ("relay", Box::pin(relay_hosts::answer(&self, peer, path, request)))
-            }
-            (Method::GET, path) if path.starts_with(lock::PREFIX) => {
-                ("lock", Box::pin(lock::answer(&self, peer, path, request)))
-            }
-            (method, path) => ("other", Box::pin(misc::answer(&self, peer, method, path, request))),
-        };
+        let path = request.uri().path().to_owned();
+        let route = Route::of(request.method(), &path);
+        let answer = Box::pin(async {
+            let node = self.cluster.latest().nodes_of_machine(&machine_key).first().map(|node| Source::Node(node.id));
+            let limit = self.body_limit(route, &path, node.is_some());
+            // Also where no body is expected: clients may take an early response for a broken stream.
+            let source = node.unwrap_or_else(|| peer.address());
+            let (request, _meter) = match body::read(&self.callers, source, limit, request.map(body::Http2Body)).await {
+                Ok(read) => read,
+                Err(refusal) => return refusal,
+            };
+            self.handler(route, peer, &path, request).await
+        });
         let has_stream =
             || self.cluster.latest().nodes_of_machine(&machine_key).iter().any(|node| self.streams.has(node.id));
         let answer = self.isolation.answer_or_send_away(&link, has_stream, answer).await;
-        self.metrics.requests.with_label_values(&[label, answer.status().as_str()]).inc();
+        self.metrics.requests.with_label_values(&[route.label(), answer.status().as_str()]).inc();
         tracing::debug!(machine = ?machine_key, path, status = answer.status().as_u16(), "answered");
         answer
+    }
+
+    fn handler<'a>(
+        self: &'a Arc<Control>,
+        route: Route,
+        peer: NoisePeer,
+        path: &'a str,
+        request: Request<Bytes>,
+    ) -> BoxFuture<'a, ControlResponse> {
+        match route {
+            Route::Register => Box::pin(register::answer(self, peer, request)),
+            Route::Ssh => Box::pin(ssh::answer(self, peer, request)),
+            Route::Map => Box::pin(map::answer(self, peer, request)),
+            Route::SetDns => Box::pin(set_dns::answer(self, peer, request)),
+            Route::Relay => Box::pin(relay_hosts::answer(self, peer, path, request)),
+            Route::Lock => Box::pin(lock::answer(self, peer, path, request)),
+            Route::Other => Box::pin(misc::answer(self, peer, path, request)),
+        }
+    }
+
+    /// A machine that registers, or that this member does not know yet, may have as many routes as a node.
+    fn body_limit(&self, route: Route, path: &str, is_node: bool) -> BodyLimit {
+        let time = self.limits.handshake;
+        match route {
+            Route::Lock if is_node && path.ends_with("/init/finish") => lock::INIT_LIMIT,
+            Route::Register | Route::Map => BodyLimit { bytes: self.limits.body_bytes_max, time },
+            Route::Lock | Route::Other if is_node => BodyLimit { bytes: self.limits.body_bytes_max, time },
+            _ => BodyLimit { time, ..BodyLimit::STRANGER },
+        }
     }
 
     /// The wall clock.
@@ -297,10 +339,44 @@ impl Control {
         }
         self.cluster.confirm().await.unwrap_or(state)
     }
+}
 
-    /// A whole body within the limits.
-    async fn read_body(&self, request: Request<RecvStream>) -> Result<bytes::Bytes, ControlResponse> {
-        body::read(request, (self.limits.body_bytes_max, self.limits.handshake)).await
+/// The kinds of requests inside Noise.
+#[derive(Clone, Copy)]
+enum Route {
+    Register,
+    Ssh,
+    Map,
+    SetDns,
+    Relay,
+    Lock,
+    Other,
+}
+
+impl Route {
+    fn of(method: &Method, path: &str) -> Route {
+        match (method, path) {
+            (&Method::POST, "/machine/register") => Route::Register,
+            (&Method::GET, path) if path.starts_with("/machine/ssh/action/") => Route::Ssh,
+            (&Method::POST, "/machine/map") => Route::Map,
+            (&Method::POST, "/machine/set-dns") => Route::SetDns,
+            (&Method::POST, path) if path.starts_with("/machine/relay/") => Route::Relay,
+            (&Method::GET, path) if path.starts_with(lock::PREFIX) => Route::Lock,
+            _ => Route::Other,
+        }
+    }
+
+    /// In the metrics.
+    fn label(self) -> &'static str {
+        match self {
+            Route::Register => "register",
+            Route::Ssh => "ssh",
+            Route::Map => "map",
+            Route::SetDns => "set-dns",
+            Route::Relay => "relay",
+            Route::Lock => "lock",
+            Route::Other => "other",
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use std::{
     sync::Arc,
 };
 
+use admin::limits::{Source, body::BodyLimit};
 use axum::{body::Body as AnyBody, extract::ConnectInfo};
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::{body::Incoming, service::service_fn};
@@ -65,7 +66,7 @@ async fn route(
         (&Method::GET, "/key") => with_origin(key::answer(request.uri().query(), services.control.public_key())),
         (_, "/ts2021") => serve_control(services, request, from.ip(), slot, is_tls).await,
         (_, "/derp") if services.relay.is_some() => serve_relay(services, request, from),
-        (&Method::POST, "/verify") => verify(&services.control, request).await,
+        (&Method::POST, "/verify") => verify(&services.control, request, from).await,
         (&Method::GET, path) if path.starts_with(challenge::WELL_KNOWN) => {
             challenge::answer(&services.control.cluster, &request)
         }
@@ -148,15 +149,12 @@ async fn api(services: &ClientServices, mut request: Request<Incoming>, from: So
 }
 
 /// Whether a key may use a relay. Relays outside of this cluster ask this.
-async fn verify(control: &Control, request: Request<Incoming>) -> ControlResponse {
-    use http_body_util::{BodyExt, LengthLimitError, Limited};
-    let body = Limited::new(request.into_body(), VERIFY_BYTES_MAX).collect();
-    let body = match tokio::time::timeout(control.limits.handshake, body).await {
-        Ok(Ok(body)) => body.to_bytes(),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => {
-            return error_response(StatusCode::PAYLOAD_TOO_LARGE, &codes::TOO_LARGE, "request body too long");
-        }
-        _ => return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "request body incomplete"),
+async fn verify(control: &Control, request: Request<Incoming>, from: SocketAddr) -> ControlResponse {
+    let source = Source::address(Some(control.proxies.client_of(from.ip(), &request)));
+    let limit = BodyLimit { bytes: VERIFY_BYTES_MAX, time: control.limits.handshake };
+    let body = match crate::control::body::read(&control.callers, source, limit, request).await {
+        Ok((request, _)) => request.into_body(),
+        Err(refusal) => return refusal,
     };
     match from_client_json::<DerpAdmitClientRequest>(&body) {
         Ok(asked) => {

@@ -164,7 +164,10 @@ impl SettingsSync {
         for (command, _) in &plan.commands {
             describe(state, command, &mut report);
             if let Command::ReplacePolicy { text, .. } = command {
-                report.cut_off_nodes = admin::nodes_losing_access(state, text).await;
+                match admin::check_policy_file(state, text).await {
+                    Some(why) => report.not_applied.push(format!("{POLICY}: {why}")),
+                    None => report.cut_off_nodes = admin::nodes_losing_access(state, text).await,
+                }
             }
         }
         report
@@ -216,6 +219,12 @@ impl SettingsSync {
                 return Some(plan.listed);
             }
             for (command, names) in plan.commands {
+                if let Command::ReplacePolicy { text, .. } = &command
+                    && let Some(why) = admin::check_policy_file(&state, text).await
+                {
+                    edits.refuse(&names, &why);
+                    continue;
+                }
                 match self.cluster.propose(&self.author, command.clone()).await.map(|applied| applied.answer) {
                     Ok(Ok(_)) => {
                         let keys = Vec::from_iter(BTreeSet::from_iter(names.iter().map(|name| key_of(name))));

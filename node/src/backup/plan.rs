@@ -48,6 +48,13 @@ pub fn loss(found: &[&SurvivingMember], archived: Option<&BackupReach>) -> Strin
         false => String::new(),
     };
     let kept = format!("kept: everything up to log index {last} (term {term}){tail}");
+    if !best.left_out.is_empty() {
+        let (from, to) = (best.left_out.start(), best.left_out.end());
+        return format!(
+            "{kept}\nlost: entries {from} to {to}, and later ones that only other members have; they were acknowledged \
+             only if a member has applied entry {from}"
+        );
+    }
     if lost_voters < best.quorum() {
         return format!(
             "{kept}\nlost: no acknowledged write. {lost_voters} of {} voters are missing, fewer than the {} needed to \
@@ -115,10 +122,16 @@ async fn look_at_backups(
 }
 
 /// `recover plan`.
-pub async fn plan(folders: &[PathBuf], backup: Option<&str>, output: &Output, world: &World) -> Result<i32, Problem> {
+pub async fn plan(
+    folders: &[PathBuf],
+    backup: Option<&str>,
+    before: Option<u64>,
+    output: &Output,
+    world: &World,
+) -> Result<i32, Problem> {
     let mut found = Vec::new();
     for folder in folders {
-        match raft::backup::inspect_folder(folder, None, world).await {
+        match raft::backup::inspect_folder_before(folder, None, before, world).await {
             Ok(left) => found.push(left),
             Err(error) => output.notice(&format!("{}: {error}", folder.display())),
         }
@@ -155,11 +168,12 @@ pub async fn plan(folders: &[PathBuf], backup: Option<&str>, output: &Output, wo
     } else {
         text += &format!(
             "\ncontinue with {} ({})\n{loss}\ncertainly committed: up to {}\n\n  hsraft recover --force-new-cluster \
-             --data-dir {} --expect-last-log {} --acknowledge-data-loss\n",
+             --data-dir {}{} --expect-last-log {} --acknowledge-data-loss\n",
             best.name,
             best.folder.display(),
             certain.unwrap_or_default(),
             best.folder.display(),
+            before.map(|index| format!(" --before {index}")).unwrap_or_default(),
             best.last.0
         );
     }

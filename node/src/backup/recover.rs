@@ -21,8 +21,8 @@ pub async fn recover(
     output: &Output,
     world: &World,
 ) -> Result<i32, Problem> {
-    if let Some(RecoverCommand::Plan { survivor, backup }) = args.word {
-        return plan::plan(&survivor, backup.as_deref(), output, world).await;
+    if let Some(RecoverCommand::Plan { survivor, backup, before }) = args.word {
+        return plan::plan(&survivor, backup.as_deref(), before, output, world).await;
     }
     let (true, Some(folder)) = (args.force_new_cluster, args.data_dir) else {
         return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, "start with: hsraft recover plan --survivor DIR"));
@@ -34,7 +34,9 @@ pub async fn recover(
         Some(file) => Some(file),
         None => crate::sealing_key::path(global)?,
     };
-    let left = raft::backup::inspect_folder(&folder, sealing_key.as_deref(), world).await.map_err(failed)?;
+    let left = raft::backup::inspect_folder_before(&folder, sealing_key.as_deref(), args.before, world)
+        .await
+        .map_err(failed)?;
     if args.expect_last_log != Some(left.last.0) {
         let text = format!(
             "the log in {} ends at {}; check hsraft recover plan, then add --expect-last-log {}",

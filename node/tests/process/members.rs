@@ -41,7 +41,7 @@ async fn joins_as(folder: TempDir, name: &str, role: &str, more: &str, at: &Proc
 }
 
 /// `hsraft join` with what `token create` said.
-fn join(join_token: &Value) -> impl FnOnce(&Path) -> Command {
+pub(super) fn join(join_token: &Value) -> impl FnOnce(&Path) -> Command {
     let address = join_token["addresses"][0].as_str().unwrap().to_owned();
     let token = join_token["token"].as_str().unwrap().to_owned();
     move |config| {

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use openraft::EntryPayload;
 use state_machine::{MemberId, State};
 use tokio::time::timeout;
 use world::World;
@@ -19,6 +20,7 @@ use crate::{
         restore::{RestoredMember, open_store, replace_member},
     },
     encoding::entry_from_row,
+    engine::failed_entry::{FailedEntry, read_note},
     interface::error::StartError,
     sealing::{SealingKey, keyring::KeyLocation},
     storage::{
@@ -38,6 +40,8 @@ pub struct SurvivingMember {
     pub term: u64,
     /// The last log entry: index and term.
     pub last: (u64, u64),
+    /// The indexes that were left out on request.
+    pub left_out: std::ops::RangeInclusive<u64>,
     /// The index it had applied, and which was therefore committed.
     pub applied: u64,
     /// The State including the end of the log.
@@ -60,6 +64,16 @@ pub async fn inspect_folder(
     sealing_key: Option<&Path>,
     world: &World,
 ) -> Result<SurvivingMember, BackupError> {
+    inspect_folder_before(folder, sealing_key, None, world).await
+}
+
+/// The same without the entry at the index `before` and all later ones.
+pub async fn inspect_folder_before(
+    folder: &Path,
+    sealing_key: Option<&Path>,
+    before: Option<u64>,
+    world: &World,
+) -> Result<SurvivingMember, BackupError> {
     let failed = |error| StartError::disk(folder, error);
     data_dir::require_complete(&*world.disk, folder)?;
     let home = MemberDir { disk: &*world.disk, folder };
@@ -68,20 +82,28 @@ pub async fn inspect_folder(
     let (store, recovered) = open_store(folder, world)?;
     let mut state = recovered.state.0.clone();
     let applied = recovered.applied.map_or(0, |id| id.index);
-    let last = recovered.end().map_or((0, 0), |id| (id.index, id.leader_id.term));
-    let mut problem = None;
+    let end = recovered.end().map_or(0, |id| id.index);
+    let mut last = recovered.applied.map_or((0, 0), |id| (id.index, id.leader_id.term));
+    let failed_index = read_note(&*world.disk, folder).map_err(failed)?.map(|(index, _)| index);
+    let mut problem = before
+        .filter(|before| *before <= applied)
+        .map(|before| format!("the member has already applied log entry {before}; restore a backup from before it"));
     store
-        .read_log(applied + 1, last.0 + 1, |row| {
+        .read_log(applied + 1, before.unwrap_or(u64::MAX).min(end + 1).max(applied + 1), |row| {
             let entry = entry_from_row(row)?;
-            if let Err(why) = format::apply(&mut state, &entry, None) {
-                problem = Some(why);
+            last = (entry.log_id.index, entry.log_id.leader_id.term);
+            if failed_index == Some(last.0) && matches!(entry.payload, EntryPayload::Normal(_)) {
+                let entry = FailedEntry::of(&entry);
+                problem = Some(format!("the member ended twice while applying {entry}; add --before {}", last.0));
+            } else if let Err(why) = format::apply(&mut state, &entry, None) {
+                problem = Some(format!("{why}; use a newer version of hsraft"));
             }
             Ok(problem.is_none())
         })
         .map_err(failed)?;
     store.close().await;
     if let Some(why) = problem {
-        return Err(BackupError::Unusable(format!("{why}; use a newer version of hsraft")));
+        return Err(BackupError::Unusable(why));
     }
     let sealing = keys.find(&*world.disk, &state);
     Ok(SurvivingMember {
@@ -91,6 +113,7 @@ pub async fn inspect_folder(
         name: identity.name.clone(),
         term: recovered.vote.map_or(0, |vote| vote.leader_id.term),
         last,
+        left_out: last.0 + 1..=end,
         applied,
         state,
         voters: recovered.membership.membership().voter_ids().map(MemberId).collect(),

@@ -22,6 +22,8 @@ use crate::{
         WireLogId, WireStoredMembership, encode,
         types::{ApplyResponse, Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, Types},
     },
+    engine::failed_entry::ApplyGuard,
+    engine::log,
     engine::publish::{StatePublisher, StateReader, state_channel},
     integrity::fingerprints,
     interface::{fatal::Fatal, metrics::ApplyMetrics},
@@ -33,7 +35,7 @@ use crate::{
 };
 
 /// At most this many entries share one batch, so that a long catch-up publishes now and then.
-const BATCH: usize = 512;
+pub const BATCH: usize = 512;
 
 /// What this member has applied.
 pub struct StateMachine {
@@ -46,6 +48,7 @@ pub struct StateMachine {
     /// The State at the first entry of each minute (fingerprints.rs).
     samples: watch::Sender<Option<Arc<State>>>,
     metrics: ApplyMetrics,
+    guard: ApplyGuard,
     /// What this program can apply.
     feature_level: u32,
     /// Of the mutant `apply-index-outside-batch`; always empty otherwise.
@@ -62,6 +65,7 @@ impl StateMachine {
         recovered: &RecoveredStore,
         feature_level: u32,
         metrics: ApplyMetrics,
+        guard: ApplyGuard,
     ) -> (StateMachine, StateReader) {
         let state = Arc::new(recovered.state.0.clone());
         let (publisher, published) = state_channel(state.clone());
@@ -77,6 +81,7 @@ impl StateMachine {
             publisher,
             samples,
             metrics,
+            guard,
             feature_level,
             late_rows,
             own_clock,
@@ -116,6 +121,20 @@ impl StateMachine {
         Err(io::Error::new(io::ErrorKind::InvalidData, why))
     }
 
+    /// Without an await, so that a note is left only by a process that ends here.
+    fn apply_all(&mut self, batch: &mut ApplyBatch, entries: Vec<EntryResponder<Types>>) -> io::Result<()> {
+        let applied = entries.into_iter().try_for_each(|(mut entry, responder)| {
+            let before = self.guard.begin(&mut entry).then(|| batch.state.clone());
+            self.metrics.bytes.inc_by(log::size(&entry) as u64);
+            batch.apply(entry, responder)?;
+            // Its rows may be the cause, and the batch has those of all entries.
+            drop(before.map(|before| batch.state.changed_rows(&before)));
+            Ok(())
+        });
+        self.guard.end();
+        applied
+    }
+
     fn announce(&mut self, state: State) {
         self.state = Arc::new(state);
         self.publisher.put(self.state.clone());
@@ -144,6 +163,9 @@ impl ApplyBatch {
                 })?;
                 if let Some(clock) = &self.own_clock {
                     entry.at = Timestamp(clock.now_ms());
+                }
+                if matches!(entry.command, Command::CreateUser { .. }) {
+                    world::failpoint!("apply.create_user");
                 }
                 let minute = fingerprints::minute(&self.state);
                 let answer = self.state.apply_entry(revision, &entry);
@@ -185,7 +207,21 @@ impl RaftStateMachine<Types> for StateMachine {
     where
         S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
+        let mut failed: Option<EntryResponder<Types>> = None;
         loop {
+            let mut taken = Vec::from_iter(failed.take());
+            if let Some((entry, _)) = taken.first() {
+                self.guard.hold(entry).await?;
+            }
+            while taken.len() < BATCH
+                && let Some(next) = entries.try_next().await?
+            {
+                if self.guard.failed_index() == Some(next.0.log_id.index) {
+                    failed = Some(next);
+                    break;
+                }
+                taken.push(next);
+            }
             let mut batch = ApplyBatch {
                 state: State::clone(&self.state),
                 last: None,
@@ -194,12 +230,13 @@ impl RaftStateMachine<Types> for StateMachine {
                 answers: Vec::new(),
                 own_clock: self.own_clock.clone(),
             };
-            while batch.answers.len() < BATCH
-                && let Some((entry, responder)) = entries.try_next().await?
-            {
-                batch.apply(entry, responder)?;
-            }
-            let Some(last) = batch.last else { return Ok(()) };
+            self.apply_all(&mut batch, taken)?;
+            let Some(last) = batch.last else {
+                match failed {
+                    Some(_) => continue,
+                    None => return Ok(()),
+                }
+            };
             world::failpoint!("apply.batch.before", Err);
             self.can_follow(&batch.state)?;
             self.applied = Some(last);

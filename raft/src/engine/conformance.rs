@@ -13,6 +13,7 @@ use crate::{
         WireLogId,
         types::{Entry, Types, log_id},
     },
+    engine::failed_entry::ApplyGuard,
     engine::{apply::StateMachine, log::Log},
     interface::metrics::Metrics,
     storage::{
@@ -50,12 +51,14 @@ impl StoreBuilder<Types, Log, StateMachine, tempfile::TempDir> for Builder {
         let (store, recovered) = open(folder.path()).expect("an empty store opens");
         let world = world::real::world();
         let snapshots = Snapshots::open(folder.path().join("snapshots"), world.disk.clone()).expect("a folder");
+        let (guard, _) = ApplyGuard::open(world.disk.clone(), folder.path(), &recovered, 0).expect("no note");
         let (machine, _) = StateMachine::new(
             store.clone(),
             snapshots,
             &recovered,
             state_machine::FEATURE_LEVEL,
             Metrics::default().apply,
+            guard,
         );
         Ok((folder, Log::new(store, &recovered), machine))
     }

@@ -5,7 +5,7 @@
 //! only persists it.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt::Debug,
     io,
     ops::{Bound, RangeBounds},
@@ -95,7 +95,7 @@ struct LogCache {
     jobs: u64,
 }
 
-fn size(entry: &Entry) -> usize {
+pub fn size(entry: &Entry) -> usize {
     ENTRY_BYTES
         + match &entry.payload {
             EntryPayload::Normal(payload) => payload.0.len(),
@@ -155,6 +155,34 @@ impl Log {
             checksum: crc32c::crc32c(&entry_to_row(entry)),
         };
         Ok(self.read(end.saturating_sub(count), end, usize::MAX)?.iter().map(fact).collect())
+    }
+
+    pub fn entry(&self, index: u64) -> io::Result<Option<Entry>> {
+        Ok(self.read(index, index + 1, usize::MAX)?.pop())
+    }
+
+    /// Has the engine apply nothing from this index on while it starts.
+    pub fn forget_commit_from(&self, index: u64, applied: Option<LogId>) -> io::Result<()> {
+        let before = self.entry(index - 1)?.map(|entry| entry.log_id).max(applied);
+        let mut cache = self.cache();
+        cache.committed = cache.committed.min(before);
+        Ok(())
+    }
+
+    /// Replaces the commands of committed entries with nothing.
+    pub async fn make_blank(&self, indexes: &BTreeSet<u64>) -> io::Result<()> {
+        let mut changes = Vec::new();
+        for &index in indexes {
+            let Some(mut entry) = self.entry(index)?.filter(|it| matches!(it.payload, EntryPayload::Normal(_))) else {
+                continue;
+            };
+            entry.payload = EntryPayload::Blank;
+            changes.push(RowChange::Put(Table::Log, index.to_be_bytes().into(), entry_to_row(&entry)));
+            let mut cache = self.cache();
+            cache.tail.entry(index).and_modify(|(cached, _)| *cached = entry);
+            cache.drop_where(|_| true);
+        }
+        self.store.write_durably(changes).await
     }
 
     /// Entries from `from` up to and without `to`, at most `bytes` of them but at least one.

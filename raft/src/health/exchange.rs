@@ -122,6 +122,8 @@ fn own_report(core: &MemberCore, status: &RaftStatus) -> HealthReport {
         maps_delivered: core.health.maps_delivered(),
         unapplied_edits: core.health.unapplied_edits(),
         duplicated_nodes: core.health.duplicated_nodes(),
+        client_notices: core.health.client_notices(),
+        failed_entry: core.failed_entry(),
         client_port_closed,
         links: core.dialer.links.map(Link::health).into_iter().map(|(to, link)| (to.0, link)).collect(),
         relay_key,

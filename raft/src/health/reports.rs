@@ -75,6 +75,12 @@ pub struct HealthReport {
     /// Nodes whose older map stream at this member is still in use: several machines have their keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub duplicated_nodes: Vec<state_machine::NodeId>,
+    /// What is wrong with its clients and callers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub client_notices: Vec<ClientNotice>,
+    /// The entry that it cannot apply.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_entry: Option<crate::engine::failed_entry::FailedEntry>,
     /// Its links to the other members; empty from d730167 and older.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub links: BTreeMap<u64, LinkHealth>,
@@ -105,6 +111,21 @@ pub struct HealthReport {
     /// Its probes of the other members' public ports.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub port_probes: Vec<PortProbe>,
+}
+
+/// Something that a member has noticed about a client or caller.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum ClientNotice {
+    /// The node ends each map stream just after its first map.
+    Reconnects { node: state_machine::NodeId },
+    /// Rules are left out of the maps of so many nodes; this is one of them, with its first such rule.
+    RulesOmitted { node: state_machine::NodeId, rule: String, nodes: usize },
+    /// The source has exceeded the limit for an activity.
+    Throttled { source: String, activity: String },
+    /// From a later release.
+    #[serde(other)]
+    Unknown,
 }
 
 /// Where a member is reached, and why not at its advertised address.

@@ -23,6 +23,11 @@ impl Staleness {
         }
     }
 
+    /// Zero if this member had applied as much when it last looked.
+    pub fn newest(&self) -> u64 {
+        self.0.back().map_or(0, |(index, _)| *index)
+    }
+
     pub fn behind_for(&mut self, applied: u64) -> Duration {
         while self.0.pop_front_if(|(index, _)| *index <= applied).is_some() {}
         self.0.front().map(|(_, at)| at.elapsed()).unwrap_or_default()

@@ -59,6 +59,7 @@ pub struct StoreMetrics {
 #[derive(Clone)]
 pub struct ApplyMetrics {
     pub(crate) entries: IntCounter,
+    pub(crate) bytes: IntCounter,
     pub(crate) rows: IntCounter,
 }
 
@@ -88,6 +89,7 @@ impl Default for Metrics {
             },
             apply: ApplyMetrics {
                 entries: counter("hsraft_raft_applied_entries_total", "Number of log entries applied by this member."),
+                bytes: counter("hsraft_raft_applied_bytes_total", "Bytes of the log entries applied by this member."),
                 rows: counter(
                     "hsraft_raft_changed_rows_total",
                     "Number of state rows written as a result of applying log entries.",

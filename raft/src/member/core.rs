@@ -20,7 +20,9 @@ use crate::{
     encoding::{Blob, LeaderRejection},
     engine::{handle::RaftHandle, log::WeakLog, publish::StateReader},
     health::{ClusterHealth, HealthTracker, MemberCertificate, WireClusterHealth, WireMemberHealth},
-    integrity::{fingerprints::FINGERPRINT_AUTHOR, quarantine::QuarantineReport, scrub::ScrubStatus},
+    integrity::{
+        fingerprints::FINGERPRINT_AUTHOR, quarantine::QuarantineReport, scrub::ScrubStatus, skip_entry::skipped_by,
+    },
     interface::{
         error::StartError,
         fatal::FatalSignal,
@@ -218,7 +220,13 @@ impl MemberCore {
     }
 
     /// Why this leader refuses writes now.
-    pub fn closed_to(&self, by: &str) -> Option<LeaderRejection> {
+    pub fn closed_to(
+        &self,
+        state_machine::LogEntry { by, command, .. }: &state_machine::LogEntry,
+    ) -> Option<LeaderRejection> {
+        if let Some(failed) = self.failed_entry().filter(|_| skipped_by(by, command).is_none()) {
+            return Some(LeaderRejection::Closed(codes::ENTRY_FAILED.number, failed.advice("the leader")));
+        }
         let halted = self.halted.borrow().clone();
         if let Some(why) = halted.filter(|_| by != FINGERPRINT_AUTHOR) {
             return Some(LeaderRejection::Closed(codes::STATES_DIFFER.number, why));
@@ -300,7 +308,7 @@ impl MemberCore {
         let ahead = self.stamp().map(|now| self.latest.borrow().now().since(now));
         metrics.time_ahead.set(ahead.unwrap_or_default().as_secs() as i64);
         metrics.behind.set(self.behind_for().as_secs_f64());
-        metrics.changes_halted.set(i64::from(self.halted.borrow().is_some()));
+        metrics.changes_halted.set(i64::from(self.halted.borrow().is_some() || self.failed_entry().is_some()));
         metrics.level_possible.set(self.health.able().map_or(0, |(level, _)| i64::from(level)));
     }
 

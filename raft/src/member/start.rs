@@ -24,7 +24,8 @@ use crate::{
     backup,
     encoding::PeerMethod,
     engine::{
-        apply::{Raft, StateMachine},
+        apply::{self, Raft, StateMachine},
+        failed_entry::{ApplyGuard, Hold},
         handle::RaftHandle,
         leadership::watch_engine,
         log::Log,
@@ -37,6 +38,7 @@ use crate::{
         damage::{self, watch_disk},
         quarantine::QuarantineReport,
         scrub::schedule,
+        skip_entry,
     },
     interface::{
         error::StartError,
@@ -156,6 +158,7 @@ async fn start_with(
     let guard = ShutdownGuard { raft: core.raft.clone(), tasks: core.tasks.clone(), stopping: core.stopping.clone() };
     let cluster = Cluster { core: core.clone(), _guard: Arc::new(guard) };
     spawn_tasks(&core, options, listener, feeds, engine.samples, store);
+    core.spawn_vital("failed entry", skip_entry::decide_holds(core.clone(), engine.holds).boxed());
 
     if identity.authority_key.is_some() {
         founding::finish(&core, options, &own_row, &mut identity).await?;
@@ -214,6 +217,7 @@ struct Engine {
     published: StateReader,
     /// States to fingerprint.
     samples: watch::Receiver<Option<Arc<State>>>,
+    holds: mpsc::Receiver<Hold>,
 }
 
 /// Stores the identity and starts the engine, after the other members were asked whether the folder is an old copy.
@@ -231,8 +235,15 @@ async fn start_engine(
     let snapshots = Snapshots::open(options.data_dir.join("snapshots"), world.disk.clone())
         .map_err(|error| StartError::disk(&options.data_dir.join("snapshots"), error))?;
     let snapshot_transfers = snapshots.transfers.clone();
+    let failed = |error| StartError::disk(&options.data_dir, error);
+    let (guard, holds) =
+        ApplyGuard::open(world.disk.clone(), &options.data_dir, recovered, apply::BATCH).map_err(failed)?;
+    let log = Log::new(store.clone(), recovered);
+    if let Some(index) = guard.failed_index() {
+        log.forget_commit_from(index, recovered.applied).map_err(failed)?;
+    }
     let (mut machine, published) =
-        StateMachine::new(store.clone(), snapshots, recovered, options.feature_level, metrics.apply.clone());
+        StateMachine::new(store.clone(), snapshots, recovered, options.feature_level, metrics.apply.clone(), guard);
     if mutants::is_active("wall-clock-on-members") {
         machine.use_wall_clock(world.clock.clone());
     }
@@ -240,7 +251,6 @@ async fn start_engine(
     let earliest = Arc::new(EarliestTime { clock: clock.clone(), latest: published.latest.clone() });
     let tls =
         identity.with_credentials(|credentials| MemberTls::new(credentials, earliest)).map_err(StartError::engine)?;
-    let log = Log::new(store.clone(), recovered);
     let dialer = Dialer {
         net: world.net.clone(),
         tls,
@@ -271,7 +281,7 @@ async fn start_engine(
     let raft = dialer.clock.scope(Raft::new(identity.member, config, network, log.clone(), machine));
     let raft = RaftHandle::new(raft.await.map_err(engine_error)?, dialer.clock.clone());
     world::failpoint!("start.engine.after");
-    Ok(Engine { raft, log, closed: store.closed(), clock: clock.clone(), dialer, published, samples })
+    Ok(Engine { raft, log, closed: store.closed(), clock: clock.clone(), dialer, published, samples, holds })
 }
 
 fn new_greeter(member: &OpenedMember, log: &Log, published: &StateReader, world: &World) -> Arc<Greeter> {

@@ -4,16 +4,18 @@
 //! joiner                                              any member
 //! TLS without a client certificate; the server's CA
 //! must match the token's pin, or nothing is sent
-//! token id, public key, member row, HMAC(secret hash,
-//! TLS exporter ‖ public key ‖ member row)     ───►  token known? proof valid? clocks close?
+//! token id and secret, public key, member row ───►  token known? hash of the secret equal? clocks close?
 //!                                                   AdmitMember through the log: its index is the member id
 //! member id, certificate, CA,                 ◄───  certificate signed with the cluster's (unsealed) key
 //! sealing key, addresses of the others
 //! ```
 //!
-//! The secret itself is never sent, and the proof is bound to its TLS connection. The request id is derived from token
-//! and public key, so a retry yields the same member; another joiner with the same token is refused. The leader then
-//! adds the member to Raft (membership/voters.rs).
+//! The cluster stores only the hash of the secret. The request id is derived from token and public key, so a retry
+//! yields the same member; another joiner with the same token is refused. The leader then adds the member to Raft
+//! (membership/voters.rs).
+//!
+//! Up to 0.3.0 a joiner sends a `proof` instead of the secret: an HMAC whose key is that hash, which backups contain.
+//! It is still sent for such members, and accepted while they can be members.
 
 pub mod address;
 pub mod client;
@@ -21,6 +23,7 @@ pub mod server;
 
 use serde::{Deserialize, Serialize};
 use state_machine::{Refusal, codes::ErrorCode};
+use zeroize::Zeroizing;
 
 use crate::{encoding::Blob, sealing::keyring::SealingKeySuccessor};
 
@@ -32,6 +35,8 @@ struct JoinRequest {
     member: Blob,
     clock_ms: u64,
     proof: Blob,
+    #[serde(default)]
+    secret: Zeroizing<String>,
     /// Name of a dead member that this one replaces; empty: none.
     replaces: String,
     /// Always true; 4bdd5f8 admits nobody without it while the sealing key is being replaced.
@@ -109,6 +114,8 @@ struct SharedConfigRequest {
     token_asked_with: String,
     clock_ms: u64,
     proof: Blob,
+    #[serde(default)]
+    secret: Zeroizing<String>,
 }
 
 /// What all members have in common.

@@ -26,7 +26,12 @@ impl JoinCredential {
         JoinCredential { cluster_id: cluster_id.into(), pin, id, secret }
     }
 
-    /// Stored by the cluster instead of the secret, and the HMAC key of the joiner's proof.
+    /// Sent only inside a TLS connection whose CA matches the pin.
+    pub fn secret(&self) -> Zeroizing<String> {
+        self.secret.clone()
+    }
+
+    /// Stored by the cluster instead of the secret.
     pub fn secret_sha256(&self) -> [u8; 32] {
         Sha256::digest(self.secret.as_bytes()).into()
     }

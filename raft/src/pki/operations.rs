@@ -160,6 +160,11 @@ impl Cluster {
         self.core.health.report_duplicated_nodes(nodes);
     }
 
+    /// Reports a few problems of clients and callers, for `hsraft status`.
+    pub fn report_client_notices(&self, notices: Vec<crate::ClientNotice>) {
+        self.core.health.inner().client_notices = notices;
+    }
+
     /// Remaining validity of this member's certificate.
     pub fn member_certificate_left(&self) -> Duration {
         let tls = &self.core.dialer.tls;

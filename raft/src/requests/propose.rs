@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use openraft::errors::{ClientWriteError, RaftError};
 use state_machine::{
-    Command, CommandResult, LogEntry, MemberId, Proposer, RequestId, Revision, Timestamp, codec, mutants,
+    Command, CommandResult, LogEntry, MemberId, Proposer, RequestId, Revision, Timestamp, codec, codes, mutants,
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -24,6 +24,7 @@ use tonic::{Status, Streaming};
 use crate::{
     encoding::{self, Blob, LeaderRejection, ProposeBatch, ResponseBatch, decode, encode, types::Types},
     engine::publish::WaitError,
+    integrity::skip_entry::skipped_by,
     interface::{error::ProposeError, status::Leadership},
     member::core::MemberCore,
     requests::forward::{BATCH_COMMANDS_MAX, IN_FLIGHT, rejection_of_forward},
@@ -67,6 +68,9 @@ impl MemberCore {
         command: Command,
         deadline: Deadline,
     ) -> Result<AppliedCommand, ProposeError> {
+        if let Some(failed) = self.failed_entry().filter(|_| skipped_by(&by, &command).is_none()) {
+            return Err(ProposeError::Closed { code: codes::ENTRY_FAILED.number, why: failed.advice("this member") });
+        }
         // An older leader would drop the fields it does not know.
         if command.feature_level() > 0
             && let Err(refusal) = self.admits(&command).await
@@ -163,7 +167,7 @@ impl MemberCore {
             error.to_string()
         )));
         if self.leadership.borrow().leader == Some(self.me)
-            && let Some(closed) = self.closed_to(&entry.by)
+            && let Some(closed) = self.closed_to(&entry)
         {
             return Err(closed);
         }

@@ -48,6 +48,12 @@ impl MemberCore {
         answer.map_err(|status| LeaderRejection::Unknown(format!("leader {leader}: {}", status.message())))?
     }
 
+    /// The same index from whichever member leads, if that answers at once.
+    pub async fn read_index(&self) -> Option<u64> {
+        let leader = self.leadership.borrow().leader?;
+        if leader == self.me { self.read_index_here().await } else { self.read_index_of(leader).await }.ok()
+    }
+
     /// A State that includes every write acknowledged before this call.
     pub async fn confirm(&self, within: Duration) -> Result<Arc<State>, ReadError> {
         let deadline = Deadline::after(within, &self.dialer.links);
@@ -57,6 +63,9 @@ impl MemberCore {
             // The sender ends with the engine, and nothing below would wait any more.
             if self.tasks.is_stopped() || leadership.has_changed().is_err() {
                 return Err(ReadError::Stopped);
+            }
+            if let Some(failed) = self.failed_entry() {
+                return Err(ReadError::Deadline(failed.advice("this member")));
             }
             let now = *leadership.borrow_and_update();
             if now.alone {

@@ -33,8 +33,11 @@ pub const CONFIG_BASELINE_FILE: &str = "config.baseline";
 /// The self-signed certificates of a relay, with their keys.
 pub const SELF_SIGNED_FILE: &str = "self-signed.json";
 
+/// The index of the entry that is being applied after a start.
+pub(crate) const APPLYING_FILE: &str = "applying";
+
 /// A member's files, without its identity and the marker of one that left. Keys come first: they are deleted first.
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     identity::SEALING_KEY_FILE,
     identity::SEALING_KEY_NEXT_FILE,
     identity::JOINING_KEY_FILE,
@@ -42,6 +45,7 @@ const FILES: [&str; 13] = [
     SELF_SIGNED_FILE,
     SYNC_MARK,
     "scrubbed",
+    APPLYING_FILE,
     RESERVE_FILE,
     "backup.trial",
     "ready.probe",

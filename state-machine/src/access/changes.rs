@@ -11,7 +11,7 @@ use std::{
 use ipnet::IpNet;
 
 use super::{Denial, Rights, Scope, Scopes, addresses, require, self_service};
-use crate::{Command, Feature, ImportedRows, State, dns_names, model::*};
+use crate::{Command, Feature, ImportedRows, State, model::*, retired_names::Claimant};
 
 /// On which ground a change is allowed; the later one has more limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,16 +68,17 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         Command::SetNodeAttribute { node, .. } | Command::DeleteNodeAttribute { node, .. } => check.attributes(*node),
 
         Command::PutService { service, .. } => check.service_definition(service),
-        Command::DeleteService { name }
-        | Command::SetServiceApproval { name, .. }
-        | Command::RebalanceService { name } => check.service(name),
+        Command::DeleteService { name } | Command::RebalanceService { name } => check.service(name),
+        Command::SetServiceApproval { name, node, .. } => check.service(name).and_then(|()| check.other_end(*node)),
 
-        Command::CreateUser { .. } => check.scope(Scope::Users),
+        Command::CreateUser { name, email, .. } => {
+            let user = User { name: name.clone(), email: email.clone(), ..User::default() };
+            check.scope(Scope::Users).and_then(|()| check.tags_of_user(&user))
+        }
         Command::SetUserRanges { user, ranges } => check.ranges(*user, ranges),
         // The policy gives rules by name, so a delegation does not include names.
-        Command::RenameUser { user, .. } | Command::DeleteUser { user } => {
-            check.scope(Scope::Users).and_then(|()| check.act_for(Scope::Users, *user))
-        }
+        Command::RenameUser { user, name } => check.user_name(*user, name),
+        Command::DeleteUser { user } => check.scope(Scope::Users).and_then(|()| check.act_for(Scope::Users, *user)),
         Command::SetUserRole { user, role, .. } => check.role(*user, *role),
         Command::SuspendUser { user } => check.suspension(*user),
         Command::RestoreUser { user } => check.restoration(*user),
@@ -270,9 +271,10 @@ impl Check<'_> {
     fn rename(&self, id: NodeId, name: &str) -> Checked<Ground> {
         let ground = self.node_or_own(id, Effect::Reassigns)?;
         let other = self.find_node(id).filter(|node| node.given_name != name && !self.rights.write.has(Scope::Dns));
-        let is_reserved =
-            |node: &Node| dns_names::reserved_labels(self.state.settings(), node.is_tagged()).contains(name);
+        let is_reserved = |node: &Node| self.state.configured_names(Claimant::of(node)).contains(name);
+        let is_retired = |node: &Node| self.state.is_name_retired(name, Claimant::of(node));
         require("name", !other.is_some_and(is_reserved), || Denial::ConfiguredName { name: name.to_owned() })?;
+        require("name", !other.is_some_and(is_retired), || Denial::RetiredName { name: name.to_owned() })?;
         Ok(ground)
     }
 
@@ -314,18 +316,51 @@ impl Check<'_> {
     /// A machine that logs in again passes to whichever user the login is finished for.
     fn login(&self, id: &LoginId, user: UserId) -> Checked {
         self.act_for(Scope::Devices, user)?;
-        let nodes =
-            self.state.login(id).map(|login| self.state.nodes_of_machine(&login.machine_key)).unwrap_or_default();
-        if nodes.iter().any(|node| node.user == Some(user)) {
-            return Ok(());
-        }
-        nodes.iter().try_for_each(|node| self.node(node.id, Effect::Reassigns))
+        let Some(login) = self.state.login(id) else { return Ok(()) };
+        let nodes = self.state.nodes_of_machine(&login.machine_key);
+        let has_own = nodes.iter().any(|node| node.user == Some(user));
+        // A tagged node is not its user's, and the login may renew it instead of the user's own.
+        let is_taken = |node: &Node| !has_own || (node.is_tagged() && self.state.has(Feature::StrictTagLimits));
+        nodes.iter().filter(|node| is_taken(node)).try_for_each(|node| self.node(node.id, Effect::Reassigns))
     }
 
     /// An approval takes the place of a sign-in by the owner of the connecting node.
     fn ssh_approval(&self, id: &str) -> Checked {
         self.scope(Scope::Devices)?;
-        self.state.ssh_check(id).map_or(Ok(()), |check| self.node(check.source, Effect::Admits))
+        let Some(check) = self.state.ssh_check(id) else { return Ok(()) };
+        self.node(check.source, Effect::Admits).and_then(|()| self.other_end(check.target))
+    }
+
+    /// The tags of an OAuth client that must not hand out others.
+    fn limiting_tags(&self) -> Option<&BTreeSet<String>> {
+        self.rights.restricting_tags().filter(|_| !self.rights.is_admin() && self.state.has(Feature::StrictTagLimits))
+    }
+
+    /// A node that a change concerns beside its object.
+    fn other_end(&self, id: NodeId) -> Checked {
+        self.limiting_tags().map_or(Ok(()), |_| self.tags_of_node(id))
+    }
+
+    /// Whoever acts as a user can request the tags that the user owns, and renew the user's tagged nodes.
+    fn tags_of_user(&self, user: &User) -> Checked {
+        if self.limiting_tags().is_none() {
+            return Ok(());
+        }
+        let (policy, person) = (self.state.policy_in_force(), self.state.inventory_user(user));
+        let owned = policy.into_iter().flat_map(|it| it.tags().filter(|tag| it.may_own_tag(&person, tag)));
+        let assigned = self.state.nodes_of_user(user.id).flat_map(|node| node.tags.iter().cloned());
+        self.existing_tags(&user.name, &BTreeSet::from_iter(owned.map(str::to_owned).chain(assigned)))
+    }
+
+    /// What no tag limits: a role, an API key, or an OAuth client without tags.
+    fn all_tags(&self, is_given: bool) -> Checked {
+        require("key-tags", !is_given || self.limiting_tags().is_none(), || Denial::UnrestrictedTags)
+    }
+
+    fn user_name(&self, id: UserId, name: &str) -> Checked {
+        self.scope(Scope::Users)?;
+        self.act_for(Scope::Users, id)?;
+        self.find_user(id).map_or(Ok(()), |user| self.tags_of_user(&User { name: name.to_owned(), ..user.clone() }))
     }
 
     /// Those of the tags that the caller may not hand out.
@@ -374,7 +409,8 @@ impl Check<'_> {
     fn act_for(&self, scope: Scope, id: UserId) -> Checked {
         self.user(scope, id)?;
         let Some(user) = self.find_user(id) else { return Ok(()) };
-        require("act-for-user", self.covers_role(user.role), || outranks(user))
+        require("act-for-user", self.covers_role(user.role), || outranks(user))?;
+        self.tags_of_user(user)
     }
 
     /// A service's tags decide who reaches it and which nodes host it. A client that could retag another's service
@@ -412,6 +448,7 @@ impl Check<'_> {
         self.scope(Scope::Users)?;
         self.act_for(Scope::Users, id)?;
         require("role", self.covers_role(role), || Denial::UserRole { role })?;
+        self.all_tags(!role.is_member())?;
         // The user's own key has the user's current role, which was checked above.
         if !role.is_member()
             && self.rights.own != Some(id)
@@ -491,6 +528,7 @@ impl Check<'_> {
         require("client-scopes", beyond.is_none(), || Denial::ClientScope {
             scope: beyond.cloned().unwrap_or_default(),
         })?;
+        self.all_tags(tags.is_empty())?;
         self.key_tags(Scope::OauthClients, tags)
     }
 
@@ -507,7 +545,10 @@ impl Check<'_> {
                 self.owner_if(self.find_user(user).is_some_and(|user| user.role == Role::Owner))
             }
             Some(user) => self.act_for(Scope::AuthKeys, user),
-            None => require("key-role", self.covers_key(key), || Denial::KeyRole { role: key.role }),
+            None => {
+                require("key-role", self.covers_key(key), || Denial::KeyRole { role: key.role })?;
+                self.all_tags(key.role != ApiKeyRole::ReadOnly)
+            }
         }
     }
 

@@ -56,6 +56,10 @@ pub enum Denial {
     NamedRange { range: IpNet, prefix: IpNet },
     #[error("the DNS settings use the name {name}; choose another name, or ask an administrator")]
     ConfiguredName { name: String },
+    #[error("a deleted server had the name {name}; choose another name, or ask an administrator")]
+    RetiredName { name: String },
+    #[error("this OAuth client is restricted to its tags, so it cannot give anybody the use of other tags")]
+    UnrestrictedTags,
     #[error(
         "you cannot change the attributes of your own node, because they grant access; ask another administrator, or \
          run hsraft nodes attributes on a member's host"

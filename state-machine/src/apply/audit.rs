@@ -106,7 +106,7 @@ impl State {
         let (mut number, mut routine, mut marks) = (last + 1, false, Vec::new());
         if self.has(Feature::LastingAudit) {
             changes.iter_mut().take(CHANGES_MAX).for_each(long_lists::keep_differences);
-            routine = retention::is_routine(before, entry);
+            routine = retention::is_routine(before, entry.api.as_deref(), &entry.command);
             marks.extend(routine.then_some(("routine", Json::Flag(true))));
             marks.extend(self.last_lasting_entry().map(|row| ("follows", Json::Text(hex_digits(&row.hash)))));
             if matches!(entry.command, Command::Refound { .. }) {
@@ -115,6 +115,10 @@ impl State {
                 marks.push(("restored_after", Json::Number(last)));
             }
         }
+        let machine = login_of(earlier, &entry.command).filter(|_| self.has(Feature::AuditedLoginSources));
+        marks.extend(machine.and_then(|login| login.source).map(|from| ("node_from", Json::Text(from.to_string()))));
+        let has_source = routine && self.has(Feature::FairTables);
+        let source = has_source.then(|| retention::source_of(before, &self.tables, entry)).flatten();
         let text = self.audit_text(number, entry, changes, marks);
         self.append_audit_row(AuditRow {
             number,
@@ -122,6 +126,7 @@ impl State {
             text: text.into(),
             previous: None,
             routine,
+            source,
         });
     }
 
@@ -146,6 +151,18 @@ impl State {
         }
         fields.extend(marks);
         Json::Object(fields).to_string()
+    }
+}
+
+/// The login that a command finishes.
+fn login_of<'a>(state: &'a State, command: &Command) -> Option<&'a Arc<Login>> {
+    match command {
+        Command::FinishLogin { id, .. } => state.login(id),
+        Command::FinishSignIn { id, .. } => match &state.sign_in(id)?.subject {
+            SignInSubject::Login(id) => state.login(id),
+            SignInSubject::SshCheck(_) => None,
+        },
+        _ => None,
     }
 }
 

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 8;
+pub const FEATURE_LEVEL: u32 = 9;
 
 /// The lowest level: no released program has founded a cluster below it.
 pub const BASE_LEVEL: u32 = 5;
@@ -169,6 +169,18 @@ pub enum Feature {
     LiveDiagnosis,
     /// Tailnet lock can be enabled, and nodes record which one they enforce.
     TailnetLock,
+    /// A full table drops a row of the source that has the most, and a login keeps only a small `Hostinfo`.
+    FairTables,
+    /// A credential that is limited to some tags can neither take nor hand out others, by any command.
+    StrictTagLimits,
+    /// SSH checks end with the owner of either node.
+    SshChecksEndWithOwner,
+    /// The name of a deleted node or service is kept for its owner, and nobody keeps another person's login name.
+    ProtectedNames,
+    /// The audit entry of a finished login has the address of the machine.
+    AuditedLoginSources,
+    /// A joining member sends the secret of its token, not a proof that the stored hash is enough for.
+    JoinSecrets,
 }
 
 impl Feature {
@@ -245,6 +257,12 @@ impl Feature {
             | Feature::LiveDiagnosis
             | Feature::TailnetLock
             | Feature::DrillWrites => 8,
+            Feature::FairTables
+            | Feature::StrictTagLimits
+            | Feature::SshChecksEndWithOwner
+            | Feature::ProtectedNames
+            | Feature::AuditedLoginSources
+            | Feature::JoinSecrets => 9,
         }
     }
 }

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     command::ClientRegistration,
+    eviction::{address_block, of_largest_source},
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     reason,
@@ -23,15 +24,30 @@ const LOGIN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The lifetime below level 6; also how long a finished login is kept for clients that ask for its result.
 const FINISHED_LOGIN_RETENTION: Duration = Duration::from_secs(15 * 60);
 
-/// Anybody can start a login. When the limit is reached the oldest is dropped.
+/// Anybody can start a login. When the limit is reached, the address with the most loses one.
 const LOGINS_MAX: usize = 4_096;
 
 /// The maximum size of the `Hostinfo` in a login, so that all logins together need at most 32 MiB. A longer one is left
 /// out: the client sends it again with its first map request.
 const LOGIN_HOSTINFO_BYTES_MAX: usize = 8 * 1024;
 
+impl ClientRegistration {
+    /// Leaves out what a login does not keep. Its routes and tags are in memory twice.
+    pub fn shorten_for_login(&mut self) {
+        let hostinfo = &mut self.hostinfo;
+        if hostinfo.raw.len() + 32 * hostinfo.routable_ips.len() + tag_bytes(hostinfo) > LOGIN_HOSTINFO_BYTES_MAX {
+            hostinfo.raw = "".into();
+            hostinfo.routable_ips.clear();
+        }
+    }
+}
+
+fn tag_bytes(hostinfo: &Hostinfo) -> usize {
+    hostinfo.request_tags.iter().map(|tag| 32 + tag.len()).sum()
+}
+
 impl State {
-    pub(super) fn begin_login(&mut self, client: ClientRegistration, id: LoginId) -> CommandResult {
+    pub(super) fn begin_login(&mut self, mut client: ClientRegistration, id: LoginId) -> CommandResult {
         check_client(&client)?;
         if let Some(node) = self.node_of_client(&client)? {
             if self.is_expired(node.id) {
@@ -50,14 +66,20 @@ impl State {
             return Err(Refusal::Taken { what: ObjectKind::Login, name: id.0 });
         }
 
+        if self.has(Feature::FairTables) {
+            if tag_bytes(&client.hostinfo) > LOGIN_HOSTINFO_BYTES_MAX {
+                return Err(invalid(ObjectKind::Tag, reason::hostinfo_too_long(LOGIN_HOSTINFO_BYTES_MAX)));
+            }
+            client.shorten_for_login();
+        }
         // A login that has expired but was not removed yet is replaced.
         if let Some(old) = self.indexes.logins_by_keys.get(&(client.machine_key, client.node_key)).cloned() {
             self.drop_login(&old);
         }
         while self.logins().len() >= LOGINS_MAX
-            && let Some(((_, oldest), ())) = self.indexes.logins_by_age.get_min().cloned()
+            && let Some(id) = self.login_to_drop()
         {
-            self.drop_login(&oldest);
+            self.drop_login(&id);
         }
         let now = self.now();
         let (mut hostinfo, mut lasts) = (client.hostinfo, FINISHED_LOGIN_RETENTION);
@@ -85,6 +107,16 @@ impl State {
             result: LoginResult::Waiting,
         });
         Ok(Outcome::Login(id))
+    }
+
+    /// The oldest of the machine that has the most, at the address that has the most.
+    fn login_to_drop(&self) -> Option<LoginId> {
+        let mut oldest_first = self.indexes.logins_by_age.keys().filter_map(|(_, id)| self.login(id));
+        if !self.has(Feature::FairTables) {
+            return oldest_first.next().map(|login| login.id.clone());
+        }
+        let of_address = of_largest_source(oldest_first, |login| login.source.map(address_block));
+        of_largest_source(of_address, |login| login.machine_key).first().map(|login| login.id.clone())
     }
 
     pub(super) fn finish_login(

@@ -1,6 +1,6 @@
 //! Users from a login provider: what its answers change.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use super::{check_text, feature_levels::Feature, invalid, secrets::check_secret, users};
 use crate::{
@@ -85,6 +85,9 @@ impl State {
             Some(user) => (**user).clone(),
             None => User { id: self.next_user_id(), created_at: self.now(), ..User::default() },
         };
+        if self.has(Feature::ProtectedNames) && identity.email_verified {
+            self.reclaim_login_name(&identity.email, before.id);
+        }
         let user = User {
             name: self.name_of_person(identity, known.as_deref()),
             display_name: identity.display_name.clone(),
@@ -104,11 +107,29 @@ impl State {
         before.id
     }
 
+    /// Clients show a user without a mail address by the name, which people choose at many providers. So a name that
+    /// turns out to be somebody else's verified address is replaced.
+    fn reclaim_login_name(&mut self, email: &str, owner: UserId) {
+        let has_chosen_it = |user: &&Arc<User>| {
+            user.id != owner
+                && user.email.is_empty()
+                && !user.provider_id.is_empty()
+                && !user.renamed
+                && user.name.eq_ignore_ascii_case(email)
+        };
+        for user in Vec::from_iter(self.users().values().filter(has_chosen_it).cloned()) {
+            let mut names = (2_u64..).map(|number| format!("user-{number}"));
+            let name = names.find(|name| self.is_user_name_free(name, None)).expect("numbers do not run out");
+            self.put_user(User { name, ..User::clone(&user) });
+        }
+    }
+
     /// Uses `preferred_username` if it is valid and free. Otherwise an existing user keeps the name; a new one is
     /// called by the mail address, its first part, or `user`, with a number if that is taken. Users are only identified
     /// by the id from the provider, never by a name.
     fn name_of_person(&self, identity: &OidcIdentity, known: Option<&User>) -> String {
-        let good = |name: &str| names::check_user_name(name).is_ok();
+        let is_reserved = |name: &str| self.has(Feature::ProtectedNames) && name.eq_ignore_ascii_case("tagged-devices");
+        let good = |name: &str| names::check_user_name(name).is_ok() && !is_reserved(name);
         let free = |name: &str| self.is_user_name_free(name, known.map(|user| user.id));
         let is_usable = good(&identity.name) && free(&identity.name);
         match known {
@@ -135,7 +156,12 @@ impl State {
     }
 
     /// An existing user never takes another user's address, and one in the policy only if the provider has verified it.
+    /// A new user gets another user's address only if it is verified: that is the same person at another issuer.
     fn email_of_person(&self, identity: &OidcIdentity, known: Option<&User>) -> String {
+        let is_of_other = || !identity.email_verified && self.users_called(&identity.email).next().is_some();
+        if known.is_none() && self.has(Feature::ProtectedNames) && is_of_other() {
+            return String::new();
+        }
         let must_stay = |known: &&User| {
             let is_new = !known.name_keys().contains(&::policy::name_key(&identity.email));
             let is_taken = is_new && self.users_called(&identity.email).next().is_some();

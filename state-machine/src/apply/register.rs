@@ -16,6 +16,7 @@ use crate::{
     mutants,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     reason,
+    retired_names::Claimant,
     state::State,
 };
 
@@ -219,7 +220,8 @@ impl State {
     pub(super) fn enter(&mut self, client: &ClientRegistration, owner: NodeAssignment) -> Result<NodeId, Refusal> {
         let reach = self.reach_of(owner.user, &owner.tags);
         let chosen: ChosenAddresses = self.choose_addresses(&reach, client.seed)?;
-        let given_name = self.name_for_new_node(&client.hostname, &client.hostinfo, !owner.tags.is_empty());
+        let claimant = Claimant { user: owner.user, tags: &owner.tags, claimed_tags: &owner.claimed_tags };
+        let given_name = self.name_for_new_node(&client.hostname, &client.hostinfo, claimant);
         let facts = self.cluster_mut();
         facts.last_node += 1;
         let mut id = NodeId(facts.last_node);
@@ -329,7 +331,7 @@ impl State {
         let (old, new) = (self.label_of(&node.hostname), self.label_of(&hostname));
         node.hostname = hostname;
         if old != new && !node.renamed && !self.is_placeholder(&new) {
-            node.given_name = self.unique_name(&new, Some(node.id), node.is_tagged());
+            node.given_name = self.unique_name(&new, Some(node.id), Claimant::of(node));
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{check_text, invalid, not_found, people::check_identity};
 use crate::{
+    eviction::{address_block, of_largest_source},
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     reason,
@@ -14,7 +15,7 @@ use crate::{
 
 /// The time for the whole sign-in.
 const SIGN_IN_LIFETIME: Duration = Duration::from_secs(15 * 60);
-/// Anybody who knows the URL of a login can start one. When the limit is reached the oldest is dropped.
+/// Anybody who knows the URL of a login can start one. When the limit is reached, the source with the most loses one.
 const SIGN_INS_MAX: usize = 4_096;
 /// Browser tabs that one person may have open for a login; the oldest sign-in is dropped.
 const SIGN_INS_PER_SUBJECT_MAX: usize = 8;
@@ -35,9 +36,9 @@ impl State {
             self.drop_sign_in(&of_subject.remove(0));
         }
         while self.sign_ins().len() >= SIGN_INS_MAX
-            && let Some(((_, oldest), ())) = self.indexes.sign_ins_by_age.get_min().cloned()
+            && let Some(id) = self.sign_in_to_drop()
         {
-            self.drop_sign_in(&oldest);
+            self.drop_sign_in(&id);
         }
         let now = self.now();
         self.put_sign_in(SignIn {
@@ -49,6 +50,19 @@ impl State {
             progress: SignInProgress::Away,
         });
         Ok(Outcome::Done)
+    }
+
+    /// The source of a sign-in is that of its login or SSH check.
+    fn sign_in_to_drop(&self) -> Option<String> {
+        let mut oldest_first = self.indexes.sign_ins_by_age.keys().filter_map(|(_, id)| self.sign_in(id));
+        if !self.has(crate::Feature::FairTables) {
+            return oldest_first.next().map(|row| row.id.clone());
+        }
+        let rows = of_largest_source(oldest_first, |row| match &row.subject {
+            SignInSubject::Login(id) => (self.login(id).and_then(|login| login.source).map(address_block), None),
+            SignInSubject::SshCheck(id) => (None, self.ssh_check(id).map(|check| check.target)),
+        });
+        rows.first().map(|row| row.id.clone())
     }
 
     /// The provider has identified the user. Accepted once; a second callback is refused.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::{check_text, invalid, not_found};
 use crate::{
+    eviction::of_largest_source,
     model::*,
     outcome::{CommandResult, ObjectKind, Outcome, Refusal},
     reason,
@@ -19,7 +20,7 @@ const SSH_CHECK_LIFETIME: Duration = Duration::from_secs(30 * 60);
 const APPROVAL_RETENTION: Duration = Duration::from_secs(168 * 3_600);
 /// So that a node that asks through another member also gets the answer.
 const REJECTION_RETENTION: Duration = Duration::from_secs(10 * 60);
-/// When the limit is reached the oldest check is dropped.
+/// When the limit is reached, the node that has asked for the most checks loses one.
 const CHECKS_MAX: usize = 4_096;
 
 impl State {
@@ -50,10 +51,9 @@ impl State {
             return Err(Refusal::Taken { what: ObjectKind::SshCheck, name: id });
         }
         while self.ssh_checks().len() >= CHECKS_MAX
-            && let Some(oldest) = self.ssh_checks().values().min_by_key(|check| (check.created_at, &check.id))
+            && let Some(id) = self.ssh_check_to_drop()
         {
-            let oldest = oldest.id.clone();
-            self.drop_ssh_check(&oldest);
+            self.drop_ssh_check(&id);
         }
         self.put_ssh_check(SshCheck {
             id: id.clone(),
@@ -65,6 +65,15 @@ impl State {
             result: SshCheckResult::Waiting,
         });
         Ok(Outcome::SshCheck(id))
+    }
+
+    /// Anybody who can connect makes a server ask, so among its checks the connecting node with the most loses one.
+    fn ssh_check_to_drop(&self) -> Option<String> {
+        let mut checks = Vec::from_iter(self.ssh_checks().values());
+        if self.has(crate::Feature::FairTables) {
+            checks = of_largest_source(of_largest_source(checks, |check| check.target), |check| check.source);
+        }
+        checks.into_iter().min_by_key(|check| (check.created_at, &check.id)).map(|check| check.id.clone())
     }
 
     pub(super) fn approve_ssh_check(&mut self, id: &str, by: String) -> CommandResult {

@@ -3,6 +3,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::{ApiKeyId, NodeId, PreAuthKeyId};
+
 /// An entry of the audit log: who changed what, before, after, from where, and at which position of the log.
 ///
 /// The text is one line of JSON that never changes, so that its hash can be checked with any tool:
@@ -19,6 +21,18 @@ pub struct AuditRow {
     /// Written by a node or a job; such entries are discarded first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub routine: bool,
+    /// The node or credential that caused a routine entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<AuditSource>,
+}
+
+/// Who can cause any number of audit entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AuditSource {
+    Node(NodeId),
+    PreAuthKey(PreAuthKeyId),
+    ApiKey(ApiKeyId),
 }
 
 impl AuditRow {

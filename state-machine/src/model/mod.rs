@@ -28,7 +28,7 @@ mod webhook;
 
 pub use api_key::{ApiKey, ApiKeyRole};
 pub use attribute::CustomAttribute;
-pub use audit::AuditRow;
+pub use audit::{AuditRow, AuditSource};
 pub use certificate::{
     AcmeChallenge, AcmeChallengeKind, AcmeOrder, CertificateAuthority, CertificateRequest, DerBytes,
     ManagedCertificate, RecoveryKeyConfirmation,

@@ -12,7 +12,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, de::DeserializeOwned};
 use state_machine::{Role, codes};
 
-use super::{CheckArgs, Output, Problem, read};
+use super::{CheckArgs, Output, PolicySize, Problem, read, size_text};
 
 /// Says whether the text is a policy, and in one line what was not looked at.
 pub fn check(args: &CheckArgs, output: &Output) -> Result<(), Problem> {
@@ -29,6 +29,8 @@ pub fn check(args: &CheckArgs, output: &Output) -> Result<(), Problem> {
                 let service = PolicyService { name: row.name.clone(), tags: row.tags, ipv4, ipv6 };
                 tailnet.services.insert(row.name, Arc::new(service));
             }
+            let size = parsed.policy.check_size(tailnet.clone()).map_err(rejected)?;
+            output.notice(&size_text(&PolicySize::of(size, |id| Some(format!("node {id}")))));
             parsed.policy.check(&tailnet).map_err(rejected)?;
             let mut absent = parsed.policy.absent(&tailnet);
             // The lists do not contain groups of the identity provider.
@@ -40,7 +42,8 @@ pub fn check(args: &CheckArgs, output: &Output) -> Result<(), Problem> {
             let open = parsed.policy.check_alone().map_err(rejected)?;
             let tests = if open.is_empty() { String::new() } else { format!(", and {}", open.join(", ")) };
             output.notice(&format!(
-                "not checked without a server: whether the users and email domains in the policy exist{tests}"
+                "not checked without a server: the size of the maps, whether the users and email domains in the policy \
+                 exist{tests}"
             ));
         }
     }

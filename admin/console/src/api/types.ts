@@ -1833,6 +1833,10 @@ export interface Policy {
  */
 export interface PolicyCheckReply {
   /**
+   * What the policy expands to with the current nodes and routes.
+   */
+  size?: PolicySize | null;
+  /**
    * Warnings about parts of the policy that are valid but deprecated or have no effect.
    */
   warnings: string[];
@@ -1883,6 +1887,40 @@ export interface PolicyOverview {
     [k: string]: string[];
   };
   pools: AddressPool[];
+}
+
+/**
+ * The estimated sizes of a policy, with their limits.
+ */
+export interface PolicySize {
+  /**
+   * The memory for the rules in the maps of all nodes, on each member.
+   */
+  allMaps: PolicyUsage;
+  /**
+   * The rules in the largest map of one node.
+   */
+  largestMap: PolicyUsage;
+  /**
+   * The name of a node that has that map. Empty without nodes.
+   */
+  largestNode: string;
+  /**
+   * The memory for the parsed policy, on each member.
+   */
+  policy: PolicyUsage;
+}
+
+/**
+ * One of the sizes of a policy.
+ */
+export interface PolicyUsage {
+  bytes: number;
+  /**
+   * The part of the policy that takes the most, such as `grants[3]`.
+   */
+  largestPart: string;
+  limitBytes: number;
 }
 
 /**

@@ -1,13 +1,18 @@
-//! Bodies of answers: a few bytes, or the frames of a map stream.
+//! Bodies of requests, and of answers: a few bytes, or the frames of a map stream.
 
 use std::{
     convert::Infallible,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 
+use admin::limits::{
+    Limits, Source,
+    body::{BodyError, BodyLimit, Meter},
+};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use state_machine::codes::{self, ErrorCode};
 use tokio::sync::mpsc;
@@ -105,40 +110,48 @@ pub fn with_type(status: StatusCode, content_type: &'static str, bytes: Bytes) -
     answer
 }
 
-/// A whole body within the limits, or the answer that refuses it.
-pub(super) async fn read(
-    request: http::Request<h2::RecvStream>,
-    (bytes_max, time_max): (usize, std::time::Duration),
-) -> Result<Bytes, ControlResponse> {
-    let body = collect(request.into_body(), bytes_max);
-    match tokio::time::timeout(time_max, body).await {
-        Ok(Ok(Some(body))) => Ok(body),
-        Ok(Ok(None)) => {
-            let text_max = format!("request body larger than {bytes_max} bytes");
-            Err(error_response(StatusCode::PAYLOAD_TOO_LARGE, &codes::TOO_LARGE, text_max))
-        }
-        Ok(Err(_)) => {
-            Err(error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "request body incomplete"))
-        }
-        Err(_) => Err(error_response(
-            StatusCode::REQUEST_TIMEOUT,
-            &codes::CLIENT_UNREADABLE,
-            "timed out reading the request body",
-        )),
+pub fn retry_after(mut answer: ControlResponse, secs: u64) -> ControlResponse {
+    answer.headers_mut().insert(header::RETRY_AFTER, secs.into());
+    answer
+}
+
+/// A whole request within the limits, or the answer that refuses it. It counts for its source while the meter is kept.
+pub(crate) async fn read<B: HttpBody<Data = Bytes> + Unpin>(
+    limits: &Arc<Limits>,
+    source: Source,
+    limit: BodyLimit,
+    request: Request<B>,
+) -> Result<(Request<Bytes>, Meter), ControlResponse> {
+    let (head, body) = request.into_parts();
+    let meter = Meter::open(limits, source, limit, &head).map_err(unread)?;
+    let body = admin::limits::body::read(meter.wrap(body), limit.bytes).await.map_err(unread)?;
+    Ok((Request::from_parts(head, body), meter))
+}
+
+fn unread(error: BodyError) -> ControlResponse {
+    match error {
+        BodyError::TooLarge(_) => error_response(StatusCode::PAYLOAD_TOO_LARGE, &codes::TOO_LARGE, error),
+        BodyError::TimedOut(_) => error_response(StatusCode::REQUEST_TIMEOUT, &codes::CLIENT_UNREADABLE, error),
+        BodyError::Busy => retry_after(error_response(StatusCode::TOO_MANY_REQUESTS, &codes::THROTTLED, error), 2),
+        BodyError::Incomplete => error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, error),
     }
 }
 
-/// The body of a request; none if it is longer than `bytes_max`.
-pub(super) async fn collect(mut body: h2::RecvStream, bytes_max: usize) -> Result<Option<Bytes>, h2::Error> {
-    let mut all = Vec::new();
-    while let Some(chunk) = body.data().await.transpose()? {
-        if all.len() + chunk.len() > bytes_max {
-            return Ok(None);
-        }
-        body.flow_control().release_capacity(chunk.len())?;
-        all.extend_from_slice(&chunk);
+/// The body of a request that `h2` has accepted.
+pub(super) struct Http2Body(pub h2::RecvStream);
+
+impl HttpBody for Http2Body {
+    type Data = Bytes;
+    type Error = h2::Error;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+        let stream = &mut self.get_mut().0;
+        let chunk = ready!(stream.poll_data(cx));
+        Poll::Ready(chunk.map(|chunk| {
+            let chunk = chunk?;
+            stream.flow_control().release_capacity(chunk.len()).map(|()| Frame::data(chunk))
+        }))
     }
-    Ok(Some(all.into()))
 }
 
 /// The answer to a request that wants a WebSocket with this protocol on it.

@@ -7,7 +7,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use h2::RecvStream;
+use bytes::Bytes;
 use http::{Request, StatusCode};
 use serde::{Deserialize, de::DeserializeOwned};
 use state_machine::{Feature, Node, NodeId, NodeReport, State, codes};
@@ -62,16 +62,8 @@ fn is_asked(node: &Node) -> bool {
 }
 
 /// Takes an answer.
-pub async fn answered(
-    control: &Arc<Control>,
-    peer: NoisePeer,
-    path: &str,
-    request: Request<RecvStream>,
-) -> ControlResponse {
-    let body = match control.read_body(request).await {
-        Ok(body) => body,
-        Err(answer) => return answer,
-    };
+pub async fn answered(control: &Arc<Control>, peer: NoisePeer, path: &str, request: Request<Bytes>) -> ControlResponse {
+    let body = request.into_body();
     let mut words = path.trim_start_matches("/machine/c2n/").split('/');
     let (id, what) = (words.next().and_then(|id| id.parse().ok()).map(NodeId), words.next());
     let state = control.state_with(|state| id.is_some_and(|id| state.node(id).is_some())).await;
@@ -79,7 +71,7 @@ pub async fn answered(
     let (Some(node), Some(topic @ ("health" | live_questions::TOPIC | offered_services::TOPIC))) = (node, what) else {
         return error_response(StatusCode::NOT_FOUND, &codes::NOT_FOUND, "no such request was sent to this node");
     };
-    peer.slot.proved();
+    peer.authenticated();
     match topic {
         offered_services::TOPIC => {
             offered_services::take_answer(control, node.id, words.next().unwrap_or_default(), &body).await;
@@ -96,7 +88,7 @@ async fn take_health(control: &Control, state: &State, node: &Node, response: &[
     if health != node.health && state.has(Feature::ClientDiagnostics) {
         let report =
             NodeReport { node: node.id, node_key: node.node_key, health: Some(health), ..NodeReport::default() };
-        if let Err(error) = control.reports.submit(report).await {
+        if let Err(error) = control.report(report).await {
             tracing::debug!(node = %node.id, %error, "cannot record a node's health warnings");
         }
     }

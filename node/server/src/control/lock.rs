@@ -7,12 +7,15 @@ pub(super) mod reminder;
 
 use std::{sync::Arc, time::Duration};
 
-use admin::offload::Queue;
-use h2::RecvStream;
+use admin::{
+    limits::{Source, body::BodyLimit, throttle::Activity},
+    offload::Queue,
+};
+use bytes::Bytes;
 use http::{Request, StatusCode};
 use serde_json::{Value, json};
 use state_machine::{
-    ApplyContext, Command, Node, Outcome, Refusal, State,
+    Command, Node, Outcome, Refusal, State,
     codes::{self, ErrorCode},
     tailnet_lock::{self, UpdateHash},
 };
@@ -21,18 +24,18 @@ use tailcfg::{Blob, LockRequest};
 use super::{
     Control, NoisePeer,
     body::{self, ControlResponse, error_response},
+    proposals::{Charge, NotWritten},
 };
 
 pub(super) const PREFIX: &str = "/machine/tka/";
 
 /// `init/finish` has 250 bytes for each node; the signatures of 20,000 fit into one log entry. Clients wait a minute.
-const INIT_LIMITS: (usize, Duration) = (5 << 20, Duration::from_secs(50));
+const INIT_BYTES_MAX: usize = 5 << 20;
+pub(super) const INIT_LIMIT: BodyLimit = BodyLimit { bytes: INIT_BYTES_MAX, time: Duration::from_secs(50) };
 const NODES_MAX: usize = 20_000;
 const LATE_INIT_WAIT: Duration = Duration::from_secs(40);
 /// A client uses no new map while it waits for its answer.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between two checks of a secret, so that guesses keep no core busy.
-const DISABLEMENT_INTERVAL: Duration = Duration::from_secs(1);
 
 static VERIFICATION: Queue = Queue::new();
 
@@ -50,29 +53,36 @@ impl From<Refusal> for Failure {
     }
 }
 
+impl From<NotWritten> for Failure {
+    fn from(error: NotWritten) -> Failure {
+        match error {
+            NotWritten::Refused(refusal) => refusal.into(),
+            NotWritten::Throttled(..) => Failure(StatusCode::TOO_MANY_REQUESTS, &codes::THROTTLED, error.to_string()),
+            NotWritten::NoQuorum(why) => {
+                let text = format!("{why}; check tailscale lock status before you try again");
+                Failure(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, text)
+            }
+        }
+    }
+}
+
 fn refused(why: impl std::fmt::Display) -> Failure {
     Failure(StatusCode::CONFLICT, &codes::LOCK_REFUSED, format!("tailnet lock: {why}"))
 }
 
-pub async fn answer(control: &Control, peer: NoisePeer, path: &str, request: Request<RecvStream>) -> ControlResponse {
+pub async fn answer(control: &Control, peer: NoisePeer, path: &str, request: Request<Bytes>) -> ControlResponse {
     // The client may already know what this member has not applied yet.
     let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, control.cluster.confirm()).await;
     let state = confirmed.ok().and_then(Result::ok).unwrap_or_else(|| control.cluster.latest());
-    let body = match state.lock_initiator().is_some_and(|node| node.machine_key == peer.machine_key) {
-        true => body::read(request, INIT_LIMITS).await,
-        false => control.read_body(request).await,
-    };
-    let request: LockRequest = match body.map(|body| serde_json::from_slice(&body)) {
-        Ok(Ok(request)) => request,
-        // The error could quote a secret.
-        Ok(Err(_)) => return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "malformed request"),
-        Err(answer) => return answer,
+    // The error could quote a secret.
+    let Ok(request) = serde_json::from_slice::<LockRequest>(&request.into_body()) else {
+        return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "malformed request");
     };
     let Some(node) = state.node_by_key(&request.node_key).filter(|node| node.machine_key == peer.machine_key) else {
         return error_response(StatusCode::NOT_FOUND, &codes::NOT_FOUND, "node not found");
     };
-    peer.slot.proved();
-    let by = format!("node {} from {}", node.id, peer.source.to_canonical());
+    peer.authenticated();
+    let by = peer.actor(node.id);
     match (Handler { control, state: &state, node, by }).answer(&path[PREFIX.len()..], request).await {
         Ok(reply) => body::json(&reply),
         Err(Failure(status, code, text)) => error_response(status, code, text),
@@ -159,26 +169,23 @@ impl Handler<'_> {
 
     async fn disable(&self, head: UpdateHash, secret: Blob) -> Result<Value, Failure> {
         self.state.active_node(self.node.id)?;
-        let mut next_attempt = self.control.next_disablement.lock().await;
-        tokio::time::sleep_until(*next_attempt).await;
-        *next_attempt = tokio::time::Instant::now() + DISABLEMENT_INTERVAL;
-        drop(next_attempt);
+        self.control.charge(Charge::To(Activity::Disablement, Source::Everybody), 0).await?;
         let value = VERIFICATION.run(|| tailnet_lock::disablement_value(&secret)).await?;
         self.write(Command::DisableLock { node: self.node.id, head, secret, value }).await
     }
 
-    /// Tries the command first, so that nothing invalid or superfluous enters the log.
+    /// Tries the command first, so that nothing invalid or superfluous enters the log. Signatures take long to verify.
     async fn write(&self, command: Command) -> Result<Value, Failure> {
-        let mut state = State::clone(&self.control.cluster.latest());
-        let context = ApplyContext { at: state.now(), revision: state.revision() };
-        if VERIFICATION.run(|| state.apply(context, command.clone())).await? == Outcome::Unchanged {
+        let state = self.control.cluster.latest();
+        if VERIFICATION.run(|| self.control.preview(&state, &command)).await? == Outcome::Unchanged {
             return Ok(json!({}));
         }
-        let applied = self.control.cluster.propose(&self.by, command).await.map_err(|error| {
-            let text = format!("{error}; check tailscale lock status before you try again");
-            Failure(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, text)
-        })?;
-        applied.answer?;
+        // Any node can begin a lock, while the other commands need a trusted key.
+        let charge = match command {
+            Command::BeginLock { .. } => Charge::to_node(self.node),
+            _ => Charge::To(Activity::Signature, Source::Node(self.node.id)),
+        };
+        self.control.propose_previewed(&self.by, charge, command).await?;
         Ok(json!({}))
     }
 }

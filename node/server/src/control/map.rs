@@ -2,7 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use h2::RecvStream;
+use admin::limits::{Source, throttle::Activity};
+use bytes::Bytes;
 use http::{Request, Response, StatusCode, header};
 use state_machine::{Node, NodeReport, SessionId, State, codes};
 use tailcfg::{MapRequest, MapRequestKind, Omission, from_client_json};
@@ -10,7 +11,8 @@ use tokio::sync::{Notify, mpsc};
 
 use super::{
     CAPABILITY_VERSION_MIN, Control, NoisePeer,
-    body::{Body, ControlResponse, empty, error_response, with_type},
+    body::{Body, ControlResponse, empty, error_response, retry_after, with_type},
+    proposals::{Charge, NotWritten, may_write},
     reports,
     session::Session,
     streams::OpenStream,
@@ -20,15 +22,13 @@ use super::{
 
 /// Between two attempts to commit what a client reported while the cluster has no leader.
 const REPORT_AGAIN: Duration = Duration::from_secs(1);
+/// After a node is admitted, for so long its update lets the older report of its stream go first.
+const STREAM_REPORT_FIRST: Duration = Duration::from_millis(500);
 
 /// Answers a map request.
-pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> ControlResponse {
     let authority = request.uri().authority().map(ToString::to_string).unwrap_or_default();
-    let body = match control.read_body(request).await {
-        Ok(body) => body,
-        Err(answer) => return answer,
-    };
-    let request: MapRequest = match from_client_json(&body) {
+    let request: MapRequest = match from_client_json(&request.into_body()) {
         Ok(request) => request,
         Err(error) => {
             return error_response(
@@ -67,13 +67,18 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
             }
         },
     };
-    peer.slot.proved();
+    peer.authenticated();
     if let Some(latency) = request.hostinfo.as_ref().and_then(|hostinfo| hostinfo.derp_latency) {
         control.metrics.derp_latency_seconds.observe(latency.as_secs_f64());
     }
     log_omissions(&node, &request);
+    if request.kind() != MapRequestKind::Update
+        && let Err(error) = control.charge(Charge::To(Activity::MapStream, Source::Node(node.id)), 0).await
+    {
+        return error.response();
+    }
     match request.kind() {
-        MapRequestKind::Update => update(control, &node, &request).await,
+        MapRequestKind::Update => update(control, &peer, &node, &request).await,
         MapRequestKind::Stream => stream(control, peer, node, request, &authority),
         MapRequestKind::Once => once(control, &node, &request).await,
     }
@@ -94,21 +99,51 @@ fn log_omissions(node: &Node, request: &MapRequest) {
 }
 
 /// Committed before it is answered: the client will not say it again.
-async fn update(control: &Arc<Control>, node: &Node, request: &MapRequest) -> ControlResponse {
+async fn update(control: &Arc<Control>, peer: &NoisePeer, node: &Node, request: &MapRequest) -> ControlResponse {
     if control.drain.is_cancelled() {
         return leaving();
     }
+    if !may_write(&control.cluster.latest(), node)
+        && let Some(report) = reports::changed_fields(node, request)
+        && let Err(response) = hold(control, peer, node, &report).await
+    {
+        return response;
+    }
     let has_other_routes = |hostinfo: &tailcfg::Hostinfo| hostinfo.routable_ips != node.hostinfo.routable_ips;
     // Beyond the limit nothing is written, but reading such requests back to back would keep a core busy.
-    if request.hostinfo.as_ref().is_some_and(has_other_routes) || has_many_routes(node) {
-        control.route_pacing.turn(node.id).await;
+    if (request.hostinfo.as_ref().is_some_and(has_other_routes) || has_many_routes(node))
+        && let Err(error) = control.charge(Charge::To(Activity::LearnedRoutes, Source::Node(node.id)), 0).await
+    {
+        return error.response();
     }
     let state = control.cluster.latest();
     let node = state.node(node.id).filter(|now| now.node_key == node.node_key).map_or(node, |now| now);
     let Some(report) = reports::changed_fields(node, request) else { return empty(StatusCode::OK) };
-    match control.reports.submit(report).await {
+    match control.report(report).await {
         Ok(()) => empty(StatusCode::OK),
-        Err(error) => no_quorum(control, error),
+        Err(error) => not_written(control, &error),
+    }
+}
+
+/// Keeps the update of a node that may not write, so that it is written as soon as the node is admitted.
+async fn hold(control: &Control, peer: &NoisePeer, node: &Node, report: &NodeReport) -> Result<(), ControlResponse> {
+    let (activity, source) = (Activity::ExcludedReport, Source::Node(node.id));
+    // Endpoints change by themselves, but behind a new name there is a person.
+    if node.suspended && report.hostname.is_some() {
+        control.callers.throttle.note_excess(activity, source);
+    }
+    control.charge(Charge::To(activity, source), reports::weight(report)).await.map_err(|error| error.response())?;
+    let admitted = tokio::time::timeout(control.limits.followup_hold, control.until_writable(node));
+    match peer.leaving.run_until_cancelled(admitted).await {
+        Some(Ok(())) => {
+            tokio::time::sleep(STREAM_REPORT_FIRST).await;
+            Ok(())
+        }
+        Some(Err(_)) => {
+            let why = "the node is not approved, is suspended or has expired, so its report is not stored";
+            Err(retry_after(error_response(StatusCode::TOO_MANY_REQUESTS, &codes::THROTTLED, why), 1))
+        }
+        None => Err(leaving()),
     }
 }
 
@@ -162,7 +197,11 @@ fn stream(
         // The stream does not wait: maps are served while the cluster has no leader.
         let control = control.clone();
         control.clone().tasks.spawn(async move {
-            while control.reports.submit(report.clone()).await.is_err() {
+            let is_admitted = may_write(&control.cluster.latest(), &node);
+            if !is_admitted && leaving.run_until_cancelled(control.until_writable(&node)).await.is_none() {
+                return;
+            }
+            while control.report(report.clone()).await.is_err() {
                 tokio::select! { biased;
                     () = leaving.cancelled() => return,
                     () = tokio::time::sleep(REPORT_AGAIN) => {}
@@ -213,9 +252,9 @@ fn deleted_node_map(control: &Arc<Control>, peer: &NoisePeer, request: &MapReque
 
 async fn once(control: &Arc<Control>, node: &Node, request: &MapRequest) -> ControlResponse {
     if let Some(report) = reports::changed_fields(node, request)
-        && let Err(error) = control.reports.submit(report).await
+        && let Err(error) = control.report(report).await
     {
-        return no_quorum(control, error);
+        return not_written(control, &error);
     }
     let revision = control.cluster.latest().revision();
     let atlas = crate::control::atlas::wait_for_revision(&mut control.atlas.clone(), revision).await;
@@ -238,9 +277,11 @@ fn no_quorum(control: &Control, why: impl std::fmt::Display) -> ControlResponse 
     retry_after(error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, why), 1 + control.entropy.below(5))
 }
 
-fn retry_after(mut answer: ControlResponse, secs: u64) -> ControlResponse {
-    answer.headers_mut().insert(header::RETRY_AFTER, secs.into());
-    answer
+fn not_written(control: &Control, error: &NotWritten) -> ControlResponse {
+    match error {
+        NotWritten::NoQuorum(why) => no_quorum(control, why),
+        other => other.response(),
+    }
 }
 
 /// Without `Retry-After`: the client should go to another member at once.

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use h2::RecvStream;
+use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use serde_json::json;
 use state_machine::{Node, Settings, codes};
@@ -42,14 +42,8 @@ const UNSUPPORTED: [(&str, &str); 5] = [
 ];
 
 /// Answers what is neither a registration nor a map request.
-pub async fn answer(
-    control: &Arc<Control>,
-    peer: NoisePeer,
-    method: Method,
-    path: &str,
-    request: Request<RecvStream>,
-) -> ControlResponse {
-    match (method, path) {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, path: &str, request: Request<Bytes>) -> ControlResponse {
+    match (request.method().clone(), path) {
         (Method::GET, "/machine/whoami") => {
             let nodes: Vec<_> = control
                 .cluster
@@ -74,11 +68,9 @@ pub async fn answer(
             }
         }
         (Method::POST, path) if path.starts_with("/machine/c2n/") => c2n::answered(control, peer, path, request).await,
-        // Reads the whole request: clients may take an early response for a broken stream.
-        (_, path) => match (control.read_body(request).await, instead_of(path)) {
-            (Err(answer), _) => answer,
-            (Ok(_), Some(instead)) => error_response(StatusCode::NOT_IMPLEMENTED, &codes::NOT_SERVED, instead),
-            (Ok(_), None) => error_response(StatusCode::NOT_FOUND, &codes::NOT_SERVED, "no such path"),
+        (_, path) => match instead_of(path) {
+            Some(instead) => error_response(StatusCode::NOT_IMPLEMENTED, &codes::NOT_SERVED, instead),
+            None => error_response(StatusCode::NOT_FOUND, &codes::NOT_SERVED, "no such path"),
         },
     }
 }
@@ -91,10 +83,10 @@ fn instead_of(path: &str) -> Option<&'static str> {
 async fn of_node<T: ClientMessage>(
     control: &Control,
     peer: &NoisePeer,
-    request: Request<RecvStream>,
+    request: Request<Bytes>,
     key: impl Fn(&T) -> NodeKey,
 ) -> Result<(T, Arc<Node>), ControlResponse> {
-    let body = control.read_body(request).await?;
+    let body = request.into_body();
     let reported: T = from_client_json(&body).map_err(|error| {
         error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, format!("malformed request: {error}"))
     })?;

@@ -120,7 +120,7 @@ pub async fn take_answer(control: &Control, node: NodeId, asked: &str, response:
         return;
     }
     let report = NodeReport { node: node.id, node_key: node.node_key, services: Some(services), ..Default::default() };
-    if let Err(error) = control.reports.submit(report).await {
+    if let Err(error) = control.report(report).await {
         tracing::debug!(node = %node.id, %error, "cannot record a node's services");
     }
 }

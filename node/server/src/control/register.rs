@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
+use admin::limits::{Source, throttle::Activity};
 use api::key_format;
-use h2::RecvStream;
+use bytes::Bytes;
 use http::{Request, StatusCode};
 use state_machine::{
     ClientRegistration, Command, Feature, LoginId, LoginResult, Node, NodeId, Outcome, Refusal, State, Timestamp,
@@ -18,6 +19,7 @@ use super::{
     CAPABILITY_VERSION_MIN, Control, NoisePeer,
     body::{ControlResponse, error_response, json},
     lock::registration as lock,
+    proposals::{Charge, NotWritten},
     reports::hostinfo_from_wire,
     too_old_text,
 };
@@ -51,19 +53,15 @@ enum RegistrationPlan {
 struct ResultLabel(&'static str);
 
 /// Answers a registration, and counts it.
-pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> ControlResponse {
     let mut response = register(control, peer, request).await;
     let result = response.extensions_mut().remove::<ResultLabel>().map_or("error", |label| label.0);
     control.metrics.registrations.with_label_values(&[result]).inc();
     response
 }
 
-async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
-    let body = match control.read_body(request).await {
-        Ok(body) => body,
-        Err(answer) => return answer,
-    };
-    let mut request: RegisterRequest = match from_client_json(&body) {
+async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> ControlResponse {
+    let mut request: RegisterRequest = match from_client_json(&request.into_body()) {
         Ok(request) => request,
         Err(error) => {
             return error_response(
@@ -109,6 +107,8 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
         Err(refusal) => return refused(&refusal),
     };
     let key_refused = |refusal: &Refusal| {
+        // Only counted, for `hsraft status`: a valid key from the same address must still work.
+        _ = control.callers.throttle.try_pass(Activity::RefusedRegistration, peer.address());
         control.refused_keys.record(&peer, request.auth_key().unwrap_or_default(), refusal);
         refused(refusal)
     };
@@ -118,7 +118,7 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
             begin(control, &peer, &request, version).await
         }
         RegistrationPlan::Known(node) => {
-            peer.slot.proved();
+            peer.authenticated();
             registered(&state, node)
         }
         RegistrationPlan::Expired => respond(&key_expired()),
@@ -134,11 +134,21 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Recv
         }
         RegistrationPlan::InvalidKey => key_refused(&Refusal::KeyUnknown),
         RegistrationPlan::Propose(Command::RegisterWithKey { prefix, secret_sha256, .. }) => {
-            upgrade_key_hash(control, &state, &prefix, &request).await;
+            upgrade_key_hash(control, &peer, &state, &prefix, &request).await;
             let client = registration(control, &peer, &request, version);
-            propose(control, Command::RegisterWithKey { client, prefix, secret_sha256 }, key_refused).await
+            let by = key_actor(&peer, &prefix);
+            let key = control.state_with(|state| state.pre_auth_key_by_prefix(&prefix).is_some()).await;
+            let charge = match (key.node_by_key(&request.node_key), key.pre_auth_key_by_prefix(&prefix)) {
+                (Some(node), _) => Charge::to_node(node),
+                (None, Some(key)) => Charge::To(Activity::Registration, Source::PreAuthKey(key.id)),
+                (None, None) => Charge::To(Activity::RefusedRegistration, peer.address()),
+            };
+            propose(control, &by, charge, Command::RegisterWithKey { client, prefix, secret_sha256 }, key_refused).await
         }
-        RegistrationPlan::Propose(command) => propose(control, command, refused).await,
+        RegistrationPlan::Propose(command) => match state.node_by_key(&request.node_key) {
+            Some(node) => propose(control, &peer.actor(node.id), Charge::to_node(node), command, refused).await,
+            None => respond(&key_expired()),
+        },
         RegistrationPlan::StartLogin => begin(control, &peer, &request, version).await,
         RegistrationPlan::AwaitLogin(login) => wait(control, &peer, &request, version, login).await,
     }
@@ -240,8 +250,13 @@ fn split_key(text: &str) -> Option<(String, [u8; 32])> {
     Some((prefix.to_owned(), key_format::hash(secret)))
 }
 
+/// A key as the audit log names it.
+fn key_actor(peer: &NoisePeer, prefix: &str) -> String {
+    format!("pre-auth key {prefix} from {}", peer.source.to_canonical())
+}
+
 /// An imported key has a slow hash; after its first use the cluster stores a fast one.
-async fn upgrade_key_hash(control: &Control, state: &State, prefix: &str, request: &RegisterRequest) {
+async fn upgrade_key_hash(control: &Control, peer: &NoisePeer, state: &State, prefix: &str, request: &RegisterRequest) {
     let Some(key) = state.pre_auth_key_by_prefix(prefix) else { return };
     let Some(hash) = key.bcrypt.as_ref().filter(|_| key.secret_sha256 == [0; 32]) else { return };
     let Some((_, secret)) = request.auth_key().and_then(|text| key_format::split(key_format::AUTH, text)) else {
@@ -251,7 +266,8 @@ async fn upgrade_key_hash(control: &Control, state: &State, prefix: &str, reques
         let secret_sha256 = key_format::hash(secret);
         let command = Command::LearnPreAuthKey { prefix: prefix.to_owned(), secret_sha256 };
         // When this fails, so does the registration that follows, and says why.
-        let _ = control.cluster.propose(&control.name, command).await;
+        let charge = Charge::To(Activity::Registration, Source::PreAuthKey(key.id));
+        let _ = control.propose_for(&key_actor(peer, prefix), charge, command).await;
     }
 }
 
@@ -281,12 +297,16 @@ fn registration(control: &Control, peer: &NoisePeer, request: &RegisterRequest, 
 
 async fn propose(
     control: &Arc<Control>,
+    by: &str,
+    charge: Charge,
     command: Command,
     refused: impl FnOnce(&Refusal) -> ControlResponse,
 ) -> ControlResponse {
-    let applied = match control.cluster.propose(&control.name, command).await {
+    let applied = match control.propose_for(by, charge, command).await {
         Ok(applied) => applied,
-        Err(error) => {
+        Err(NotWritten::Refused(refusal)) => return refused(&refusal),
+        Err(error @ NotWritten::Throttled(..)) => return error.response(),
+        Err(error @ NotWritten::NoQuorum(_)) => {
             tracing::warn!(%error, "registration failed");
             return error_response(
                 StatusCode::SERVICE_UNAVAILABLE,
@@ -300,16 +320,24 @@ async fn propose(
         Ok(Outcome::Registered(node) | Outcome::Node(node)) => registered(&state, node),
         Ok(Outcome::KeyExpired(_) | Outcome::LoggedOut { .. }) => respond(&key_expired()),
         Ok(Outcome::Login(id)) => respond(&open_url(&state, &id)),
-        Ok(_) => respond(&RegisterResponse { machine_authorized: true, ..RegisterResponse::default() }),
-        Err(refusal) => refused(&refusal),
+        _ => respond(&RegisterResponse { machine_authorized: true, ..RegisterResponse::default() }),
     }
 }
 
 async fn begin(control: &Arc<Control>, peer: &NoisePeer, request: &RegisterRequest, version: u16) -> ControlResponse {
-    let source = control.cluster.latest().has(Feature::LoginSources).then(|| peer.source.to_canonical());
-    let client = ClientRegistration { source, ..registration(control, peer, request, version) };
+    let state = control.cluster.latest();
+    let source = state.has(Feature::LoginSources).then(|| peer.source.to_canonical());
+    let mut client = ClientRegistration { source, ..registration(control, peer, request, version) };
+    // A node's login does not depend on what others do at its address.
+    let charge = match state.nodes_of_machine(&peer.machine_key).first() {
+        Some(node) => Charge::to_node(node),
+        None => Charge::NewLogin { machine: Source::Machine(peer.machine_key), address: peer.address() },
+    };
+    if state.node_by_key(&request.node_key).is_none() {
+        client.shorten_for_login();
+    }
     let id = LoginId(format!("{LOGIN_TAG}{}", crate::process::keys::random_text(&control.entropy, LOGIN_ID_LENGTH)));
-    propose(control, Command::BeginLogin { client, id }, refused).await
+    propose(control, &control.name, charge, Command::BeginLogin { client, id }, refused).await
 }
 
 /// Holds the request until the login's row changes, at whichever member that happens.
@@ -327,7 +355,7 @@ async fn wait(
         let state = states.borrow_and_update().clone();
         let known = state.node_by_key(&request.node_key).filter(|node| node.machine_key == peer.machine_key);
         if let Some(node) = known.filter(|node| is_authorized(&state, control.now(), node)) {
-            peer.slot.proved();
+            peer.authenticated();
             return registered(&state, node.id);
         }
         match progress(&state, control.now(), peer.machine_key, &login) {

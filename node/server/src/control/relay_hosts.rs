@@ -7,7 +7,8 @@ mod reach;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use h2::RecvStream;
+use admin::limits::{Source, throttle::Activity};
+use bytes::Bytes;
 use http::{Request, Response, StatusCode};
 use sha2::{Digest, Sha256};
 use state_machine::{Command, Refusal, RelayEndpoint, RelayHost, RelayReport, State, codes};
@@ -20,6 +21,7 @@ use super::rounds::changed;
 use super::{
     Control, NoisePeer,
     body::{Body, ControlResponse, error_response, json},
+    proposals::{Charge, NotWritten},
     wire::EncodedFrame,
 };
 use protocol::*;
@@ -28,15 +30,10 @@ const UPDATE_GAP: Duration = Duration::from_millis(100);
 
 type Answer = Result<ControlResponse, ControlResponse>;
 
-pub async fn answer(
-    control: &Arc<Control>,
-    peer: NoisePeer,
-    path: &str,
-    request: Request<RecvStream>,
-) -> ControlResponse {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, path: &str, request: Request<Bytes>) -> ControlResponse {
     let malformed = |_| error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "malformed request");
     let answer = async {
-        let body = control.read_body(request).await?;
+        let body = request.into_body();
         // A member that lags would admit revoked nodes, or tell a new host that it was deleted.
         let state = control.cluster.confirm().await.map_err(unavailable)?;
         match path {
@@ -56,7 +53,8 @@ async fn join(control: &Control, peer: &NoisePeer, state: &State, request: JoinR
         reach::check(control, &endpoint).await.map_err(|why| {
             error_response(StatusCode::CONFLICT, &codes::START_ADDRESS_UNREACHABLE, why + "; the token was not used")
         })?;
-        propose(control, peer, &name, Command::JoinRelayHost { token_sha256, endpoint }).await?;
+        let charge = Charge::To(Activity::Login, peer.address());
+        propose(control, peer, &name, charge, Command::JoinRelayHost { token_sha256, endpoint }).await?;
     }
     Ok(json(&JoinReply { name, source: peer.source.to_canonical() }))
 }
@@ -69,30 +67,12 @@ async fn follow(control: &Arc<Control>, peer: NoisePeer, state: &State, report: 
         error_response(StatusCode::GONE, &codes::START_REMOVED, text)
     })?;
     if host.joined.as_ref().is_some_and(|known| known.report != report) {
-        if !control.relay_reports.allows(host.region_id) {
-            return Err(error_response(
-                StatusCode::TOO_MANY_REQUESTS,
-                &codes::TOO_OFTEN,
-                "too many changes; try again",
-            ));
-        }
-        propose(control, &peer, &host.name, Command::ReportRelayHost { key, report }).await?;
+        let charge = Charge::To(Activity::RelayReport, Source::RelayHost(host.region_id));
+        propose(control, &peer, &host.name, charge, Command::ReportRelayHost { key, report }).await?;
     }
     let (frames, body) = mpsc::channel(1);
     control.tasks.spawn(peer.leaving.clone().run_until_cancelled_owned(send_updates(control.clone(), peer, frames)));
     Ok(Response::new(Body::frames(body)))
-}
-
-/// When each host last changed its report. A new pin is a frame for every client, so a host must not send many.
-#[derive(Default)]
-pub struct ReportLimiter(std::sync::Mutex<std::collections::BTreeMap<u32, Instant>>);
-
-impl ReportLimiter {
-    fn allows(&self, region: u32) -> bool {
-        let mut recent = self.0.lock().expect("no panic while locked");
-        recent.retain(|_, at| at.elapsed() < Duration::from_secs(15));
-        !recent.contains_key(&region) && recent.insert(region, Instant::now()).is_none()
-    }
 }
 
 /// Ends when this member may be out of date, so that the host looks for another.
@@ -109,7 +89,7 @@ async fn send_updates(control: Arc<Control>, peer: NoisePeer, frames: mpsc::Send
         if is_news || Instant::now() >= heartbeat_at {
             let line = if is_news { serde_json::to_string(&update).ok()? } else { String::new() } + "\n";
             peer.link.sending_frame();
-            timeout(control.limits.stalled_client, frames.send(bytes::Bytes::from(line).into())).await.ok()?.ok()?;
+            timeout(control.limits.stalled_client, frames.send(Bytes::from(line).into())).await.ok()?.ok()?;
             control.cluster.report_relay_host(host.region_id);
             heartbeat_at = Instant::now() + HEARTBEAT;
         }
@@ -143,9 +123,19 @@ fn cluster_info(state: &State, host: &RelayHost) -> ClusterInfo {
     ClusterInfo { pin: host.joined.as_ref().map(|it| it.report.pin), members }
 }
 
-async fn propose(control: &Control, peer: &NoisePeer, name: &str, command: Command) -> Result<(), ControlResponse> {
+async fn propose(
+    control: &Control,
+    peer: &NoisePeer,
+    name: &str,
+    charge: Charge,
+    command: Command,
+) -> Result<(), ControlResponse> {
     let by = format!("relay host {name} from {}", peer.source);
-    control.cluster.propose(&by, command).await.map_err(unavailable)?.answer.map(drop).map_err(refused)
+    control.propose_for(&by, charge, command).await.map(drop).map_err(|error| match error {
+        NotWritten::Refused(refusal) => refused(refusal),
+        NotWritten::Throttled(..) => error_response(StatusCode::TOO_MANY_REQUESTS, &codes::TOO_OFTEN, error),
+        NotWritten::NoQuorum(why) => unavailable(why),
+    })
 }
 
 fn unavailable(error: impl std::fmt::Display) -> ControlResponse {

@@ -50,7 +50,7 @@ impl Reports {
     }
 
     /// Returns once the report is committed and this member has applied it.
-    pub async fn submit(&self, report: NodeReport) -> Result<(), ReportNotCommitted> {
+    pub(super) async fn submit(&self, report: NodeReport) -> Result<(), ReportNotCommitted> {
         let (done, answer) = oneshot::channel();
         self.queue.send(PendingReport { report, done }).await.map_err(|_| ReportNotCommitted)?;
         answer.await.unwrap_or(Err(ReportNotCommitted))
@@ -113,7 +113,7 @@ fn holds(cluster: &Cluster, mut report: NodeReport) -> Option<NodeReport> {
 }
 
 /// About how many bytes a report takes in the log.
-fn weight(report: &NodeReport) -> usize {
+pub fn weight(report: &NodeReport) -> usize {
     let hostinfo = report.hostinfo.as_ref().map_or(0, |hostinfo| hostinfo.raw.len() + 64 * hostinfo.routable_ips.len());
     let remarks = report.debug_flags.iter().flatten().map(String::len).sum::<usize>()
         + report.health.iter().flatten().map(|(name, text)| name.len() + text.len()).sum::<usize>();

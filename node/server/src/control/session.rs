@@ -101,7 +101,8 @@ impl Session {
         let control = self.control.clone();
         control.metrics.sessions.inc();
         let over = self.leaving.clone().drop_guard();
-        let ended = self.serve().await;
+        let mut first_map_at = None;
+        let ended = self.serve(&mut first_map_at).await;
         control.metrics.sessions.dec();
         control.metrics.sessions_ended.with_label_values(&[ended.label()]).inc();
         tracing::debug!(node = %self.node, reason = ended.label(), "map stream ended");
@@ -110,6 +111,9 @@ impl Session {
         let is_by_client = matches!(ended, SessionEnd::HungUp | SessionEnd::Drained)
             && !self.link.is_sent_away()
             && !*control.isolation.is_isolated().borrow();
+        if let Some(at) = first_map_at.filter(|_| is_by_client && !control.drain.is_cancelled()) {
+            self.entry.note_end(at.elapsed());
+        }
         drop((over, self));
         if is_by_client && control.has_probes && control.cluster.latest().is_service_host(node) {
             control.drain.run_until_cancelled(Box::pin(host_loss::report_unless_back(&control, node, id))).await;
@@ -128,7 +132,7 @@ impl Session {
         (Priority::Router, state.presence(self.node).is_some_and(|presence| presence.online && !presence.unresponsive))
     }
 
-    async fn serve(&self) -> SessionEnd {
+    async fn serve(&self, first_map_at: &mut Option<Instant>) -> SessionEnd {
         // The request was answered from a state; the first map must not be older.
         let revision = self.control.cluster.latest().revision();
         let announce = || {
@@ -145,6 +149,7 @@ impl Session {
             }
             Err(ended) => return ended,
         };
+        *first_map_at = Some(Instant::now());
         let (_open, mut presence_state) = announced.unwrap_or_else(announce);
         // Keep-alives are spread, so that clients that connected together do not stay in step.
         let spread_secs = (self.control.limits.keep_alive.as_secs() / 5).max(1);

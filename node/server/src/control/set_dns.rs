@@ -2,7 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use h2::RecvStream;
+use admin::limits::{Source, throttle::Activity};
+use bytes::Bytes;
 use http::{Request, StatusCode};
 use serde_json::json;
 use state_machine::{Command, NodeCertificateMode, Refusal, Revision, State, TextRecord, codes};
@@ -11,6 +12,7 @@ use tailcfg::{SetDnsRequest, from_client_json};
 use super::{
     Control, NoisePeer,
     body::{ControlResponse, error_response, json as json_answer},
+    proposals::{Charge, NotWritten},
 };
 
 /// A record that is answered by members: so long the last of them may lag. The authority asks any of them.
@@ -20,11 +22,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const ELSEWHERE: Duration = Duration::from_secs(25);
 
 /// Answers when the record is visible in DNS.
-pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
-    let body = match control.read_body(request).await {
-        Ok(body) => body,
-        Err(answer) => return answer,
-    };
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> ControlResponse {
+    let body = request.into_body();
     let Ok(asked) = from_client_json::<SetDnsRequest>(&body) else {
         return error_response(
             StatusCode::BAD_REQUEST,
@@ -42,7 +41,7 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
         return error_response(StatusCode::NOT_IMPLEMENTED, &codes::NOT_SERVED, message);
     }
     if state.node_by_key(&asked.node_key).is_some_and(|node| node.machine_key == peer.machine_key) {
-        peer.slot.proved();
+        peer.authenticated();
     }
     if asked.kind != "TXT" {
         return error_response(StatusCode::BAD_REQUEST, &codes::INVALID, "only TXT records can be set");
@@ -56,12 +55,12 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
         name: asked.name.clone(),
         value: asked.value.clone(),
     };
-    let revision = match control.cluster.propose(&control.name, command).await {
-        Ok(applied) => match applied.answer {
-            Ok(_) => applied.revision,
-            Err(refusal) => return refused(&refusal),
-        },
-        Err(error) => {
+    let source = state.node_by_key(&asked.node_key).map_or(peer.address(), |node| Source::Node(node.id));
+    let revision = match control.propose_for(&control.name, Charge::To(Activity::NodeWrite, source), command).await {
+        Ok(applied) => applied.revision,
+        Err(NotWritten::Refused(refusal)) => return refused(&refusal),
+        Err(error @ NotWritten::Throttled(..)) => return error.response(),
+        Err(error @ NotWritten::NoQuorum(_)) => {
             tracing::debug!(%error, "cannot set a TXT record");
             let message = "the cluster cannot accept changes right now";
             return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, message);

@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use h2::RecvStream;
+use admin::limits::{Source, throttle::Activity};
+use bytes::Bytes;
 use http::{Request, StatusCode};
 use netmap::Atlas;
 use policy::{CheckPeriod, SshRule};
@@ -15,6 +16,7 @@ use tailcfg::SshAction;
 use super::{
     Control, NoisePeer,
     body::{ControlResponse, error_response, json},
+    proposals::{Charge, NotWritten},
 };
 use crate::{control::atlas, process::keys};
 
@@ -35,7 +37,7 @@ struct SshCheckRequest {
 }
 
 /// Answers, perhaps after a while; an error makes the node ask again in ten seconds.
-pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<RecvStream>) -> ControlResponse {
+pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> ControlResponse {
     let Some(asked) = read(request.uri().path(), request.uri().query().unwrap_or_default()) else {
         return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "malformed path of an SSH check");
     };
@@ -45,7 +47,7 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Re
     if !known(&state) {
         return error_response(StatusCode::NOT_FOUND, &codes::NOT_FOUND, "no such connection");
     }
-    peer.slot.proved();
+    peer.authenticated();
     let mut atlases = control.atlas.clone();
     let time_limit = tokio::time::sleep(control.limits.followup_hold);
     let mut time_limit = std::pin::pin!(time_limit);
@@ -153,20 +155,17 @@ async fn begin(control: &Arc<Control>, state: &State, asked: &SshCheckRequest) -
         target: asked.target,
         local_user: asked.local_user.clone(),
     };
-    let id = match control.cluster.propose(&control.name, command).await {
-        Ok(applied) => match applied.answer {
-            Ok(Outcome::SshCheck(id)) => id,
-            Ok(other) => {
-                tracing::error!(?other, "unexpected outcome for an SSH check");
-                return error_response(
-                    StatusCode::INTERNAL_SERVER_ERROR,
-                    &codes::INTERNAL,
-                    "cannot start the SSH check",
-                );
-            }
-            Err(refusal) => return json(&reject(&format!("# {refusal} [{}]\r\n", refusal.code()))),
-        },
-        Err(error) => {
+    // The target asks, but the source causes it: one source must not use up a server's limit.
+    let charge = Charge::To(Activity::SshCheck, Source::Node(asked.source));
+    let id = match control.propose_for(&control.name, charge, command).await.map(|applied| applied.answer) {
+        Ok(Ok(Outcome::SshCheck(id))) => id,
+        Ok(other) => {
+            tracing::error!(?other, "unexpected outcome for an SSH check");
+            return error_response(StatusCode::INTERNAL_SERVER_ERROR, &codes::INTERNAL, "cannot start the SSH check");
+        }
+        Err(NotWritten::Refused(refusal)) => return json(&reject(&format!("# {refusal} [{}]\r\n", refusal.code()))),
+        Err(error @ NotWritten::Throttled(..)) => return error.response(),
+        Err(error @ NotWritten::NoQuorum(_)) => {
             tracing::debug!(%error, "cannot start the SSH check");
             return error_response(
                 StatusCode::SERVICE_UNAVAILABLE,

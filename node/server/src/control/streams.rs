@@ -25,6 +25,12 @@ const STREAMS_PER_NODE_MAX: usize = 16;
 const REPLACED_AGAIN: Duration = Duration::from_secs(60);
 /// So many streams that end within a moment have a common cause.
 const MANY_ENDS: usize = 32;
+/// A client that ends its stream within this time after the first map may be unable to read that map.
+const SHORT_STREAM: Duration = Duration::from_secs(3);
+/// So many in a row are no coincidence: `tailscale up` causes two or three.
+const SHORT_STREAMS_MIN: u32 = 5;
+/// Go waits up to 30 s between two attempts, and may make some at other members.
+const SHORT_STREAM_REMEMBERED: Duration = Duration::from_secs(120);
 
 /// Cheap to clone.
 #[derive(Clone, Default)]
@@ -38,6 +44,8 @@ struct Table {
     replaced_at: BTreeMap<NodeId, Instant>,
     /// When the last [`MANY_ENDS`] streams ended.
     ended_at: VecDeque<Instant>,
+    /// How many streams in a row a node has ended just after their first map, and when last.
+    short_streams: BTreeMap<NodeId, (u32, Instant)>,
 }
 
 #[derive(Clone)]
@@ -124,6 +132,21 @@ impl OpenStreams {
         self.table().duplicated.iter().map(|(node, _)| *node).collect()
     }
 
+    /// The nodes that reconnect after every first map.
+    pub fn reconnecting(&self) -> Vec<NodeId> {
+        let mut table = self.table();
+        let mut short = std::mem::take(&mut table.short_streams);
+        let has_lasted = |stream: &OpenStream| stream.link.opened_at().elapsed() > 3 * SHORT_STREAM;
+        short.retain(|node, (_, at)| at.elapsed() < SHORT_STREAM_REMEMBERED && !table.of(*node).any(has_lasted));
+        table.short_streams = short;
+        table
+            .short_streams
+            .iter()
+            .filter(|(_, (count, _))| *count >= SHORT_STREAMS_MIN)
+            .map(|(node, _)| *node)
+            .collect()
+    }
+
     pub fn forget_old_replacements(&self) {
         self.table().replaced_at.retain(|_, at| at.elapsed() < REPLACED_AGAIN);
     }
@@ -148,6 +171,13 @@ impl StreamEntry {
     pub fn is_replaced_again(&self) -> bool {
         let before = self.all.table().replaced_at.insert(self.key.0, Instant::now());
         before.is_some_and(|at| at.elapsed() < REPLACED_AGAIN)
+    }
+
+    /// The client has ended the stream, so long after its first map.
+    pub fn note_end(&self, after: Duration) {
+        let short = &mut self.all.table().short_streams;
+        let before = short.remove(&self.key.0).map_or(0, |(count, _)| count);
+        short.extend((after < SHORT_STREAM).then(|| (self.key.0, (before.saturating_add(1), Instant::now()))));
     }
 
     /// The client still reads this stream, although the node has a newer one.

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use admin::throttle::Throttle;
+use admin::limits::{Source, body::BodyError, throttle::Activity};
 use axum::{
     Router,
     body::Body,
@@ -24,7 +24,6 @@ use axum::{
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
-use http_body_util::{BodyExt, Limited};
 use ring::hmac;
 use sha2::{Digest, Sha256};
 use state_machine::{
@@ -33,13 +32,18 @@ use state_machine::{
     codes::{self, ErrorCode},
 };
 use subtle::ConstantTimeEq;
-use tokio::time::Instant;
 
 use super::{
     pages::{self, Language},
     provider::{AuthRequest, Claims, Credentials, Provider, ProviderError},
 };
-use crate::{control::Control, process::keys};
+use crate::{
+    control::{
+        Control,
+        proposals::{Charge, NotWritten},
+    },
+    process::keys,
+};
 use cookies::{cookie, cookie_name, set_cookie};
 
 /// Random texts in URLs and pages; nearly 256 bits.
@@ -75,13 +79,12 @@ pub struct SignInHandler {
     control: Arc<Control>,
     pub provider: Option<Arc<Provider>>,
     key: Key,
-    throttle: Throttle,
 }
 
 impl SignInHandler {
     /// Without a provider people are told what to run on a server.
     pub fn new(control: Arc<Control>, provider: Option<Arc<Provider>>, key: Key) -> SignInHandler {
-        SignInHandler { control, provider, key, throttle: Throttle::default() }
+        SignInHandler { control, provider, key }
     }
 
     fn now(&self) -> Timestamp {
@@ -100,9 +103,17 @@ impl SignInHandler {
         }
     }
 
+    /// Anybody who has a link may begin, and each step is an entry of the log or a request to the provider.
+    fn count(&self, activity: Activity, from: Option<IpAddr>) -> Result<(), SignInFailure> {
+        let passed = self.control.callers.throttle.try_pass(activity, Source::address(from));
+        passed.map_err(|_| SignInFailure::new(&codes::SIGN_IN_TOO_MANY, StatusCode::TOO_MANY_REQUESTS, ""))
+    }
+
+    /// For a step that [`SignInHandler::count`] has let pass, or that can succeed only once after such a step.
     async fn propose(&self, by: &str, command: Command) -> Result<Outcome, SignInError> {
-        match self.control.cluster.propose(by, command).await {
+        match self.control.propose_for(by, Charge::Counted, command).await {
             Ok(applied) => applied.answer.map_err(SignInError::Refused),
+            Err(NotWritten::Refused(refusal)) => Err(SignInError::Refused(refusal)),
             Err(error) => {
                 tracing::warn!(%error, "cannot record a sign-in");
                 Err(SignInError::NoQuorum)
@@ -272,11 +283,9 @@ async fn begin(
     from: Option<IpAddr>,
     language: Language,
 ) -> Response {
-    // Anybody who has the link may begin, and each beginning is an entry of the log.
-    if handler.throttle.wait(from, Instant::now()).is_some() {
-        return pages::error_page(StatusCode::TOO_MANY_REQUESTS, language, &codes::SIGN_IN_TOO_MANY, "");
+    if let Err(failure) = handler.count(Activity::SignIn, from) {
+        return pages::error_page(failure.status, language, failure.code, "");
     }
-    handler.throttle.failed(from, Instant::now());
     let state = keys::random_text(&handler.control.entropy, TEXT_LENGTH);
     let texts = SignInSecrets::of(handler, &state);
     let address = match provider.address(&texts.question()).await {
@@ -384,6 +393,9 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
     }
     if row.provider != provider.name() {
         return message(&codes::SIGN_IN_SETUP, StatusCode::INTERNAL_SERVER_ERROR, "");
+    }
+    if let Err(failure) = handler.count(Activity::SignInCallback, from) {
+        return message(failure.code, failure.status, "");
     }
     let admitted = async { admission::admit(&handler, provider, &claims(provider, &texts, query).await?).await };
     let identity = match admitted.await {
@@ -516,10 +528,9 @@ async fn confirm(
             "the cookie for the confirmation page is missing",
         );
     };
-    let body = Limited::new(request.into_body(), FORM_BYTES_MAX).collect();
-    let form = match tokio::time::timeout(handler.control.limits.handshake, body).await {
-        Ok(Ok(body)) => body.to_bytes(),
-        Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => {
+    let form = match admin::limits::body::read(request.into_body(), FORM_BYTES_MAX).await {
+        Ok(form) => form,
+        Err(BodyError::TooLarge(_)) => {
             return message(&codes::TOO_LARGE, StatusCode::PAYLOAD_TOO_LARGE, "");
         }
         _ => return plain(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "the form is incomplete"),

@@ -22,6 +22,8 @@ use crate::options::ServerLimits;
 
 /// Calls at once on one HTTP/2 connection.
 const STREAMS_MAX: u32 = 200;
+/// What a caller may send before it is read. It is outside the budget for bodies, so it is the least that HTTP/2 has.
+const WINDOW_BYTES: u32 = 65_535;
 /// A member that shuts down still answers on open connections: a request that is on its way would be lost, and the
 /// caller could not tell whether it was executed.
 const LAST_ANSWERS: Duration = Duration::from_secs(1);
@@ -165,6 +167,8 @@ fn bounded(limits: &ServerLimits) -> http2::Builder<TokioExecutor> {
         .keep_alive_interval(limits.keep_alive)
         .keep_alive_timeout(limits.handshake)
         .max_concurrent_streams(STREAMS_MAX)
+        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES)
         .max_header_list_size(u32::try_from(limits.head_bytes_max).unwrap_or(u32::MAX));
     builder
 }

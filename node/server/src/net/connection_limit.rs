@@ -3,9 +3,10 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     net::IpAddr,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
 };
 
+use tailcfg::MachineKey;
 use tokio::{
     sync::{Semaphore, oneshot},
     time::{Duration, Instant, sleep, timeout, timeout_at},
@@ -20,6 +21,8 @@ const WAITING_MAX: usize = 16_384;
 const WAIT_MAX: Duration = Duration::from_secs(7);
 /// So many handshakes begin before all other ready tasks have run again, among them the handshakes that are half done.
 const HANDSHAKES_PER_PASS: usize = 16;
+/// Further connections of a node count for their address, like those of strangers.
+const CONNECTIONS_PER_MACHINE_MAX: usize = 64;
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Counts connections.
@@ -36,6 +39,8 @@ struct ConnectionCounts {
     all: usize,
     /// Connections without an authenticated node, by address.
     unauthenticated: BTreeMap<IpAddr, usize>,
+    /// The others, if they are of the control protocol.
+    of_machine: BTreeMap<MachineKey, usize>,
     /// Who gets the next free slot of an address; no queue is empty.
     queues: BTreeMap<IpAddr, VecDeque<oneshot::Sender<ConnectionSlot>>>,
     waiting: usize,
@@ -124,7 +129,7 @@ impl ConnectionLimiter {
         counts.all += 1;
         *counts.unauthenticated.entry(from).or_default() += 1;
         self.metrics.connections_open.inc();
-        ConnectionSlot { limiter: self.clone(), unauthenticated_from: Mutex::new(Some(from)) }
+        ConnectionSlot { limiter: self.clone(), unauthenticated_from: Mutex::new(Some(from)), machine: OnceLock::new() }
     }
 
     /// Passes a slot of this address on to the connection that has waited longest.
@@ -155,6 +160,7 @@ impl ConnectionLimiter {
 pub struct ConnectionSlot {
     limiter: Arc<ConnectionLimiter>,
     unauthenticated_from: Mutex<Option<IpAddr>>,
+    machine: OnceLock<MachineKey>,
 }
 
 impl ConnectionSlot {
@@ -162,6 +168,17 @@ impl ConnectionSlot {
     pub async fn move_to(&self, client: IpAddr) -> Option<ConnectionSlot> {
         self.proved();
         self.limiter.turn(client)?.await
+    }
+
+    /// The connection counts for this machine instead of its address, unless the machine has too many.
+    pub fn proved_by(&self, machine: MachineKey) {
+        let mut counts = self.limiter.counts.lock().expect("no panic while locked");
+        let count = counts.of_machine.get(&machine).copied().unwrap_or(0);
+        if count < CONNECTIONS_PER_MACHINE_MAX && self.machine.set(machine).is_ok() {
+            counts.of_machine.insert(machine, count + 1);
+            drop(counts);
+            self.proved();
+        }
     }
 
     /// The connection has authenticated as a node: it no longer counts for its address.
@@ -175,7 +192,12 @@ impl ConnectionSlot {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        self.limiter.counts.lock().expect("no panic while locked").all -= 1;
+        let mut counts = self.limiter.counts.lock().expect("no panic while locked");
+        counts.all -= 1;
+        if let Some((machine, count @ 2..)) = self.machine.get().and_then(|key| counts.of_machine.remove_entry(key)) {
+            counts.of_machine.insert(machine, count - 1);
+        }
+        drop(counts);
         self.limiter.metrics.connections_open.dec();
         self.proved();
     }

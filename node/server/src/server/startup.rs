@@ -113,6 +113,7 @@ impl ServerParts {
         self.run("draining", draining::watch(cluster.clone(), control.clone()));
         self.run("isolation", crate::control::isolation::run(control.clone()));
         self.run("duplicated nodes", duplicated_nodes::run(control.clone()));
+        self.run("client notices", crate::control::client_notices::run(control.clone()));
         self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
         crate::control::live_questions::serve(&control);
         self.run("map delivery", crate::control::delivery::run(control.clone()));
@@ -190,7 +191,8 @@ impl ServerParts {
         certificate: Option<&Arc<ServedCertificate>>,
     ) -> Result<Addresses, StartError> {
         let ServerParts { options, world, cluster, metrics, closing, .. } = self;
-        let api = forwarded::with_client_address(services.api, control.proxies.clone());
+        let api = admin::limits::body::metered(services.api, control.callers.clone());
+        let api = forwarded::with_client_address(api, control.proxies.clone());
         let services = ClientServices { api, ..services };
         let grpc = self.open_grpc(&services, certificate).await?;
         let addr = options.client_listen;
@@ -333,6 +335,7 @@ impl ServerParts {
             token_key: control.token_key,
             leaving: self.closing.stop.clone(),
             trusted,
+            limits: control.callers.clone(),
             policy_file: options.policy.is_some(),
             config_files: self.settings.clone(),
             console: options.console.clone(),

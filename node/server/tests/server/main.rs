@@ -15,6 +15,7 @@ mod derp_map;
 mod extra_records;
 mod failover;
 mod grpc;
+mod limits;
 mod old_keys;
 mod one_member;
 mod policy_file;

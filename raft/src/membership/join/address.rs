@@ -57,6 +57,8 @@ type Nonce = [u8; 16];
 struct AddressRequest {
     token_checked_with: String,
     proof: Blob,
+    #[serde(default)]
+    secret: zeroize::Zeroizing<String>,
     address: String,
     nonce: Nonce,
 }
@@ -210,7 +212,13 @@ async fn ask(
     let key = hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256());
     let proof = hmac::sign(&key, &proof_input(&connection.exporter, PURPOSE, &nonce, address));
     let proof = Blob(Bytes::copy_from_slice(proof.as_ref()));
-    let request = AddressRequest { token_checked_with: token.id.clone(), proof, address: address.into(), nonce };
+    let request = AddressRequest {
+        token_checked_with: token.id.clone(),
+        proof,
+        secret: token.secret(),
+        address: address.into(),
+        nonce,
+    };
     let answer = connection.ask(ADDRESS_REQUEST, encode(&request)).await?;
     match decode::<Result<AddressResponse, JoinRefusal>>(&answer).map_err(JoinError::again)? {
         Ok(response) => Ok(Some(response)),
@@ -286,10 +294,10 @@ async fn dial_from_all_members(
     caller: &Caller,
     bytes: &[u8],
 ) -> Result<AddressResponse, JoinRefusal> {
-    let AddressRequest { token_checked_with, proof, address, nonce } =
+    let AddressRequest { token_checked_with, proof, secret, address, nonce } =
         decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
     let token = find_token(core, caller, &token_checked_with).await?;
-    verify(&token, &proof_input(&caller.exporter, PURPOSE, &nonce, &address), &proof)?;
+    verify(core, &token, &secret, &proof_input(&caller.exporter, PURPOSE, &nonce, &address), &proof)?;
     if token.expires_at <= Timestamp(core.world.clock.now_ms()) {
         return Err(JoinRefusal::Token(refusal_with_code(&Refusal::TokenExpired)));
     }

@@ -72,6 +72,7 @@ async fn fetch_from(address: &str, token: &JoinCredential, world: &World) -> Res
         token_asked_with: token.id.clone(),
         clock_ms: world.clock.now_ms(),
         proof: Blob(bytes::Bytes::copy_from_slice(proof.as_ref())),
+        secret: token.secret(),
     });
     let answer = called.ask(SHARED_CONFIG_REQUEST, question).await?;
     match decode::<Result<SharedConfig, JoinRefusal>>(&answer).map_err(JoinError::again)? {
@@ -255,6 +256,7 @@ async fn ask_one(
         member: Blob(member.into()),
         clock_ms: world.clock.now_ms(),
         proof: Blob(Bytes::copy_from_slice(proof.as_ref())),
+        secret: token.secret(),
         replaces: replaces.into(),
         takes_successor: true,
     });

@@ -5,7 +5,9 @@ use std::{sync::Arc, time::Duration};
 use ring::hmac;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
-use state_machine::{Command, JoinToken, Member, MemberId, MemberState, Outcome, Refusal, RequestId, Timestamp, codes};
+use state_machine::{
+    Command, Feature, JoinToken, Member, MemberId, MemberState, Outcome, Refusal, RequestId, Timestamp, codes,
+};
 
 use crate::{
     encoding::{Blob, decode},
@@ -35,7 +37,8 @@ pub async fn serve_shared_config(
 ) -> Result<SharedConfig, JoinRefusal> {
     let question: SharedConfigRequest = decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
     let token = find_token(core, caller, &question.token_asked_with).await?;
-    verify(&token, &join::proof_input(&caller.exporter, SHARED_CONFIG_PURPOSE, &[], ""), &question.proof)?;
+    let input = join::proof_input(&caller.exporter, SHARED_CONFIG_PURPOSE, &[], "");
+    verify(core, &token, &question.secret, &input, &question.proof)?;
     compare_clocks(core, question.clock_ms)?;
     let refusal = match () {
         () if token.is_spent() => Some(Refusal::TokenUsed),
@@ -69,7 +72,7 @@ async fn admit(core: &Arc<MemberCore>, caller: &Caller, bytes: &[u8]) -> Result<
     let request: JoinRequest = decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
     let token = find_token(core, caller, &request.token).await?;
     let input = proof_input(&caller.exporter, &request.public_key.0, &request.member.0, &request.replaces);
-    verify(&token, &input, &request.proof)?;
+    verify(core, &token, &request.secret, &input, &request.proof)?;
     compare_clocks(core, request.clock_ms)?;
 
     let member: Member = decode(&request.member.0).map_err(|error| JoinRefusal::Member(error.to_string()))?;
@@ -121,9 +124,30 @@ fn unknown_token() -> JoinRefusal {
 }
 
 /// Whether the caller knows the token's secret.
-pub fn verify(token: &JoinToken, input: &[u8], proof: &Blob) -> Result<(), JoinRefusal> {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256);
-    hmac::verify(&key, input, &proof.0).map_err(|_| unknown_token())
+pub fn verify(
+    core: &MemberCore,
+    token: &JoinToken,
+    secret: &str,
+    input: &[u8],
+    proof: &Blob,
+) -> Result<(), JoinRefusal> {
+    check_credential(token, secret, (!core.latest.borrow().has(Feature::JoinSecrets)).then_some((input, proof)))
+}
+
+/// `proof`: its input and itself, while that is accepted.
+fn check_credential(token: &JoinToken, secret: &str, proof: Option<(&[u8], &Blob)>) -> Result<(), JoinRefusal> {
+    let is_known = match (secret, proof) {
+        ("", None) => {
+            let why = "the cluster does not admit members with hsraft 0.3.0 or older; upgrade this host";
+            return Err(JoinRefusal::Token(with_code(why, &codes::START_REFUSED)));
+        }
+        ("", Some((input, proof))) => {
+            hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256), input, &proof.0).is_ok()
+        }
+        // The time of the comparison tells nothing about the secret.
+        _ => Sha256::digest(secret)[..] == token.secret_sha256,
+    };
+    is_known.then_some(()).ok_or_else(unknown_token)
 }
 
 /// Refuses a joiner whose clock differs too much.
@@ -215,4 +239,19 @@ fn request_id(token: &str, public_key: &[u8]) -> RequestId {
     hash.update(public_key);
     let hash: [u8; 32] = hash.finalize().into();
     RequestId(u128::from_be_bytes(*hash.first_chunk().expect("32 bytes have a first 16")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_hash_of_a_token_admits_nobody() {
+        let token = JoinToken { secret_sha256: Sha256::digest("secret").into(), ..JoinToken::default() };
+        let proof = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256), b"input");
+        let proof = Blob(proof.as_ref().to_vec().into());
+        let admits = |secret, proof| check_credential(&token, secret, proof).is_ok();
+        assert!(admits("secret", None) && !admits("", None) && !admits("wrong", Some((b"input", &proof))));
+        assert!(admits("", Some((b"input", &proof))) && !admits("", Some((b"other", &proof))), "below level 9");
+    }
 }

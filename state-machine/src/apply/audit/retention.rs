@@ -5,23 +5,25 @@
 
 use std::{ops::Bound, sync::Arc};
 
-use crate::{Command, Feature, LogEntry, State, model::*, state::Tables};
+use imbl::ordmap::DiffItem;
+
+use crate::{ApiRequest, Command, Feature, LogEntry, State, indexes::AuditIndex, model::*, state::Tables};
 
 /// Beyond `audit_rows` entries. It is about 130,000 of them, or 350 a day for a year.
 const LASTING_BYTES_MAX: u64 = 64 << 20;
-/// For each of `audit_rows`.
-const ROUTINE_BYTES_PER_ROW: u64 = 2_048;
+/// In a full log, a source with more than one in so many routine entries loses its own first.
+const FAIR_SHARES: u64 = 10;
 
 /// Whether the entry is of a kind that nodes and jobs cause in any number. `before`: the tables that it was applied to.
-pub(super) fn is_routine(before: &Tables, entry: &LogEntry) -> bool {
-    let key = entry.api.as_ref().and_then(|request| before.api_keys.get(&request.credential.as_ref()?.key));
+pub(super) fn is_routine(before: &Tables, api: Option<&ApiRequest>, command: &Command) -> bool {
+    let key = api.and_then(|request| before.api_keys.get(&request.credential.as_ref()?.key));
     if key.is_some_and(|key| key.role == ApiKeyRole::Personal || key.person().is_some()) {
         return false;
     }
-    let is_program = entry.api.is_none() || key.is_some_and(|key| !key.scopes.is_empty());
+    let is_program = api.is_none() || key.is_some_and(|key| !key.scopes.is_empty());
     // Jobs that were written for Headscale have an administrator's API key.
     let is_for_one_job = |key: &PreAuthKey| key.ephemeral && !key.reusable;
-    match &entry.command {
+    match command {
         Command::Report { .. }
         | Command::RegisterWithKey { .. }
         | Command::BeginLogin { .. }
@@ -53,7 +55,30 @@ pub(super) fn is_routine(before: &Tables, entry: &LogEntry) -> bool {
     }
 }
 
+/// Who caused a routine entry: the caller's key, the key that added a node, or else the node that changed.
+pub(super) fn source_of(before: &Tables, after: &Tables, entry: &LogEntry) -> Option<AuditSource> {
+    if let Some(request) = &entry.api {
+        return request.credential.as_ref().map(|credential| AuditSource::ApiKey(credential.key));
+    }
+    let of_key = |node: &Node| node.pre_auth_key.map(AuditSource::PreAuthKey);
+    // Reports are batched, and most change nothing that is logged.
+    let is_logged = |old: &Node, new: &Node| {
+        !matches!(entry.command, Command::Report { .. })
+            || (&old.given_name, &old.hostname, &old.approved_routes)
+                != (&new.given_name, &new.hostname, &new.approved_routes)
+    };
+    before.nodes.diff(&after.nodes).find_map(|change| match change {
+        DiffItem::Add(_, node) | DiffItem::Remove(_, node) => of_key(node),
+        DiffItem::Update { old: (_, old), new: (id, new) } => is_logged(old, new).then_some(AuditSource::Node(*id)),
+    })
+}
+
 impl State {
+    /// Whether the audit entry of a change through the API would be a routine one, which displaces no other kind.
+    pub fn is_routine_change(&self, request: &ApiRequest, command: &Command) -> bool {
+        is_routine(&self.tables, Some(request), command)
+    }
+
     /// The hash that an entry follows; none if a feature level below 8 has discarded it.
     pub fn audit_hash_before(&self, row: &AuditRow) -> Option<[u8; 32]> {
         let earlier = || self.tables.audit.range(..row.number).next_back().map(|(_, earlier)| earlier.hash);
@@ -99,9 +124,11 @@ impl State {
     fn entry_to_discard(&self) -> Option<&Arc<AuditRow>> {
         let (routine, lasting) = (&self.indexes.routine_audit, &self.indexes.lasting_audit);
         let rows = self.settings().audit_rows.max(1);
-        let is_large = routine.numbers.len() > 1 && routine.bytes > rows.saturating_mul(ROUTINE_BYTES_PER_ROW);
+        let is_large = routine.numbers.len() > 1 && routine.bytes > rows.saturating_mul(AuditIndex::BYTES_PER_ROW);
         if is_large || routine.numbers.len() as u64 > rows {
-            return self.tables.audit.get(routine.numbers.get_min()?);
+            let largest =
+                routine.largest_source().filter(|(weight, own)| *weight > rows / FAIR_SHARES && own.len() > 1);
+            return self.tables.audit.get(largest.map_or(&routine.numbers, |(_, own)| own).get_min()?);
         }
         let oldest =
             self.tables.audit.get(lasting.numbers.get_min().filter(|_| lasting.numbers.len() as u64 > rows)?)?;

@@ -33,8 +33,8 @@ use crate::{
 
 /// Go opens one stream, some updates and answers to pings beside it.
 const STREAMS_MAX: u32 = 64;
-/// A whole request of the largest size, without waiting for a round trip.
-const WINDOW_BYTES: u32 = 1 << 20;
+/// What a client may send before it is read. It is outside the budget for bodies, so it is the least that HTTP/2 has.
+const WINDOW_BYTES: u32 = 65_535;
 
 /// Serves until the connection ends, or is retired and has only a map stream left, which is returned.
 pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = ControlResponse> + Send + 'static>(

@@ -41,9 +41,8 @@ pub fn learn_rotation_key(control: &Arc<Control>, state: &State, machine: Machin
             nl_key: Some(request.nl_key),
             ..NodeReport::default()
         };
-        let reports = control.reports.clone();
-        control
-            .tasks
-            .spawn(control.drain.clone().run_until_cancelled_owned(async move { reports.submit(report).await }));
+        let reporting = control.clone();
+        let reported = async move { reporting.report(report).await };
+        control.tasks.spawn(control.drain.clone().run_until_cancelled_owned(reported));
     }
 }

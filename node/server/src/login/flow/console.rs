@@ -6,12 +6,11 @@
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
-use admin::session;
+use admin::{limits::throttle::Activity, session};
 use api::key_format;
 use axum::{extract::State as Shared, response::Response};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Role, State, Timestamp, codes};
-use tokio::time::Instant;
 
 use super::{
     SignInFailure, SignInHandler, SignInSecrets, TEXT_LENGTH, admission, claims, cookies::COOKIE_SECS, is_text,
@@ -80,11 +79,7 @@ impl ConsoleCallback<'_> {
             let detail = self.language.choose("the sign-in started more than 15 minutes ago", "登录已超过 15 分钟");
             return Err(SignInFailure::new(&codes::SIGN_IN_OVER, StatusCode::GONE, detail));
         }
-        // Each attempt is a request to the provider.
-        if handler.throttle.wait(self.from, Instant::now()).is_some() {
-            return Err(SignInFailure::new(&codes::SIGN_IN_TOO_MANY, StatusCode::TOO_MANY_REQUESTS, ""));
-        }
-        handler.throttle.failed(self.from, Instant::now());
+        handler.count(Activity::SignInCallback, self.from)?;
         let answer = claims(self.provider, self.texts, query).await?;
         let key = self.key_for(&answer.0, admission::admit(handler, self.provider, &answer).await?).await?;
         let by = session::caller_name(&key, self.from);

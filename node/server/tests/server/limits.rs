@@ -1,0 +1,132 @@
+//! What one stranger or node can take from a member.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use http::StatusCode;
+use raft::ClientNotice;
+use serde_json::json;
+use state_machine::{Command, UserId};
+use tailcfg::NodeKey;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use crate::common::{Machine, Member, within};
+
+async fn until_noticed(member: &Member, is_it: impl Fn(&ClientNotice) -> bool) {
+    within(async {
+        while !member.server.cluster().own_report().client_notices.iter().any(&is_it) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    })
+    .await;
+}
+
+async fn until_throttled(member: &Member, who: &str, what: &str) {
+    let names = |notice: &ClientNotice| matches!(notice, ClientNotice::Throttled { source, activity } if source.starts_with(who) && activity.contains(what));
+    until_noticed(member, names).await;
+}
+
+fn log_bytes(member: &Member) -> f64 {
+    member.metric("hsraft_raft_applied_bytes_total")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wrong_pre_auth_keys_write_nothing_and_a_valid_one_from_the_same_address_works() {
+    let member = Member::start().await;
+    let key = member.auth_key().await;
+    let ann = Machine::new(1, "laptop");
+    let (mut connection, before) = (ann.dial(&member).await, log_bytes(&member));
+    for attempt in 0..200 {
+        let mut request = ann.registration();
+        let prefix = if attempt % 2 == 0 { "p" } else { "q" }.repeat(12);
+        request["Auth"] = json!({"AuthKey": format!("hskey-auth-{prefix}-{attempt:064}")});
+        request["Hostinfo"]["Padding"] = "x".repeat(30_000).into();
+        assert_ne!(connection.register(&request).await["Error"], "");
+    }
+    assert!(log_bytes(&member) - before < 30_000.0);
+    until_throttled(&member, "address 127.0.0.1", "refused registrations").await;
+
+    ann.enter(&mut connection, &key).await;
+    let state = member.server.cluster().latest();
+    let entry = &state.audit_log().values().next_back().unwrap().text;
+    assert!(entry.contains(r#""by":"pre-auth key pppppppppppp","from":"127.0.0.1""#), "{entry}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_machine_starts_only_a_burst_of_logins() {
+    let member = Member::start().await;
+    let (stranger, ann) = (Machine::new(1, "stranger"), Machine::new(2, "laptop"));
+    let (mut connection, mut started) = (stranger.dial(&member).await, 0);
+    for key in 1..=100 {
+        let request = Machine { node_key: NodeKey([key; 32]), ..stranger.clone() }.registration();
+        match connection.post("/machine/register", &request).await {
+            (StatusCode::OK, _) => started += 1,
+            (status, text) => assert!(status == 429 && text.contains("HSR-2123"), "{status} {text}"),
+        }
+    }
+    assert!((20..30).contains(&started), "{started}");
+    assert_ne!(ann.dial(&member).await.register(&ann.registration()).await["AuthURL"], "");
+    until_throttled(&member, "machine", "new logins").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_of_a_suspended_node_is_written_only_when_its_user_is_restored() {
+    let member = Member::start().await;
+    let key = member.auth_key().await;
+    let ann = Machine::new(1, "laptop");
+    let mut connection = ann.dial(&member).await;
+    ann.enter(&mut connection, &key).await;
+    member.done(Command::SuspendUser { user: UserId(1) }).await;
+    let hostname = || member.server.cluster().latest().node_by_key(&ann.node_key).unwrap().hostname.clone();
+    let renamed = [("Hostinfo", json!({"Hostname": "renamed"}))];
+    let restore = async {
+        until_throttled(&member, "node 1", "suspended").await;
+        assert_eq!(hostname(), "laptop");
+        member.done(Command::RestoreUser { user: UserId(1) }).await;
+    };
+    let ((status, _), ()) = tokio::join!(connection.update(&ann, &renamed), restore);
+    assert_eq!((status, hostname().as_str()), (StatusCode::OK, "renamed"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_that_ends_each_stream_after_its_first_map_is_named() {
+    let member = Member::start().await;
+    let key = member.auth_key().await;
+    let ann = Machine::new(1, "laptop");
+    ann.enter(&mut ann.dial(&member).await, &key).await;
+    let reconnect = async {
+        loop {
+            let mut connection = ann.dial(&member).await;
+            connection.stream(&ann, "zstd").await.next().await.unwrap();
+            member.metric_reaches("hsraft_map_sessions_open", 0.0).await;
+        }
+    };
+    let noticed = until_noticed(&member, |notice| matches!(notice, ClientNotice::Reconnects { node } if node.0 == 1));
+    tokio::select! { biased;
+        () = noticed => {}
+        () = reconnect => {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_strangers_body_that_does_not_end_is_answered_at_every_route_that_reads_one() {
+    let member = Member::start().await;
+    let routes = [
+        "/api/v2/oauth/token",
+        "/api/v2/oauth/token-exchange",
+        "/api/v1/cluster/session",
+        "/api/v1/user",
+        "/register/confirm/x",
+        "/verify",
+    ];
+    let ask = async |path: &str, bytes: usize| {
+        let mut stream = member.world.net.connect(&member.server.client_addr().to_string()).await.unwrap();
+        let head = format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n{}", "x".repeat(bytes));
+        // The member may close the connection before it has all of it.
+        _ = stream.write_all(head.as_bytes()).await;
+        let mut start = [0; 10];
+        let read = within(stream.read_exact(&mut start)).await;
+        assert!(read.is_err() || start == *b"HTTP/1.1 4", "{path}: {}", String::from_utf8_lossy(&start));
+    };
+    join_all(routes.into_iter().flat_map(|path| [ask(path, 10), ask(path, 100_000)])).await;
+}
