@@ -14,9 +14,7 @@ def prefixes(count: int) -> list[str]:
 
 def country(side: str = "dst") -> Policy:
     """One set of 9,000 prefixes in 1,500 grants. As destinations, they are in the map of a router only."""
-    grants = [
-        {"src": ["*"], "dst": ["*"], "ip": [str(port)], side: ["ipset:country"]} for port in range(1000, 2500)
-    ]
+    grants = [{"src": ["*"], "dst": ["*"], "ip": [str(port)], side: ["ipset:country"]} for port in range(1000, 2500)]
     return {"ipsets": {"ipset:country": prefixes(9000)}, "grants": [EVERYBODY, *grants]}
 
 

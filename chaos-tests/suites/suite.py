@@ -59,4 +59,4 @@ class Suite:
     """The suites of one lane run in turn, and the lanes of a run at the same time."""
     needs_root: bool = False
     always: bool = False
-    """A release repeats it although it has passed, because its result also depends on something outside the checkout."""
+    """A release repeats it although it has passed, because its result depends on something outside the checkout."""

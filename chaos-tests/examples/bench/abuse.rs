@@ -139,7 +139,7 @@ impl Target {
 
     async fn connect(&self, worker: usize, identity: &Identity) -> Result<Connection> {
         let (server, stream) = self.dial(worker).await?;
-        Ok(Connection::over(stream, &server, &self.server_key, identity).await?)
+        Connection::over(stream, &server, &self.server_key, identity).await
     }
 
     async fn crowd(&self, size: usize) -> Result<Vec<Identity>> {

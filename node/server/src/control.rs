@@ -278,11 +278,16 @@ impl Control {
             let limit = self.body_limit(route, &path, node.is_some());
             // Also where no body is expected: clients may take an early response for a broken stream.
             let source = node.unwrap_or_else(|| peer.address());
-            let (request, _meter) = match body::read(&self.callers, source, limit, request.map(body::Http2Body)).await {
+            let (request, meter) = match body::read(&self.callers, source, limit, request.map(body::Http2Body)).await {
                 Ok(read) => read,
                 Err(refusal) => return refusal,
             };
-            self.handler(route, peer, &path, request).await
+            let mut response = self.handler(route, peer, &path, request).await;
+            // A stranger can keep a response open. The streams of a node have limits of their own.
+            if node.is_none() && self.cluster.latest().nodes_of_machine(&machine_key).is_empty() {
+                response.extensions_mut().insert(meter);
+            }
+            response
         });
         let has_stream =
             || self.cluster.latest().nodes_of_machine(&machine_key).iter().any(|node| self.streams.has(node.id));

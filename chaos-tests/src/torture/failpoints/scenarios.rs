@@ -28,6 +28,8 @@ pub enum Scenario {
     LeaderTransfer,
     /// A follower starts.
     Start,
+    /// A user is created.
+    NewUser,
     /// A member is asked to renew its certificate.
     Renewal,
     /// All members are given another sealing key.
@@ -60,6 +62,7 @@ impl Scenario {
             ("start.engine.", Scenario::Start),
             ("member.announce.", Scenario::Start),
             ("archive.segment.", Scenario::LogArchive),
+            ("apply.create_user", Scenario::NewUser),
             ("certificate.", Scenario::Renewal),
             ("sealing.", Scenario::Sealing),
             ("start.", Scenario::Churn),
@@ -126,6 +129,12 @@ impl FailpointCluster {
                 self.cluster.kill(follower).await?;
                 self.cluster.start_with(follower, &[("HSRAFT_FAILPOINTS", &text)])?;
                 Ok(self.who_reached(&point.name, action, marks, REACHED_WITHIN * 2).await)
+            }
+            Scenario::NewUser => {
+                self.arm(follower, &text).await?;
+                let user = json!({ "name": format!("at-{}", action.word()) });
+                self.cluster.api(leader).post("/api/v1/user", &user, REACHED_WITHIN).await?;
+                Ok(self.who_reached(&point.name, action, marks, REACHED_WITHIN).await)
             }
             Scenario::Renewal => {
                 self.arm(follower, &text).await?;

@@ -85,6 +85,8 @@ struct OpenResponse {
     stream: SendStream<Bytes>,
     body: Body,
     sent: u64,
+    /// What the handler wants to be kept until the end of the response.
+    _kept: http::Extensions,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
@@ -136,7 +138,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     fn handover(&self) -> Option<Handover> {
-        let [OpenResponse { stream, body: Body::Frames { .. }, sent }] = &self.responses[..] else { return None };
+        let [OpenResponse { stream, body: Body::Frames { .. }, sent, .. }] = &self.responses[..] else { return None };
         self.tap.handover(stream.stream_id().as_u32(), *sent).filter(|_| self.handlers.is_empty())
     }
 
@@ -161,8 +163,9 @@ async fn respond_with(
     if let Some(length) = body.size_hint().exact().filter(|length| *length > 0) {
         head.headers.insert(header::CONTENT_LENGTH, length.into());
     }
+    let kept = std::mem::take(&mut head.extensions);
     let stream = respond.send_response(Response::from_parts(head, ()), body.is_end_stream()).ok()?;
-    Some(OpenResponse { stream, body, sent: 0 })
+    Some(OpenResponse { stream, body, sent: 0, _kept: kept })
 }
 
 impl OpenResponse {
