@@ -12,15 +12,21 @@ def prefixes(count: int) -> list[str]:
     return [f"{11 + number // 32768}.{number // 128 % 256}.{number % 128 * 2}.0/24" for number in range(count)]
 
 
-def country(side: str = "dst") -> Policy:
-    """One set of 9,000 prefixes in 1,500 grants. As destinations, they are in the map of a router only."""
+def country(side: str = "src") -> Policy:
+    """One set of 9,000 prefixes in 1,500 grants. A map has it once as sources, but for each port as destinations."""
     grants = [{"src": ["*"], "dst": ["*"], "ip": [str(port)], side: ["ipset:country"]} for port in range(1000, 2500)]
     return {"ipsets": {"ipset:country": prefixes(9000)}, "grants": [EVERYBODY, *grants]}
 
 
+def too_large() -> Policy:
+    """Rules with different sources cannot be merged, so each has the whole set in the map of every node."""
+    grants = [{"src": ["ipset:country", it], "dst": ["*"], "ip": ["80"]} for it in prefixes(10_500)[9000:]]
+    return {**country(), "grants": [EVERYBODY, *grants]}
+
+
 def generate(rng: random.Random) -> Policy:
     def size(most: int) -> int:
-        return int(most ** rng.random())
+        return int(most ** max(rng.random(), rng.random()))
 
     sets = {f"ipset:s{number}": prefixes(size(12_000)) for number in range(size(4))}
     groups = {f"group:g{number}": ["alice@"] + [f"u{it}@" for it in range(size(300))] for number in range(size(30))}
@@ -50,8 +56,11 @@ def generate(rng: random.Random) -> Policy:
         return [rule] * size(most)
 
     def varied(rule: Policy) -> list[Policy]:
-        copies = repeated(rule, min(3000, 300_000 // len(str(rule)) + 1))
-        return [{**it, "ip": [*it["ip"], str(2 * at + 2)]} if "ip" in it else it for at, it in enumerate(copies)]
+        """Copies that differ in one list. A node's address puts the node into a class of its own."""
+        key = rng.choice([it for it in ("src", "dst", "ip") if it in rule])
+        copies = range(size(min(3000, 250_000 // len(str(rule)) + 1)))
+        own = [str(2 * at + 2) if key == "ip" else f"100.64.{at // 250}.{at % 250 + 1}" for at in copies]
+        return [{**rule, key: [*rule[key], it]} for it in own]
 
     return {
         "ipsets": sets,

@@ -93,7 +93,7 @@ groups:
         expr: max(hsraft_changes_halted) > 0
         labels: { severity: page }
         annotations:
-          summary: "The cluster rejects writes because no majority of the voters has the same state hash"
+          summary: "Members reject writes because their state hashes differ, or because they cannot apply a log entry"
           runbook: "incidents/alerts.md#hsraftreadonly"
       - alert: HsraftSyncSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(hsraft_raft_sync_seconds_bucket[5m]))) > 0.05

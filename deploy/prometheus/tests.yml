@@ -225,7 +225,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: "The cluster rejects writes because no majority of the voters has the same state hash"
+              summary: "Members reject writes because their state hashes differ, or because they cannot apply a log entry"
               runbook: "incidents/alerts.md#hsraftreadonly"
   # It has ended.
   - interval: 1m

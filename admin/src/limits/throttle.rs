@@ -82,7 +82,7 @@ activities! {
     Registration: "new nodes" per "pre-auth key", 32_768 KB, 20 ms, wait 20 s;
     NodeWrite: "reports and other changes" per "node", 512 KB, 400 ms, wait 30 s;
     /// They are held, and written only when the node is admitted.
-    ExcludedReport: "changes while it is not approved, suspended or expired" per "node", 256 KB, 400 ms, wait 0 s;
+    ExcludedReport: "changes while it is unapproved, suspended or expired" per "node", 256 KB, 400 ms, wait 0 s;
     SshCheck: "SSH connections that need approval" per "node", 100 TIMES, 1_000 ms, wait 0 s;
     /// A connector reports all its routes each time it learns one. It sends its next update only when the last one is
     /// answered (`controlclient/auto.go`, `updateRoutine`), so a delay merges what it learns meanwhile.

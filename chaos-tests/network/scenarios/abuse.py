@@ -24,6 +24,7 @@ from system import ScenarioError, end, require, start, wait_until
 ABUSE_SECS = 300
 GENERATED_CPU_SECS = 30 * 60
 HOST_NUMBER = 60
+ROUTE = "11.0.0.0/8"
 MIB = 1 << 20
 LIMIT_MIB = 512
 ACROSS_CLOUDS = Variant(Links(round_trip_ms=70), victim_leads=True)
@@ -42,6 +43,7 @@ class Target:
             _limit_memory(context, member, process_id)
         self.watcher = self.tailnet.add_client(1, self.members[1])
         self.revoked = self.tailnet.add_client(2, self.members[2])
+        self.revoked_id = self.tailnet.node(self.revoked)["id"]
         self.host = context.lab.network.add_host("stranger", HOST_NUMBER, HOST_NUMBER, context.cleanup)
         self._log = context.logs / "stranger.log"
 
@@ -69,8 +71,7 @@ class Target:
         """Of the member that has the most."""
         if [member.member_process_id() for member in self.members] != self.process_ids:
             raise ScenarioError("a member has ended")
-        lines = (line for it in self.process_ids for line in Path(f"/proc/{it}/status").read_text().splitlines())
-        return max(int(line.split()[1]) for line in lines if line.startswith(f"{field}:")) / 1024
+        return max(_memory_mib(process_id, field) for process_id in self.process_ids)
 
     def set_policy(self, policy: large_policies.Policy, at: int = 0) -> None:
         with closing(self.members[at % len(self.members)].connect()) as connection:
@@ -78,6 +79,16 @@ class Target:
 
     def peer_names(self) -> list[str]:
         return [peer["DNSName"].split(".")[0] for peer in (self.watcher.status()["Peer"] or {}).values()]
+
+    def make_router(self, client: Client) -> None:
+        """For the prefixes of the large policies."""
+        client.tailscale("set", f"--advertise-routes={ROUTE}")
+        self.tailnet.write("POST", f"/node/{self.tailnet.node(client)['id']}/approve_routes", {"routes": [ROUTE]})
+
+    def await_map(self, name: str) -> None:
+        """Renames a node, which its peer sees only with a map that it has decoded."""
+        self.tailnet.write("POST", f"/node/{self.revoked_id}/rename/{self.revoked.name}-{name}")
+        wait_until(f"{name} arrives", lambda: None if f"-{name}'" in str(self.peer_names()) else "it has not", 120)
 
     def endure(self, step: Callable[[], object], source: str | None) -> None:
         """Repeats the step for five minutes. Meanwhile honest clients log in, and at the end one is revoked."""
@@ -97,10 +108,9 @@ class Target:
         self.members[1].run(f"hsraft auth register --user alice --auth-id {login[1]}")
         for client in (person, self.tailnet.add_client(4, self.members[0])):
             _await_traffic(client, self.watcher)
-        node = self.tailnet.node(self.revoked)["id"]
         revoked_at = time.monotonic()
-        self.tailnet.write("DELETE", f"/node/{node}")
-        wait_until("it is revoked", lambda: "it is a peer" if self.revoked.name in self.peer_names() else None, 60)
+        self.tailnet.write("DELETE", f"/node/{self.revoked_id}")
+        wait_until("it is revoked", lambda: "no" if f"'{self.revoked.name}" in str(self.peer_names()) else None, 60)
         self.results.seconds("a revocation reaches a peer", time.monotonic() - revoked_at, goal=5)
         grown = self.members[0].metric("hsraft_raft_applied_bytes_total") - log_bytes
         self.results.rate("growth of the log", grown / 1e6, "MB", goal=5)
@@ -109,6 +119,10 @@ class Target:
             status = self.members[2].attempt("hsraft status").stdout
             self.results.say(status)
             require(" ".join(status.split()), source)
+
+
+def _memory_mib(process_id: int, field: str) -> float:
+    return int(Path(f"/proc/{process_id}/status").read_text().partition(f"{field}:")[2].split()[0]) / 1024
 
 
 def _limit_memory(context: Context, member: Machine, process_id: int) -> None:
@@ -120,9 +134,9 @@ def _limit_memory(context: Context, member: Machine, process_id: int) -> None:
     parent = Path(f"/sys/fs/cgroup/memory{groups['memory']}")
     group = parent / f"hsraft-{process_id}"
     group.mkdir()
-    (group / "memory.limit_in_bytes").write_text(str(LIMIT_MIB * MIB))
+    # What the process already has stays charged to its old group.
+    (group / "memory.limit_in_bytes").write_text(str(int((LIMIT_MIB - _memory_mib(process_id, "VmRSS")) * MIB)))
     (group / "memory.swappiness").write_text("0")
-    (group / "memory.move_charge_at_immigrate").write_text("1")
     (group / "cgroup.procs").write_text(str(process_id))
 
     def remove() -> None:
@@ -160,7 +174,7 @@ def suspended_client(context: Context) -> None:
         time.sleep(0.1)
 
     target.endure(rename, f"({client.name}) exceeds")
-    target.results.count("its audit entries", member.run("hsraft audit -o json").count("renamed-"), goal=0)
+    target.results.count("its audit entries", member.run("hsraft audit export").count("renamed-"), goal=0)
     member.run("hsraft users restore bob")
     wait_until("its new name arrives", lambda: None if "renamed-" in str(target.peer_names()) else "it has not", 10)
 
@@ -168,15 +182,15 @@ def suspended_client(context: Context) -> None:
 def policies(context: Context) -> None:
     target = Target(context)
     before, turns, slowest = target.memory_mib("VmRSS"), count(), [0.0]
-    target.set_policy(large_policies.country())
-    _await_traffic(target.revoked, target.watcher)
-    time.sleep(5)
+    for side in ("src", "dst"):
+        target.set_policy(large_policies.country(side))
+        target.await_map(side)
     target.results.rate("memory for 9,000 prefixes in 1,500 grants", target.memory_mib("VmHWM") - before, "MiB", 50)
 
     def set_too_large() -> None:
         began = time.monotonic()
         try:
-            target.set_policy(large_policies.country("src"), next(turns))
+            target.set_policy(large_policies.too_large(), next(turns))
         except ApiError as error:
             require(str(error), "grants[")
         else:
@@ -186,9 +200,7 @@ def policies(context: Context) -> None:
     target.endure(set_too_large, None)
     target.results.seconds("the slowest refusal", max(slowest), goal=2)
 
-    target.watcher.tailscale("set", "--advertise-routes=11.0.0.0/8")
-    wait_until("it advertises", lambda: None if target.tailnet.node(target.watcher)["availableRoutes"] else "no", 30)
-    target.members[0].run(f"hsraft nodes approve-routes -i {target.tailnet.node(target.watcher)['id']} -r 11.0.0.0/8")
+    target.make_router(target.watcher)
 
     def router_is_told() -> str | None:
         status, health = target.members[0].attempt("hsraft status").stdout, str(target.watcher.status()["Health"])
@@ -211,14 +223,14 @@ def generated(context: Context) -> None:
     target = Target(context, Variant(Links(), victim_leads=True))
     target.results.say(f"seed {context.lab.options.seed}")
     rng, process = random.Random(context.lab.options.seed), target.start("generated-reports")
-    node, outcomes = target.tailnet.node(target.revoked)["id"], {"accepted": 0, "refused": 0}
+    outcomes = {"accepted": 0, "refused": 0}
+
+    measured = [*target.process_ids, process.pid]
+    target.make_router(target.watcher)
 
     def cpu_secs() -> float:
-        stats = (Path(f"/proc/{it}/stat").read_text().rpartition(")")[2].split() for it in target.process_ids)
+        stats = (Path(f"/proc/{it}/stat").read_text().rpartition(")")[2].split() for it in measured)
         return sum(int(stat[11]) + int(stat[12]) for stat in stats) / os.sysconf("SC_CLK_TCK") + time.process_time()
-
-    def lacks(name: str) -> str | None:
-        return None if name in target.peer_names() else "it has the old name"
 
     for turn in count():
         if cpu_secs() > GENERATED_CPU_SECS:
@@ -230,8 +242,7 @@ def generated(context: Context) -> None:
             outcomes["refused"] += 1
             continue
         outcomes["accepted"] += 1
-        target.tailnet.write("POST", f"/node/{node}/rename/turn-{turn}")
-        wait_until(f"the client has the map of turn {turn}", partial(lacks, f"turn-{turn}"), 120)
+        target.await_map(f"turn-{turn}")
         if outcomes["accepted"] % 100 == 0:
             target.results.say(f"{outcomes}, {cpu_secs():.0f} CPU seconds, {target.memory_mib('VmHWM'):.0f} MiB")
     for outcome, number in outcomes.items():

@@ -129,7 +129,7 @@ impl Default for Metrics {
             ),
             changes_halted: gauge(
                 "hsraft_changes_halted",
-                "1 if writes are refused because the members' states differ, otherwise 0.",
+                "1 if writes are refused because the members' states differ or a log entry cannot be applied, otherwise 0.",
             ),
             level_possible: gauge(
                 "hsraft_feature_level_possible",

@@ -140,7 +140,7 @@ async fn hold(control: &Control, peer: &NoisePeer, node: &Node, report: &NodeRep
             Ok(())
         }
         Some(Err(_)) => {
-            let why = "the node is not approved, is suspended or has expired, so its report is not stored";
+            let why = "the node is unapproved, suspended or expired, so its report is not stored";
             Err(retry_after(error_response(StatusCode::TOO_MANY_REQUESTS, &codes::THROTTLED, why), 1))
         }
         None => Err(leaving()),
