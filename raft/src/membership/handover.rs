@@ -23,7 +23,7 @@ const OTHERWISE_AFTER: Duration = Duration::from_secs(10);
 /// How well a voter could lead; more is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Fitness {
-    has_majority: bool,
+    pub has_majority: bool,
     can_write: bool,
     /// Voters with which it has connections in both directions.
     connected: usize,

@@ -310,6 +310,10 @@ async fn execute(core: &Arc<MemberCore>, step: MembershipStep) {
         |change, retain| raft.call(move |raft| async move { raft.change_membership(change, retain).await });
     world::failpoint!("membership.step.before");
     let result = match step {
+        // Just after an election, the only voter that has answered may be one that cannot win the next.
+        MembershipStep::HandOver if core.best_successor(&core.status()).is_some_and(|(_, it)| !it.has_majority) => {
+            return;
+        }
         MembershipStep::HandOver => {
             if let Err(error) = core.hand_over_here(None).await {
                 tracing::warn!(error, "leadership transfer failed");
