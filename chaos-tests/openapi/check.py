@@ -13,6 +13,8 @@ from examples import NEEDS_CLIENT, call_every_operation, lock
 URL = "http://127.0.0.1:8080"
 # These could end the key of the run, so they come last.
 ENDS_KEYS = "^(ExpireApiKey|DeleteApiKey|V2DeleteKey)$"
+# Succeeds only on the socket of a member that has crashed twice: node/tests/process/failed_entry.rs.
+NEEDS_FAILURE = {"SkipEntry"}
 
 
 def main(program: str, options: list[str]) -> int:
@@ -24,7 +26,7 @@ def main(program: str, options: list[str]) -> int:
             client = Client(URL, re.findall(r"hskey-api-\S+", started.stdout)[0])
             call_every_operation(client)
             lock(client, owner_key(program, folder))
-            missing = client.operations.keys() - client.succeeded - NEEDS_CLIENT
+            missing = client.operations.keys() - client.succeeded - NEEDS_CLIENT - NEEDS_FAILURE
             if missing:
                 print(f"examples.py has no successful call of: {', '.join(sorted(missing))}")
                 return 1
