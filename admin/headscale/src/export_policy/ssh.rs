@@ -78,7 +78,12 @@ impl<'a> Logins<'a> {
         let has_recorder = nodes().flat_map(|node| &node.tags).any(|tag| recorders.contains(&tag.as_str()));
         let rejects = field(rule, "enforceRecorder") == true && !has_recorder;
         let users = (!rejects).then(|| words(rule, "users").into_iter().map(str::trim).collect());
-        Logins { sources: parties("src"), targets: parties("dst"), users }
+        let mut targets = parties("dst");
+        // The sources of such a rule get it too, for logins among themselves.
+        if words(rule, "users").iter().any(|user| user.trim().starts_with("localpart:")) {
+            targets.extend(parties("src"));
+        }
+        Logins { sources: parties("src"), targets, users }
     }
 
     fn overlaps(&self, other: &Logins) -> bool {
