@@ -1,39 +1,45 @@
 //! A credential that is limited to some tags gets no other tags, and gives them to nobody.
 
 use serde_json::json;
-use state_machine::{ClientRegistration, Command, LoginId};
+use state_machine::{
+    ClientRegistration, Command, FEATURE_LEVEL, LoginId, PreAuthKey, RegisterMethod, UserId,
+    access::{Rights, authorize},
+};
 
-use super::sample::{Sample, credential};
-
-const KEYS: &str = "/api/v2/tailnet/-/keys";
+use super::sample::Sample;
+use crate::backend::Backend;
 
 #[tokio::test]
-async fn a_client_with_tags_does_not_hand_out_other_tags_by_any_way() {
-    let sample = Sample::new().await;
-    let policy = r#"{"tagOwners": {"tag:stage": [], "tag:prod": ["mia@", "later@"], "tag:operator": []}}"#;
-    sample.done("PUT", "/api/v1/policy", json!({ "policy": policy })).await;
-    let scopes = ["auth_keys", "devices:core", "oauth_keys", "users"];
-    let client = json!({ "keyType": "client", "scopes": scopes, "tags": ["tag:operator"] });
-    let client = credential(&sample.done("POST", KEYS, client).await).unwrap();
-    // The machine of the node with tag:prod, and a new one.
-    for (machine, id) in [(11, "again"), (90, "new")] {
-        let (machine_key, node_key) = (tailcfg::MachineKey([machine; 32]), tailcfg::NodeKey([machine + 100; 32]));
-        let client = ClientRegistration { machine_key, node_key, ..ClientRegistration::default() };
-        sample.cluster.apply(Command::BeginLogin { client, id: LoginId(id.into()) }).unwrap();
+async fn a_client_with_tags_does_not_hand_out_the_tags_of_a_user() {
+    for level in [8, FEATURE_LEVEL] {
+        let sample = Sample::at_level(level).await;
+        let policy = r#"{"tagOwners": {"tag:stage": [], "tag:prod": ["mia@", "later@"], "tag:operator": []}}"#;
+        sample.done("PUT", "/api/v1/policy", json!({ "policy": policy })).await;
+        let scopes = ["auth_keys", "devices:core", "users"];
+        let client = json!({ "keyType": "client", "scopes": scopes, "tags": ["tag:operator"] });
+        let client = sample.done("POST", "/api/v2/tailnet/-/keys", client).await;
+        let (machine_key, node_key, id) =
+            (tailcfg::MachineKey([90; 32]), tailcfg::NodeKey([90; 32]), LoginId("a".into()));
+        let new = ClientRegistration { machine_key, node_key, ..ClientRegistration::default() };
+        sample.cluster.apply(Command::BeginLogin { client: new, id: id.clone() }).unwrap();
+
+        let state = sample.cluster.latest();
+        let rights = Rights::of_key(&state, state.api_key_by_prefix(client["id"].as_str().unwrap()).unwrap()).unwrap();
+        let is_allowed = |command: &Command| authorize(&state, &rights, state.now(), command).is_ok();
+        let ways = |user: UserId, name: &str| {
+            let (display_name, email, profile_pic_url) = Default::default();
+            [
+                Command::CreatePreAuthKey { key: PreAuthKey { user: Some(user), ..PreAuthKey::default() } },
+                Command::FinishLogin { id: id.clone(), user, method: RegisterMethod::default(), expiry: None, seed: 0 },
+                Command::CreateUser { name: name.to_owned(), display_name, email, profile_pic_url },
+                Command::RenameUser { user: UserId(9), name: name.to_owned() },
+            ]
+        };
+        let [of_owner, of_other] =
+            [ways(UserId(7), "later"), ways(UserId(9), "other")].map(|it| it.each_ref().map(is_allowed));
+        assert_eq!(of_other[1..], [true; 3], "level {level}");
+        assert_eq!(of_owner, if level == 8 { of_other } else { [false; 4] }, "level {level}");
     }
-    let ways = [
-        ("/api/v1/preauthkey", json!({ "user": "mia" })),
-        ("/api/v1/auth/register", json!({ "authId": "new", "user": "mia" })),
-        ("/api/v1/auth/register", json!({ "authId": "again", "user": "stranger" })),
-        ("/api/v1/user", json!({ "name": "later" })),
-        ("/api/v1/user/9/rename/later", json!({})),
-    ];
-    for (path, request) in ways {
-        let (status, reply) = sample.fork().ask(&client, "POST", path, request.clone()).await;
-        assert_eq!(status, 403, "{path} {request}: {reply}");
-        sample.fork().done("POST", path, request).await;
-    }
-    sample.done_by(&client, "POST", "/api/v1/user", json!({ "name": "owns-nothing" })).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -341,6 +341,7 @@ fn node(state: &State, row: &Node, only_ipv6: bool, routes: &[IpNet], primary: &
     let domain = &state.settings().base_domain;
     let mut shown: Map<String, Value> = serde_json::from_str(&row.hostinfo.raw).unwrap();
     shown.retain(|field, _| ["Hostname", "OS", "Services", "sshHostKeys", "AppConnector"].contains(&&**field));
+    shown.retain(|_, value| value.as_array().is_none_or(|list| !list.is_empty()));
     if let Some(Value::String(name)) = shown.get_mut("Hostname") {
         name.retain(|c| !c.is_control() && c != '"' && c != '\\');
     }
