@@ -79,6 +79,15 @@ pub(crate) struct SourceSet {
 }
 
 impl SourceSet {
+    /// `*` includes the approved subnets, so naming one beside it gives the same set, and its rules are merged.
+    fn without_implied(mut self, subnets: &BTreeSet<IpNet>) -> SourceSet {
+        if self.tailnet {
+            let others = |nets: Vec<IpNet>| BTreeSet::from_iter(nets).difference(subnets).copied().collect();
+            self.nets = shared(self.nets.iter(), others);
+        }
+        self
+    }
+
     pub fn is_empty(&self) -> bool {
         !self.tailnet
             && !self.anything
@@ -132,7 +141,7 @@ impl ClassRelations {
             let reaching = index.reaching(&rule.sources, &sources);
             let reached = index.reached(rule);
             let source_set = match rule.requirement {
-                None => index.source_set(&rule.sources, &sources),
+                None => index.source_set(&rule.sources, &sources).without_implied(&table.subnets),
                 Some(_) => index.source_set_under_posture(&rule.sources, &sources),
             };
             let source_set = intern(&mut table, source_set);
