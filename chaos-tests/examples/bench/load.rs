@@ -221,7 +221,7 @@ impl<'a> LoadRun<'a> {
         let memory_mb = processes.memory_kb()? / 1024.0;
         self.table.record("Memory 10 s after all reconnect", format!("{memory_mb:.0} MB"));
         self.costs.push(("Memory 10 s after all reconnect (MB)".into(), memory_mb));
-        self.costs.push(("CPU time of the whole run (s)".into(), processes.total_cpu_secs()?));
+        self.costs.push(("CPU time of the whole run (s)".into(), processes.cpu_secs()));
         if server.has_services {
             self.drain_hosts(&clients, rest).await?;
         }

@@ -3,27 +3,17 @@
 use std::{path::Path, process::Stdio, time::Duration};
 
 use anyhow::{Context, Result, ensure};
+use nix::{time::ClockId, unistd::Pid};
 use tokio::{process::Command, time::Instant};
 
 /// The processes of one server or cluster.
 pub struct ServerProcesses(pub Vec<u32>);
 
 impl ServerProcesses {
-    /// Seconds on a processor, of all threads that are alive.
+    /// Seconds on a processor since the start, also of threads that have ended. A process that has ended counts nothing.
     pub fn cpu_secs(&self) -> f64 {
-        let threads = self.0.iter().flat_map(|pid| std::fs::read_dir(format!("/proc/{pid}/task"))).flatten().flatten();
-        threads.filter_map(|thread| number_after(&thread.path().join("schedstat"), "")).sum::<f64>() / 1e9
-    }
-
-    /// Seconds on a processor since the start, also of threads that have ended; in steps of 10 ms.
-    pub fn total_cpu_secs(&self) -> Result<f64> {
-        let ticks = |pid| {
-            let text = read_text(Path::new(&format!("/proc/{pid}/stat")))?;
-            // `utime` and `stime` are fields 14 and 15, and the name is field 2 (proc_pid_stat(5)).
-            let fields = text.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
-            fields.map(|ticks| ticks.parse::<f64>().ok()).sum::<Option<f64>>()
-        };
-        self.0.iter().map(|pid| Ok(ticks(pid).context("the server has ended")? / 100.0)).sum()
+        let used = |pid: &u32| ClockId::pid_cpu_clock_id(Pid::from_raw(pid.cast_signed()))?.now();
+        self.0.iter().flat_map(used).map(|time| Duration::from(time).as_secs_f64()).sum()
     }
 
     /// Resident memory; an error when a process has ended.
