@@ -3,3 +3,4 @@
 pub mod forward;
 pub mod propose;
 pub mod read;
+pub mod shared_reads;

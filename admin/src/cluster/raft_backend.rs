@@ -29,7 +29,7 @@ impl From<ProposeError> for BackendError {
 impl From<ReadError> for BackendError {
     fn from(error: ReadError) -> BackendError {
         match error {
-            ReadError::Deadline(why) => BackendError::NoQuorum(why),
+            ReadError::Deadline(why) | ReadError::EntryFailed(why) => BackendError::NoQuorum(why),
             ReadError::Stopped => BackendError::Stopped("it is shutting down".into()),
         }
     }

@@ -173,6 +173,9 @@ pub enum ProposeError {
 pub enum ReadError {
     #[error("no majority of the voters confirmed in time: {0}; check hsraft status")]
     Deadline(String),
+    /// This member serves the state before an entry that it cannot apply.
+    #[error("{0}")]
+    EntryFailed(String),
     #[error("this member is shutting down")]
     Stopped,
 }

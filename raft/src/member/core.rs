@@ -35,7 +35,7 @@ use crate::{
         PeerCertificateInfo,
         renewal::{CaTrust, RenewalRequest, RenewedCertificate},
     },
-    requests::forward::ProposalForwarder,
+    requests::{forward::ProposalForwarder, shared_reads::SharedReads},
     runtime::{
         cluster_clock::{ClockTrust, ClusterClock},
         task_group::{self, TaskGroup},
@@ -71,6 +71,7 @@ pub struct MemberCore {
     pub leadership: watch::Receiver<Leadership>,
     pub dialer: Dialer,
     pub forwarder: ProposalForwarder,
+    pub reads: SharedReads,
     /// Its clock is [`MemberCore::clock`].
     pub world: World,
     pub clock: ClusterClock,

@@ -58,7 +58,7 @@ use crate::{
         renewal_task,
         validity::EarliestTime,
     },
-    requests::forward::ProposalForwarder,
+    requests::{forward::ProposalForwarder, shared_reads::SharedReads},
     runtime::{clock::EngineClock, cluster_clock::ClusterClock, drills::DrillController, task_group::TaskGroup},
     sealing::{completion, keyring::Keyring},
     storage::{
@@ -336,6 +336,7 @@ fn new_core(
         leadership,
         dialer: engine.dialer.clone(),
         forwarder: ProposalForwarder::default(),
+        reads: SharedReads::default(),
         world: world.clone(),
         clock: engine.clock.clone(),
         identity: identity.clone().into(),

@@ -65,7 +65,7 @@ impl MemberCore {
                 return Err(ReadError::Stopped);
             }
             if let Some(failed) = self.failed_entry() {
-                return Err(ReadError::Deadline(failed.advice("this member")));
+                return Err(ReadError::EntryFailed(failed.advice("this member")));
             }
             let now = *leadership.borrow_and_update();
             if now.alone {
@@ -73,9 +73,9 @@ impl MemberCore {
             }
             let leader = now.leader;
             if let Some(leader) = leader {
-                let attempt = async {
+                let attempt = self.reads.index(async {
                     if leader == self.me { self.read_index_here().await } else { self.read_index_of(leader).await }
-                };
+                });
                 let is_new = |other| other != leader && !mutants::is_active("read-waits-for-former-leader");
                 let answer = tokio::select! { biased;
                     answer = deadline.run(attempt) => answer,
