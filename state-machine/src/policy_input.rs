@@ -12,11 +12,14 @@ use crate::{
 
 /// A node for the policy, without the services that it hosts.
 pub fn node(node: &model::Node, online: bool) -> policy::PolicyNode {
+    policy::PolicyNode { posture: posture_attributes(node), ..without_posture(node, online) }
+}
+
+fn without_posture(node: &model::Node, online: bool) -> policy::PolicyNode {
     policy::PolicyNode {
         routes: node.enabled_routes().collect(),
         online,
         app_connector: node.hostinfo.is_app_connector(),
-        posture: posture_attributes(node),
         ..owner(node)
     }
 }
@@ -47,12 +50,18 @@ fn posture_attributes(node: &model::Node) -> policy::PostureAttributes {
 impl State {
     /// Users, services, nodes and primary routes. Reads all rows: for setting a policy, and for questions.
     pub fn inventory(&self) -> policy::Tailnet {
+        self.inventory_by(State::inventory_node)
+    }
+
+    /// As much of [`State::inventory`] as this policy reads. Attributes for postures take half of the time.
+    pub fn inventory_for(&self, policy: &policy::Policy) -> policy::Tailnet {
+        self.inventory_by(if policy.has_postures() { State::inventory_node } else { State::node_without_posture })
+    }
+
+    fn inventory_by(&self, convert: fn(&State, &model::Node) -> policy::PolicyNode) -> policy::Tailnet {
+        let included = self.nodes().values().filter(|row| !row.is_excluded());
         policy::Tailnet {
-            nodes: self
-                .nodes()
-                .values()
-                .filter_map(|row| Some((row.id.0, Arc::new(self.in_inventory(row)?))))
-                .collect(),
+            nodes: included.map(|row| (row.id.0, Arc::new(convert(self, row)))).collect(),
             primaries: self.primaries().iter().map(|(route, node)| (*route, node.0)).collect(),
             ..self.inventory_of_users()
         }
@@ -118,12 +127,16 @@ impl State {
 
     /// Converts a node. Policies ask only of routers whether they are online, so all other nodes are shown as online.
     pub fn inventory_node(&self, row: &model::Node) -> policy::PolicyNode {
+        policy::PolicyNode { posture: posture_attributes(row), ..self.node_without_posture(row) }
+    }
+
+    fn node_without_posture(&self, row: &model::Node) -> policy::PolicyNode {
         let router = row.enabled_routes().next().is_some();
         let is_there = match self.has(Feature::ExpiredRoutersOffline) {
             true => self.is_online(row.id),
             false => self.is_connected(row.id),
         };
-        let mut node = node(row, !router || is_there);
+        let mut node = without_posture(row, !router || is_there);
         node.hosts = self.services_hosted_by(row.id).cloned().collect();
         node.app_connector &= self.has(Feature::AppConnectors);
         node

@@ -114,7 +114,7 @@ pub(crate) fn judge_with_size(text: &str, state: &State) -> Result<(ParsedPolicy
     }
     let rejected = |error: &dyn std::fmt::Display| ApiError::invalid(format!("parsing policy from bytes: {error}"));
     let parsed = ::policy::Policy::parse(text).map_err(|error| rejected(&error))?;
-    let tailnet = state.inventory();
+    let tailnet = state.inventory_for(&parsed.policy);
     let size = parsed.policy.check_size(tailnet.clone()).map_err(|error| rejected(&error))?;
     parsed.policy.check(&tailnet).map_err(|error| rejected(&error))?;
     let edition = state.policy_edition();
