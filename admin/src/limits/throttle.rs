@@ -18,6 +18,8 @@ use super::Source;
 const ACCOUNTS_MAX: usize = 32_768;
 /// For how long `hsraft status` names a source after it has exceeded a limit.
 const REPORTED_FOR: Duration = Duration::from_secs(120);
+/// How late a refused registration is answered when its address is beyond the limit.
+pub const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 
 /// The limit of an activity.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use admin::limits::{body::BodyLimit, throttle::Activity};
+use admin::limits::{
+    body::BodyLimit,
+    throttle::{Activity, REFUSAL_DELAY},
+};
 use node::options::ServerLimits;
 
 use super::page::{assert_generated, read, repository_files, root};
@@ -85,7 +88,8 @@ fn rate_row(activity: &Activity) -> [String; 4] {
     let per_minute = Duration::from_secs(60).div_duration_f64(rate.interval) as u64;
     let [burst, per_minute] = [rate.burst.into(), per_minute].map(|units| amount(units * scale, unit));
     let beyond = match (activity, rate.wait_max.as_secs()) {
-        (Activity::OpenRequests | Activity::RefusedRegistration, _) => "Only named by `status`".to_owned(),
+        (Activity::OpenRequests, _) => "Only named by `status`".to_owned(),
+        (Activity::RefusedRegistration, _) => format!("Each refusal is delayed by {} s", REFUSAL_DELAY.as_secs()),
         (_, 0) => "429".to_owned(),
         (_, secs) => format!("Delayed for up to {secs} s, then 429"),
     };

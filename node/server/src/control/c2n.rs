@@ -17,6 +17,7 @@ use super::{
     Control, NoisePeer,
     body::{ControlResponse, empty, error_response},
     live_questions, offered_services,
+    proposals::may_write,
 };
 
 /// Clients know the question from here on (1.90; `ipn/ipnlocal/c2n.go`, `/debug/health`).
@@ -41,7 +42,7 @@ impl HealthPolls {
         let is_due = self.keep_alives.is_multiple_of(EVERY);
         self.keep_alives = self.keep_alives.wrapping_add(1);
         let state = control.cluster.latest();
-        let asked = state.node(node).filter(|node| is_due && is_asked(node))?;
+        let asked = state.node(node).filter(|node| is_due && is_asked(node) && may_write(&state, node))?;
         state.has(Feature::ClientDiagnostics).then(|| question(control, asked.id, "health", "/debug/health"))
     }
 }

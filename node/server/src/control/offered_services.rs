@@ -12,7 +12,7 @@ use state_machine::{Feature, Node, NodeId, NodeReport, OfferedService, OfferedSe
 use tailcfg::PingRequest;
 use tokio::time::{Instant, sleep};
 
-use super::{Control, c2n};
+use super::{Control, c2n, proposals::may_write};
 
 /// The name of the question in the URL of its answer.
 pub const TOPIC: &str = "services";
@@ -90,10 +90,11 @@ impl ServicePolls {
     }
 }
 
-/// The hash in the node's Hostinfo, if its list is not stored.
+/// The hash in the node's Hostinfo, if its list is not stored. A node that may not write is asked when it is admitted.
 fn missing_hash(state: &State, node: &Node) -> Option<String> {
     let hash = node.hostinfo.services_hash();
-    (state.has(Feature::Services) && !hash.is_empty() && !node.offered.is_for(&hash)).then_some(hash)
+    let is_missing = !hash.is_empty() && !node.offered.is_for(&hash);
+    (is_missing && state.has(Feature::Services) && may_write(state, node)).then_some(hash)
 }
 
 /// Stands for a hash in a URL: the client chose that text.

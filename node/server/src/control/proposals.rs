@@ -129,10 +129,12 @@ impl Control {
         }
     }
 
-    /// Writes what a node reports. That of a node which may not write is dropped; see [`Control::until_writable`].
+    /// Writes what a node reports. That of a node which may not write is dropped, so callers ask such a node nothing, and
+    /// hold what it would not repeat with [`Control::until_writable`].
     pub async fn report(&self, report: NodeReport) -> Result<(), NotWritten> {
         let state = self.cluster.latest();
         if state.node(report.node).is_none_or(|node| !may_write(&state, node)) {
+            tracing::debug!(node = %report.node, "ignored a report of a node that is deleted, unapproved, suspended or expired");
             return Ok(());
         }
         self.charge(Charge::To(Activity::NodeWrite, Source::Node(report.node)), reports::weight(&report)).await?;

@@ -1,14 +1,18 @@
 //! What one stranger or node can take from a member.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
+use admin::limits::throttle::{Activity, REFUSAL_DELAY};
 use futures::future::join_all;
 use http::StatusCode;
 use raft::ClientNotice;
-use serde_json::json;
+use serde_json::{Value, json};
 use state_machine::{Command, UserId};
 use tailcfg::NodeKey;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::Instant,
+};
 
 use crate::common::{Machine, Member, within};
 
@@ -36,7 +40,8 @@ async fn wrong_pre_auth_keys_write_nothing_and_a_valid_one_from_the_same_address
     let key = member.auth_key().await;
     let ann = Machine::new(1, "laptop");
     let (mut connection, before) = (ann.dial(&member).await, log_bytes(&member));
-    for attempt in 0..200 {
+    let (start, attempts) = (Instant::now(), 10 + Activity::RefusedRegistration.rate().burst);
+    for attempt in 0..attempts {
         let mut request = ann.registration();
         let prefix = if attempt % 2 == 0 { "p" } else { "q" }.repeat(12);
         request["Auth"] = json!({"AuthKey": format!("hskey-auth-{prefix}-{attempt:064}")});
@@ -44,6 +49,7 @@ async fn wrong_pre_auth_keys_write_nothing_and_a_valid_one_from_the_same_address
         assert_ne!(connection.register(&request).await["Error"], "");
     }
     assert!(log_bytes(&member) - before < 30_000.0);
+    assert!(start.elapsed() >= REFUSAL_DELAY);
     until_throttled(&member, "address 127.0.0.1", "refused registrations").await;
 
     ann.enter(&mut connection, &key).await;
@@ -109,24 +115,24 @@ async fn a_client_that_ends_each_stream_after_its_first_map_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_strangers_body_that_does_not_end_is_answered_at_every_route_that_reads_one() {
+async fn a_strangers_body_that_does_not_end_is_refused_at_every_route() {
     let member = Member::start().await;
-    let routes = [
-        "/api/v2/oauth/token",
-        "/api/v2/oauth/token-exchange",
-        "/api/v1/cluster/session",
-        "/api/v1/user",
-        "/register/confirm/x",
-        "/verify",
-    ];
-    let ask = async |path: &str, bytes: usize| {
+    let document = member.get("/api/v1/openapi.json").await;
+    let document: Value = serde_json::from_str(document.split_once("\r\n\r\n").unwrap().1).unwrap();
+    let documented = document["paths"].as_object().unwrap().iter().flat_map(|(path, operations)| {
+        let methods = operations.as_object().unwrap().keys().filter(|method| *method != "get");
+        methods.map(move |method| format!("{} {}", method.to_uppercase(), path.replace(['{', '}'], "")))
+    });
+    let without_key = ["/api/v2/oauth/token", "/api/v2/oauth/token-exchange", "/register/confirm/x", "/verify"];
+    let routes = BTreeSet::from_iter(documented.chain(without_key.map(|path| format!("POST {path}"))));
+    assert!(routes.len() > 50, "{routes:?}");
+    let ask = async |route: &String| {
         let mut stream = member.world.net.connect(&member.server.client_addr().to_string()).await.unwrap();
-        let head = format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n{}", "x".repeat(bytes));
-        // The member may close the connection before it has all of it.
-        _ = stream.write_all(head.as_bytes()).await;
-        let mut start = [0; 10];
-        let read = within(stream.read_exact(&mut start)).await;
-        assert!(read.is_err() || start == *b"HTTP/1.1 4", "{path}: {}", String::from_utf8_lossy(&start));
+        let head = format!("{route} HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nx");
+        stream.write_all(head.as_bytes()).await.unwrap();
+        let mut start = [0; 12];
+        within(stream.read_exact(&mut start)).await.expect(route);
+        assert!(start.starts_with(b"HTTP/1.1 4"), "{route}: {}", String::from_utf8_lossy(&start));
     };
-    join_all(routes.into_iter().flat_map(|path| [ask(path, 10), ask(path, 100_000)])).await;
+    join_all(routes.iter().map(ask)).await;
 }
