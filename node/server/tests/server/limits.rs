@@ -115,7 +115,7 @@ async fn a_client_that_ends_each_stream_after_its_first_map_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_strangers_body_that_does_not_end_is_refused_at_every_route() {
+async fn a_strangers_body_that_does_not_end_is_answered_at_every_route() {
     let member = Member::start().await;
     let document = member.get("/api/v1/openapi.json").await;
     let document: Value = serde_json::from_str(document.split_once("\r\n\r\n").unwrap().1).unwrap();
@@ -132,7 +132,9 @@ async fn a_strangers_body_that_does_not_end_is_refused_at_every_route() {
         stream.write_all(head.as_bytes()).await.unwrap();
         let mut start = [0; 12];
         within(stream.read_exact(&mut start)).await.expect(route);
-        assert!(start.starts_with(b"HTTP/1.1 4"), "{route}: {}", String::from_utf8_lossy(&start));
+        // Signing out needs neither a session nor a body.
+        let expected = if route == "DELETE /api/v1/cluster/session" { b"HTTP/1.1 2" } else { b"HTTP/1.1 4" };
+        assert!(start.starts_with(expected), "{route}: {}", String::from_utf8_lossy(&start));
     };
     join_all(routes.iter().map(ask)).await;
 }
