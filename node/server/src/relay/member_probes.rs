@@ -3,7 +3,11 @@
 //! A firewall can block these while Raft works. Results travel in the health reports, and one member that reaches a port
 //! outweighs all that do not. A port that was never reached has no result: it may be open only to clients.
 
-use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    time::Duration,
+};
 
 use futures::future::join_all;
 use raft::{Cluster, PortProbe, PublicPort};
@@ -14,8 +18,9 @@ use world::World;
 
 use super::probes::{IN_A_ROW, Target};
 
-/// Each probe is a TLS handshake, and traffic between clouds costs money.
 const PROBE_EVERY: Duration = Duration::from_secs(5);
+/// The other probes of a port that works only connect: a TLS handshake is 6 KB, and traffic between clouds costs money.
+const REQUEST_EVERY: Duration = Duration::from_secs(60);
 /// While a result is about to change.
 const CONFIRM_EVERY: Duration = Duration::from_secs(1);
 /// A relay that nobody has found to be down for this long is put back, also if nobody has reached it.
@@ -28,6 +33,7 @@ struct History {
     /// Probes in a row with another result.
     contrary: u32,
     probed_at: Option<Instant>,
+    requested_at: Option<Instant>,
 }
 
 impl History {
@@ -35,9 +41,16 @@ impl History {
         self.contrary > 0 || self.probed_at.is_none_or(|at| at.elapsed() >= PROBE_EVERY)
     }
 
+    /// Whether the next probe must send a request. `is_doubted`: another member has found that the port fails.
+    fn needs_request(&self, is_doubted: bool) -> bool {
+        let works = self.result == Some(Ok(())) && self.contrary == 0 && !is_doubted;
+        !works || self.requested_at.is_none_or(|at| at.elapsed() >= REQUEST_EVERY)
+    }
+
     /// The last probes of a member that dies fail. They say nothing about the process that next has its address, so
     /// one success then suffices.
     fn pause(&mut self) {
+        self.requested_at = None;
         self.contrary = if matches!(self.result, Some(Err(_))) { IN_A_ROW - 1 } else { 0 };
     }
 
@@ -70,11 +83,18 @@ pub async fn probe(cluster: Cluster, world: World) {
             let result = is_down.then(|| Err(String::new()));
             histories.entry(target.clone()).or_insert_with(|| History { result, ..History::default() });
         }
+        let reports = Vec::from_iter(state.active_members().filter_map(|member| cluster.report_of(member.id)));
+        let failures = reports.iter().flat_map(|report| &report.port_probes).filter(|probe| probe.failure.is_some());
+        let doubted = BTreeSet::from_iter(failures.map(|probe| probe.member));
         let probes = histories.iter_mut().map(async |(target, history): (&Target, &mut History)| {
-            if !ports.iter().any(|(.., probed)| probed == target) {
-                history.pause();
-            } else if history.is_due() {
-                history.note(target.probe(&world).await);
+            match ports.iter().find(|(.., probed)| probed == target) {
+                None => history.pause(),
+                Some(_) if !history.is_due() => {}
+                Some((member, ..)) if history.needs_request(doubted.contains(member)) => {
+                    history.requested_at = Some(Instant::now());
+                    history.note(target.probe(&world).await);
+                }
+                Some(_) => history.note(target.connect(&world).await),
             }
         });
         join_all(probes.collect::<Vec<_>>()).await;
@@ -152,12 +172,31 @@ mod tests {
     fn after_a_pause_a_failure_stands_only_if_the_next_probe_fails_too() {
         let result = |is_ok| if is_ok { Ok(()) } else { Err("refused".to_owned()) };
         for (before, next, expected) in [(false, true, true), (false, false, false), (true, false, true)] {
-            let mut history = History { result: Some(result(before)), contrary: 1, probed_at: Some(Instant::now()) };
+            let mut history = History {
+                result: Some(result(before)),
+                contrary: 1,
+                probed_at: Some(Instant::now()),
+                requested_at: None,
+            };
             history.pause();
             assert!(before || history.is_due());
             history.note(result(next));
             assert_eq!(history.result, Some(result(expected)));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_port_that_works_goes_without_a_request_and_only_for_a_minute() {
+        let mut history = History { requested_at: Some(Instant::now()), ..History::default() };
+        assert!(history.needs_request(false));
+        history.note(Ok(()));
+        assert_eq!([false, true].map(|is_doubted| history.needs_request(is_doubted)), [false, true]);
+        history.note(Err("refused".into()));
+        assert!(history.needs_request(false));
+        history.note(Ok(()));
+        assert!(!history.needs_request(false));
+        tokio::time::advance(REQUEST_EVERY).await;
+        assert!(history.needs_request(false));
     }
 
     #[test]

@@ -169,7 +169,19 @@ impl Target {
 
     /// Whether it answers at any address.
     pub async fn probe(&self, world: &World) -> Result<(), String> {
-        let probes: Vec<_> = self.addresses.iter().map(|address| Box::pin(self.probe_at(address, world))).collect();
+        self.at_any_address(|address| self.probe_at(address, world)).await
+    }
+
+    /// Whether it accepts a connection at any address. That takes a twentieth of the bytes.
+    pub async fn connect(&self, world: &World) -> Result<(), String> {
+        self.at_any_address(|address| async { world.net.connect(address).await.map(drop) }).await
+    }
+
+    async fn at_any_address<'a, F>(&'a self, probe: impl Fn(&'a String) -> F) -> Result<(), String>
+    where
+        F: Future<Output = io::Result<()>>,
+    {
+        let probes: Vec<_> = self.addresses.iter().map(probe).map(Box::pin).collect();
         if probes.is_empty() {
             return Err("it has no address".into());
         }
