@@ -9,7 +9,7 @@ pub mod types;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::{EntryPayload, vote::RaftVote};
+use openraft::{EntryPayload, raft::ConflictHint, vote::RaftVote};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 pub use crate::encoding::types::Blob;
@@ -315,32 +315,23 @@ impl WireFormat for types::AppendRequest {
     }
 }
 
+/// The response to an append that is sent as a call of its own.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum AppendResponseRow {
+pub enum AppendResponse {
     Success,
     PartialSuccess(Option<WireLogId>),
     Conflict,
     HigherVote(WireVote),
 }
 
-impl WireFormat for types::AppendResponse {
-    fn to_wire(&self) -> Vec<u8> {
-        encode(&match self {
-            types::AppendResponse::Success => AppendResponseRow::Success,
-            types::AppendResponse::PartialSuccess(upto) => AppendResponseRow::PartialSuccess(upto.map(Into::into)),
-            types::AppendResponse::Conflict => AppendResponseRow::Conflict,
-            types::AppendResponse::HigherVote(vote) => AppendResponseRow::HigherVote((*vote).into()),
-        })
-    }
-
-    fn from_wire(bytes: &[u8]) -> Result<Self, DecodeError> {
-        Ok(match decode(bytes)? {
-            AppendResponseRow::Success => types::AppendResponse::Success,
-            AppendResponseRow::PartialSuccess(upto) => types::AppendResponse::PartialSuccess(upto.map(Into::into)),
-            AppendResponseRow::Conflict => types::AppendResponse::Conflict,
-            AppendResponseRow::HigherVote(vote) => types::AppendResponse::HigherVote(vote.into()),
-        })
+impl From<types::AppendResult> for AppendResponse {
+    fn from(result: types::AppendResult) -> AppendResponse {
+        match result {
+            Ok(_) => AppendResponse::Success,
+            Err(AppendError::Conflict { .. }) => AppendResponse::Conflict,
+            Err(AppendError::HigherVote(vote)) => AppendResponse::HigherVote(vote.into()),
+        }
     }
 }
 
@@ -348,15 +339,27 @@ impl WireFormat for types::AppendResponse {
 #[serde(rename_all = "snake_case")]
 enum AppendResultRow {
     Matches(Option<WireLogId>),
-    Conflict(WireLogId),
+    Conflict(ConflictRow),
     HigherVote(WireVote),
+}
+
+/// 0.3.0 and older read and write only the [`WireLogId`].
+#[derive(Serialize, Deserialize)]
+struct ConflictRow {
+    #[serde(flatten)]
+    at: WireLogId,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    hint: Option<Vec<WireLogId>>,
 }
 
 impl WireFormat for types::AppendResult {
     fn to_wire(&self) -> Vec<u8> {
         encode(&match self {
             Ok(upto) => AppendResultRow::Matches(upto.map(Into::into)),
-            Err(AppendError::Conflict(at)) => AppendResultRow::Conflict((*at).into()),
+            Err(AppendError::Conflict { log_id, hint }) => AppendResultRow::Conflict(ConflictRow {
+                at: (*log_id).into(),
+                hint: hint.as_ref().map(|hint| hint.log_ids.iter().map(|id| (*id).into()).collect()),
+            }),
             Err(AppendError::HigherVote(vote)) => AppendResultRow::HigherVote((*vote).into()),
         })
     }
@@ -364,34 +367,46 @@ impl WireFormat for types::AppendResult {
     fn from_wire(bytes: &[u8]) -> Result<Self, DecodeError> {
         Ok(match decode(bytes)? {
             AppendResultRow::Matches(upto) => Ok(upto.map(Into::into)),
-            AppendResultRow::Conflict(at) => Err(AppendError::Conflict(at.into())),
+            AppendResultRow::Conflict(ConflictRow { at, hint }) => Err(AppendError::Conflict {
+                log_id: at.into(),
+                hint: hint.map(|ids| ConflictHint::new(ids.into_iter().map(Into::into).collect())),
+            }),
             AppendResultRow::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
         })
     }
 }
 
+/// [`types::VoteRequest`] as sent.
 #[derive(Serialize, Deserialize)]
-struct VoteRequestRow {
+pub struct WireVoteRequest {
     vote: WireVote,
     last: Option<WireLogId>,
     #[serde(default)]
     transfer: bool,
+    /// The leader that handed over. 0.3.0 and older send only `transfer`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    transfer_from: Option<WireVote>,
 }
 
-impl WireFormat for types::VoteRequest {
-    fn to_wire(&self) -> Vec<u8> {
-        encode(&VoteRequestRow {
-            vote: self.vote.into(),
-            last: self.last_log_id.map(Into::into),
-            transfer: self.leadership_transfer,
-        })
+impl From<types::VoteRequest> for WireVoteRequest {
+    fn from(request: types::VoteRequest) -> WireVoteRequest {
+        WireVoteRequest {
+            vote: request.vote.into(),
+            last: request.last_log_id.map(Into::into),
+            transfer: request.leadership_transfer_from.is_some(),
+            transfer_from: request.leadership_transfer_from.map(Into::into),
+        }
     }
+}
 
-    fn from_wire(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let row: VoteRequestRow = decode(bytes)?;
-        let mut request = types::VoteRequest::new(row.vote.into(), row.last.map(Into::into));
-        request.leadership_transfer = row.transfer;
-        Ok(request)
+impl WireVoteRequest {
+    /// A transfer that names no leader is taken to come from the receiver's, whose vote is `own`.
+    pub fn request(self, own: types::Vote) -> types::VoteRequest {
+        types::VoteRequest {
+            vote: self.vote.into(),
+            last_log_id: self.last.map(Into::into),
+            leadership_transfer_from: self.transfer_from.map(Into::into).or(self.transfer.then_some(own)),
+        }
     }
 }
 

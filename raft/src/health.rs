@@ -120,12 +120,7 @@ impl HealthTracker {
     }
 
     pub fn appended_within(&self, from: MemberId, span: Duration) -> bool {
-        self.appended_at(from).is_some_and(|at| at.elapsed() < span)
-    }
-
-    /// When the last heartbeat or entry of a member arrived.
-    pub fn appended_at(&self, from: MemberId) -> Option<Instant> {
-        self.inner().appended.get(&from).copied()
+        self.inner().appended.get(&from).is_some_and(|at| at.elapsed() < span)
     }
 
     /// For how long entries have waited on this leader without one being committed.

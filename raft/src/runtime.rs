@@ -1,7 +1,6 @@
 //! tokio with a seedable random number generator and a clock of its own (runtime/clock.rs): the same type in production and in simulation.
 //!
-//! openraft needs random numbers for election timeouts and the phase of its ticks, only through
-//! [`AsyncRuntime::thread_rng`]. A simulation runs on one thread, so a generator of that thread, seeded once, makes
+//! openraft needs random numbers for election timeouts, only through [`AsyncRuntime::thread_rng`]. A simulation runs on one thread, so a generator of that thread, seeded once, makes
 //! everything repeatable. In a simulating process, random numbers from the operating system are refused: they would
 //! silently make the seed meaningless.
 
@@ -14,20 +13,20 @@ use std::{
     cell::RefCell,
     future::Future,
     io,
+    pin::Pin,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
+use futures::{
+    FutureExt,
+    future::{BoxFuture, Either, Map, Select, select},
+};
 use openraft_rt::{AsyncRuntime, Instant as _, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
-use state_machine::mutants;
 
-use crate::runtime::clock::{EngineInstant, inherit, real_span};
-
-/// openraft drops the answer to a heartbeat after one interval, and a vote after one election timeout. A late answer is
-/// an answer: calls end when their connection stops making progress (transport/link.rs), and this is only a backstop.
-const CALL_TIMEOUT_MIN: Duration = Duration::from_secs(10);
+use crate::runtime::clock::{EngineInstant, inherit};
 
 static SIMULATED: AtomicBool = AtomicBool::new(false);
 
@@ -55,6 +54,14 @@ fn random_u64() -> u64 {
     })
 }
 
+type Sleep = BoxFuture<'static, ()>;
+type First<R, F> = Either<(R, Sleep), ((), Pin<Box<F>>)>;
+
+/// The error of a timeout.
+#[derive(Debug, thiserror::Error)]
+#[error("the deadline has passed")]
+pub struct Elapsed;
+
 /// openraft's runtime: tokio, except for the random numbers and the time.
 #[derive(Debug)]
 pub struct SeededRuntime(TokioRuntime);
@@ -62,10 +69,11 @@ pub struct SeededRuntime(TokioRuntime);
 impl AsyncRuntime for SeededRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
-    type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
+    type Sleep = Sleep;
     type Instant = EngineInstant;
-    type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
-    type Timeout<R, F: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, F>;
+    type TimeoutError = Elapsed;
+    type Timeout<R, F: Future<Output = R> + OptionalSend> =
+        Map<Select<Pin<Box<F>>, Sleep>, fn(First<R, F>) -> Result<R, Elapsed>>;
     type ThreadLocalRng = SmallRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
@@ -81,20 +89,22 @@ impl AsyncRuntime for SeededRuntime {
     }
 
     fn sleep(span: Duration) -> Self::Sleep {
-        TokioRuntime::sleep(real_span(span))
+        Self::sleep_until(EngineInstant::now() + span)
     }
 
     fn sleep_until(until: Self::Instant) -> Self::Sleep {
-        Self::sleep(until - EngineInstant::now())
+        clock::sleep_until(until).boxed()
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(span: Duration, future: F) -> Self::Timeout<R, F> {
-        let least = if mutants::is_active("late-heartbeat-dropped") { Duration::ZERO } else { CALL_TIMEOUT_MIN };
-        TokioRuntime::timeout(real_span(span).max(least), future)
+        Self::timeout_at(EngineInstant::now() + span, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(at: Self::Instant, future: F) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(real_span(at - EngineInstant::now()), future)
+        select(Box::pin(future), Self::sleep_until(at)).map(|first| match first {
+            Either::Left((result, _)) => Ok(result),
+            Either::Right(_) => Err(Elapsed),
+        })
     }
 
     fn is_panic(error: &Self::JoinError) -> bool {

@@ -7,7 +7,8 @@
 //! | [`hello`] | the first exchange on a connection, which stops a copy of a member |
 //! | [`link`], [`meter`] | round trip, throughput and progress of the connections to each member |
 //! | [`compress`] | compression of large frames |
-//! | [`probes`] | the task that measures the links and keeps them open |
+//! | [`delta`] | frames that hold only what has changed |
+//! | [`probes`], [`probe_stream`] | the task that measures the links and keeps them open, and carries health reports |
 //! | [`deadline`] | deadlines that move while a transfer makes progress |
 //! | [`listen`] | accepting connections and learning who calls |
 //! | [`server`] | the methods |
@@ -20,12 +21,14 @@ pub mod address_book;
 mod compress;
 pub mod connect;
 pub mod deadline;
+pub mod delta;
 mod dial;
 mod fault_stream;
 pub mod hello;
 pub mod link;
 pub mod listen;
 mod meter;
+pub mod probe_stream;
 pub mod probes;
 pub mod server;
 

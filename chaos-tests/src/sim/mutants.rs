@@ -21,7 +21,6 @@ pub const ALL: &[Mutant] = &[
     mutant("apply-index-outside-batch", "leader-killed", "members agree", "the applied index is written before the rows that belong to it"),
     mutant("purged-not-persisted", "leader-killed", "could not start: storage integrity: log entry", "the log is purged, but its new start is not stored"),
     mutant("read-without-quorum", "leader-isolated", "reads are current", "a leader answers reads without asking whether it still leads"),
-    mutant("leader-restore", "leader-loses-unsynced-entries", "members agree", "a restarted leader continues in its old term"),
     mutant("answer-before-applied", "no-faults", "reads are current", "a member answers before it has applied what it answers"),
     mutant("retry-without-request-id", "leader-killed", "requests are applied once", "a member forwards a request again with a new id"),
     mutant("snapshot-misses-a-table", "power-loss-after-snapshot", "members agree", "snapshots leave the pre-auth keys out"),

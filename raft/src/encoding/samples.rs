@@ -154,8 +154,8 @@ fn samples() -> Vec<(&'static str, Vec<u8>)> {
         entries: entries(),
         leader_commit: Some(log_id(3, 1, 7)),
     };
-    let mut ask = types::VoteRequest::new(vote(4, 17, false), Some(log_id(3, 1, 9)));
-    ask.leadership_transfer = true;
+    let ask =
+        WireVoteRequest { transfer: true, ..types::VoteRequest::new(vote(4, 17, false), Some(log_id(3, 1, 9))).into() };
     let stored = StoredMembership::new(Some(log_id(3, 1, 9)), membership());
     let head = SnapshotHeader {
         last: Some(log_id(3, 1, 9).into()),
@@ -177,11 +177,14 @@ fn samples() -> Vec<(&'static str, Vec<u8>)> {
         ("meta.position", encode(&WireLogId::from(log_id(3, 1, 9)))),
         ("meta.membership", encode(&WireStoredMembership::from(&stored))),
         ("append.request", append.to_wire()),
-        ("append.response", types::AppendResponse::PartialSuccess(Some(log_id(3, 1, 8))).to_wire()),
+        ("append.response", encode(&AppendResponse::PartialSuccess(Some(log_id(3, 1, 8).into())))),
         ("append.matches", types::AppendResult::Ok(Some(log_id(3, 1, 9))).to_wire()),
-        ("append.conflict", types::AppendResult::Err(AppendError::Conflict(log_id(2, 1, 6))).to_wire()),
+        (
+            "append.conflict",
+            types::AppendResult::Err(AppendError::Conflict { log_id: log_id(2, 1, 6), hint: None }).to_wire(),
+        ),
         ("append.higher", types::AppendResult::Err(AppendError::HigherVote(vote(5, 20, true))).to_wire()),
-        ("vote.request", ask.to_wire()),
+        ("vote.request", encode(&ask)),
         ("vote.response", types::VoteResponse::new(vote(4, 17, false), Some(log_id(3, 1, 9)), true).to_wire()),
         ("transfer.request", transfer.to_wire()),
         ("transfer.response", types::TransferResponse::Ok(()).to_wire()),
@@ -226,6 +229,29 @@ fn certificates_in_reports_are_compatible() {
 }
 
 #[test]
+fn older_members_read_a_conflict_with_a_hint() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    enum Older {
+        Conflict(WireLogId),
+    }
+    let hint = Some(ConflictHint::new(vec![log_id(1, 1, 2), log_id(2, 1, 4)]));
+    let result = types::AppendResult::Err(AppendError::Conflict { log_id: log_id(2, 1, 6), hint });
+    assert_eq!(types::AppendResult::from_wire(&result.to_wire()).unwrap(), result);
+    assert_eq!(decode::<Older>(&result.to_wire()).unwrap(), Older::Conflict(log_id(2, 1, 6).into()));
+}
+
+#[test]
+fn a_transfer_keeps_its_flag_and_its_leader() {
+    for leadership_transfer_from in [None, Some(vote(3, 1, true))] {
+        let request = types::VoteRequest { vote: vote(4, 17, false), last_log_id: None, leadership_transfer_from };
+        let sent: WireVoteRequest = decode(&encode(&WireVoteRequest::from(request.clone()))).unwrap();
+        assert_eq!(sent.transfer, leadership_transfer_from.is_some());
+        assert_eq!(sent.request(vote(9, 20, true)), request);
+    }
+}
+
+#[test]
 fn encodings_can_be_decoded() {
     for (name, bytes) in samples() {
         read(name, &bytes);
@@ -242,9 +268,12 @@ fn read(name: &str, bytes: &[u8]) {
             assert!(entries().contains(&entry), "{name}");
         }
         "append.request" => round::<types::AppendRequest>(bytes),
-        "append.response" => round::<types::AppendResponse>(bytes),
+        "append.response" => assert_eq!(encode(&decode::<AppendResponse>(bytes).unwrap()), bytes),
         "append.matches" | "append.conflict" | "append.higher" => round::<types::AppendResult>(bytes),
-        "vote.request" => round::<types::VoteRequest>(bytes),
+        "vote.request" => {
+            let request = decode::<WireVoteRequest>(bytes).unwrap().request(vote(3, 1, true));
+            assert_eq!(request.leadership_transfer_from, Some(vote(3, 1, true)));
+        }
         "vote.response" => round::<types::VoteResponse>(bytes),
         "transfer.request" => round::<types::TransferRequest>(bytes),
         "transfer.response" => round::<types::TransferResponse>(bytes),

@@ -15,7 +15,8 @@ use crate::{
     },
     engine::failed_entry::ApplyGuard,
     engine::{apply::StateMachine, log::Log},
-    interface::metrics::Metrics,
+    interface::{metrics::Metrics, options::Timing},
+    runtime::clock::EngineClock,
     storage::{
         RecoveredStore, Store, StoreOptions,
         database::{OpenError, RowChange, Table, key},
@@ -66,7 +67,7 @@ impl StoreBuilder<Types, Log, StateMachine, tempfile::TempDir> for Builder {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn passes_openrafts_suite() {
-    Suite::test_all(Builder).await.expect("the suite passes");
+    EngineClock::new(Timing::lan()).scope(Suite::test_all(Builder)).await.expect("the suite passes");
 }
 
 pub(super) fn blanks(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Vec<Entry> {

@@ -1,25 +1,19 @@
-//! Calls to openraft that are safe to cancel.
-//!
-//! The first call that finds openraft 0.10.0-alpha.37 stopped joins its task for all others. If that call is dropped
-//! meanwhile, by a timeout or a closed connection, every later call panics. So such a call runs to its end.
+//! Calls to openraft, each in the scope of the engine's clock.
 
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
 
-use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
-use openraft::{
-    RaftMetrics,
-    async_runtime::WatchReceiver,
-    errors::Fatal,
-    metrics::RaftServerMetrics,
-    raft::{AppendEntriesRequest, StreamAppendResult},
-    type_config::alias::WatchReceiverOf,
-};
+use futures::{FutureExt, Stream, StreamExt};
+use openraft::{RaftMetrics, errors::Fatal, metrics::RaftServerMetrics, type_config::alias::WatchReceiverOf};
 use tokio::{runtime::Handle, task::JoinError};
 
-use crate::{encoding::types::Types, engine::apply::Raft, runtime::clock::EngineClock};
+use crate::{
+    encoding::types::{AppendRequest, AppendResult, Types},
+    engine::apply::Raft,
+    runtime::clock::EngineClock,
+};
 
 /// The only way to a running openraft. Cheap to clone.
 #[derive(Clone)]
@@ -44,60 +38,37 @@ impl RaftHandle {
         self.raft.server_metrics()
     }
 
-    pub fn enable_ticks(&self, enabled: bool) {
-        self.raft.runtime_config().tick(enabled);
-    }
-
-    pub fn pause_heartbeats(&self, paused: bool) {
+    /// `has_peers`: without other members, the timer would only wake the process.
+    pub fn set_heartbeats(&self, has_peers: bool, paused: bool) {
         self.heartbeats_paused.store(paused, Ordering::Relaxed);
-        self.raft.runtime_config().heartbeat(!paused);
+        let (config, enabled) = (self.raft.runtime_config(), has_peers && !paused);
+        if config.is_heartbeat_enabled() != enabled {
+            config.heartbeat(enabled);
+        }
     }
 
     pub fn are_heartbeats_paused(&self) -> bool {
         self.heartbeats_paused.load(Ordering::Relaxed)
     }
 
-    /// Dropping the future cancels the call, unless the engine has stopped.
-    pub async fn call<T: Send + 'static, F>(&self, call: impl FnOnce(Raft) -> F) -> T
-    where
-        F: Future<Output = T> + Send + 'static,
-    {
-        let mut guard = CallGuard { handle: self, unfinished: None };
-        let result = guard.unfinished.insert(self.clock.scope(call(self.raft.clone())).boxed()).await;
-        guard.unfinished = None;
-        result
+    /// Boxed, because openraft's futures are large.
+    pub async fn call<T, F: Future<Output = T> + Send + 'static>(&self, call: impl FnOnce(Raft) -> F) -> T {
+        self.clock.scope(call(self.raft.clone())).boxed().await
     }
 
-    pub fn stream_append(
-        self,
-        requests: impl Stream<Item = AppendEntriesRequest<Types>> + Send + 'static,
-    ) -> impl Stream<Item = Result<StreamAppendResult<Types>, Fatal<Types>>> {
-        let results = self.clock.sync_scope(|| self.raft.stream_append(requests)).boxed();
-        futures::stream::unfold((self, results), |(handle, results)| async move {
-            let (result, results) = handle.call(|_| StreamExt::into_future(results)).await;
-            Some((result?, (handle, results)))
-        })
+    pub fn stream_append<S: Stream<Item = AppendRequest> + Send + 'static>(
+        &self,
+        requests: S,
+    ) -> impl Stream<Item = Result<AppendResult, Fatal<Types>>> + use<S> {
+        let (clock, mut results) =
+            (self.clock.clone(), self.clock.sync_scope(|| self.raft.stream_append(requests)).boxed());
+        futures::stream::poll_fn(move |context| clock.sync_scope(|| results.poll_next_unpin(context)))
     }
 
     /// Stops the engine, whether or not the future is awaited.
     pub fn shutdown(&self) -> impl Future<Output = Result<(), JoinError>> + use<> {
         let raft = self.raft.clone();
-        self.runtime.spawn(async move { raft.shutdown().await }).map(Result::flatten)
-    }
-}
-
-struct CallGuard<'a, T: Send + 'static> {
-    handle: &'a RaftHandle,
-    unfinished: Option<BoxFuture<'static, T>>,
-}
-
-impl<T: Send + 'static> Drop for CallGuard<'_, T> {
-    fn drop(&mut self) {
-        let Some(call) = self.unfinished.take() else { return };
-        let has_stopped = self.handle.metrics().borrow_watched().running_state.is_err();
-        if has_stopped && !std::thread::panicking() {
-            self.handle.runtime.spawn(call);
-        }
+        self.runtime.spawn(self.clock.scope(async move { raft.shutdown().await })).map(Result::flatten)
     }
 }
 

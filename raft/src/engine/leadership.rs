@@ -112,15 +112,16 @@ pub async fn watch_engine(
     let mut metrics = raft.server_metrics();
     let mut monitor = QuorumMonitor::default();
     loop {
-        let (term, leader) = {
+        let (term, leader, has_peers) = {
             let now = metrics.borrow_watched();
-            (now.vote.leader_id.term, now.current_leader.map(MemberId))
+            let has_peers = now.membership_config.membership().nodes().any(|(id, _)| *id != now.id);
+            (now.vote.leader_id.term, now.current_leader.map(MemberId), has_peers)
         };
         let next_check = monitor.check(leading(&raft), dialer.timing(), Instant::now());
         // A follower that still gets heartbeats refuses its vote, which a majority without this member may need. Probes
         // go on, so heartbeats resume as soon as a majority answers.
         let steps_back = monitor.deaf > 0 && !reaches_majority(&raft, &dialer);
-        raft.pause_heartbeats(steps_back && !mutants::is_active("lone-leader-sends-heartbeats"));
+        raft.set_heartbeats(has_peers, steps_back && !mutants::is_active("lone-leader-sends-heartbeats"));
         leadership.send_if_modified(|known| {
             let news = Leadership { term, leader, alone: monitor.alone(!steps_back) };
             let changed = *known != news;

@@ -75,11 +75,6 @@ impl WeakLog {
         let last = cache.last.iter().chain(&cache.purged).map(|id| id.index).max();
         (cache.vote.map_or(0, |vote| vote.leader_id.term), last.unwrap_or_default())
     }
-
-    /// The last vote that was synced.
-    pub fn stored_vote(&self) -> Option<Vote> {
-        self.cache.lock().expect("nobody panics while holding the facts").vote
-    }
 }
 
 #[derive(Debug, Default)]

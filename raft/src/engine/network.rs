@@ -4,7 +4,7 @@
 //! deadline: they fail when their connection stops making progress (link.rs). Every failure is reported
 //! as "unreachable", which makes openraft back off; its other kind of error is retried at once.
 
-use std::future::Future;
+use std::{future::Future, time::Duration};
 
 use futures::{FutureExt, Stream, StreamExt, stream};
 use openraft::{
@@ -15,47 +15,47 @@ use openraft::{
     raft::SnapshotResponse,
 };
 use state_machine::{MemberId, mutants};
-use tokio::{
-    sync::mpsc::{self, error::TrySendError},
-    time::timeout,
-};
+use tokio::{sync::mpsc, time::timeout};
 use tonic::{Status, Streaming, transport::Channel};
 
 use crate::{
     encoding::{
-        PeerMethod, SnapshotHeader, WireFormat, WireVote, decode, encode,
+        PeerMethod, SnapshotHeader, WireFormat, WireVote, WireVoteRequest, decode, encode,
         types::{
-            AppendRequest, AppendResponse, AppendResult, RaftNode, Snapshot, SnapshotData, TransferRequest,
-            TransferResponse, Types, Vote, VoteRequest, VoteResponse,
+            AppendRequest, AppendResult, RaftNode, Snapshot, SnapshotData, TransferRequest, TransferResponse, Types,
+            Vote, VoteRequest, VoteResponse,
         },
     },
-    engine::voter_logs::VoterLogs,
     storage::snapshot::SnapshotTransfers,
     transport::{
         Dialer, SNAPSHOT_PIECE_BYTES,
+        delta::Deltas,
         link::Lane,
         proto::{Frame, peers_client::PeersClient},
     },
 };
 
+/// openraft sends the next heartbeat only when the last one has ended, and never ends one itself.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
+
+type AppendResults<'a> = BoxStream<'a, Result<AppendResult, RPCError<Types>>>;
+
 /// Makes connections for openraft.
 pub struct PeerNetwork {
     dialer: Dialer,
     snapshot_transfers: SnapshotTransfers,
-    voter_logs: VoterLogs,
 }
 
 impl PeerNetwork {
     pub fn new(dialer: Dialer, snapshot_transfers: SnapshotTransfers) -> PeerNetwork {
-        PeerNetwork { dialer, snapshot_transfers, voter_logs: VoterLogs::default() }
+        PeerNetwork { dialer, snapshot_transfers }
     }
 
     fn connection(&self, to: u64, node: &RaftNode, lane: Lane) -> PeerConnection {
         let (dialer, to) = (self.dialer.clone(), MemberId(to));
         dialer.book.set_initial(to, &node.address);
         let client = if lane == Lane::Snapshot { dialer.channel(to, lane) } else { dialer.shared(to, lane) };
-        let (snapshot_transfers, voter_logs) = (self.snapshot_transfers.clone(), self.voter_logs.clone());
-        PeerConnection { dialer, to, lane, client, snapshot_transfers, voter_logs, at_rest: None }
+        PeerConnection { dialer, to, lane, client, snapshot_transfers: self.snapshot_transfers.clone(), at_rest: None }
     }
 }
 
@@ -82,7 +82,6 @@ pub struct PeerConnection {
     lane: Lane,
     client: PeersClient<Channel>,
     snapshot_transfers: SnapshotTransfers,
-    voter_logs: VoterLogs,
     /// An idle stream, reused by the next appends. openraft opens one for each heartbeat, which takes six messages
     /// instead of two.
     at_rest: Option<AppendExchange>,
@@ -92,28 +91,14 @@ pub struct PeerConnection {
 struct AppendExchange {
     requests: mpsc::Sender<Frame>,
     answers: Streaming<Frame>,
+    deltas: Deltas,
 }
 
 impl AppendExchange {
-    /// Sends the first request; returns it when the stream has been closed.
-    fn resume(mut self, first: Frame) -> Result<AppendExchange, Frame> {
+    fn if_open(mut self) -> Option<AppendExchange> {
         // Nothing is unanswered, so any message means that the stream has ended.
-        if self.answers.message().now_or_never().is_some() {
-            return Err(first);
-        }
-        match self.requests.try_send(first) {
-            Ok(()) => Ok(self),
-            Err(TrySendError::Full(first) | TrySendError::Closed(first)) => Err(first),
-        }
+        (self.answers.message().now_or_never().is_none() && !self.requests.is_closed()).then_some(self)
     }
-}
-
-/// Opens a stream of appends with its first request.
-async fn open(client: &mut PeersClient<Channel>, first: Frame) -> Result<AppendExchange, Status> {
-    let (requests, body) = mpsc::channel(PIPELINE);
-    requests.try_send(first).expect("the channel was made a line ago");
-    let answers = client.append(tokio_stream::wrappers::ReceiverStream::new(body)).await?.into_inner();
-    Ok(AppendExchange { requests, answers })
 }
 
 fn unreachable(error: impl ToString) -> RPCError<Types> {
@@ -121,9 +106,12 @@ fn unreachable(error: impl ToString) -> RPCError<Types> {
 }
 
 impl PeerConnection {
-    fn append_frame(&self, request: &AppendRequest) -> Frame {
-        let method = if self.lane == Lane::Control { PeerMethod::Heartbeat } else { PeerMethod::Append };
-        Frame::new(method as u32, request.to_wire()).compressed_if(self.dialer.may_compress(self.to))
+    fn append_frame(&self, request: &AppendRequest, deltas: &mut Deltas) -> Frame {
+        match self.lane {
+            Lane::Control => deltas.encode(PeerMethod::Heartbeat as u32, request.to_wire()),
+            _ => Frame::new(PeerMethod::Append as u32, request.to_wire())
+                .compressed_if(self.dialer.may_compress(self.to)),
+        }
     }
 
     fn append_failed(&self, error: impl ToString) -> RPCError<Types> {
@@ -134,31 +122,74 @@ impl PeerConnection {
     }
 
     /// A small call, on the connection that is always open for those.
-    async fn call<Q: WireFormat, A: WireFormat>(&self, call: PeerMethod, request: &Q) -> Result<A, RPCError<Types>> {
+    async fn call<A: WireFormat>(&self, call: PeerMethod, request: Vec<u8>) -> Result<A, RPCError<Types>> {
         let (dialer, to) = (&self.dialer, self.to);
         let (mut client, within) = match mutants::is_active("vote-dials-anew") {
             true => (dialer.channel(to, Lane::Background), dialer.timing().election_min() * 3 / 4),
             false => (dialer.control(to), dialer.timeout(to)),
         };
-        let frame = Frame::new(call as u32, request.to_wire());
+        let frame = Frame::new(call as u32, request);
         let answer = timeout(within, client.call(frame)).await.map_err(|_| unreachable("no response in time"))?;
         let frame = answer.map_err(|status| unreachable(status.message()))?.into_inner();
         A::from_wire(&frame.data).map_err(unreachable)
     }
 
+    async fn append_one(&mut self, request: AppendRequest) -> Result<AppendResult, RPCError<Types>> {
+        let mut results = self.append_all(stream::iter([request])).await?;
+        results.next().await.unwrap_or_else(|| Err(unreachable("append: closed early")))
+    }
+
+    /// Pipelined replication.
+    ///
+    /// `input` belongs to the returned stream: hyper would poll a request body until the HTTP/2 stream is gone. So
+    /// requests are pulled while answers are awaited, and handed over by a bounded channel. An end with requests
+    /// unanswered is an error.
+    async fn append_all<S>(&mut self, mut input: S) -> Result<AppendResults<'_>, RPCError<Types>>
+    where
+        S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
+    {
+        let Some(first) = input.next().await else { return Ok(Box::pin(stream::empty())) };
+        let resumed = self.at_rest.take().and_then(AppendExchange::if_open);
+        let exchange = match resumed {
+            Some(mut exchange) => {
+                let first = self.append_frame(&first, &mut exchange.deltas);
+                exchange.requests.try_send(first).map_err(|error| self.append_failed(error))?;
+                exchange
+            }
+            None => self.open(&first).await.map_err(|status| self.append_failed(status.message()))?,
+        };
+        let session = AppendSession { input, asked_all: false, exchange, connection: self, unanswered: 1 };
+        Ok(Box::pin(stream::unfold(Some(session), |session| async move { session?.next().await })))
+    }
+
+    /// Opens a stream of appends with its first request.
+    async fn open(&mut self, first: &AppendRequest) -> Result<AppendExchange, Status> {
+        let ((requests, body), mut deltas) = (mpsc::channel(PIPELINE), Deltas::default());
+        requests.try_send(self.append_frame(first, &mut deltas)).expect("the channel is new");
+        let answers = self.client.append(tokio_stream::wrappers::ReceiverStream::new(body)).await?.into_inner();
+        Ok(AppendExchange { requests, answers, deltas })
+    }
+
+    /// How long an append may go unanswered although its connection works.
+    fn append_timeout(&self) -> Option<Duration> {
+        match self.lane {
+            _ if mutants::is_active("append-deadline") => Some(self.dialer.timing().election_min()),
+            Lane::Control if mutants::is_active("late-heartbeat-dropped") => Some(self.dialer.timing().heartbeat()),
+            Lane::Control => Some(HEARTBEAT_TIMEOUT),
+            _ => None,
+        }
+    }
+
     /// For the mutant `sub-quorum-commit`: a member that does not answer counts as having everything.
-    fn append_and_hope<'s, S>(&'s mut self, input: S) -> BoxStream<'s, Result<AppendResult, RPCError<Types>>>
+    fn append_and_hope<'s, S>(&'s mut self, input: S) -> AppendResults<'s>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         let results = stream::unfold((self, input), move |(connection, mut input)| async move {
             let request = input.next().await?;
-            let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-            let result = match connection.call::<_, AppendResponse>(PeerMethod::Append, &request).await {
-                Ok(answer) => answer.into_stream_result(request.prev_log_id, last),
-                Err(_) => Ok(last),
-            };
-            Some((Ok(result), (connection, input)))
+            let (last, within) = (request.last_log_id(), connection.dialer.timeout(connection.to));
+            let result = timeout(within, connection.append_one(request)).await.ok().and_then(Result::ok);
+            Some((Ok(result.unwrap_or(Ok(last))), (connection, input)))
         });
         Box::pin(results)
     }
@@ -167,22 +198,16 @@ impl PeerConnection {
 impl RaftNetworkV2<Types> for PeerConnection {
     type SnapshotData = SnapshotData;
 
-    async fn append_entries(
-        &mut self,
-        request: AppendRequest,
-        _: RPCOption,
-    ) -> Result<AppendResponse, RPCError<Types>> {
-        self.call(PeerMethod::Append, &request).await
+    async fn append_entries(&mut self, request: AppendRequest, _: RPCOption) -> Result<AppendResult, RPCError<Types>> {
+        self.append_one(request).await
     }
 
     async fn vote(&mut self, request: VoteRequest, _: RPCOption) -> Result<VoteResponse, RPCError<Types>> {
-        let response = self.call(PeerMethod::Vote, &request).await?;
-        self.voter_logs.note_vote(self.to, &request, &response);
-        Ok(response)
+        self.call(PeerMethod::Vote, encode(&WireVoteRequest::from(request))).await
     }
 
     async fn pre_vote(&mut self, request: VoteRequest, _: RPCOption) -> Result<VoteResponse, RPCError<Types>> {
-        self.call(PeerMethod::PreVote, &request).await
+        self.call(PeerMethod::PreVote, encode(&WireVoteRequest::from(request))).await
     }
 
     async fn transfer_leader(
@@ -190,53 +215,21 @@ impl RaftNetworkV2<Types> for PeerConnection {
         request: TransferRequest,
         _: RPCOption,
     ) -> Result<TransferResponse, RPCError<Types>> {
-        self.call(PeerMethod::TransferLeader, &request).await
+        self.call(PeerMethod::TransferLeader, request.to_wire()).await
     }
 
-    /// Pipelined replication. Three rules that openraft expects and does not state:
-    ///
-    /// 1. The first request is taken before anything is dialled. openraft's back-off sleeps inside `input`, before its
-    ///    first item; a transport that dials first and fails fast never comes to it, and both spin.
-    /// 2. `input` belongs to the returned stream. All sessions to one member share one state behind it, and hyper
-    ///    polls a request body until the HTTP/2 stream is gone: given `input` itself, it would steal requests from the
-    ///    next session. So requests are pulled while answers are awaited, and handed over by a bounded channel.
-    /// 3. An end with requests unanswered is an error.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RPCError<Types>>>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<AppendResults<'s>, RPCError<Types>>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
-        Box::pin(async move {
-            let mut input = input;
-            if mutants::is_active("sub-quorum-commit") {
-                return Ok(self.append_and_hope(input));
-            }
-            let Some(first) = input.next().await else {
-                return Ok(Box::pin(stream::empty()) as BoxStream<'s, _>);
-            };
-            if self.lane == Lane::Log
-                && let Some(matching) = self.voter_logs.confirm(self.to, &first)
-            {
-                return Ok(Box::pin(stream::iter([Ok(Ok(Some(matching)))])) as BoxStream<'s, _>);
-            }
-            let first = self.append_frame(&first);
-            let resumed = match self.at_rest.take() {
-                Some(exchange) => exchange.resume(first),
-                None => Err(first),
-            };
-            let exchange = match resumed {
-                Ok(exchange) => exchange,
-                Err(first) => {
-                    open(&mut self.client, first).await.map_err(|status| self.append_failed(status.message()))?
-                }
-            };
-            let session = AppendSession { input, asked_all: false, exchange, connection: self, unanswered: 1 };
-            let results = stream::unfold(Some(session), |session| async move { session?.next().await });
-            Ok(Box::pin(results) as BoxStream<'s, _>)
-        })
+        match mutants::is_active("sub-quorum-commit") {
+            true => Box::pin(async move { Ok(self.append_and_hope(input)) }),
+            false => Box::pin(self.append_all(input)),
+        }
     }
 
     async fn full_snapshot(
@@ -291,12 +284,12 @@ enum Event {
 impl<S: Stream<Item = AppendRequest> + Unpin> AppendSession<'_, S> {
     async fn event(&mut self) -> Event {
         let AppendSession { input, exchange, asked_all, connection, unanswered } = self;
-        let has_deadline = mutants::is_active("append-deadline");
-        let deadline = async { tokio::time::sleep(connection.dialer.timing().election_min()).await };
+        let within = connection.append_timeout().filter(|_| *unanswered > 0);
+        let deadline = async { tokio::time::sleep(within.unwrap_or_default()).await };
         tokio::select! { biased;
             answer = exchange.answers.message() => Event::Answer(answer),
-            more = pass_on(input, &exchange.requests, connection), if !*asked_all => Event::Request(more),
-            () = deadline, if has_deadline && *unanswered > 0 => Event::Answer(Err(Status::deadline_exceeded("late"))),
+            more = pass_on(input, &exchange.requests, &mut exchange.deltas, connection), if !*asked_all => Event::Request(more),
+            () = deadline, if within.is_some() => Event::Answer(Err(Status::deadline_exceeded("no response in time"))),
         }
     }
 
@@ -312,11 +305,12 @@ impl<S: Stream<Item = AppendRequest> + Unpin> AppendSession<'_, S> {
                 Event::Request(false) => self.asked_all = true,
                 Event::Answer(Ok(Some(frame))) => {
                     self.unanswered = self.unanswered.saturating_sub(1);
-                    match AppendResult::from_wire(&frame.data) {
+                    let data = self.exchange.deltas.decode(frame).map_err(|status| status.message().to_owned());
+                    match data.and_then(|data| AppendResult::from_wire(&data).map_err(|error| error.to_string())) {
                         // No more responses follow a rejection on this stream.
                         Ok(no @ Err(_)) => return Some((Ok(no), None)),
                         Ok(result) => return Some((Ok(result), Some(self))),
-                        Err(error) => break error.to_string(),
+                        Err(error) => break error,
                     }
                 }
                 Event::Answer(Ok(None)) if self.unanswered == 0 => return None,
@@ -332,13 +326,14 @@ impl<S: Stream<Item = AppendRequest> + Unpin> AppendSession<'_, S> {
 async fn pass_on<S: Stream<Item = AppendRequest> + Unpin>(
     input: &mut S,
     requests: &mpsc::Sender<Frame>,
+    deltas: &mut Deltas,
     connection: &PeerConnection,
 ) -> bool {
     // Reserve first: a request taken from `input` must not be lost when another branch of the select wins.
     let Ok(permit) = requests.reserve().await else { return false };
     match input.next().await {
         Some(request) => {
-            permit.send(connection.append_frame(&request));
+            permit.send(connection.append_frame(&request, deltas));
             true
         }
         None => false,

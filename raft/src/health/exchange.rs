@@ -9,7 +9,10 @@ use std::{
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use state_machine::{MemberId, mutants};
-use tokio::time::{Instant, sleep_until};
+use tokio::{
+    sync::oneshot,
+    time::{Instant, sleep_until, timeout},
+};
 
 use crate::{
     backup,
@@ -19,7 +22,7 @@ use crate::{
     member::core::MemberCore,
     pki,
     storage::disk_space::DiskSpace,
-    transport::{self, Client, address_book::Hint, link::Link},
+    transport::{self, Dialer, address_book::Hint, link::Link, probe_stream::PendingReport},
 };
 
 /// This member is outdated after this many periods without an answer while another server presents a newer CA.
@@ -62,7 +65,7 @@ pub async fn exchange_reports(core: Arc<MemberCore>, configured_address: Option<
         core.health.inner().own = report.clone();
         let report = Bytes::from(encode(&report));
         for to in others.into_iter().filter(|to| asked.insert(*to)) {
-            pending.push(send_report(core.dialer.control(to), to, report.clone(), core.dialer.timeout(to)));
+            pending.push(send_report(&core.dialer, to, report.clone()));
         }
         let next = Instant::now() + if std::mem::take(&mut has_changed) { EARLY_PERIOD } else { PERIOD };
 
@@ -187,7 +190,8 @@ impl OutdatedCheck {
         // Not decided by the known leader: an isolated member keeps the last leader it knew.
         let is_alone = !core.health.take_called();
         let newer = core.dialer.tls.take_newer().filter(|_| is_alone && !mutants::is_active("newer-ca-not-noticed"));
-        self.periods = if newer.is_some() { self.periods + 1 } else { 0 };
+        // A member that refuses is not dialled in every period.
+        self.periods = if is_alone { self.periods + u32::from(newer.is_some()) } else { 0 };
         let theirs = newer.filter(|_| self.periods >= PERIODS_UNTIL_OUTDATED)?;
         Some(Fatal::Outdated { theirs, ours: core.latest.borrow().authority_generation() })
     }
@@ -199,12 +203,21 @@ enum ReportOutcome {
     Removed,
 }
 
-async fn send_report(client: Client, to: MemberId, report: Bytes, within: Duration) -> (MemberId, ReportOutcome) {
-    let start = Instant::now();
-    let outcome = match transport::call(client, PeerMethod::Report, report, within).await {
-        Ok(response) => ReportOutcome::Answered(response, start.elapsed()),
-        Err(status) if status.code() == tonic::Code::PermissionDenied => ReportOutcome::Removed,
-        Err(_) => ReportOutcome::NoAnswer,
+/// With a probe if there is a stream of them, and otherwise as a call.
+async fn send_report(dialer: &Dialer, to: MemberId, report: Bytes) -> (MemberId, ReportOutcome) {
+    let (within, (reply, carried)) = (dialer.timeout(to), oneshot::channel());
+    let pending = PendingReport { report: report.clone(), reply };
+    dialer.links.get(to, |link| link.reports.as_ref().map(|reports| reports.try_send(pending).is_ok()));
+    let send = async {
+        if let Ok((response, took)) = carried.await {
+            return ReportOutcome::Answered(response.into(), took);
+        }
+        let start = Instant::now();
+        match transport::call(dialer.control(to), PeerMethod::Report, report, within).await {
+            Ok(response) => ReportOutcome::Answered(response, start.elapsed()),
+            Err(status) if status.code() == tonic::Code::PermissionDenied => ReportOutcome::Removed,
+            Err(_) => ReportOutcome::NoAnswer,
+        }
     };
-    (to, outcome)
+    (to, timeout(within, send).await.unwrap_or(ReportOutcome::NoAnswer))
 }

@@ -57,6 +57,7 @@ impl MemberCore {
             quorum: self.quorum_as_leader(),
             transferring: links.sent_at().is_some_and(|at| at.elapsed() < TRANSFER_GAP),
             member: Some(self.own_facts()),
+            takes_streams: true,
         }
     }
 

@@ -289,7 +289,7 @@ impl MemberCore {
             snapshot: metrics.snapshot.map(|id| id.index),
             purged: metrics.purged.map(|id| id.index),
             voters: membership.voter_ids().map(MemberId).collect(),
-            learners: membership.learner_ids().map(MemberId).collect(),
+            learners: membership.non_write_voter_ids().map(MemberId).collect(),
             joint: membership.get_joint_config().len() > 1,
             members,
             quorum_contact: metrics.last_quorum_acked.map(|acked| acked.into_inner().real().elapsed()),

@@ -13,6 +13,7 @@ use futures::{
     future::{BoxFuture, join_all},
 };
 use open::{OpenedMember, open_member_dir};
+use openraft::errors::RaftError;
 use state_machine::{Member, MemberId, MemberState, State, mutants};
 use tokio::{
     sync::{mpsc, watch},
@@ -22,7 +23,7 @@ use world::{Listener, World};
 
 use crate::{
     backup,
-    encoding::PeerMethod,
+    encoding::{PeerMethod, types::Types},
     engine::{
         apply::{self, Raft, StateMachine},
         failed_entry::{ApplyGuard, Hold},
@@ -31,7 +32,7 @@ use crate::{
         log::Log,
         network::PeerNetwork,
         publish::StateReader,
-        ticks, timing,
+        timing,
     },
     health::{HealthTracker, exchange, own_status::publish_status},
     integrity::{
@@ -376,7 +377,7 @@ fn spawn_tasks(
     let engine = watch_engine(raft, feeds.leadership, changed_sender, fatal, broken.clone(), stopping, dialer);
     let service = PeerService(core.clone());
     let configured_address = (!options.address_is_learned).then(|| core.dialer.greeter.address.borrow().clone());
-    let vital: [(&'static str, BoxFuture<'static, ()>); 19] = [
+    let vital: [(&'static str, BoxFuture<'static, ()>); 18] = [
         ("engine", engine.boxed()),
         ("disk", watch_disk(core.clone(), broken).boxed()),
         ("integrity", damage::watch_state_agreement(core.clone()).boxed()),
@@ -389,7 +390,6 @@ fn spawn_tasks(
         ("probes", probes::probe_members(core.clone()).boxed()),
         ("throughput", probes::measure_throughput(core.clone()).boxed()),
         ("timing", timing::follow_network(core.clone(), options.timing).boxed()),
-        ("ticks", ticks::tick_when_needed(core.clone()).boxed()),
         ("removal", watch_removal(core.clone()).boxed()),
         ("status", publish_status(core.clone(), changed, feeds.statuses).boxed()),
         ("peers", transport::listen::serve(listener, core.dialer.clone(), service).boxed()),
@@ -476,24 +476,23 @@ fn engine_config(options: &Options, cluster_id: &str) -> Result<openraft::Config
         election_timeout_min: timing.election_min_ms,
         election_timeout_max: timing.election_max().as_millis() as u64,
         enable_pre_vote: Some(true),
-        // Required for safety: a leader that lost an entry it had replicated but not synced must not lead the same term
-        // again (it would write another entry under the same id).
-        enable_leader_restore: Some(mutants::is_active("leader-restore")),
+        // A former leader would campaign at its start without a pre-vote, and unseat its successor.
+        enable_leader_restore: Some(false),
         snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(every),
         max_in_snapshot_log_to_keep: every / 6,
         replication_lag_threshold: every * 2,
         max_payload_entries: 1024,
         // A restarted member learns of new entries after this time at the latest; clients writing there wait as long.
-        backoff: "50ms 100ms ...200ms".into(),
+        backoff: Some("50ms 100ms ...200ms".into()),
         ..openraft::Config::default()
     }
     .validate()
     .map_err(|error| StartError::InvalidOption(error.to_string()))
 }
 
-fn engine_error(fatal: openraft::errors::Fatal<crate::encoding::types::Types>) -> StartError {
-    match fatal {
-        openraft::errors::Fatal::StorageError(error) => StartError::Integrity(error.to_string()),
+fn engine_error(error: RaftError<Types, openraft::ConfigError>) -> StartError {
+    match error {
+        RaftError::Fatal(openraft::errors::Fatal::StorageError(error)) => StartError::Integrity(error.to_string()),
         other => StartError::engine(other),
     }
 }

@@ -7,23 +7,23 @@
 use std::{
     cmp::Ordering,
     ops::{Add, AddAssign, Sub, SubAssign},
-    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
-use tokio::{task::futures::TaskLocalFuture, time::Instant};
+use tokio::{sync::watch, task::futures::TaskLocalFuture, time::Instant};
 
 use crate::interface::options::Timing;
 
 tokio::task_local! {
-    /// openraft's runtime has no `self`, and a process may run several members. None: real time.
-    static CURRENT: Option<EngineClock>;
+    /// openraft's runtime has no `self`, and a process may run several members.
+    static CURRENT: EngineClock;
 }
 
 /// One member's clock. Cheap to clone.
 #[derive(Clone)]
-pub struct EngineClock(Arc<Mutex<Rate>>);
+pub struct EngineClock(watch::Sender<Rate>);
 
+#[derive(Clone, Copy)]
 struct Rate {
     timing: Timing,
     /// When the timing was set.
@@ -44,47 +44,59 @@ impl Rate {
 
 impl EngineClock {
     pub fn new(timing: Timing) -> EngineClock {
-        EngineClock(Arc::new(Mutex::new(Rate { timing, since: EngineInstant::from(Instant::now()) })))
-    }
-
-    fn rate(&self) -> MutexGuard<'_, Rate> {
-        self.0.lock().expect("nobody panics while holding the rate")
+        EngineClock(watch::Sender::new(Rate { timing, since: EngineInstant::from(Instant::now()) }))
     }
 
     /// The engine's timeouts in real time.
     pub fn timing(&self) -> Timing {
-        self.rate().timing
+        self.0.borrow().timing
     }
 
     pub fn set_timing(&self, timing: Timing) {
-        let mut rate = self.rate();
-        if rate.timing != timing {
-            *rate = Rate { timing, since: rate.now() };
+        if self.timing() != timing {
+            self.0.send_modify(|rate| *rate = Rate { timing, since: rate.now() });
         }
     }
 
     /// Code of the engine in `future`, and the tasks it spawns, read this clock.
-    pub fn scope<F: Future>(&self, future: F) -> TaskLocalFuture<Option<EngineClock>, F> {
-        CURRENT.scope(Some(self.clone()), future)
+    pub fn scope<F: Future>(&self, future: F) -> TaskLocalFuture<EngineClock, F> {
+        CURRENT.scope(self.clone(), future)
     }
 
     pub fn sync_scope<T>(&self, call: impl FnOnce() -> T) -> T {
-        CURRENT.sync_scope(Some(self.clone()), call)
+        CURRENT.sync_scope(self.clone(), call)
     }
 }
 
+/// The current task's clock. Reads compare its readings, so tests fail where a task has none.
+fn current() -> EngineClock {
+    CURRENT.try_with(Clone::clone).unwrap_or_else(|error| {
+        debug_assert!(false, "openraft runs outside the scope of its clock: {error}");
+        EngineClock::new(Timing::lan())
+    })
+}
+
 /// Passes the current task's clock on to a new task.
-pub fn inherit<F: Future>(future: F) -> TaskLocalFuture<Option<EngineClock>, F> {
-    CURRENT.scope(CURRENT.try_with(Clone::clone).ok().flatten(), future)
+pub fn inherit<F: Future>(future: F) -> TaskLocalFuture<EngineClock, F> {
+    current().scope(future)
 }
 
-fn with_rate<T>(read: impl FnOnce(&Rate) -> T) -> Option<T> {
-    CURRENT.try_with(|clock| clock.as_ref().map(|clock| read(&clock.rate()))).ok().flatten()
-}
-
-/// How long a span of the engine's time really takes at the current rate.
-pub fn real_span(span: Duration) -> Duration {
-    with_rate(|rate| span.saturating_mul(rate.divisor()) / Timing::lan().election_min_ms as u32).unwrap_or(span)
+/// Ends when the current task's clock reads `until`, however its rate changes meanwhile.
+pub fn sleep_until(until: EngineInstant) -> impl Future<Output = ()> {
+    let clock = current();
+    async move {
+        let mut rates = clock.0.subscribe();
+        loop {
+            let rate = *rates.borrow_and_update();
+            let now = rate.now();
+            if now >= until {
+                return;
+            }
+            let left = (until - now).saturating_mul(rate.divisor()) / Timing::lan().election_min_ms as u32;
+            // Rounding must not leave a remainder that takes no time.
+            _ = tokio::time::timeout(left.max(Duration::from_micros(1)), rates.changed()).await;
+        }
+    }
 }
 
 /// A reading of the engine's clock.
@@ -109,7 +121,15 @@ impl From<Instant> for EngineInstant {
 
 impl openraft::Instant for EngineInstant {
     fn now() -> EngineInstant {
-        with_rate(Rate::now).unwrap_or_else(|| Instant::now().into())
+        current().0.borrow().now()
+    }
+
+    fn checked_add(&self, span: Duration) -> Option<EngineInstant> {
+        Some(EngineInstant { engine: self.engine.checked_add(span)?, ..*self })
+    }
+
+    fn checked_sub(&self, span: Duration) -> Option<EngineInstant> {
+        Some(EngineInstant { engine: self.engine.checked_sub(span)?, ..*self })
     }
 }
 
@@ -189,5 +209,28 @@ mod tests {
         });
         let end = task.await.unwrap();
         assert_eq!((end - start, end.real() - start.real()), (second * 2, second * 3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn timeout_follows_a_change_of_the_rate() {
+        let second = Duration::from_secs(1);
+        for (first, then, lasts_ms) in
+            [(Timing::lan(), Timing::cautious(), 3000), (Timing::cautious(), Timing::lan(), 2500)]
+        {
+            let (clock, start) = (EngineClock::new(first), Instant::now());
+            let timeout = clock.sync_scope(|| SeededRuntime::timeout(second * 2, std::future::pending::<()>()));
+            let change = async {
+                tokio::time::sleep(second).await;
+                clock.set_timing(then);
+            };
+            assert!(tokio::join!(timeout, change).0.is_err());
+            assert_eq!(start.elapsed().as_millis(), lasts_ms);
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "outside the scope of its clock")]
+    fn reading_the_time_without_a_clock_fails() {
+        EngineInstant::now();
     }
 }

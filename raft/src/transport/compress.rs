@@ -12,7 +12,7 @@ const LEVEL: i32 = 1;
 
 impl Frame {
     pub fn new(kind: u32, data: impl Into<Bytes>) -> Frame {
-        Frame { kind, data: data.into(), compressed: false }
+        Frame { kind, data: data.into(), ..Frame::default() }
     }
 
     /// Compressed if that is `allowed`, and worth it.
@@ -25,7 +25,7 @@ impl Frame {
 
     pub fn compress(&self) -> Frame {
         let data = zstd::bulk::compress(&self.data, LEVEL).expect("compression in memory does not fail");
-        Frame { kind: self.kind, data: data.into(), compressed: true }
+        Frame { data: data.into(), compressed: true, ..*self }
     }
 
     /// The bytes as they were before compression.

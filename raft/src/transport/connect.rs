@@ -61,6 +61,29 @@ pub struct DialFailure {
     pub error: String,
 }
 
+/// Spaces the dials to a member that refuses them. Heartbeats, appends and probes would each dial on their own.
+pub struct DialBackoff {
+    failure: DialFailure,
+    failing_since: Instant,
+    dialled_at: Instant,
+}
+
+impl DialBackoff {
+    fn note_failure(backoff: &mut Option<DialBackoff>, failure: &DialFailure, now: Instant) {
+        let (failing_since, dialled_at) = backoff.as_ref().map_or((now, now), |it| (it.failing_since, it.dialled_at));
+        *backoff = Some(DialBackoff { failure: failure.clone(), failing_since, dialled_at });
+    }
+
+    /// Counts a dial, or returns the last failure if it is too early for one.
+    fn begin(&mut self, now: Instant) -> Result<(), DialFailure> {
+        if now - self.dialled_at < ((now - self.failing_since) / 4).min(ATTEMPT_EVERY) {
+            return Err(self.failure.clone());
+        }
+        self.dialled_at = now;
+        Ok(())
+    }
+}
+
 /// An authenticated connection.
 pub struct Connected {
     stream: TlsStream<BoxStream>,
@@ -95,6 +118,8 @@ impl Progress {
 impl Dialer {
     /// A connection for a lane. Only a failure at the advertised address is kept: the others were guesses.
     pub(super) async fn dial(&self, to: MemberId, lane: Lane) -> io::Result<TlsStream<BoxStream>> {
+        let begun = self.links.with(to, |link| link.backoff.as_mut().map(|backoff| backoff.begin(Instant::now())));
+        begun.transpose().map_err(io::Error::other)?;
         let advertised = self.book.advertised(to).unwrap_or_default();
         let (advertised, progress, ignored) = (&advertised, &Progress::new(&advertised), &Progress::new(""));
         let attempt = || {
@@ -105,7 +130,10 @@ impl Dialer {
         let Some(Connected { stream, meter, address, round_trip }) = repeated(attempt).await else {
             let failure = progress.failure();
             tracing::debug!(member = %to, %failure, "could not connect");
-            self.links.with(to, |link| link.failure = Some(failure.clone()));
+            self.links.with(to, |link| {
+                DialBackoff::note_failure(&mut link.backoff, &failure, Instant::now());
+                link.failure = Some(failure.clone());
+            });
             return Err(io::Error::other(failure));
         };
         self.book.add_hint(to, Hint::Worked, &address.to_string());
@@ -191,6 +219,7 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
+    use crate::transport::link::Links;
 
     /// An attempt that ends after so many milliseconds with that result.
     async fn attempt((ms, result): (u64, Option<char>)) -> Option<char> {
@@ -220,5 +249,28 @@ mod tests {
         assert_eq!(repeated(|| attempt(next.replace((0, Some('a'))))).await, Some('a'));
         assert_eq!(began.elapsed(), ATTEMPT_EVERY);
         assert_eq!(repeated(|| attempt((60_000, Some('a')))).await, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_that_refuses_is_soon_dialled_once_a_second_and_at_once_when_it_calls() {
+        let (links, to) = (Links::default(), MemberId(2));
+        let dials_in = async |seconds: u64| {
+            let mut dials = 0;
+            for _ in 0..seconds * 20 {
+                links.with(to, |link| {
+                    if link.backoff.as_mut().is_none_or(|backoff| backoff.begin(Instant::now()).is_ok()) {
+                        DialBackoff::note_failure(&mut link.backoff, &DialFailure::default(), Instant::now());
+                        dials += 1;
+                    }
+                });
+                sleep(Duration::from_millis(50)).await;
+            }
+            dials
+        };
+        let first = dials_in(5).await;
+        assert!((10..20).contains(&first), "{first}");
+        assert_eq!(dials_in(60).await, 60);
+        links.accepted(to, 1, Arc::default());
+        assert_eq!(dials_in(5).await, first);
     }
 }

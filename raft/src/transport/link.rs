@@ -1,7 +1,7 @@
 //! What this member knows of the way to each other member: round trip, throughput, and whether connections make progress.
 //!
 //! No call has a deadline for its total time, since nobody knows how long a megabyte takes. Instead each member is probed
-//! four times a second (transport/probes.rs), and its answer says how many bytes it has read from and written to each of this
+//! several times a second (transport/probes.rs), and its answer says how many bytes it has read from and written to each of this
 //! member's connections. A connection whose bytes stop arriving is closed, which ends its calls.
 
 use std::{
@@ -12,14 +12,15 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use state_machine::MemberId;
-use tokio::time::Instant;
+use tokio::{sync::mpsc, time::Instant};
 
 use crate::{
     interface::{options::Timing, status::Quorum},
     transport::{
         Client,
-        connect::DialFailure,
+        connect::{DialBackoff, DialFailure},
         meter::{ByteCounts, Meter},
+        probe_stream::PendingReport,
     },
 };
 
@@ -69,6 +70,8 @@ pub struct ProbeResponse {
     /// None from 0.2.0 and older.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberFacts>,
+    /// Further probes may use a stream (transport/probe_stream.rs). False from 0.3.0 and older.
+    pub takes_streams: bool,
 }
 
 /// What a member says of itself in each answer to a probe, because others must act on it sooner than on a health report.
@@ -138,7 +141,10 @@ impl Links {
     }
 
     pub fn accepted(&self, from: MemberId, id: u64, meter: Arc<Meter>) {
-        let incoming = &mut self.inner().incoming;
+        let Inner { outgoing, incoming } = &mut *self.inner();
+        if let Some(link) = outgoing.get_mut(&from) {
+            link.backoff = None;
+        }
         incoming.retain(|(.., meter)| !meter.is_closed());
         incoming.push((from, id, meter));
     }
@@ -173,6 +179,10 @@ pub struct Link {
     pub clients: BTreeMap<Lane, Client>,
     /// Of the last dial, unless the member has answered since.
     pub failure: Option<DialFailure>,
+    /// From a failed dial until either member has connected to the other.
+    pub backoff: Option<DialBackoff>,
+    /// To the stream of probes; closed when that has ended.
+    pub reports: Option<mpsc::Sender<PendingReport>>,
     connections: Vec<Connection>,
     created_at: Instant,
     answered_at: Option<Instant>,
@@ -229,6 +239,8 @@ impl Link {
         Link {
             clients: BTreeMap::new(),
             failure: None,
+            backoff: None,
+            reports: None,
             connections: Vec::new(),
             created_at: Instant::now(),
             answered_at: None,
@@ -248,6 +260,7 @@ impl Link {
         let connection =
             Connection { id, lane, meter, written_before_probe: None, arrived, progress_at, transfer: None };
         self.connections.push(connection);
+        self.backoff = None;
         if lane == Lane::Control {
             self.sample(round_trip);
         }

@@ -5,16 +5,21 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
 use state_machine::{MemberId, MemberState};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep, sleep_until, timeout, timeout_at},
+};
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
 use crate::{
     encoding::PeerMethod,
+    interface::status::Quorum,
     member::core::MemberCore,
     transport::{
-        self, Dialer,
+        self, Client, Dialer,
         link::{Lane, Link, PROBE_EVERY, ProbeResponse},
+        probe_stream::{PendingReport, ProbeStream},
     },
 };
 
@@ -63,18 +68,24 @@ fn has_left(core: &MemberCore, member: MemberId) -> bool {
 
 async fn probe(core: &MemberCore, to: MemberId) {
     let (dialer, links) = (&core.dialer, &core.dialer.links);
+    let (mut stream, mut report) = (None::<ProbeStream>, None);
     loop {
         let (begun, within) = (Instant::now(), dialer.timeout(to));
         links.with(to, Link::begin_probe);
-        let answer =
-            match transport::call::<ProbeResponse>(dialer.control(to), PeerMethod::Probe, Bytes::new(), within).await {
-                Ok(response) => Some(Some(response)),
-                Err(status) => matches!(status.code(), Code::Unimplemented | Code::PermissionDenied).then_some(None),
-            };
+        let answer = match &mut stream {
+            Some(stream) => probe_in_stream(stream, report.take(), within).await.map(Some),
+            None => probe_once(dialer.control(to), within).await,
+        };
+        let has_stream_ended = stream.take_if(|_| answer.is_none()).is_some();
         if let Some(response) = answer {
             if let Some(facts) = response.as_ref().and_then(|response| response.member.as_ref()) {
                 core.clock.record(to, facts.clock_ms, begun.elapsed());
                 core.health.inner().staleness.note_applied_elsewhere(facts.applied);
+            }
+            if stream.is_none() && response.as_ref().is_some_and(|response| response.takes_streams) {
+                let (sender, reports) = mpsc::channel(1);
+                links.with(to, |link| link.reports = Some(sender));
+                stream = Some(ProbeStream::new(dialer.control(to), reports));
             }
             links.with(to, |link| link.answered(begun.elapsed(), response));
             open_log_lane(dialer, to, within);
@@ -82,8 +93,43 @@ async fn probe(core: &MemberCore, to: MemberId) {
         for lane in links.with(to, |link| link.close_stalled(within)) {
             tracing::debug!(member = %to, ?lane, "closed a connection that made no progress");
         }
-        sleep_until(begun + PROBE_EVERY).await;
+        let next = begun + interval(core, to);
+        match &mut stream {
+            // A report does not wait: the probe is sent early instead.
+            Some(stream) => report = timeout_at(next, stream.reports.recv()).await.ok().flatten(),
+            // Streams also end when certificates change.
+            None if has_stream_ended => {}
+            None => sleep_until(next).await,
+        }
     }
+}
+
+/// Nothing urgent depends on the link between two followers while their leader has its quorum.
+fn interval(core: &MemberCore, to: MemberId) -> Duration {
+    let leader = core.leadership.borrow().leader;
+    let are_followers = leader != Some(core.me) && leader != Some(to) && core.quorum() == Quorum::Available;
+    if are_followers { PROBE_EVERY * 2 } else { PROBE_EVERY }
+}
+
+/// The inner `None` is the answer of a member that does not know probes, or refuses this member.
+async fn probe_once(client: Client, within: Duration) -> Option<Option<ProbeResponse>> {
+    match transport::call(client, PeerMethod::Probe, Bytes::new(), within).await {
+        Ok(response) => Some(Some(response)),
+        Err(status) => matches!(status.code(), Code::Unimplemented | Code::PermissionDenied).then_some(None),
+    }
+}
+
+async fn probe_in_stream(
+    stream: &mut ProbeStream,
+    pending: Option<PendingReport>,
+    within: Duration,
+) -> Option<ProbeResponse> {
+    let (begun, report) = (Instant::now(), pending.as_ref().map(|pending| pending.report.clone()));
+    let (response, report_response) = timeout(within, stream.probe(report)).await.ok()?.ok()?;
+    if let Some((pending, report_response)) = pending.zip(report_response) {
+        _ = pending.reply.send((report_response, begun.elapsed()));
+    }
+    Some(response)
 }
 
 fn open_log_lane(dialer: &Dialer, to: MemberId, within: Duration) {

@@ -1,16 +1,21 @@
 //! The gRPC service for other members.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{
+    pin::Pin,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use bytes::BytesMut;
 use futures::{Stream, StreamExt, stream};
+use openraft::async_runtime::WatchReceiver;
 use state_machine::{MemberId, MemberState, mutants};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
     encoding::{
-        DecodeError, PeerMethod, SnapshotHeader, WireFormat, WireVote, decode, encode,
+        AppendResponse, DecodeError, PeerMethod, SnapshotHeader, WireFormat, WireVote, WireVoteRequest, decode, encode,
         types::{AppendRequest, Snapshot, TransferRequest, VoteRequest},
     },
     interface::status::SnapshotProgress,
@@ -19,7 +24,9 @@ use crate::{
     requests::propose,
     transport::{
         Caller, SNAPSHOT_BYTES_MAX,
-        proto::{Frame, peers_server::Peers},
+        delta::Deltas,
+        probe_stream::ProbeCodec,
+        proto::{Frame, ProbeFrames, peers_server::Peers},
     },
 };
 
@@ -31,7 +38,7 @@ const HEARTBEAT_LINGER: Duration = Duration::from_secs(20);
 #[derive(Clone)]
 pub struct PeerService(pub Arc<MemberCore>);
 
-type Frames = Pin<Box<dyn Stream<Item = Result<Frame, Status>> + Send>>;
+type Frames<F = Frame> = Pin<Box<dyn Stream<Item = Result<F, Status>> + Send>>;
 
 fn frame(data: impl Into<bytes::Bytes>) -> Frame {
     Frame::new(0, data)
@@ -57,7 +64,10 @@ impl PeerService {
             .extensions()
             .get::<Caller>()
             .ok_or_else(|| Status::internal("connection without caller information"))?;
-        let member = caller.member.ok_or_else(|| Status::unauthenticated("a member certificate is required"))?;
+        self.admit(caller.member.ok_or_else(|| Status::unauthenticated("a member certificate is required"))?)
+    }
+
+    fn admit(&self, member: MemberId) -> Result<MemberId, Status> {
         let state = self.0.latest.borrow();
         if state.member(member).is_some_and(|known| known.state == MemberState::Removed) {
             return Err(Status::permission_denied("this member was removed from the cluster"));
@@ -65,11 +75,17 @@ impl PeerService {
         self.0.health.note_call();
         Ok(member)
     }
+
+    fn vote_request(&self, data: &[u8]) -> Result<VoteRequest, Status> {
+        let own = self.0.raft.server_metrics().borrow_watched().vote;
+        Ok(decode::<WireVoteRequest>(data).map_err(malformed)?.request(own))
+    }
 }
 
 #[tonic::async_trait]
 impl Peers for PeerService {
     type AppendStream = Frames;
+    type ProbeStream = Frames<ProbeFrames>;
     type ProposeStream = Frames;
 
     async fn append(&self, request: Request<Streaming<Frame>>) -> Result<Response<Frames>, Status> {
@@ -87,34 +103,45 @@ impl Peers for PeerService {
             }
         };
         let frames = stream::iter([Ok(first)]).chain(frames.take_until(end)).boxed();
-        let requests = stream::unfold((frames, core.clone()), move |(mut frames, core)| async move {
-            let data = frames.next().await?.ok()?.into_data();
+        let deltas = Arc::new(Mutex::new(Deltas::default()));
+        let decoder = deltas.clone();
+        let messages =
+            frames.map(move |frame| frame.map(|frame| decoder.lock().expect("no panic while locked").decode(frame)));
+        let requests = stream::unfold((messages, core), move |(mut messages, core)| async move {
+            let data = messages.next().await?.ok()?;
             core.health.note_append(from);
+            if are_heartbeats && mutants::is_active("heartbeat-waits-for-disk") {
+                while !core.metrics.store.pace.running_for().is_zero() {
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                }
+            }
             match data.and_then(|data| AppendRequest::from_wire(&data).map_err(malformed)) {
                 // The leader sees the stream end and retries until there is space.
                 Ok(request) if !request.entries.is_empty() && core.disk_space().exhausted => {
                     tracing::debug!(member = %from, "disk full: refusing entries");
                     None
                 }
-                Ok(request) => Some((request, (frames, core))),
+                Ok(request) => Some((request, (messages, core))),
                 Err(status) => {
                     tracing::warn!(member = %from, error = status.message(), "invalid append request");
                     None
                 }
             }
         });
-        let answer = move |request| {
-            let core = core.clone();
-            async move { core.answer_heartbeat(request).await }
-        };
-        let results = match are_heartbeats {
-            true => requests.then(answer).boxed(),
-            false => self.0.raft.clone().stream_append(requests).boxed(),
-        };
-        Ok(Response::new(Box::pin(results.map(|result| match result {
+        Ok(Response::new(Box::pin(self.0.raft.stream_append(requests).map(move |result| match result {
+            Ok(result) if are_heartbeats => {
+                Ok(deltas.lock().expect("no panic while locked").encode(0, result.to_wire()))
+            }
             Ok(result) => Ok(frame(result.to_wire())),
             Err(fatal) => Err(unavailable(fatal)),
         }))))
+    }
+
+    async fn probe(&self, request: Request<Streaming<ProbeFrames>>) -> Result<Response<Frames<ProbeFrames>>, Status> {
+        let (from, leaving) = (self.member(&request)?, leaving(&request));
+        let (service, mut codec) = (self.clone(), ProbeCodec::default());
+        let requests = request.into_inner().take_until(leaving.cancelled_owned());
+        Ok(Response::new(requests.map(move |request| codec.answer(&service.0, service.admit(from)?, request?)).boxed()))
     }
 
     async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
@@ -125,13 +152,13 @@ impl Peers for PeerService {
         let answer = match call {
             PeerMethod::Vote => {
                 world::failpoint!("peers.vote.before", |error| Err(unavailable(error)));
-                let request = VoteRequest::from_wire(&data).map_err(malformed)?;
+                let request = self.vote_request(&data)?;
                 let answer = raft.call(|raft| async move { raft.vote(request).await }).await.map_err(unavailable)?;
                 world::failpoint!("peers.vote.after", |error| Err(unavailable(error)));
                 answer.to_wire()
             }
             PeerMethod::PreVote => {
-                let request = VoteRequest::from_wire(&data).map_err(malformed)?;
+                let request = self.vote_request(&data)?;
                 raft.call(|raft| async move { raft.pre_vote(request).await }).await.map_err(unavailable)?.to_wire()
             }
             PeerMethod::Append | PeerMethod::Heartbeat => {
@@ -139,10 +166,8 @@ impl Peers for PeerService {
                 if !request.entries.is_empty() && self.0.disk_space().exhausted {
                     return Err(Status::resource_exhausted("the disk of this member is full"));
                 }
-                raft.call(|raft| async move { raft.append_entries(request).await })
-                    .await
-                    .map_err(unavailable)?
-                    .to_wire()
+                let result = raft.call(|raft| async move { raft.append_entries(request).await }).await;
+                encode(&AppendResponse::from(result.map_err(unavailable)?))
             }
             PeerMethod::TransferLeader => {
                 world::failpoint!("peers.transfer.before", |error| Err(unavailable(error)));
