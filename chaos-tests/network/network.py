@@ -21,6 +21,7 @@ from pathlib import Path
 from system import ScenarioError, end, run, start
 
 SERVER_NAME = "hs.example.com"
+ETHERNET_HEADER_BYTES = 14
 UPLINK_QUEUE_MS = 150
 
 
@@ -171,8 +172,17 @@ class Network:
 
     def uplink_bytes(self, host: Host) -> int:
         """The counter of what the host's uplink has sent."""
+        return self._uplink_counter(host, "bytes")
+
+    def uplink_packets(self, host: Host) -> int:
+        return self._uplink_counter(host, "packets")
+
+    def uplink_ip_bytes(self, host: Host) -> int:
+        return self.uplink_bytes(host) - ETHERNET_HEADER_BYTES * self.uplink_packets(host)
+
+    def _uplink_counter(self, host: Host, name: str) -> int:
         queues = json.loads(run("tc", "-n", host.nat_namespace, "-s", "-j", "qdisc", "show", "dev", "eth0"))
-        return int(queues[0]["bytes"])
+        return int(queues[0][name])
 
     def _add_router(self, cleanup: ExitStack) -> None:
         if Path("/run/netns", self._router).exists():

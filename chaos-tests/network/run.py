@@ -17,6 +17,7 @@ import time
 import traceback
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from multiprocessing.queues import Queue
 from pathlib import Path
 from types import FrameType
@@ -35,6 +36,7 @@ from scenarios import (
     finalize,
     health,
     host_failure,
+    idle_cluster,
     learned_address,
     lock,
     lost_member,
@@ -85,7 +87,8 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "alerts-quarantine": monitoring.quarantine_member,
     "alert-delay": monitoring.time_alerts,
     "round-trip": round_trip.run,
-    "failover": failover.lose_leader,
+    **{f"failover:{size}": partial(failover.lose_leader, size) for size in (3, 5)},
+    **{f"idle-cluster:{size}": partial(idle_cluster.run, size) for size in (3, 5)},
     "create": create.run,
     "both-limits": slow_links.run_at_both_limits,
     "partial-partition": failover.cut_leader_from_two,
@@ -105,6 +108,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "policy": slow_links.commit_policies,
     "health": health.run,
     "upgrade-under-load": upgrade.run_under_load,
+    "mixed-versions": upgrade.run_with_faults,
     "upgrade": upgrade.run,
     "finalize": finalize.run,
     "join-older": upgrade.join_older_cluster,
@@ -183,7 +187,7 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
 
     for option, value, needing in (
-        ("--old-deb", arguments.old_deb, {"upgrade", "upgrade-under-load", "finalize", "join-older", "all"}),
+        ("--old-deb", arguments.old_deb, {"upgrade", "upgrade-under-load", "mixed-versions", "finalize", "join-older", "all"}),
         ("--bench", arguments.bench, {"soak", "upgrade-under-load", "abuse", *abuse.SCENARIOS, "all"}),
     ):
         if value is None and (chosen := needing & set(arguments.scenarios)):

@@ -81,3 +81,9 @@ def _enter(namespace_file: int) -> None:
     # os.setns exists only from Python 3.12.
     if ctypes.CDLL(None, use_errno=True).setns(namespace_file, CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def cpu_secs(processes: Iterable[int]) -> float:
+    """Their processor time so far, from fields 14 and 15 of proc_pid_stat(5)."""
+    stats = (Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split() for process in processes)
+    return sum(int(stat[11]) + int(stat[12]) for stat in stats) / os.sysconf("SC_CLK_TCK")

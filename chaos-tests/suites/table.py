@@ -49,7 +49,7 @@ PAGES_THAT_ARE_RUN = [
 # As many as one Rust test may use (chaos-tests/support).
 CASES = 10_000
 SEEDS = '"$HSRAFT_TEST_SIM" --seeds "$SEEDS"'
-UPGRADES = ("upgrade", "upgrade-under-load", "finalize", "join-older")
+UPGRADES = ("upgrade", "upgrade-under-load", "mixed-versions", "finalize", "join-older")
 
 
 def named(names: str) -> Callable[[], Sequence[str]]:
@@ -155,10 +155,10 @@ SUITES = [
 
     Suite("ci", "release", 25, EVERYTHING, seeds=CASES, needs_root=True, command=".ci/run"),
     Suite("advisories", "release", 1, EVERYTHING, command="make audit", always=True),
-    Suite("upgrades", "release", 25, NETWORK, [*TAILSCALED, PACKAGE, OLD_PACKAGE, BENCH], needs_root=True,
+    Suite("upgrades", "release", 35, NETWORK, [*TAILSCALED, PACKAGE, OLD_PACKAGE, BENCH], needs_root=True,
           command='make network NETWORK="$PART"', parts=scenarios(*UPGRADES)),
     Suite("package", "release", 20, NETWORK, [*TAILSCALED, PACKAGE], needs_root=True,
-          command='make network NETWORK="--runs 2 $PART"', parts=scenarios("create", "failover", "host-failure")),
+          command='make network NETWORK="--runs 2 $PART"', parts=scenarios("create", "failover:3", "host-failure")),
     Suite("soak", "release", 130, NETWORK, [*TAILSCALED, PACKAGE, BENCH], seeds=1, needs_root=True,
           command='make network NETWORK="--report soak.md $PART"', parts=scenarios("soak")),
 ]

@@ -1,7 +1,6 @@
 """One stranger, node or policy takes what it can from three members with 512 MiB each."""
 
 import json
-import os
 import random
 import re
 import subprocess
@@ -19,7 +18,7 @@ from machine import Machine
 from network import SERVER_NAME, Links
 from scenarios.context import Context
 from scenarios.tailnet import Tailnet, Variant
-from system import ScenarioError, end, require, start, wait_until
+from system import ScenarioError, cpu_secs, end, require, start, wait_until
 
 ABUSE_SECS = 300
 GENERATED_CPU_SECS = 30 * 60
@@ -228,12 +227,11 @@ def generated(context: Context) -> None:
     measured = [*target.process_ids, process.pid]
     target.make_router(target.watcher)
 
-    def cpu_secs() -> float:
-        stats = (Path(f"/proc/{it}/stat").read_text().rpartition(")")[2].split() for it in measured)
-        return sum(int(stat[11]) + int(stat[12]) for stat in stats) / os.sysconf("SC_CLK_TCK") + time.process_time()
+    def used_secs() -> float:
+        return cpu_secs(measured) + time.process_time()
 
     for turn in count():
-        if cpu_secs() > GENERATED_CPU_SECS:
+        if used_secs() > GENERATED_CPU_SECS:
             break
         try:
             target.set_policy(large_policies.generate(rng), turn)
@@ -244,7 +242,7 @@ def generated(context: Context) -> None:
         outcomes["accepted"] += 1
         target.await_map(f"turn-{turn}")
         if outcomes["accepted"] % 100 == 0:
-            target.results.say(f"{outcomes}, {cpu_secs():.0f} CPU seconds, {target.memory_mib('VmHWM'):.0f} MiB")
+            target.results.say(f"{outcomes}, {used_secs():.0f} CPU seconds, {target.memory_mib('VmHWM'):.0f} MiB")
     for outcome, number in outcomes.items():
         target.results.count(f"policies {outcome}", number)
     target.count_attempts(process)

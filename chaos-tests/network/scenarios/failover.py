@@ -27,9 +27,9 @@ DISTANCES = {
 }
 
 
-def lose_leader(context: Context) -> None:
-    """The leader of three is killed, or vanishes."""
-    members = cluster.form(context.lab, 3)
+def lose_leader(size: int, context: Context) -> None:
+    """The leader is killed, or vanishes."""
+    members = cluster.form(context.lab, size)
     network, writer = context.lab.network, Writer()
     writer.append_entries(cluster.wait_until_healthy(members), LOG_ENTRIES)
     with writer.steadily(members):

@@ -15,6 +15,8 @@ from writer import Writer
 
 RELAYED_GAP_SECS = 20
 REVOCATION_SECS = 5
+MIXED_FAILOVER_SECS = 5
+SNAPSHOT_EVERY = 100
 
 
 def run(context: Context) -> None:
@@ -55,6 +57,57 @@ def run_under_load(context: Context) -> None:
         results.count("acknowledged writes that are lost", writer.count_lost(members), goal=0)
         members[0].run("hsraft verify --cluster")
     workload.report()
+
+
+def run_with_faults(context: Context) -> None:
+    """With each mix of the two programs, either one leads: it is killed, hands over, and sends a snapshot."""
+    old, new, results = context.lab.options.old_package, context.lab.options.package, context.results
+    assert old is not None, "run.py requires --old-deb for this scenario"
+    members = cluster.form(context.lab, 3, old)
+    for member in members:
+        member.configure("cluster", f"  snapshot_every: {SNAPSHOT_EVERY}\n")
+        member.run("hsraft restart")
+    cluster.settle(context.lab, members, ACROSS_CLOUDS)
+    writer = Writer()
+    for walk, package in (("upgrade", new), ("rollback", old)):
+        with writer.steadily(members):
+            for member in members:
+                _replace_program(members, member, package, writer)
+                if member is not members[-1]:
+                    _disturb(context, members, member, members[-1], writer)
+                    _disturb(context, members, members[-1], member, writer)
+        results.count(f"acknowledged writes that are lost, {walk}", writer.count_lost(members), goal=0)
+        members[0].run("hsraft verify --cluster")
+
+
+def _disturb(context: Context, members: Sequence[Machine], leader: Machine, other: Machine, writer: Writer) -> None:
+    """`other` runs the other program."""
+    results, survivors = context.results, [member for member in members if member is not leader]
+    program = "new" if leader.package == context.lab.options.package else "old"
+    cluster.make_leader(members, leader)
+    began = time.monotonic()
+    with leader.member_killed():
+        pause = writer.first_acknowledgement(survivors, cluster.RECOVERY_SECS) - began
+        results.seconds(f"writes return after the {program} leader is killed", pause, MIXED_FAILOVER_SECS)
+    _await_writes(members, writer)
+
+    cluster.make_leader(members, leader)
+    installed = _snapshots_installed(other)
+    other.run("systemctl stop hsraft")
+    writer.append_entries(leader, 3 * SNAPSHOT_EVERY)
+    other.run("systemctl start hsraft")
+    _await_writes(members, writer)
+    if cluster.wait_until_healthy(members) is not leader or _snapshots_installed(other) == installed:
+        raise ScenarioError(f"{other.name} got no snapshot from {leader.name}")
+
+    began = time.monotonic()
+    cluster.make_leader(members, other)
+    _await_writes(members, writer)
+    results.seconds(f"longest pause while the {program} leader hands over", writer.longest_pause(members, began))
+
+
+def _snapshots_installed(member: Machine) -> int:
+    return int(member.run("journalctl --sync; journalctl --unit hsraft | grep -c 'snapshot installed' || true"))
 
 
 def join_older_cluster(context: Context) -> None:
