@@ -142,7 +142,7 @@ SUITES = [
           trap '"$HSRAFT_BIN" lab down --dir "$TMPDIR/lab"' EXIT
           "$HSRAFT_BIN" drill run "$PART" --lab "$TMPDIR/lab" --yes""",
           parts=named("node-replace quorum-loss-recovery full-disaster")),
-    Suite("fuzz", "night", 50, [*CORE, "admin/api/src", "chaos-tests/fuzz"], [ROCKSDB], seeds=1,
+    Suite("fuzz", "night", 55, [*CORE, "admin/api/src", "chaos-tests/fuzz"], [ROCKSDB], seeds=1,
           command='chaos-tests/fuzz/run.sh 300 "$PART"',
           parts=names_in("chaos-tests/fuzz/src/lib.rs", r"^pub mod (\w+);")),
     Suite("torture", "night", 40, [*PROCESSES, "chaos-tests/examples/torture.rs"], [ROCKSDB, PACKAGE], seeds=1,

@@ -83,6 +83,7 @@ pub use storage::{
 };
 pub use transport::{
     connect::{DialFailure, DialStep},
+    delta::{apply_delta, make_delta},
     hello::StoppedCopy,
     link::LinkHealth,
 };

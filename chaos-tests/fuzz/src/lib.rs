@@ -4,6 +4,7 @@
 //! accepted; and `seeds`, valid inputs from which the fuzzer starts.
 
 pub mod backups;
+pub mod deltas;
 pub mod derp_frames;
 pub mod http2_frames;
 pub mod hujson;
@@ -28,7 +29,7 @@ macro_rules! targets {
 
 /// Each has a program `examples/fuzz_NAME.rs`, so that libFuzzer scans the counters of one parser only.
 pub const TARGETS: &[FuzzTarget] =
-    targets![hujson, policy, derp_frames, stun, noise, http2_frames, tokens, backups, lock];
+    targets![hujson, policy, derp_frames, stun, noise, http2_frames, tokens, backups, lock, deltas];
 
 /// The same bytes in every run, so that a failure can be repeated.
 fn fixed_entropy() -> world::Entropy {

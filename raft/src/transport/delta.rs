@@ -29,7 +29,7 @@ impl Deltas {
 
     pub fn encode(&mut self, kind: u32, message: impl Into<Bytes>) -> Frame {
         let previous = std::mem::replace(&mut self.sent, message.into());
-        match self.peer_reads_deltas.then(|| delta(&previous, &self.sent)).flatten() {
+        match self.peer_reads_deltas.then(|| make_delta(&previous, &self.sent)).flatten() {
             Some(delta) => Frame { coding: Coding::Delta.into(), ..Frame::new(0, delta) },
             None => Frame { coding: Coding::Base.into(), ..Frame::new(kind, self.sent.clone()) },
         }
@@ -41,14 +41,15 @@ impl Deltas {
         self.received = match Coding::try_from(frame.coding).map_err(|_| invalid())? {
             Coding::Plain => return frame.into_data(),
             Coding::Base => frame.into_data()?,
-            Coding::Delta => apply(&self.received, &frame.data).ok_or_else(invalid)?.into(),
+            Coding::Delta => apply_delta(&self.received, &frame.data).ok_or_else(invalid)?.into(),
         };
         self.peer_reads_deltas = true;
         Ok(self.received.clone())
     }
 }
 
-fn delta(mut previous: &[u8], mut message: &[u8]) -> Option<Vec<u8>> {
+/// `None` if the message must be sent whole.
+pub fn make_delta(mut previous: &[u8], mut message: &[u8]) -> Option<Vec<u8>> {
     let (mut delta, mut kept, whole) = (Vec::new(), 0, message.len());
     while !previous.is_empty() || !message.is_empty() {
         let (old, new) = (take_token(&mut previous)?, take_token(&mut message)?);
@@ -62,7 +63,8 @@ fn delta(mut previous: &[u8], mut message: &[u8]) -> Option<Vec<u8>> {
     (delta.len() < whole).then_some(delta)
 }
 
-fn apply(mut previous: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
+/// `None` if the delta does not fit the previous message.
+pub fn apply_delta(mut previous: &[u8], mut delta: &[u8]) -> Option<Vec<u8>> {
     let mut message = Vec::with_capacity(previous.len());
     while !delta.is_empty() {
         for _ in 0..rmp::decode::read_int::<u32, _>(&mut delta).ok()? {
@@ -151,11 +153,14 @@ mod tests {
             let mut bytes = vec![0; rng.random_range(1..12)];
             rng.fill_bytes(&mut bytes);
             bytes[0] %= 32;
-            match apply(&previous, &bytes) {
+            match apply_delta(&previous, &bytes) {
                 Some(message) => assert!(message.len() <= previous.len() + bytes.len()),
                 None => refused += 1,
             }
-            assert_eq!(delta(&bytes, &bytes).and_then(|delta| apply(&bytes, &delta)).unwrap_or(bytes.clone()), bytes);
+            assert_eq!(
+                make_delta(&bytes, &bytes).and_then(|delta| apply_delta(&bytes, &delta)).unwrap_or(bytes.clone()),
+                bytes
+            );
         }
         assert!((100_000..200_000).contains(&refused), "{refused}");
         assert!(Deltas::default().decode(Frame { coding: 9, ..Frame::default() }).is_err());
