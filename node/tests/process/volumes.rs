@@ -57,7 +57,8 @@ impl Machine {
         let config = format!("{}dns: {{magic_dns: false}}\n", BASE.replace("name: hs1", &format!("name: {name}")));
         fs::write(folder.join("config.yaml"), config).unwrap();
         let machine = Machine { name, user, folder };
-        machine.shell("truncate -s 400M image; mkfs.ext4 -q -m 0 image; mount -o loop image data").await;
+        // A member needs 400 MiB, and the files of a killed one keep the 68 MiB that RocksDB has allocated in advance.
+        machine.shell("truncate -s 600M image; mkfs.ext4 -q -m 0 image; mount -o loop image data").await;
         machine.shell(&format!("chown 0:{user} data; chmod 2775 data")).await;
         machine
     }
