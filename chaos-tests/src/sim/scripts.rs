@@ -102,8 +102,10 @@ pub fn all() -> Vec<Script> {
             .maintain(1_000, RotateCa)
             .once(1_060, LEADER, large_write()),
         // No entry is answered for half a minute, so the lease rests on heartbeats, which take longer than their interval.
-        Script::across_clouds("long-transfer-far-away", 3, 250, 2_000)
-            .once(1_000, LEADER, LargeWrite { bytes: 1_000_000, uplink_kbit: 500 })
+        // The cluster forms at a distance at which they do not.
+        Script::across_clouds("long-transfer-far-away", 3, 70, 4_000)
+            .once(0, LEADER, Distance { round_trip: ms(250) })
+            .once(3_000, LEADER, LargeWrite { bytes: 1_000_000, uplink_kbit: 500 })
             .leader_reports(&[Quorum::Available, Quorum::Slow]),
         // A vote takes longer than the election timeout of a LAN.
         Script::across_clouds("election-after-round-trip-grew", 3, 30, 23_000)

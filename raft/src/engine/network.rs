@@ -105,6 +105,15 @@ fn unreachable(error: impl ToString) -> RPCError<Types> {
     RPCError::Unreachable(Unreachable::new(&AnyError::error(error.to_string())))
 }
 
+/// Never resolves without a limit.
+async fn overdue(within: Option<Duration>) -> Status {
+    match within {
+        Some(within) => tokio::time::sleep(within).await,
+        None => std::future::pending().await,
+    }
+    Status::deadline_exceeded("no response in time")
+}
+
 impl PeerConnection {
     fn append_frame(&self, request: &AppendRequest, deltas: &mut Deltas) -> Frame {
         match self.lane {
@@ -166,8 +175,13 @@ impl PeerConnection {
     async fn open(&mut self, first: &AppendRequest) -> Result<AppendExchange, Status> {
         let ((requests, body), mut deltas) = (mpsc::channel(PIPELINE), Deltas::default());
         requests.try_send(self.append_frame(first, &mut deltas)).expect("the channel is new");
-        let answers = self.client.append(tokio_stream::wrappers::ReceiverStream::new(body)).await?.into_inner();
-        Ok(AppendExchange { requests, answers, deltas })
+        let deadline = overdue(self.append_timeout());
+        tokio::select! { biased;
+            response = self.client.append(tokio_stream::wrappers::ReceiverStream::new(body)) => {
+                Ok(AppendExchange { requests, answers: response?.into_inner(), deltas })
+            }
+            status = deadline => Err(status),
+        }
     }
 
     /// How long an append may go unanswered although its connection works.
@@ -285,11 +299,10 @@ impl<S: Stream<Item = AppendRequest> + Unpin> AppendSession<'_, S> {
     async fn event(&mut self) -> Event {
         let AppendSession { input, exchange, asked_all, connection, unanswered } = self;
         let within = connection.append_timeout().filter(|_| *unanswered > 0);
-        let deadline = async { tokio::time::sleep(within.unwrap_or_default()).await };
         tokio::select! { biased;
             answer = exchange.answers.message() => Event::Answer(answer),
             more = pass_on(input, &exchange.requests, &mut exchange.deltas, connection), if !*asked_all => Event::Request(more),
-            () = deadline, if within.is_some() => Event::Answer(Err(Status::deadline_exceeded("no response in time"))),
+            status = overdue(within) => Event::Answer(Err(status)),
         }
     }
 
