@@ -187,7 +187,11 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
 
     for option, value, needing in (
-        ("--old-deb", arguments.old_deb, {"upgrade", "upgrade-under-load", "mixed-versions", "finalize", "join-older", "all"}),
+        (
+            "--old-deb",
+            arguments.old_deb,
+            {"upgrade", "upgrade-under-load", "mixed-versions", "finalize", "join-older", "all"},
+        ),
         ("--bench", arguments.bench, {"soak", "upgrade-under-load", "abuse", *abuse.SCENARIOS, "all"}),
     ):
         if value is None and (chosen := needing & set(arguments.scenarios)):

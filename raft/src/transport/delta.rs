@@ -111,7 +111,7 @@ mod tests {
         match rng.random_range(0..7) {
             0 => report.applied = number,
             1 => report.clock_ms = number,
-            2 => report.clock_ahead_ms = Some(-(number as i64 / 2)).filter(|_| number % 8 > 0),
+            2 => report.clock_ahead_ms = Some(-(number as i64 / 2)).filter(|_| !number.is_multiple_of(8)),
             3 => report.relay_key = "k".repeat(number as usize % 70_000),
             4 => report.reaches = (0..number % 20).collect(),
             _ => {}
