@@ -370,9 +370,10 @@ impl<'a> Comparison<'a> {
                 named_values(&attributes).map(|it| named(AccessKind::Attribute, it)).collect();
             let hosted = compiled.tailnet().nodes[&node.id].hosts.iter();
             all.extend(hosted.map(|name| named(AccessKind::Hosting, (name.clone(), String::new()))));
-            let apps = compiled.apps_of_class(node.class);
-            let apps = apps.iter().filter(|(_, ids)| ids.iter().any(|id| self.networks[side].clients.contains_key(id)));
-            all.extend(apps.map(|(app, _)| named(AccessKind::Connector, (app.name.clone(), app.domains.join(" ")))));
+            // Also with expired connectors only: the client's DNS queries for the domains still go to them.
+            for (app, _) in compiled.apps_of_class(node.class).iter() {
+                all.insert(named(AccessKind::Connector, (app.name.clone(), app.domains.join(" "))));
+            }
             (all, node.router.as_ref().map(|router| router.routes.as_slice()).unwrap_or_default())
         });
         let difference = Difference::of(&sides, |(all, routes), (others, other_routes)| {

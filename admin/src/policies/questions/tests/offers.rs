@@ -169,6 +169,9 @@ fn a_domain_is_followed_through_its_connectors() {
     for change in ["laptop → : -connectors of git *.example.com", "laptop → conn: -198.51.100.7 tcp:80,443"] {
         assert!(lost.iter().any(|it| it == change), "{lost:?}");
     }
+    let mut expired = tailnet.clone();
+    expired.expire(connector);
+    assert_eq!(changes(&expired, &without_app), ["laptop → : -connectors of git *.example.com"]);
 
     tailnet.report(connector, None, |hostinfo| hostinfo.routable_ips.extend(prefixes(&["2001:db8::1/128"])));
     assert!(node_warnings(&tailnet, connector).starts_with("the app connector has 1 route without approval"));
