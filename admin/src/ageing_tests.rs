@@ -143,7 +143,9 @@ async fn repeating_the_revocations_leaves_none_to_undo() {
     }
     let found = earlier.cluster.latest().revocations_in(&later.cluster.latest());
     assert_eq!(found.len(), revocations.len(), "{found:?}");
-    found.into_iter().for_each(|revocation| _ = earlier.cluster.apply(revocation.command.unwrap()).unwrap());
+    let end = later.cluster.latest();
+    let kept = earlier.cluster.latest().keep_revocations(&end, |_| true, end.now());
+    kept.commands.into_iter().for_each(|command| _ = earlier.cluster.apply(command).unwrap());
     assert_eq!(earlier.cluster.latest().revocations_in(&later.cluster.latest()), []);
     assert_eq!(earlier.cluster.latest().user_by_name("stranger").unwrap().role, Role::Member);
 }

@@ -8,12 +8,14 @@
 //! | [`search`], [`details`], [`mod@routes`] | what the console shows: a filtered page, one node, routes by prefix |
 //! | [`change`] | one change to many nodes, and its undo |
 //! | [`addresses`] | addresses and approval |
+//! | [`deleted`] | deleted nodes that can be brought back |
 //! | [`attributes`] | posture attributes |
 //! | [`warnings`], [`offer_warnings`] | problems of nodes, and of the services and apps that they offer |
 
 mod addresses;
 mod attributes;
 mod change;
+mod deleted;
 mod details;
 pub(crate) mod legacy;
 mod offer_warnings;
@@ -55,6 +57,9 @@ pub(crate) const ROUTES: &[Route] = routes! {
     GET "/api/v1/cluster/nodes/waiting" => addresses::waiting, read(Devices).delegated(), "ListWaitingNodes", "List nodes that are awaiting approval";
     POST "/api/v1/cluster/nodes/{node}/addresses" => addresses::set_addresses, write(Devices), "SetNodeAddresses", "Set the addresses of a node";
     POST "/api/v1/cluster/nodes/{node}/approval" => addresses::approve, write(Devices).delegated(), "SetNodeApproval", "Approve a node, or withdraw its approval";
+    GET "/api/v1/cluster/deleted-nodes" => deleted::list, read(Devices).delegated(), "ListDeletedNodes", "List the deleted nodes that can still be brought back";
+    POST "/api/v1/cluster/nodes/{node}/undelete" => deleted::undelete, write(Devices).delegated(), "UndeleteNode", "Bring back a deleted node, with its addresses, name and approvals";
+    POST "/api/v1/cluster/nodes/{node}/purge" => deleted::purge, write(Devices).delegated(), "PurgeNode", "Delete a node for good, whether or not it is already deleted";
     POST "/api/v1/cluster/diagnose" => crate::diagnosis::diagnose, write(Devices).delegated(), "DiagnoseConnection", "Check a connection with its clients, and name the first cause of a failure";
     GET "/api/v2/tailnet/{tailnet}/devices" => v2::list, read(Devices).delegated(), "V2ListDevices", "List devices, optionally filtered by any field";
     GET "/api/v2/device/{deviceId}" => v2::one, read(Devices).delegated(), "V2GetDevice", "Show a device";

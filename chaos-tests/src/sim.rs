@@ -11,6 +11,7 @@
 //! | [`scripts`], [`mutants`] | fixed schedules of faults, and the deliberate errors that they must find |
 //! | [`faults`] | injecting faults and repairing them |
 //! | [`partial_failures`] | members that are wrong rather than dead, and how the cluster must cope |
+//! | [`disasters`] | old copies, recoveries and restores, after everything else |
 //! | [`liveness`], [`availability`] | when the cluster must be able to commit |
 //! | [`membership`] | members join, leave and are replaced |
 //! | [`rolling_restart`] | members are restarted as planned |
@@ -23,6 +24,7 @@
 
 mod availability;
 pub mod clock;
+pub mod disasters;
 pub mod disk;
 pub mod edge;
 mod faults;

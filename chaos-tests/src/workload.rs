@@ -20,7 +20,7 @@ use world::Entropy;
 
 use crate::{
     history::History,
-    sim::{member::RunningMember, object_store::SimObjectStore},
+    sim::{disasters::RecoveryLog, member::RunningMember, object_store::SimObjectStore},
 };
 
 /// Everything the tasks of a run share. A run is one thread, so cells will do.
@@ -66,6 +66,7 @@ pub struct SimulationContext {
     pub rolled_back: RefCell<BTreeMap<u64, bool>>,
     /// A machine that was restored and has no network yet, so that its member may start; until that has stopped itself.
     pub offline_copy: Cell<Option<u64>>,
+    pub recovery: RefCell<RecoveryLog>,
     /// A second process of a member has refused to start.
     pub clone_stopped: Cell<bool>,
 }

@@ -3,6 +3,7 @@
 mod location;
 mod lock;
 mod plan;
+mod predecessors;
 mod recover;
 mod restore;
 mod revocations;
@@ -23,7 +24,7 @@ use cli::{
 };
 use raft::{
     World,
-    backup::{BackupError, BackupObject, BackupRepository, ReplayStart, RetentionPolicy},
+    backup::{BackupError, BackupObject, BackupRepository, Predecessors, ReplayStart, RestoredState, RetentionPolicy},
 };
 use serde_json::json;
 use state_machine::{Timestamp, codes, counted};
@@ -56,6 +57,9 @@ pub async fn save(file: &str, ctx: &CommandContext, world: &World) -> Result<(),
     };
     if kept.as_ref() != Some(&bytes) {
         return Err(Problem::of(&codes::BACKUP_NOT_KEPT, format!("{name} did not store what was written")));
+    }
+    if full.state.recovery_fingerprint().is_none() {
+        ctx.output.warn(&[api::transfer::NO_RECOVERY_KEY.to_owned()]);
     }
     ctx.output.done(&format!(
         "{name}: {} bytes, log index {}, {}; written and verified",
@@ -97,17 +101,27 @@ pub async fn snapshot(
             }
             output.done(&format!("{} removed", counted(gone, "file")))?;
         }
-        SnapshotCommand::Restore { target, at, data_dir, name, reset_clock, keep_revocations, key } => {
-            restore::restore(
-                &location(target)?,
-                restore::RestoreTime { at, reset_clock, keep_revocations },
-                &data_dir,
-                &name,
-                &key,
-                output,
-                world,
-            )
-            .await?;
+        SnapshotCommand::Restore {
+            target,
+            at,
+            data_dir,
+            name,
+            reset_clock,
+            keep_revocations,
+            rehearsal,
+            offline_peers_confirmed,
+            key,
+        } => {
+            let configured = location(None).ok();
+            let options = restore::RestoreOptions {
+                at,
+                reset_clock,
+                keep_revocations,
+                rehearsal,
+                offline_peers_confirmed,
+                configured,
+            };
+            restore::restore(&location(target)?, options, &data_dir, &name, &key, output, world).await?;
         }
     }
     Ok(exit::OK)
@@ -188,11 +202,17 @@ async fn verify(
     if Path::new(target).is_file() {
         let full = read_file(Path::new(target), world)?;
         lines.push(format!("{target}: valid, log index {}", full.head.index));
-        found.add(target.to_owned(), full.state, full.head.term);
+        found.add(target.to_owned(), full.state, full.head.term, full.head.replaces);
     } else {
         for repository in location.require_repositories(world).await? {
             let done = raft::backup::replay(&repository, None, ReplayStart::OLDEST).await.map_err(failed)?;
             let place = repository.name();
+            if let Some(why) = done.other_history {
+                let text = format!(
+                    "{why}; a copy of the cluster has written here too; save a new backup: hsraft snapshot save"
+                );
+                return Err(Problem::of(&codes::BACKUP_DAMAGED, text));
+            }
             if let Some(why) = done.stopped {
                 return Err(Problem::of(
                     &codes::BACKUP_DAMAGED,
@@ -208,7 +228,7 @@ async fn verify(
             for gap in &done.gaps {
                 lines.push(format!("{place}: a period between two full backups cannot be restored: {gap}"));
             }
-            found.add(place, done.state, done.term);
+            found.add(place, done.state, done.term, done.head.replaces);
         }
     }
     if dry_run {
@@ -219,8 +239,8 @@ async fn verify(
             output,
         )?;
         let scratch = std::env::temp_dir().join(format!("hsraft-dry-run-{}", world.entropy.u64()));
-        let settled =
-            raft::backup::restore_folder(&scratch, "dry-run", backup.state, backup.term, &sealing, world).await;
+        let state = RestoredState { replaces: Predecessors::rehearsal(), ..backup.state.into() };
+        let settled = raft::backup::restore_folder(&scratch, "dry-run", state, backup.term, &sealing, world).await;
         let removed = files::remove_all(&scratch);
         let settled = settled.map_err(failed)?;
         removed.map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{}: {error}", scratch.display())))?;

@@ -15,6 +15,8 @@ mod language;
 mod logs;
 #[path = "process/members.rs"]
 mod members;
+#[path = "process/recovery.rs"]
+mod recovery;
 #[path = "process/restart.rs"]
 mod restart;
 #[path = "process/restore.rs"]

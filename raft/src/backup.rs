@@ -12,6 +12,7 @@
 //! | [`recovery_key`] | the key that opens the secrets in it |
 //! | [`restore`] | from a State to a member's folder: the same tailnet as a new cluster of one |
 //! | [`mod@recover`] | the same from what is left of a member's folder |
+//! | [`succession`], [`tailnet_key`] | how the new cluster stops the old one, and why nobody else can |
 //!
 //! The leader writes the cluster's repository; when it has no storage for backups, or nothing was archived for a while,
 //! another member does. Secrets are sealed in State and therefore in backups; the sealing key is included, wrapped with
@@ -27,6 +28,8 @@ mod recovery_key;
 mod replay;
 mod repository;
 pub mod restore;
+mod succession;
+mod tailnet_key;
 
 use state_machine::codes::{self, ErrorCode};
 
@@ -43,8 +46,15 @@ pub use probe::{StorageProbe, probe_storage};
 pub use recover::{SurvivingMember, inspect_folder, inspect_folder_before, recover, sealing_key_of};
 pub use recovery_key::RecoveryKey;
 pub use replay::{ReplayResult, ReplayStart, contiguous_end, replay};
-pub use repository::{BackupObject, BackupRepository, RetentionPolicy, find_repositories};
+pub use repository::{BackupObject, BackupRepository, NOTE_FILE, RetentionPolicy, find_repositories};
 pub use restore::{RestoredMember, RestoredState, restore_folder};
+pub use succession::{
+    Predecessors, Succession,
+    exchange::{RunningMembers, find_running_members},
+    succeeds,
+    watch::watch_for_successor,
+};
+pub use tailnet_key::TailnetKey;
 pub use world::ObjectStorage;
 
 /// A backup could not be made, read or used.

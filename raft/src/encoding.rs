@@ -55,6 +55,34 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     Ok(rmp_serde::from_slice(body)?)
 }
 
+/// Before the checksum of a file. It is valid neither in MessagePack nor in UTF-8, so damage cannot make it a part of the value.
+const CHECKSUM_MARK: u8 = 0xc1;
+
+/// [`encode`] and a checksum, which 0.3.0 and older ignore.
+pub fn encode_file<T: Serialize>(value: &T) -> Vec<u8> {
+    let mut bytes = encode(value);
+    let sum = crc32c::crc32c(&bytes);
+    bytes.push(CHECKSUM_MARK);
+    bytes.extend(sum.to_le_bytes());
+    bytes
+}
+
+/// Reads [`encode_file`], or [`encode`].
+pub fn decode_file<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let value = decode(bytes)?;
+    let mut rest = &bytes[1..];
+    rmp_serde::from_read::<_, serde::de::IgnoredAny>(&mut rest)?;
+    let found = crc32c::crc32c(&bytes[..bytes.len() - rest.len()]);
+    match *rest {
+        [] => Ok(value),
+        [CHECKSUM_MARK, a, b, c, d] => match u32::from_le_bytes([a, b, c, d]) {
+            expected if expected == found => Ok(value),
+            expected => Err(DecodeError::Checksum { expected, found }),
+        },
+        _ => Err(DecodeError::Contradiction("the checksum is not where it belongs".into())),
+    }
+}
+
 /// [`types::LogId`] as stored and sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WireLogId {

@@ -2,6 +2,7 @@
 
 pub mod damage;
 pub mod fingerprints;
+pub mod forks;
 pub mod quarantine;
 pub mod scrub;
 pub mod skip_entry;

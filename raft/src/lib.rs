@@ -51,14 +51,14 @@ pub use integrity::{
 };
 pub use interface::{
     error::{ProposeError, ReadError, StartError},
-    fatal::Fatal,
+    fatal::{Abandoned, Fatal},
     metrics::Metrics,
     options::{JOIN_WITHIN, Options, PEER_PORT, SpaceLimits, StartMode, Timing},
     status::{Quorum, RaftStatus, RelayAddresses, ReplicationProgress, Role, SnapshotProgress},
 };
 pub use member::{
     cluster::{Cluster, JoinTokenRequest},
-    start::prepare,
+    start::{prepare, prepare_recovery_key},
 };
 pub use membership::{
     join::{

@@ -39,6 +39,8 @@ use zeroize::Zeroizing;
 
 /// Negotiated between members that begin a connection with `transport/hello.rs`; with older ones it is `h2`.
 pub const HELLO_PROTOCOL: &[u8] = b"hsraft/2";
+/// Negotiated between clusters of one tailnet (`backup/succession/exchange.rs`).
+pub const SUCCESSION_PROTOCOL: &[u8] = b"hsraft/succession";
 /// How long a member's certificate is valid.
 pub const LEAF_DAYS: u64 = 30;
 /// Validity of the CA.
@@ -328,7 +330,7 @@ impl TlsConfigs {
             .with_cert_resolver(shown.clone());
         // Every connection is authenticated; sessions are not resumed.
         server.send_tls13_tickets = 0;
-        server.alpn_protocols = vec![HELLO_PROTOCOL.to_vec(), b"h2".to_vec()];
+        server.alpn_protocols = vec![HELLO_PROTOCOL.to_vec(), SUCCESSION_PROTOCOL.to_vec(), b"h2".to_vec()];
 
         let mut client = ClientConfig::builder_with_details(provider(), time)
             .with_protocol_versions(&[&rustls::version::TLS13])?
@@ -574,4 +576,5 @@ pub mod renewal;
 pub mod renewal_task;
 #[cfg(test)]
 mod tests;
+pub mod unverified;
 pub mod validity;

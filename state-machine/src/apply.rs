@@ -9,6 +9,7 @@ mod audit;
 mod callers;
 mod certificates;
 mod cluster;
+mod deleted_nodes;
 mod drills;
 mod edits;
 mod elapse;
@@ -231,6 +232,8 @@ impl State {
             Command::RenameNode { node, name } => self.rename_node(node, name),
             Command::SetNodeExpiry { node, expiry } => self.set_node_expiry(node, expiry),
             Command::DeleteNode { node } => self.delete_node(node),
+            Command::UndeleteNode { node } => self.undelete_node(node),
+            Command::PurgeNode { node } => self.purge_node(node),
             Command::SetNodeTags { node, tags } => self.set_node_tags(node, tags),
             Command::ApproveRoutes { node, routes } => self.approve_routes(node, &routes, &routes),
             Command::EditNodeTags { node, add, remove } => {

@@ -158,6 +158,8 @@ table! {
     START_INTERRUPTED 3028, "a restore, a recovery or hsraft data set-aside was interrupted", "the process exited while it was moving files in the data directory; no data was lost", "run the same command again";
     START_CATCHING_UP 3020, "the member was admitted, but is still catching up", "the state is large, or the network is slow", "start the member again; it resumes where it stopped";
     START_INTEGRITY 3040, "acknowledged data in the data directory was lost or modified", "the disk is damaged, a file was deleted, or the directory was restored from an old copy", "read quarantine.txt for details; set the data aside: hsraft data set-aside; then replace the member: hsraft join --replace";
+    START_FORKED 3041, "this member has continued from an old copy of its data", "a majority was started from disk snapshots, and another member or the backups have acknowledged writes that it lacks", "read the changes that are lost in quarantine.txt; then, on a member that has not stopped, run: hsraft recover plan --survivor DIR; see docs/incidents/disaster-recovery.md";
+    START_SUPERSEDED 3042, "this member's cluster was replaced", "a recovery or restore has created a new cluster for this tailnet", "read the changes that are lost in quarantine.txt; set the data aside: hsraft data set-aside; then join the new cluster with a new token";
     START_FATAL 3070, "Raft or the disk failed", "a write or sync failed, and continuing could lose acknowledged data", "check the disk and start the member again; if the error recurs, report it";
 
     START_UNFIT 3116, "this host is not suitable for a member", "its disk takes more than a second to sync, so elections might never finish, or its processor lacks required instructions", "use a faster disk, or set cluster.timing_check to warn; measure again: hsraft check perf";
@@ -173,6 +175,7 @@ table! {
     RECOVER_NOT_NEEDED 4060, "a forced recovery is not needed", "together with this member, a majority of the voters is reachable", "start this member as usual: hsraft serve";
     RECOVER_FOLDERS 4061, "the cluster cannot be recovered from these data directories", "they are empty, damaged or quarantined, or belong to different clusters", "specify directories of members of the same cluster, or restore a backup: hsraft snapshot restore";
     RECOVER_UNCONFIRMED 4062, "the data loss was not acknowledged", "the new cluster would lack any changes that only the missing members had", "print the complete command: hsraft recover plan --survivor DIR";
+    RESTORE_CLUSTER_RUNS 4063, "the cluster of this backup is still running", "a restore replaces that cluster, whose members then stop", "to test the backup, pass --rehearsal; to replace the cluster, stop its members first, or pass --offline-peers-confirmed";
 
     NOT_DONE 9001, "the command failed", "the message shows the cause", "see the message";
     USAGE 9002, "the command line is invalid", "a command, flag or value is unknown, or two flags conflict", "see the usage and examples: hsraft help COMMAND";

@@ -442,7 +442,15 @@ pub enum Command {
         node: NodeId,
         expiry: Option<Timestamp>,
     },
+    /// Keeps the node as a [`DeletedNode`], unless it is ephemeral.
     DeleteNode {
+        node: NodeId,
+    },
+    UndeleteNode {
+        node: NodeId,
+    },
+    /// Deletes a node for good, whether or not it is deleted already.
+    PurgeNode {
         node: NodeId,
     },
     SetNodeTags {

@@ -30,6 +30,7 @@ pub(crate) enum ScheduledEvent {
     TextRecord(String),
     Attributes(NodeId),
     SpentKey(PreAuthKeyId),
+    DeletedNode(NodeId),
 }
 
 impl ScheduledEvent {
@@ -44,6 +45,7 @@ impl ScheduledEvent {
             ScheduledEvent::TextRecord(_) => "a TXT record is removed",
             ScheduledEvent::Attributes(_) => "a posture attribute expires",
             ScheduledEvent::SpentKey(_) => "a spent pre-auth key is removed",
+            ScheduledEvent::DeletedNode(_) => "a deleted node is removed",
         }
     }
 }
@@ -97,4 +99,8 @@ pub(crate) fn join_token_deadline(token: &JoinToken) -> (Timestamp, ScheduledEve
 pub(crate) fn text_record_deadline(record: &TextRecord) -> (Timestamp, ScheduledEvent) {
     let at = if record.elsewhere { record.ends_at.after(TEXT_RECORD_REMOVAL_RETENTION) } else { record.ends_at };
     (at, ScheduledEvent::TextRecord(TextRecord::key(&record.name, &record.value)))
+}
+
+pub(crate) fn deleted_node_deadline(row: &DeletedNode) -> (Timestamp, ScheduledEvent) {
+    (row.kept_until(), ScheduledEvent::DeletedNode(row.node.id))
 }

@@ -127,6 +127,7 @@ impl Indexes {
         for token in tables.join_tokens.values() {
             indexes.join_token(None, Some(token));
         }
+        indexes.deadlines.extend(tables.deleted_nodes.values().map(|row| (deadlines::deleted_node_deadline(row), ())));
         for (id, remembered) in &tables.requests {
             indexes.request(*id, remembered);
         }

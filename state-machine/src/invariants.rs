@@ -22,6 +22,9 @@ impl State {
         check_users(tables);
         check_keys(tables);
         tables.nodes.iter().for_each(|(id, node)| check_node(tables, *id, node));
+        for (id, row) in &tables.deleted_nodes {
+            assert!(*id == row.node.id && !tables.nodes.contains_key(id), "node {id} is deleted or not");
+        }
         check_presences(tables);
         check_primaries(self);
         check_lock(self);

@@ -21,6 +21,7 @@
 //! | [`subset`] | a part of a state, for callers with limited rights |
 //! | [`upgrade_losses`] | who loses access at the next feature level |
 //! | [`revocations`] | who would regain access by a restore |
+//! | [`log_history`] | whether one state continues another |
 //! | [`offboarding`] | which user is checked with the identity provider next, and with what result |
 //! | [`lock`] | tailnet lock: who is signed, and what each node is told |
 //! | [`deadlines`] | what happens without a request, and when |
@@ -46,6 +47,7 @@ mod hosts;
 mod indexes;
 mod invariants;
 mod lock;
+mod log_history;
 pub mod model;
 mod names;
 mod offboarding;
@@ -78,13 +80,14 @@ pub use command::{
 };
 pub use dns_names::DnsNames;
 pub use eviction::address_block;
+pub use log_history::{Fork, LogHistory};
 pub use model::*;
 pub use mutants;
 pub use offboarding::{CHECK_LEASE, CHECK_SPACING, CheckState};
 pub use outcome::{CommandResult, ObjectKind, Outcome, Refusal};
 pub use policy::{AttributeValue, PostureAttributes};
 pub use reason::Reason;
-pub use revocations::Revocation;
+pub use revocations::{KeptRevocations, Revocation, RevocationKind};
 pub use service_ports::ports_include;
 pub use settings_history::SettingsVersion;
 pub use state::State;

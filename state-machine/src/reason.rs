@@ -147,6 +147,8 @@ reasons! {
     last_member() => "the last member cannot be removed";
     member_removed(id) => "member {id} was removed from the cluster";
 
+    owner_deleted(name) => "the user of {name} was deleted; register the machine again";
+    registered_again(name, id) => "the machine of {name} has registered again, as node {id}; delete that node first";
     last_tag(id) => "node {id} has no owner and must keep at least one tag";
     node_is_tagged(id) => "node {id} is tagged, so it has no owning user",
         released "node {id} belongs to its tags, not to a user";

@@ -45,6 +45,7 @@ impl Image {
                 Command::RenameNode { node, .. }
                 | Command::SetNodeExpiry { node, .. }
                 | Command::DeleteNode { node }
+                | Command::PurgeNode { node }
                 | Command::SetNodeTags { node, .. }
                 | Command::EditNodeTags { node, .. }
                 | Command::ApproveRoutes { node, .. }

@@ -54,6 +54,8 @@ macro_rules! every_table {
             34 "lock_updates" lock_updates;
             35 "disabled_locks" disabled_locks;
             36 "retired_names" retired_names;
+            37 "terms" terms;
+            38 "deleted_nodes" deleted_nodes;
         }
     };
 }
@@ -346,6 +348,8 @@ rows_without_ids! {
     NodeId: IpNet;
     crate::freed_addresses::FreedAddress: IpNet;
     Arc<crate::retired_names::RetiredName>: String;
+    crate::log_history::Term: u64;
+    Arc<DeletedNode>: NodeId;
     Arc<crate::DrillWriter>: String;
     Arc<crate::state::StoredAnswer>: RequestId;
 }

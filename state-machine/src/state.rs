@@ -74,6 +74,9 @@ pub(crate) struct Tables {
     pub lock_updates: OrdMap<u64, tailcfg::Blob>,
     pub disabled_locks: OrdMap<u64, Arc<DisabledLock>>,
     pub retired_names: OrdMap<String, Arc<RetiredName>>,
+    /// By their first log index.
+    pub terms: OrdMap<u64, crate::log_history::Term>,
+    pub deleted_nodes: OrdMap<NodeId, Arc<DeletedNode>>,
 }
 
 /// The position in the log, and the time.

@@ -181,6 +181,18 @@ impl State {
         self.indexes.node_deadlines(due, [None, None]);
     }
 
+    pub(crate) fn put_deleted_node(&mut self, row: DeletedNode) {
+        self.drop_deleted_node(row.node.id);
+        self.indexes.deadlines.insert(deadlines::deleted_node_deadline(&row), ());
+        self.tables.deleted_nodes.insert(row.node.id, Arc::new(row));
+    }
+
+    pub(crate) fn drop_deleted_node(&mut self, id: NodeId) {
+        if let Some(old) = self.tables.deleted_nodes.remove(&id) {
+            self.indexes.deadlines.remove(&deadlines::deleted_node_deadline(&old));
+        }
+    }
+
     fn drop_ssh_checks_of(&mut self, id: NodeId) {
         let checks = self.ssh_checks().values().filter(|check| check.source == id || check.target == id);
         let checks: Vec<String> = checks.map(|check| check.id.clone()).collect();

@@ -5,6 +5,8 @@
 //! * rows and changed rows describe a state completely
 //! * the invariants hold after every command, and a refusal changes nothing
 
+#[path = "common/access_facts.rs"]
+mod access_facts;
 #[path = "common/generator.rs"]
 mod generator;
 #[path = "common/story.rs"]
@@ -87,6 +89,34 @@ fn every_command_is_generated_and_succeeds() {
     let missing: Vec<&str> = Command::names().iter().copied().filter(|name| !succeeded.contains(*name)).collect();
     assert_eq!(missing, NOT_GENERATED.map(|(name, _)| name), "add it to common/generator.rs, or to NOT_GENERATED");
     assert!(served > 1_000, "a service had a serving host after only {served} commands");
+}
+
+/// The generator has every command, and so every way to lose access.
+#[test]
+fn a_restore_that_keeps_all_revocations_gives_nobody_more_access() {
+    let mut kinds = BTreeSet::new();
+    for seed in (0..SEEDS).chain(seeds(SEEDS * 4)) {
+        let entries = generator::log(seed, COMMANDS);
+        let (later, mut earlier) = (replay(&entries), State::default());
+        for entries in entries.chunks(COMMANDS / 10) {
+            entries.iter().for_each(|(revision, entry)| _ = earlier.apply_entry(*revision, entry));
+            if earlier.feature_level() < later.feature_level() || earlier.now() > later.now() {
+                continue;
+            }
+            let (mut restored, now) = (earlier.clone(), later.now());
+            restored.avoid_reuse_from(&later);
+            kinds.extend(restored.revocations_in(&later).iter().map(|revocation| revocation.kind));
+            let KeptRevocations { mut state, commands, failed } = restored.keep_revocations(&later, |_| true, now);
+            assert_eq!(failed, [], "seed {seed} at {}", earlier.revision());
+            for command in commands {
+                state.apply(ApplyContext { at: now, revision: later.revision() }, command).unwrap();
+            }
+            state.check();
+            let more = &access_facts::access_facts(&state, now) - &access_facts::access_facts(&later, now);
+            assert!(more.is_empty(), "seed {seed} at {}: {more:#?}", earlier.revision());
+        }
+    }
+    assert_eq!(kinds.len(), 9, "only {kinds:?} were revoked");
 }
 
 #[test]

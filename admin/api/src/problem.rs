@@ -58,7 +58,7 @@ pub mod exit {
 }
 
 /// Why a subcommand failed. Each has an entry in the table of codes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Problem {
     /// One of [`exit`].
     pub exit: i32,

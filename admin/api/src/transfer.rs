@@ -47,4 +47,10 @@ pub struct SavedBackup {
     pub file: String,
     /// The contents of the backup, encoded in base64.
     pub data: String,
+    /// Whether a recovery key decrypts it. Otherwise only a member's `sealing.key` file does.
+    #[serde(default, rename = "hasRecoveryKey")]
+    pub has_recovery_key: bool,
 }
+
+pub const NO_RECOVERY_KEY: &str = "the cluster has no recovery key, so this backup can be restored only with a member's \
+                                   sealing.key file; run hsraft recovery-key create, then save the backup again";

@@ -234,6 +234,8 @@ envelope! {
     OneUser { user: User }
     /// A response with one node.
     OneNode { node: Node }
+    /// The deleted nodes that can be brought back, the latest first.
+    DeletedNodes { nodes: Vec<DeletedNode> }
     /// A response with one pre-auth key.
     OnePreAuthKey { pre_auth_key: PreAuthKey }
     /// A new API key, including its secret.
@@ -328,6 +330,25 @@ pub struct Nodes {
     /// Not in Headscale: the value to pass as `after` for the next page, if there is one.
     #[serde(with = "OptionalId", skip_serializing_if = "Option::is_none")]
     pub next: Option<u64>,
+}
+
+/// A deleted node that can be brought back.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DeletedNode {
+    pub id: String,
+    pub name: String,
+    /// The name of its user; empty for a tagged node.
+    pub user: String,
+    /// Empty for a tagged node.
+    pub user_id: String,
+    pub tags: Vec<String>,
+    pub ip_addresses: Vec<String>,
+    #[serde(with = "Moment")]
+    pub deleted_at: Option<Timestamp>,
+    /// When it is deleted for good.
+    #[serde(with = "Moment")]
+    pub kept_until: Option<Timestamp>,
 }
 
 #[cfg(test)]

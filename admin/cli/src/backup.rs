@@ -84,10 +84,16 @@ pub enum SnapshotCommand {
         /// If the backup's time is ahead of this host's clock, set it back, and list what becomes valid again
         #[arg(long)]
         reset_clock: bool,
-        /// Repeat the revocations made after --at: all, none, or a list of api-keys, pre-auth-keys, users, nodes and webhooks
-        /// [default: ask on a terminal, otherwise none]
-        #[arg(long, value_name = "KINDS", value_delimiter = ',', requires = "at", hide_possible_values = true)]
+        /// Repeat the revocations made after the restored state: all, none, or a list of policy, settings, api-keys,
+        /// pre-auth-keys, users, nodes, services, webhooks and relay-hosts [default: ask on a terminal, otherwise none]
+        #[arg(long, value_name = "KINDS", value_delimiter = ',', hide_possible_values = true)]
         keep_revocations: Vec<RevocationKind>,
+        /// Restore a test cluster that leaves the old cluster, its backups, webhooks and certificates alone
+        #[arg(long)]
+        rehearsal: bool,
+        /// Replace the old cluster even if it still responds; its members then stop
+        #[arg(long, conflicts_with = "rehearsal")]
+        offline_peers_confirmed: bool,
         #[command(flatten)]
         key: KeyArgs,
     },
@@ -106,6 +112,10 @@ pub enum RevocationKind {
     Users,
     Nodes,
     Webhooks,
+    Policy,
+    Settings,
+    Services,
+    RelayHosts,
 }
 
 /// Subcommands of the backup agent.
@@ -143,6 +153,12 @@ pub struct RecoverArgs {
     /// Confirm that all other members are stopped, even if something responds at their addresses
     #[arg(long)]
     pub offline_peers_confirmed: bool,
+    /// Location of backups that may be newer: a directory or s3://bucket/prefix [default: the configured location]
+    #[arg(long, value_name = "TARGET")]
+    pub backup: Option<String>,
+    /// Restore a test cluster that leaves the old cluster, its backups, webhooks and certificates alone
+    #[arg(long)]
+    pub rehearsal: bool,
 }
 
 /// What can be done before.
@@ -156,7 +172,7 @@ pub enum RecoverCommand {
         /// Data directory of a surviving member; can be repeated
         #[arg(long, required = true, value_name = "DIR")]
         survivor: Vec<PathBuf>,
-        /// Location of backups that may be newer: a directory or s3://bucket/prefix
+        /// Location of backups that may be newer: a directory or s3://bucket/prefix [default: the configured location]
         #[arg(long, value_name = "TARGET")]
         backup: Option<String>,
         /// Leave out the log entry with this index and all later ones

@@ -4,7 +4,7 @@ use api::{
     Empty,
     client::escape,
     problem::Problem,
-    types::{Changes, Node, Nodes as NodeList, OneNode, WithWarnings, parse_moment},
+    types::{Changes, DeletedNode, DeletedNodes, Node, Nodes as NodeList, OneNode, WithWarnings, parse_moment},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::{Args, Subcommand};
@@ -87,6 +87,18 @@ pub enum NodeCommand {
     /// Delete a node
     #[command(alias = "del", after_help = "Example:\n  hsraft nodes delete --identifier 4 --force")]
     Delete {
+        #[command(flatten)]
+        node: NodeSelector,
+        /// Delete it for good, also if it is already deleted; otherwise it can be brought back for seven days
+        #[arg(long)]
+        permanent: bool,
+    },
+    /// List the deleted nodes that can be brought back
+    #[command(after_help = "Example:\n  hsraft nodes deleted")]
+    Deleted,
+    /// Bring back a deleted node, with its addresses, name and approvals
+    #[command(after_help = "Example:\n  hsraft nodes undelete --identifier 4")]
+    Undelete {
         #[command(flatten)]
         node: NodeSelector,
     },
@@ -255,7 +267,22 @@ pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem>
         NodeCommand::Note { node, text } => {
             change(ctx, node_path(&node, "/note"), json!({ "note": text }), "Node updated\n").await
         }
-        NodeCommand::Delete { node } => {
+        NodeCommand::Delete { node, permanent: true } => {
+            if !ctx.is_confirmed(&format!("Do you want to remove the node {} for good?", node.identifier)) {
+                return declined(ctx, "Node not deleted");
+            }
+            let response: WithWarnings<Empty> = ctx.client.post(&cluster_path(&node, "purge"), json!({})).await?;
+            ctx.output.warn(&response.warnings);
+            ctx.output.done("Node deleted")
+        }
+        NodeCommand::Deleted => {
+            let reply: DeletedNodes = ctx.client.get("/api/v1/cluster/deleted-nodes").await?;
+            ctx.output.show_native(&reply.nodes, || deleted_table(&reply.nodes).render())
+        }
+        NodeCommand::Undelete { node } => {
+            change(ctx, cluster_path(&node, "undelete"), json!({}), "Node restored\n").await
+        }
+        NodeCommand::Delete { node, permanent: false } => {
             let path = format!("/api/v1/node/{}", escape(&node.identifier));
             let shown: OneNode = ctx.client.get(&path).await?;
             if !ctx.force {
@@ -397,6 +424,16 @@ fn table(nodes: &[Node], now: Timestamp) -> Table {
             if expired { "yes" } else { "no" }.into(),
             node.note.clone(),
         ]);
+    }
+    table
+}
+
+fn deleted_table(nodes: &[DeletedNode]) -> Table {
+    let mut table = Table::new(["ID", "Name", "User", "Tags", "IP addresses", "Deleted", "Kept until"]);
+    for node in nodes {
+        let [deleted, until] = [node.deleted_at, node.kept_until].map(|at| moment(at).unwrap_or_default());
+        let (tags, addresses) = (lines(&node.tags), lines(&node.ip_addresses));
+        table.row([node.id.clone(), node.name.clone(), node.user.clone(), tags, addresses, deleted, until]);
     }
     table
 }

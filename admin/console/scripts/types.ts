@@ -22,6 +22,7 @@ const ROOTS = [
   'ApiKeys',
   'AuditPage',
   'CertificateStatus',
+  'DeletedNodes',
   'DnsConfiguration',
   'Delivery',
   'DrillStatus',

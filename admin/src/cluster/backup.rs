@@ -18,10 +18,10 @@ pub(crate) async fn save(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Reply<SavedBackup>, ApiError> {
-    api.current().await?;
+    let has_recovery_key = api.current().await?.recovery_fingerprint().is_some();
     tracing::info!(by = caller.by, "backup requested");
     let (file, bytes) = api.backend.full_backup()?;
-    Ok(Reply(SavedBackup { file, data: BASE64_STANDARD.encode(bytes) }))
+    Ok(Reply(SavedBackup { file, data: BASE64_STANDARD.encode(bytes), has_recovery_key }))
 }
 
 /// A recovery key.

@@ -94,6 +94,13 @@ pub(super) fn warnings(state: &State, view: &RaftView) -> BTreeSet<String> {
                 copy.host
             ));
         }
+        if report.is_rehearsal {
+            warnings.insert(
+                "this cluster is a rehearsal: it writes no backups, sends no webhooks and renews no certificates; to \
+                 make it the tailnet's cluster, run: hsraft recover plan"
+                    .to_owned(),
+            );
+        }
         for (to, detour) in &report.detours {
             let (to, address, failure) = (name_of(state, MemberId(*to)), &detour.address, &detour.failure);
             warnings.insert(format!("{to} is reached at {address}, because its advertised address fails: {failure}"));
@@ -155,7 +162,7 @@ impl Case<'_> {
                 format!(
                     "{name} was started from an old copy of its data directory, and has stopped itself; replace it: \
                      run hsraft token create --name {name}, then on its machine: hsraft data set-aside, hsraft join \
-                     … --replace {name}"
+                     … --replace {name}; without a quorum, stop the other members and run: hsraft recover plan"
                 ),
             ));
         }

@@ -48,7 +48,7 @@ def run(context: Context) -> None:
     before = _round_trips(members, key, 0)
     stored = _stored(first)
     first.run(
-        "rm -rf old.hsrbak restored; hsraft recovery-key create --force >old.key; hsraft snapshot save old.hsrbak"
+        "rm -rf old.hsrbak test; hsraft recovery-key create --force >old.key; hsraft snapshot save old.hsrbak"
     )
 
     def check() -> None:
@@ -73,7 +73,7 @@ def run(context: Context) -> None:
         raise ScenarioError(f"the old pre-auth key is refused: {login.stdout}")
     address = laptop.tailnet_address()
     wait_until("the clients reach each other", lambda: None if newcomer.reaches(address, 5) else "no reply", 60)
-    first.run("hsraft snapshot restore old.hsrbak --data-dir restored --name hs9 --recovery-key-file old.key")
+    first.run("hsraft snapshot restore old.hsrbak --data-dir test --name hs9 --recovery-key-file old.key --rehearsal")
     first.run("hsraft audit verify && hsraft verify --cluster")
     results.say("data, keys, sessions, access tokens and the backup work after the upgrade")
     for write, count in _round_trips(members, key, 100).items():

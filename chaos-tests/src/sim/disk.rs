@@ -158,6 +158,23 @@ impl Disk for SimDisk {
         Ok(())
     }
 
+    fn remove_folder(&self, folder: &Path) -> io::Result<()> {
+        self.writable()?;
+        self.files.lock().expect("no panic while locked").retain(|path, _| !path.starts_with(folder));
+        Ok(())
+    }
+
+    /// The one database of this disk stays where it is.
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.writable()?;
+        let mut files = self.files.lock().expect("no panic while locked");
+        let moved =
+            |path: PathBuf| path.strip_prefix(from).map_or(path.clone(), |rest| to.iter().chain(rest).collect());
+        *files = std::mem::take(&mut *files).into_iter().map(|(path, bytes)| (moved(path), bytes)).collect();
+        self.older_notes.lock().expect("no panic while locked").retain(|path, _| !path.starts_with(from));
+        Ok(())
+    }
+
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
         let files = self.files.lock().expect("no panic while locked");
         let mut names = BTreeSet::new();

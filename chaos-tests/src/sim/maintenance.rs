@@ -158,7 +158,7 @@ impl Simulation<'_> {
 }
 
 /// Nothing here waits: the objects are a copy in memory, and a simulated disk works at once.
-fn block_on<T>(work: impl Future<Output = T>) -> T {
+pub(super) fn block_on<T>(work: impl Future<Output = T>) -> T {
     futures::executor::block_on(work)
 }
 

@@ -11,7 +11,7 @@ use state_machine::{Command, MemberId, MemberRole, codes};
 use tokio::sync::mpsc;
 use world::World;
 
-use super::{availability, host::Machine, net::SHARED_NAME, trace};
+use super::{availability, disasters, host::Machine, net::SHARED_NAME, trace};
 use crate::{
     client::Identity,
     workload::{
@@ -65,6 +65,8 @@ pub enum MemberCommand {
     /// Give all members another sealing key.
     RotateSealingKey,
     ReadDuringFailover,
+    /// So many at once, during a disaster.
+    CreateUsers(u64),
     /// Another policy than the one in force: the last change of a run.
     SetFinalPolicy,
     SetLargePolicy {
@@ -80,6 +82,7 @@ pub async fn run_member(machine: Arc<Machine>, founders: u64, shared: Rc<Simulat
         return std::future::pending().await;
     }
     let (life, world) = machine.world();
+    disasters::run_procedure(&machine, &world, &shared).await?;
     let server = start_with_retries(&machine, &world, &shared).await?;
     let cluster = server.cluster().clone();
     let (errands, mut asked) = mpsc::channel(4);
@@ -104,6 +107,10 @@ pub async fn run_member(machine: Arc<Machine>, founders: u64, shared: Rc<Simulat
         tokio::select! { biased;
             why = server.fatal() => {
                 shared.up.borrow_mut().remove(&number);
+                if is_abandoned(&why.clone().into(), number, &shared) {
+                    shared.recovery.borrow_mut().states.push(cluster.latest());
+                    return process_ended(number, &shared).await;
+                }
                 if matches!(why, Fatal::Removed | Fatal::Outdated { .. }) && shared.leaving.borrow().contains(&number) {
                     return process_ended(number, &shared).await;
                 }
@@ -166,6 +173,7 @@ async fn execute(member_command: MemberCommand, machine: u64, cluster: Cluster, 
         MemberCommand::CreateJoinToken { machine, replaces } => invite(&cluster, machine, replaces, &shared).await,
         MemberCommand::ShareJoinToken(machines) => invite_many(&cluster, &machines, &shared).await,
         MemberCommand::ReadDuringFailover => availability::read_during_failover(&cluster, &shared).await,
+        MemberCommand::CreateUsers(count) => return disasters::create_users(count, &cluster, &shared).await,
         MemberCommand::SetFinalPolicy => operator::set_final_policy(&cluster, &shared).await,
         MemberCommand::SetLargePolicy { bytes, seed } => {
             return operator::set_large_policy(&cluster, machine, bytes, seed, &shared).await;
@@ -203,6 +211,16 @@ fn flatten_refusal<T, R: ToString, E: ToString>(answer: Result<Result<T, R>, E>)
     answer.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())
 }
 
+/// Whether the member has stopped itself as a copy, or because it was replaced; only a disaster allows that.
+fn is_abandoned(why: &raft::StartError, machine: u64, shared: &SimulationContext) -> bool {
+    let mut log = shared.recovery.borrow_mut();
+    let is_copy = matches!(why, raft::StartError::Integrity(why) if why.contains("old copy"));
+    let is_abandoned =
+        log.has_begun && (is_copy || matches!(why, raft::StartError::Forked(_) | raft::StartError::Superseded(_)));
+    log.stopped.extend(is_abandoned.then(|| (machine, why.to_string())));
+    is_abandoned
+}
+
 /// The process has ended and is not started again. The system closes what it held open: the simulation does that, by
 /// crashing the host.
 async fn process_ended<T>(machine: u64, shared: &SimulationContext) -> T {
@@ -229,6 +247,9 @@ async fn start_with_retries(machine: &Machine, world: &World, shared: &Simulatio
                         shared.history.borrow_mut().rolled_back(machine.number);
                     }
                     return Ok(server);
+                }
+                Err(StartError::Raft(error)) if is_abandoned(&error, machine.number, shared) => {
+                    return process_ended(machine.number, shared).await;
                 }
                 Err(StartError::Raft(raft::StartError::Outdated(..)))
                     if shared.leaving.borrow().contains(&machine.number) =>
@@ -299,6 +320,9 @@ fn how_to_start(machine: &Machine, shared: &SimulationContext) -> Option<MemberS
     let objects = shared.objects.borrow();
     if machine.number == 1 && !objects.empty_handed.contains(&1) {
         return Some(MemberStart::Found);
+    }
+    if shared.recovery.borrow().recovered.contains(&machine.number) {
+        return Some(MemberStart::Continue);
     }
     let (token, replaces) = objects.join_tokens.get(&machine.number).cloned()?;
     let addresses = (1..=5).filter(|other| *other != machine.number).map(|n| format!("hs{n}:{PEER_PORT}")).collect();

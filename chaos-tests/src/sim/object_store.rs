@@ -59,9 +59,18 @@ impl SimObjectStore {
         (inner.calm, inner.away) = (true, false);
     }
 
+    /// As somebody does who has the credentials of the bucket; none deletes the object.
+    pub fn tamper(&self, name: &str, bytes: Option<Vec<u8>>) {
+        let objects = &mut self.inner().objects;
+        match bytes {
+            Some(bytes) => objects.insert(name.into(), bytes),
+            None => objects.remove(name),
+        };
+    }
+
     /// Torn objects that are still there: their writer died before it could read them back.
     pub fn torn(&self) -> usize {
-        self.inner().torn.len()
+        self.inner().torn.iter().filter(|name| !name.ends_with("/head")).count()
     }
 
     /// A copy of all objects that answers at once, to look at from outside.

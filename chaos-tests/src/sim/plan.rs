@@ -8,6 +8,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    disasters::Disaster,
     host::derive_seed,
     maintenance::{self, MaintenanceTask},
     scripts::Script,
@@ -154,6 +155,14 @@ impl SimulationPlan {
     /// Whether the cluster has an object store for backups.
     pub fn backups(&self) -> bool {
         self.script.as_ref().map_or(self.seed % 4 == 1, |script| script.backups)
+    }
+
+    /// What ends a run with backups.
+    pub fn disaster(&self, members: usize) -> Option<Disaster> {
+        match &self.script {
+            Some(script) => script.disaster,
+            None => self.backups().then(|| Disaster::choose(derive_seed(self.seed, 12), members)),
+        }
     }
 
     /// Often enough that snapshots are built, sent and installed in every run; but for every other run with backups,

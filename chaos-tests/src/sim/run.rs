@@ -235,7 +235,10 @@ impl Simulation<'_> {
         self.run_partial_failures()?;
         self.calm()?;
         self.trial_restore()?;
-        self.examine(|law, sight| law.end(sight))
+        self.examine(|law, sight| law.end(sight))?;
+        // They hold for one history.
+        self.laws.clear();
+        self.run_disaster()
     }
 
     /// The first member founds, the others join, the operators create users, keys and registers.
@@ -511,7 +514,7 @@ impl Simulation<'_> {
         }
     }
 
-    fn states(&self) -> BTreeMap<u64, Arc<State>> {
+    pub fn states(&self) -> BTreeMap<u64, Arc<State>> {
         self.shared.up.borrow().iter().map(|(member, running)| (*member, running.cluster.latest())).collect()
     }
 

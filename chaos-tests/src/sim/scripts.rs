@@ -9,6 +9,7 @@ use raft::Quorum;
 
 use super::{
     SeedClass, SimulationPlan,
+    disasters::{Contact, Disaster, Procedure},
     edge::Direction::{Inbound, Outbound},
     maintenance::MaintenanceTask::{
         self, CommitLateSession, ReadDuringFailover, RotateCa, RotateSealingKey, ShutDownDevice,
@@ -143,6 +144,17 @@ pub fn all() -> Vec<Script> {
         Script::partial("copies", 3, &[(Follower, SecondProcess), (Follower, OldCopy)]),
         Script::partial("partial-failures-of-three", 3, &[(LEADER, Any); 2]),
         Script::partial("partial-failures-of-five", 5, &[(LEADER, Any); 2]),
+        Script::ending("copies-outvote", Disaster::Copies(2, Contact::Peers)),
+        Script::ending("copies-start-with-original", Disaster::Copies(2, Contact::PeersFromTheStart)),
+        Script::ending("copies-share-backups", Disaster::Copies(2, Contact::BackupsWithoutHead)),
+        Script::ending("all-members-are-copies", Disaster::Copies(3, Contact::Backups)),
+        Script::ending("recovered-beside-majority", Disaster::Replaced(Procedure::FollowPlan, Contact::OnePeer)),
+        Script::ending("restored-beside-majority", Disaster::Replaced(Procedure::Restore, Contact::Backups)),
+        Script::ending("old-members-return", Disaster::OldMembersReturn(Procedure::FollowPlan)),
+        Script::ending("longer-log-in-old-term", Disaster::LongerLogInOldTerm),
+        Script::ending("second-restore", Disaster::SecondRestore),
+        Script::ending("rehearsal", Disaster::Rehearsal),
+        Script::ending("forged-note", Disaster::ForgedNote),
     ]
 }
 
@@ -169,6 +181,8 @@ pub struct Script {
     pub quorums: Option<&'static [Quorum]>,
     /// No election may take place.
     pub keeps_leader: bool,
+    /// After everything else.
+    pub disaster: Option<Disaster>,
 }
 
 impl Script {
@@ -188,6 +202,7 @@ impl Script {
             pause_max: None,
             quorums: None,
             keeps_leader: false,
+            disaster: None,
         }
     }
 
@@ -205,6 +220,10 @@ impl Script {
 
     fn partial(name: &'static str, members: u64, failures: &[(FaultTarget, PartialFailure)]) -> Script {
         Script { backups: true, partial_failures: failures.into(), ..Script::across_clouds(name, members, 70, 0) }
+    }
+
+    fn ending(name: &'static str, disaster: Disaster) -> Script {
+        Script { backups: true, disaster: Some(disaster), ..Script::new(name, SeedClass::Trio, 0) }
     }
 
     fn once(mut self, at_ms: u64, whom: FaultTarget, fault: Fault) -> Script {

@@ -239,7 +239,7 @@ CLIENTS
     grep -q 'tailscale_client_tags was not applied' "$work/play.log" || fail "changed tags are ignored in silence"
 fi
 
-machines sh hs1 'hsraft recovery-key create --force 2>/dev/null | tee key.txt' >"$work/key.txt"
+machines sh hs1 'tee key.txt </root/hsraft-recovery-key.txt' >"$work/key.txt"
 machines sh hs1 'hsraft users list -o json' >"$work/users"
 # shellcheck disable=SC2016 # expanded on the machine
 machines sh hs1 'until hsraft snapshot verify --restore-dry-run --recovery-key-file key.txt >/dev/null 2>&1; do

@@ -4,121 +4,233 @@ use std::path::PathBuf;
 
 use api::problem::{Problem, exit};
 use cli::{
-    Output,
+    GlobalOptions, Output,
     table::{Table, span},
 };
-use raft::{
-    World,
-    backup::{ReplayStart, SurvivingMember},
-};
+use raft::{World, backup::SurvivingMember};
 use serde_json::{Value, json};
-use state_machine::{Timestamp, codes};
+use state_machine::{State, codes, counted, shell_word};
 
-use super::{Location, failed};
+use super::{
+    Location,
+    predecessors::{Archive, Archives},
+};
 
-/// How far the backups of the same cluster lead.
-pub struct BackupReach {
-    repository: String,
-    /// Everything in a backup was committed.
-    index: u64,
-    /// The time of the last command in it.
-    at: Timestamp,
-    /// Where it stops, when something is damaged or missing.
-    stopped: Option<String>,
+/// Of each source; the rest is counted.
+const LOST_CHANGES_SHOWN: usize = 50;
+
+/// What is left of a cluster.
+pub struct Comparison<'a> {
+    /// The directories that continue the original log.
+    originals: Vec<&'a SurvivingMember>,
+    /// Those that were started from an old copy, with the first index that only they have.
+    copies: Vec<(&'a SurvivingMember, u64)>,
+    /// The one whose log would have won an election.
+    best: &'a SurvivingMember,
+    archive: Option<&'a Archive>,
 }
 
-/// The data folder to continue with: the one whose log would have won an election.
-fn best<'a>(found: &[&'a SurvivingMember]) -> Option<&'a SurvivingMember> {
-    found.iter().copied().max_by_key(|left| (left.last.1, left.last.0))
+/// The first index of a log that was continued from an old copy, if the other directory shows that.
+fn fork_index(left: &SurvivingMember, other: &SurvivingMember) -> Option<u64> {
+    match left.committed.fork_from(&other.committed) {
+        Some(fork) => fork.is_copy.then_some(fork.index),
+        // The leader of that term must have had all that the other has committed.
+        None if left.last.1 >= other.term => Some(left.state.log_history().fork_from(&other.committed)?.index),
+        None => None,
+    }
 }
 
-/// What may be missing after going on with the best of `found`, in sentences.
-pub fn loss(found: &[&SurvivingMember], archived: Option<&BackupReach>) -> String {
-    let Some(best) = best(found) else { return String::new() };
-    let (last, term) = best.last;
-    let votes = found.iter().filter(|left| best.voters.contains(&left.member)).count();
-    let lost_voters = best.voters.len() - votes.min(best.voters.len());
-    let tail = match best.applied < last {
-        true => {
-            format!(
-                "; entries {} to {last} were not known to be committed on this member and are also kept",
-                best.applied + 1
-            )
+fn lost_changes(state: &State, from: u64) -> String {
+    let rows = state.audit_entries_from(from);
+    let lines = rows.iter().take(LOST_CHANGES_SHOWN).map(|row| format!("\n  {}", state.summarize(row)));
+    let more = rows.len().checked_sub(LOST_CHANGES_SHOWN).filter(|more| *more > 0);
+    lines.chain(more.map(|more| format!("\n  and {}", counted(more, "later change")))).collect()
+}
+
+impl<'a> Comparison<'a> {
+    /// None without a directory.
+    pub fn new(found: &[&'a SurvivingMember], archives: &'a Archives) -> Option<Comparison<'a>> {
+        let as_copy =
+            |left: &&'a SurvivingMember| Some((*left, found.iter().filter_map(|it| fork_index(left, it)).min()?));
+        let copies = Vec::from_iter(found.iter().filter_map(as_copy));
+        let originals = Vec::from_iter(found.iter().copied().filter(|left| as_copy(left).is_none()));
+        let best = originals.iter().copied().max_by_key(|left| (left.last.1, left.last.0))?;
+        Some(Comparison { originals, copies, best, archive: archives.current(&best.state) })
+    }
+
+    fn voters_here(&self) -> usize {
+        let members = self.originals.iter().map(|left| left.member).filter(|id| self.best.voters.contains(id));
+        members.collect::<std::collections::BTreeSet<_>>().len()
+    }
+
+    /// The backup and its first entry that the best directory lacks. All entries of a backup were committed.
+    fn only_in_backup(&self) -> Option<(&'a Archive, u64)> {
+        let (archive, best) = (self.archive?, self.best);
+        let after_end = archive.succeeds(&best.state).then(|| archive.end.state.revision().0 + 1);
+        Some((archive, best.first_missing_of(&archive.end).or(after_end)?))
+    }
+
+    /// The backup, unless the directory has all of it, or a copy has written it.
+    fn better_backup(&self) -> Option<&'a Archive> {
+        let (archive, _) = self.only_in_backup().filter(|_| self.best.left_out.is_empty())?;
+        let fork = self.best.committed.fork_from(&archive.end.state.log_history());
+        (archive.succeeds(&self.best.state) || fork.is_none_or(|fork| fork.is_copy)).then_some(archive)
+    }
+
+    /// What continuing with the best directory loses, in sentences.
+    pub fn loss(&self) -> String {
+        let (best, (last, term)) = (self.best, self.best.last);
+        let mut text = format!("kept: everything up to log index {last} (term {term})");
+        if best.applied < last {
+            let first = best.applied + 1;
+            text +=
+                &format!("; entries {first} to {last} were not known to be committed on this member and are also kept");
         }
-        false => String::new(),
-    };
-    let kept = format!("kept: everything up to log index {last} (term {term}){tail}");
-    if !best.left_out.is_empty() {
-        let (from, to) = (best.left_out.start(), best.left_out.end());
-        return format!(
-            "{kept}\nlost: entries {from} to {to}, and later ones that only other members have; they were acknowledged \
-             only if a member has applied entry {from}"
-        );
+        for (copy, from) in &self.copies {
+            text += &format!(
+                "\nlost: entries {from} to {} of {}, which was started from an old copy{}",
+                copy.last.0,
+                copy.name,
+                lost_changes(&copy.state, *from)
+            );
+        }
+        text += &format!("\n{}", self.risk());
+        if let Some(why) = self.archive.and_then(|archive| archive.end.stopped.as_ref()) {
+            text += &format!("\nthe backup ends there because {why}");
+        }
+        text
     }
-    if lost_voters < best.quorum() {
-        return format!(
-            "{kept}\nlost: no acknowledged write. {lost_voters} of {} voters are missing, fewer than the {} needed to \
-             acknowledge a write, so every acknowledged write is in one of these directories, and this one has the \
-             newest log",
-            best.voters.len(),
-            best.quorum()
-        );
+
+    fn risk(&self) -> String {
+        let (best, last) = (self.best, self.best.last.0);
+        if !best.left_out.is_empty() {
+            let (from, to) = (best.left_out.start(), best.left_out.end());
+            return format!(
+                "lost: entries {from} to {to}, and later ones that only other members have; they were acknowledged only \
+                 if a member has applied entry {from}"
+            );
+        }
+        if let Some((Archive { end, .. }, first)) = self.only_in_backup() {
+            let (index, at) = (end.state.revision().0, end.state.now());
+            let origin = match (end.state.cluster_id(), self.better_backup()) {
+                (id, _) if id != best.cluster_id => format!(" of cluster {id}, which has replaced this one"),
+                (_, Some(_)) => ". Restore the backup instead: hsraft snapshot restore".to_owned(),
+                (_, None) => ", where a member wrote them that was started from an old copy".to_owned(),
+            };
+            return format!(
+                "certainly lost if you continue with this directory: entries {first} to {index} ({} of them), which are \
+                 in the backup{origin}. Possibly also lost: writes acknowledged after log index {index} ({at}){}",
+                index + 1 - first,
+                lost_changes(&end.state, first)
+            );
+        }
+        let missing = best.voters.len() - self.voters_here();
+        match self.archive {
+            _ if missing < best.quorum() => format!(
+                "lost: no acknowledged write. {missing} of {} voters are missing, fewer than the {} needed to acknowledge \
+                 a write, so every acknowledged write is in one of these directories, and this one has the newest log",
+                best.voters.len(),
+                best.quorum()
+            ),
+            Some(Archive { end, .. }) => format!(
+                "possibly lost: only writes acknowledged after log index {last} (last change here {}) without any of \
+                 these members. The backup ends at {} ({}) and contains nothing newer",
+                best.state.now(),
+                end.state.revision(),
+                end.state.now()
+            ),
+            None => format!(
+                "possibly lost: writes that the other {missing} voters acknowledged after log index {last} (last change \
+                 here {}) without these members; to find out how many, add more data directories (--survivor) or the \
+                 backups (--backup)",
+                best.state.now()
+            ),
+        }
     }
-    let risk = match archived {
-        Some(archive) if archive.index > last => format!(
-            "certainly lost if you continue with this directory: entries {} to {} ({} of them), which are in the \
-             backup. Restore the backup instead: hsraft snapshot restore. Possibly also lost: writes acknowledged \
-             after log index {} ({})",
-            last + 1,
-            archive.index,
-            archive.index - last,
-            archive.index,
-            archive.at
-        ),
-        Some(archive) => format!(
-            "possibly lost: only writes acknowledged after log index {last} (last change here {}) without any of these \
-             members. The backup ends at {} ({}) and contains nothing newer",
-            best.state.now(),
-            archive.index,
-            archive.at
-        ),
-        None => format!(
-            "possibly lost: writes that the other {lost_voters} voters acknowledged after log index {last} (last \
-             change here {}) without these members; to find out how many, add more data directories (--survivor) or \
-             the backups (--backup)",
-            best.state.now()
-        ),
-    };
-    let damage = archived.and_then(|archive| archive.stopped.as_ref());
-    let damage = damage.map_or_else(String::new, |why| format!("\nthe backup ends there because {why}"));
-    format!("{kept}\n{risk}{damage}")
+
+    /// What restoring the backup loses: acknowledged writes that only a directory has.
+    fn loss_of_restore(&self, archive: &Archive) -> String {
+        let archived = archive.end.state.log_history();
+        let directories = self.originals.iter().chain(self.copies.iter().map(|(copy, _)| copy));
+        let lines = directories.filter_map(|left| {
+            let from = left.committed.first_missing_in(&archived)?;
+            let changes = lost_changes(&left.state, from);
+            Some(format!("\nlost by the restore: entries {from} to {} of {}{changes}", left.last.0, left.name))
+        });
+        lines.collect()
+    }
+
+    /// The only thing to do next, by its name in the JSON output, and the advice. `flags`: for `recover`.
+    fn recommendation(&self, flags: &str) -> (&'static str, String) {
+        let (best, here) = (self.best, self.voters_here());
+        let folder = shell_word(&best.folder.to_string_lossy()).to_string();
+        if let Some(archive) = self.better_backup() {
+            let unless = match archive.succeeds(&best.state) {
+                true => format!(
+                    "if cluster {} still runs, set the data aside and join it; otherwise ",
+                    archive.end.head.cluster_id
+                ),
+                false => String::new(),
+            };
+            let advice = format!(
+                "{unless}restore the backup: it has acknowledged writes that {} lacks\n{}{}\n\nwrite the recovery key \
+                 to key.txt, then run:\n\n  hsraft data set-aside --data-dir {folder}\n  hsraft snapshot restore {} \
+                 --data-dir {folder} --name {} --recovery-key-file key.txt",
+                best.name,
+                self.risk(),
+                self.loss_of_restore(archive),
+                shell_word(&archive.repository.name()),
+                best.name
+            );
+            return ("restore", advice);
+        }
+        if here >= best.quorum() {
+            let lost = if self.copies.is_empty() { "nothing is lost" } else { "only what the copies wrote is lost" };
+            let advice = format!(
+                "{here} of {} voters are here: that is a majority, and {lost}. Do not force a new cluster; start these \
+                 members on hosts that can reach each other.",
+                best.voters.len()
+            );
+            return ("start", advice);
+        }
+        let applied = self.originals.iter().map(|left| left.applied);
+        let certain = applied.chain(self.archive.map(|archive| archive.end.state.revision().0)).max();
+        let advice = format!(
+            "continue with {} ({})\n{}\ncertainly committed: up to {}\n\n  hsraft recover --force-new-cluster \
+             --data-dir {folder}{flags} --expect-last-log {} --acknowledge-data-loss",
+            best.name,
+            best.folder.display(),
+            self.loss(),
+            certain.unwrap_or_default(),
+            best.last.0
+        );
+        ("recover", advice)
+    }
 }
 
-async fn look_at_backups(
-    target: &str,
-    cluster: &str,
+/// The backups of this tailnet: in the named location, or else in the configured one, if there is any.
+pub async fn read_archives(
+    named: Option<&str>,
+    state: &State,
+    global: &GlobalOptions,
     output: &Output,
     world: &World,
-) -> Result<Option<BackupReach>, Problem> {
-    let mut best: Option<BackupReach> = None;
-    for repository in Location::named(target, world)?.require_repositories(world).await? {
-        match raft::backup::replay(&repository, None, ReplayStart::Newest).await {
-            Ok(done) if done.head.cluster_id == cluster => {
-                let index = done.state.revision().0;
-                if best.as_ref().is_none_or(|best| best.index < index) {
-                    best = Some(BackupReach {
-                        repository: repository.name(),
-                        index,
-                        at: done.state.now(),
-                        stopped: done.stopped,
-                    });
-                }
-            }
-            Ok(_) => output.notice(&format!("{} belongs to another cluster", repository.name())),
-            Err(error) => output.notice(&failed(error).to_string()),
-        }
+) -> Result<Archives, Problem> {
+    let location = match Location::named_or_configured(named, global, world) {
+        Ok(location) => location,
+        Err(problem) => return named.map_or(Ok(Archives::default()), |_| Err(problem)),
+    };
+    if named.is_some() {
+        location.require_repositories(world).await?;
     }
-    Ok(best)
+    let archives = Archives::read(&location, state, world).await;
+    match &archives.problem {
+        Some(problem) => output.notice(&problem.to_string()),
+        None if archives.list.is_empty() => output.notice(&format!("{} has no backups of this cluster", location.name)),
+        None => {}
+    }
+    archives.list.iter().for_each(|archive| output.warn(archive.end.other_history.as_slice()));
+    Ok(archives)
 }
 
 /// `recover plan`.
@@ -126,6 +238,7 @@ pub async fn plan(
     folders: &[PathBuf],
     backup: Option<&str>,
     before: Option<u64>,
+    global: &GlobalOptions,
     output: &Output,
     world: &World,
 ) -> Result<i32, Problem> {
@@ -137,58 +250,33 @@ pub async fn plan(
         }
     }
     let found: Vec<&SurvivingMember> = found.iter().collect();
-    let Some(best) = best(&found) else {
-        return Err(Problem::of(
-            &codes::RECOVER_FOLDERS,
-            "none of the directories can be used; restore a backup: hsraft snapshot restore",
-        ));
+    let unusable = || {
+        let text = "none of the directories can be used; restore a backup: hsraft snapshot restore";
+        Problem::of(&codes::RECOVER_FOLDERS, text)
     };
-    if found.iter().any(|left| left.cluster_id != best.cluster_id) {
+    let first = found.first().ok_or_else(unusable)?;
+    if found.iter().any(|left| left.cluster_id != first.cluster_id) {
         return Err(Problem::of(&codes::RECOVER_FOLDERS, "the directories belong to different clusters"));
     }
-    let archived = match backup {
-        Some(target) => look_at_backups(target, &best.cluster_id, output, world).await?,
-        None => None,
-    };
+    let archives = read_archives(backup, &first.state, global, output, world).await?;
+    let comparison = Comparison::new(&found, &archives).ok_or_else(unusable)?;
     let mut text = table(&found, world);
-    if let Some(archive) = &archived {
-        text += &format!(
-            "\nbackup {}: up to log index {}, last change {}\n",
-            archive.repository, archive.index, archive.at
-        );
+    if let Some(Archive { repository, end }) = comparison.archive {
+        let (name, index, at) = (repository.name(), end.state.revision(), end.state.now());
+        text += &format!("\nbackup {name}: up to log index {index}, last change {at}\n");
     }
-    let (here, of) = (found.iter().filter(|left| best.voters.contains(&left.member)).count(), best.voters.len());
-    let certain = found.iter().map(|left| left.applied).chain(archived.iter().map(|archive| archive.index)).max();
-    let loss = loss(&found, archived.as_ref());
-    if here >= best.quorum() {
-        text += &format!(
-            "\n{here} of {of} voters are here: that is a majority, and nothing is lost. Do not force a new cluster; \
-             start these members on hosts that can reach each other.\n"
-        );
-    } else {
-        text += &format!(
-            "\ncontinue with {} ({})\n{loss}\ncertainly committed: up to {}\n\n  hsraft recover --force-new-cluster \
-             --data-dir {}{} --expect-last-log {} --acknowledge-data-loss\n",
-            best.name,
-            best.folder.display(),
-            certain.unwrap_or_default(),
-            best.folder.display(),
-            before.map(|index| format!(" --before {index}")).unwrap_or_default(),
-            best.last.0
-        );
-    }
-    let facts: Vec<Value> = found
-        .iter()
-        .map(|left| {
-            json!({
-                "member": left.name, "id": left.member.0, "folder": left.folder, "last_log": left.last.0,
-                "term": left.last.1, "applied": left.applied, "best": left.member == best.member,
-                "backup_index": archived.as_ref().map(|archive| archive.index),
-                "loss": if here >= best.quorum() { "nothing" } else { loss.as_str() },
-            })
+    let flags = [backup.map(|it| format!(" --backup {}", shell_word(it))), before.map(|it| format!(" --before {it}"))];
+    let (action, advice) = comparison.recommendation(&flags.into_iter().flatten().collect::<String>());
+    let loss = if action == "start" && comparison.copies.is_empty() { "nothing".to_owned() } else { comparison.loss() };
+    let facts = Vec::<Value>::from_iter(found.iter().map(|left| {
+        json!({
+            "member": left.name, "id": left.member.0, "folder": left.folder, "last_log": left.last.0,
+            "term": left.last.1, "applied": left.applied, "best": left.folder == comparison.best.folder,
+            "backup_index": comparison.archive.map(|archive| archive.end.state.revision().0),
+            "loss": loss, "recommended": action,
         })
-        .collect();
-    output.show_native(&facts, || text)?;
+    }));
+    output.show_native(&facts, || format!("{text}\n{advice}\n"))?;
     Ok(exit::OK)
 }
 

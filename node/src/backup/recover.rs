@@ -8,7 +8,7 @@ use cli::{
     GlobalOptions, Output,
     backup::{RecoverArgs, RecoverCommand},
 };
-use raft::World;
+use raft::{World, backup::Predecessors};
 use state_machine::codes;
 
 use super::{failed, plan, users_and_nodes};
@@ -22,7 +22,7 @@ pub async fn recover(
     world: &World,
 ) -> Result<i32, Problem> {
     if let Some(RecoverCommand::Plan { survivor, backup, before }) = args.word {
-        return plan::plan(&survivor, backup.as_deref(), before, output, world).await;
+        return plan::plan(&survivor, backup.as_deref(), before, global, output, world).await;
     }
     let (true, Some(folder)) = (args.force_new_cluster, args.data_dir) else {
         return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, "start with: hsraft recover plan --survivor DIR"));
@@ -46,7 +46,7 @@ pub async fn recover(
         );
         return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, text));
     }
-    if !args.offline_peers_confirmed {
+    if !args.offline_peers_confirmed && !args.rehearsal {
         let answering = left.who_answers(world).await;
         if answering.len() + 1 >= left.quorum() && left.voters.len() > 1 {
             let names: Vec<String> = answering.into_iter().map(|(_, name)| name).collect();
@@ -60,21 +60,27 @@ pub async fn recover(
             return Err(Problem::of(&codes::RECOVER_NOT_NEEDED, text));
         }
     }
+    let archives = plan::read_archives(args.backup.as_deref(), &left.state, global, output, world).await?;
+    let loss = plan::Comparison::new(&[&left], &archives).expect("there is a directory").loss();
     if !args.acknowledge_data_loss {
-        let loss = plan::loss(&[&left], None);
         let text = format!("{loss}\nto accept this loss, pass --acknowledge-data-loss");
         return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, text));
     }
-    output.notice(&plan::loss(&[&left], None));
+    output.notice(&loss);
+    let replaces = match args.rehearsal {
+        true => Predecessors::rehearsal(),
+        false => archives.predecessors(&left.state, left.tailnet_key().as_ref(), output).await,
+    };
     let advice = match &left.learned_address {
         Some((_, address)) => format!("the member keeps its public address {address}; if that has changed"),
         None => "behind NAT".to_owned(),
     };
-    let settled = raft::backup::recover(left, world).await.map_err(failed)?;
+    let settled = raft::backup::recover(left, replaces, world).await.map_err(failed)?;
+    archives.leave_note(settled.note.as_deref(), output).await;
     data::give_to_owner(&folder, world)?;
     output.done(&format!(
-        "new cluster {}, member {}, {}, same Noise key; the old data is now in {}\nnever start a \
-         member of the old cluster again; next: {}, then hsraft token create for each new member\n{advice}, \
+        "new cluster {}, member {}, {}, same Noise key; the old data is now in {}\nset \
+         aside the data of the other old members; next: {}, then hsraft token create for each new member\n{advice}, \
          first set cluster.peer_advertise_addr to the public address and port of this host",
         settled.cluster_id,
         settled.member,

@@ -3,27 +3,40 @@
 use std::{cmp::Reverse, collections::BTreeSet, path::Path};
 
 use api::{cluster::ClockStatus, files, problem::Problem, systemd};
-use cli::{Output, backup::KeyArgs};
+use cli::{
+    Output,
+    backup::{KeyArgs, RevocationKind},
+};
 use raft::{
     World,
-    backup::{BackupObject, RecoveryKey, ReplayResult, ReplayStart, RestoredState, SealingKey},
+    backup::{
+        BackupObject, Predecessors, RecoveryKey, ReplayResult, ReplayStart, RestoredState, SealingKey, TailnetKey,
+    },
 };
 use state_machine::{State, Timestamp, codes};
 
-use super::{Location, failed, read_file, users_and_nodes};
+use super::{
+    Location, failed,
+    predecessors::{self, Archive, Archives},
+    read_file, users_and_nodes,
+};
 use crate::data;
 
-/// The flags that decide the time of the restored state.
-pub struct RestoreTime {
+/// The flags that decide what is restored, and what becomes of the old cluster.
+pub struct RestoreOptions {
     pub at: Option<Timestamp>,
     pub reset_clock: bool,
-    pub keep_revocations: Vec<cli::backup::RevocationKind>,
+    pub keep_revocations: Vec<RevocationKind>,
+    pub rehearsal: bool,
+    pub offline_peers_confirmed: bool,
+    /// Where the continuous backups are, if a single file is restored.
+    pub configured: Option<Location>,
 }
 
 /// `snapshot restore`.
 pub async fn restore(
     location: &Location,
-    RestoreTime { at, reset_clock, keep_revocations }: RestoreTime,
+    options: RestoreOptions,
     data_dir: &Path,
     name: &str,
     key: &KeyArgs,
@@ -36,35 +49,51 @@ pub async fn restore(
     }
     // Before the backups are read, which can take minutes.
     raft::data_dir::require_no_member(&*world.disk, data_dir).map_err(data::problem)?;
-    let found = read_backups(location, at, output, world).await?;
+    let (found, mut archives) = read_backups(location, options.at, output, world).await?;
     let now = Timestamp(world.clock.now_ms());
-    let (Backup { mut state, term, source }, sealing) =
+    let (Backup { mut state, term, source, .. }, sealing) =
         found.open_newest(&location.name, &RestoreKey::read(key, world)?, now, output)?;
+    let is_file = Path::new(&location.name).is_file();
+    match (is_file, &options.configured) {
+        (true, Some(configured)) => archives = Archives::read(configured, &state, world).await,
+        (false, _) if options.at.is_some() => archives = Archives::read(location, &state, world).await,
+        _ => archives.keep_tailnet_of(&state),
+    }
+    let replaces = predecessors_of(&state, &sealing, &archives, &options, output, world).await?;
+    let (upto, changed_at, kept) = (state.revision(), state.now(), state.log_history());
     if state.is_ahead_of(now) {
         output.notice(&cli::clock::page(&ClockStatus::of(&state, now)));
-        if reset_clock {
+        if options.reset_clock {
             state = state.with_clock_reset(now).0;
             output.notice("clients still have the wrong time; once they have reconnected, restart the member");
         } else {
             output.notice("if this host's clock is right, start the member and run: hsraft clock reset");
         }
     }
-    let revocations = match at {
-        Some(_) => super::revocations::choose(location, &state, &keep_revocations, output, world).await?,
-        None => {
+    let (state, revocations) = match latest_state(&state, &archives, location) {
+        Ok(latest) if is_file || options.at.is_some() => {
+            super::revocations::choose(state, latest, &options.keep_revocations, now, output)?
+        }
+        Err(problem) if options.keep_revocations.iter().any(|kind| *kind != RevocationKind::None) => {
+            return Err(problem);
+        }
+        latest => {
             // The end of continuous backups is only seconds old; a file may be from any time.
-            if state.is_lock_allowed() || Path::new(&location.name).is_file() {
+            let is_earlier = is_file || options.at.is_some();
+            if state.is_lock_allowed() || is_earlier {
                 output.warn(super::lock::warning(&state, None).as_slice());
             }
-            Vec::new()
+            if let Some(problem) = latest.err().filter(|_| is_earlier) {
+                output.notice(&format!("later changes and revocations cannot be listed: {problem}"));
+            }
+            (state, Vec::new())
         }
     };
-    let (upto, changed_at) = (state.revision(), state.now());
     let next = systemd::start_restored(&state.settings().server_url);
+    let restored = RestoredState { state, revocations, replaces, kept };
     let settled =
-        raft::backup::restore_folder(data_dir, name, RestoredState { state, revocations }, term, &sealing, world)
-            .await
-            .map_err(failed)?;
+        raft::backup::restore_folder(data_dir, name, restored, term, &sealing, world).await.map_err(failed)?;
+    archives.leave_note(settled.note.as_deref(), output).await;
     data::give_to_owner(data_dir, world)?;
     output.notice(
         "the sealing and recovery keys are those of the backup; once the member runs, replace them: \
@@ -83,14 +112,46 @@ pub async fn restore(
     ))
 }
 
-/// The state of a file, or that of each repository in a folder or bucket.
+/// Asks them whether they still run, unless this is a rehearsal.
+async fn predecessors_of(
+    state: &State,
+    sealing: &SealingKey,
+    archives: &Archives,
+    options: &RestoreOptions,
+    output: &Output,
+    world: &World,
+) -> Result<Predecessors, Problem> {
+    let Some(key) = TailnetKey::of(state, sealing).filter(|_| !options.rehearsal) else {
+        return Ok(Predecessors { is_rehearsal: options.rehearsal, ..Predecessors::default() });
+    };
+    let mut replaces = archives.predecessors(state, Some(&key), output).await;
+    let states = Vec::from_iter([state].into_iter().chain(archives.list.iter().map(|it| &it.end.state)));
+    predecessors::require_stopped(&states, &key, &mut replaces, options.offline_peers_confirmed, output, world).await?;
+    Ok(replaces)
+}
+
+/// The end of the tailnet's backups, if that is no older than the restored state.
+fn latest_state<'a>(state: &State, archives: &'a Archives, location: &Location) -> Result<&'a State, Problem> {
+    match archives.current(state).filter(|it| it.succeeds(state) || it.end.state.revision() >= state.revision()) {
+        Some(Archive { end: ReplayResult { stopped: Some(why), .. }, .. }) => {
+            Err(Problem::of(&codes::BACKUP_DAMAGED, why.clone()))
+        }
+        Some(archive) => Ok(&archive.end.state),
+        None => Err(archives
+            .problem
+            .clone()
+            .unwrap_or_else(|| Problem::of(&codes::BACKUP_UNFIT, format!("{} has no later state", location.name)))),
+    }
+}
+
+/// The state of a file, or that of each repository in a folder or bucket. The archives end at `at` too.
 async fn read_backups(
     location: &Location,
     at: Option<Timestamp>,
     output: &Output,
     world: &World,
-) -> Result<RestorableStates, Problem> {
-    let mut found = RestorableStates::default();
+) -> Result<(RestorableStates, Archives), Problem> {
+    let (mut found, mut archives) = (RestorableStates::default(), Archives::default());
     let file = Path::new(&location.name);
     if file.is_file() {
         let full = read_file(file, world)?;
@@ -103,8 +164,8 @@ async fn read_backups(
             );
             return Err(Problem::of(&codes::BACKUP_UNFIT, text));
         }
-        found.add(location.name.clone(), full.state, full.head.term);
-        return Ok(found);
+        found.add(location.name.clone(), full.state, full.head.term, full.head.replaces);
+        return Ok((found, archives));
     }
     // The time of the newest file among the repositories that were read, and among those that failed.
     let (mut newest_read, mut newest_failed) = (None, None);
@@ -124,7 +185,9 @@ async fn read_backups(
                 if let Some(why) = &done.stopped {
                     output.notice(&format!("{}: {why}", repository.name()));
                 }
-                found.add(repository.name(), done.state, done.term);
+                output.warn(done.other_history.as_slice());
+                found.add(repository.name(), done.state.clone(), done.term, done.head.replaces.clone());
+                archives.list.push(Archive { repository, end: done });
                 newest_read = newest_read.max(newest);
                 continue;
             }
@@ -148,7 +211,7 @@ async fn read_backups(
             );
             Err(Problem::of(problem.code(), text).exiting(problem.exit))
         }
-        _ => Ok(found),
+        _ => Ok((found, archives)),
     }
 }
 
@@ -211,6 +274,7 @@ pub struct Backup {
     pub state: State,
     pub term: u64,
     source: String,
+    replaces: Vec<String>,
 }
 
 /// What can be restored from one location; it may hold backups of several clusters.
@@ -218,8 +282,8 @@ pub struct Backup {
 pub struct RestorableStates(Vec<Backup>);
 
 impl RestorableStates {
-    pub fn add(&mut self, source: String, state: State, term: u64) {
-        self.0.push(Backup { state, term, source });
+    pub fn add(&mut self, source: String, state: State, term: u64, replaces: Vec<String>) {
+        self.0.push(Backup { state, term, source, replaces });
     }
 
     /// The newest backup and its sealing key; other clusters are listed with the commands that restore them.
@@ -232,16 +296,23 @@ impl RestorableStates {
         now: Timestamp,
         output: &Output,
     ) -> Result<(Backup, SealingKey), Problem> {
-        // Of two clusters the one that changed last; within a cluster the backup with the highest revision.
+        // A successor, because its ancestor may have gone on for a while before it stopped.
+        // Of two others the one that changed last; within a cluster the backup with the highest revision.
         // A date in the future says nothing. A restored cluster continues the revisions of the one before.
         let has_dates = !self.0.iter().any(|backup| backup.state.is_ahead_of(now));
-        self.0.sort_by_key(|backup| Reverse((has_dates.then(|| backup.state.now()), backup.state.revision())));
+        let is_replaced =
+            |old: &&Backup| self.0.iter().any(|it| raft::backup::succeeds(&it.state, &it.replaces, &old.state));
+        let replaced = BTreeSet::from_iter(self.0.iter().filter(is_replaced).map(|it| it.source.clone()));
+        self.0.sort_by_key(|Backup { state, source, .. }| {
+            (replaced.contains(source), Reverse((has_dates.then(|| state.now()), state.revision())))
+        });
         let newest = self.0.first().ok_or_else(|| Problem::of(&codes::BACKUP_NONE, "nothing to restore"))?;
         let count = self.0.iter().map(|backup| backup.state.cluster_id()).collect::<BTreeSet<_>>().len();
         if count > 1 {
             output.notice(&format!("backups of {count} clusters in {location}; using the newest:"));
             for Backup { state, source, .. } in &self.0 {
                 let (at, size) = (state.now(), users_and_nodes(state.users().len(), state.nodes().len()));
+                let size = if replaced.contains(source) { format!("{size}, replaced") } else { size };
                 output.notice(&match state.cluster_id() == newest.state.cluster_id() {
                     true => format!("* {at}  {source}  {size}"),
                     false => format!("  {at}  {source}  {size}   hsraft snapshot restore {source} …"),
@@ -300,7 +371,7 @@ mod tests {
         let (location, key) = (Location::named(target, &world).unwrap(), SealingKey::new(&world.entropy));
         let key = RestoreKey::Sealing(key, String::new());
         let newest = async || {
-            let found = read_backups(&location, None, &output, &world).await.unwrap();
+            let (found, _) = read_backups(&location, None, &output, &world).await.unwrap();
             found.open_newest(target, &key, Timestamp(u64::MAX), &output).unwrap().0
         };
         let Backup { state, .. } = newest().await;

@@ -1,83 +1,79 @@
-//! A restore to an earlier time lists the revocations that it would undo, and offers to keep them.
+//! A restore of an earlier state lists all that it undoes, and offers to keep the revocations.
 
-use std::{io::IsTerminal, path::Path};
+use std::{collections::BTreeSet, io::IsTerminal};
 
 use api::problem::Problem;
-use cli::{Output, backup::RevocationKind};
-use raft::backup::{ReplayResult, ReplayStart};
-use state_machine::{Command, ObjectKind, State, codes, counted};
-use world::World;
+use cli::{Output, backup::RevocationKind as Flag};
+use state_machine::{Command, RevocationKind, State, Timestamp, codes, counted};
 
-use super::{failed, location::Location};
-
-/// Each is chosen by itself, because the restore may be meant to undo the deletion of nodes, for example.
-const KINDS: [(RevocationKind, ObjectKind); 5] = [
-    (RevocationKind::ApiKeys, ObjectKind::ApiKey),
-    (RevocationKind::PreAuthKeys, ObjectKind::PreAuthKey),
-    (RevocationKind::Users, ObjectKind::User),
-    (RevocationKind::Nodes, ObjectKind::Node),
-    (RevocationKind::Webhooks, ObjectKind::Webhook),
-];
-
-/// The commands to apply to the restored state.
-pub async fn choose(
-    location: &Location,
-    state: &State,
-    kept: &[RevocationKind],
-    output: &Output,
-    world: &World,
-) -> Result<Vec<Command>, Problem> {
-    let latest = latest_state(location, state, world).await;
-    output.warn(super::lock::warning(state, latest.as_ref().ok()).as_slice());
-    let latest = match latest {
-        Ok(latest) => latest,
-        Err(problem) if kept.iter().any(|kind| *kind != RevocationKind::None) => return Err(problem),
-        Err(problem) => {
-            output.notice(&format!("later revocations cannot be listed: {problem}"));
-            return Ok(Vec::new());
-        }
-    };
-    let (all, mut commands) = (state.revocations_in(&latest), Vec::new());
-    for (kind, what) in KINDS {
-        let found = Vec::from_iter(all.iter().filter(|revocation| revocation.what == what));
-        if found.is_empty() {
-            continue;
-        }
-        output.notice(&format!("{} of {what}s after that time:", counted(found.len(), "revocation")));
-        for revocation in &found {
-            let limit =
-                if revocation.command.is_none() { "; the backup's feature level cannot repeat this" } else { "" };
-            output.notice(&format!("  {}{limit}", revocation.text));
-        }
-        let is_kept = match kept {
-            [] => std::io::stdin().is_terminal() && output.ask("Repeat these revocations?"),
-            kept => kept.contains(&kind) || kept.contains(&RevocationKind::All),
-        };
-        commands.extend(found.into_iter().filter(|_| is_kept).filter_map(|revocation| revocation.command.clone()));
+fn flag_of(kind: RevocationKind) -> Flag {
+    match kind {
+        RevocationKind::Policy => Flag::Policy,
+        RevocationKind::Settings => Flag::Settings,
+        RevocationKind::ApiKeys => Flag::ApiKeys,
+        RevocationKind::PreAuthKeys => Flag::PreAuthKeys,
+        RevocationKind::Users => Flag::Users,
+        RevocationKind::Nodes => Flag::Nodes,
+        RevocationKind::Services => Flag::Services,
+        RevocationKind::Webhooks => Flag::Webhooks,
+        RevocationKind::RelayHosts => Flag::RelayHosts,
     }
-    if commands.len() < all.len() {
-        let undone = counted(all.len() - commands.len(), "revocation");
-        output.notice(&format!("the restore undoes {undone}; to prevent that, restore with --keep-revocations all"));
-    }
-    if state.policy().map(|version| &version.text) != latest.policy().map(|version| &version.text) {
-        output.notice("the policy was changed after that time, and the restored one may allow more");
-    }
-    Ok(commands)
 }
 
-/// The end of the restored cluster's backups.
-async fn latest_state(location: &Location, restored: &State, world: &World) -> Result<State, Problem> {
-    let mut problem = Problem::of(&codes::BACKUP_UNFIT, format!("{} has no later state", location.name));
-    if Path::new(&location.name).is_file() {
-        return Err(problem);
+/// The state to restore, and the commands to apply to it. `latest`: the last state of the tailnet.
+pub fn choose(
+    mut state: State,
+    latest: &State,
+    flags: &[Flag],
+    now: Timestamp,
+    output: &Output,
+) -> Result<(State, Vec<Command>), Problem> {
+    output.warn(super::lock::warning(&state, Some(latest)).as_slice());
+    let changes = state.changes_in(latest);
+    if !changes.is_empty() {
+        output.notice(&format!(
+            "the restored state lacks {} made up to {}:",
+            counted(changes.len(), "change"),
+            latest.now()
+        ));
+        changes.iter().for_each(|change| output.notice(&format!("  {change}")));
     }
-    for repository in location.require_repositories(world).await? {
-        match raft::backup::replay(&repository, None, ReplayStart::Newest).await {
-            Ok(done) if done.state.cluster_id() != restored.cluster_id() => {}
-            Ok(ReplayResult { stopped: Some(why), .. }) => problem = Problem::of(&codes::BACKUP_DAMAGED, why),
-            Ok(done) => return Ok(done.state),
-            Err(error) => problem = failed(error),
+    state.avoid_reuse_from(latest);
+
+    let is_named = |kind| flags.contains(&flag_of(kind)) || flags.contains(&Flag::All);
+    let (found, mut confirmed, mut undone) = (state.revocations_in(latest), BTreeSet::new(), 0);
+    for of_kind in found.chunk_by(|one, other| one.kind == other.kind) {
+        let kind = of_kind[0].kind;
+        output.notice(&format!("{} after that time:", counted(of_kind.len(), &format!("{} revocation", kind.noun()))));
+        of_kind.iter().for_each(|revocation| output.notice(&format!("  {}", revocation.text)));
+        match flags {
+            [] if std::io::stdin().is_terminal() && output.ask("Repeat these revocations?") => {
+                _ = confirmed.insert(kind)
+            }
+            _ if is_named(kind) => {}
+            _ => undone += of_kind.len(),
         }
     }
-    Err(problem)
+    if undone > 0 {
+        let undone = counted(undone, "revocation");
+        output.notice(&format!("the restore undoes {undone}; to prevent that, restore with --keep-revocations all"));
+    }
+    let kept = state.keep_revocations(latest, |kind| is_named(kind) || confirmed.contains(&kind), now);
+    match kept.failed.as_slice() {
+        [] => Ok((kept.state, kept.commands)),
+        failed if state.feature_level() < latest.feature_level() => {
+            let warning =
+                |it: &state_machine::Revocation| format!("the backup's feature level cannot repeat this: {}", it.text);
+            output.warn(&Vec::from_iter(failed.iter().map(warning)));
+            Ok((kept.state, kept.commands))
+        }
+        [first, ..] => {
+            let text = format!(
+                "this revocation cannot be repeated: {}; nothing was changed; choose another time, or name the other \
+                 kinds in --keep-revocations",
+                first.text
+            );
+            Err(Problem::of(&codes::BACKUP_UNFIT, text))
+        }
+    }
 }

@@ -60,6 +60,9 @@ pub async fn init(args: &InitArgs, global: &GlobalOptions, world: &World) -> Res
     config.options = public_address::learn_from_dns(config.options, world).await;
     let given = check(args, &config, world).await?;
     let folder = config.options.data_dir.clone();
+    if !raft::has_identity(&*world.disk, &folder) {
+        warn_if_url_answers(&config.options.settings.server_url).await;
+    }
     // What lay there before is nobody's to take back.
     let was_untouched = raft::data_dir::is_untouched(&*world.disk, &folder).unwrap_or(false);
     let founded = create_cluster(&place, &text, &config, given.as_ref(), world).await;
@@ -75,6 +78,25 @@ pub async fn init(args: &InitArgs, global: &GlobalOptions, world: &World) -> Res
     founded
 }
 
+/// Clients that reach a second cluster under the same name stay offline.
+async fn warn_if_url_answers(url: &str) {
+    if crate::url_probe::noise_key_at(url).await.is_some() {
+        cli::Output::default().warn(&[format!(
+            "a control server already answers at {url}, and its clients cannot use the new cluster; keep this host out \
+             of that name's DNS records while they need it; to add this host to that cluster instead, stop the \
+             member, run hsraft data set-aside, then hsraft join"
+        )]);
+    }
+}
+
+fn print_recovery_key(key: Option<&str>) {
+    let Some(key) = key else { return };
+    print_notice(&format!(
+        "Recovery key, shown only once: {key}\nBackups cannot be restored without it. Store it apart from the members, \
+         then run: hsraft recovery-key confirm hsrk1-…"
+    ));
+}
+
 async fn create_cluster(
     place: &SetupTarget,
     text: &str,
@@ -85,6 +107,9 @@ async fn create_cluster(
     check_machine(&config.options, world).await?;
     place.write(text, world).await?;
     let founded = prepare(&config.options, world).await?;
+    let key = raft::prepare_recovery_key(&node::raft_options(&config.options, None, world), world);
+    // Now, because an init that is interrupted after the first start cannot show it again.
+    print_recovery_key(key.map_err(|error| problem(&error))?.as_deref().map(String::as_str));
     print_url_hints(&config.options);
     match &place.service {
         Some(service) => {

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{members::json, *};
 
-const LOGIN: &str = "hskey-authreq-aaaaaaaaaaaaaaaaaaaaaaaa";
+pub(super) const LOGIN: &str = "hskey-authreq-aaaaaaaaaaaaaaaaaaaaaaaa";
 
 pub(super) async fn run(member: &Process, line: &str) -> String {
     member.word(&line.split(' ').collect::<Vec<_>>()).await.unwrap_or_else(|error| panic!("{line}: {error}"))

@@ -119,7 +119,7 @@ async fn a_member_says_why_its_client_port_is_closed() {
     }
 }
 
-async fn ended(process: &mut Process) -> Option<i32> {
+pub(super) async fn ended(process: &mut Process) -> Option<i32> {
     tokio::time::timeout(TIMEOUT, process.child.wait()).await.unwrap().unwrap().code()
 }
 

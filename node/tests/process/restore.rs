@@ -65,7 +65,8 @@ async fn revocations_are_listed_and_kept_on_request_and_an_export_reports_the_fo
         [("", 200, false), ("--keep-revocations api-keys", 401, false), ("--keep-revocations all", 401, true)]
     {
         let folder = tempfile::tempdir().unwrap();
-        let target = format!("--data-dir {}/data --name hs1 --recovery-key-file key", folder.path().display());
+        let target =
+            format!("--data-dir {}/data --name hs1 --recovery-key-file key --rehearsal", folder.path().display());
         let (code, _, notices) = attempt(&old, &format!("snapshot restore backups --at {at} {target} {flags}")).await;
         assert!(
             code == 0 && notices.contains("was deleted") && notices.contains("user alice was suspended"),

@@ -78,7 +78,7 @@ async fn a_copy_of_the_cluster_issues_no_valid_token_after_the_sealing_key_is_ro
     let secret = text(&json(&member, &["oauth-clients", "create", "--scope", "all"]).await["key"]);
     let (from, folder) = (member.folder.path().display(), tempfile::tempdir().unwrap());
     run(&member, &format!("snapshot save {from}/backup")).await;
-    let flags = format!("--data-dir {}/data --name hs1", folder.path().display());
+    let flags = format!("--data-dir {}/data --name hs1 --rehearsal", folder.path().display());
     run(&member, &format!("snapshot restore {from}/backup {flags} --sealing-key-file {from}/data/sealing.key")).await;
     let (_copy, stolen) = start(folder, "").await;
 

@@ -82,9 +82,16 @@ async fn two_machines_become_a_cluster_without_an_editor() {
     let (code, output, more) = run(one.path(), &found).await;
     assert_eq!(code, Some(0), "{more}");
     assert!(output.starts_with("hsraft serve --config ") && more.contains("hsraft token create"), "{output}{more}");
-    assert_eq!(run(one.path(), &found).await.0, Some(0), "as long as nobody has started it, it is only begun");
+    let (code, output, more) = run(one.path(), &found).await;
+    assert_eq!(code, Some(0), "as long as nobody has started it, it is only begun");
+    assert!(!output.contains("hsrk1-"), "scripts read standard output");
+    let key = more.split_whitespace().find(|word| word.starts_with("hsrk1-")).unwrap();
+    let [key_file, backup] = ["key.txt", "first.hsfull"].map(|name| one.path().join(name).display().to_string());
+    fs::write(&key_file, key).unwrap();
 
     let mut one = running(one, &["serve"]).await;
+    one.word_at("data/hsraft.sock", &["snapshot", "save", &backup]).await.unwrap();
+    one.word(&["snapshot", "verify", &backup, "--restore-dry-run", "--recovery-key-file", &key_file]).await.unwrap();
     let (code, _, output) = run(one.folder.path(), &found).await;
     assert!(
         code == Some(14) && output.contains("HSR-3024") && output.contains("hsraft token create"),

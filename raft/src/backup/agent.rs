@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, future::poll_fn, path::PathBuf, pin::pin, sync:
 
 use futures::future::BoxFuture;
 use openraft::storage::RaftLogReader;
-use state_machine::{MemberId, State, Timestamp};
+use state_machine::{LogHistory, MemberId, State, Timestamp, mutants};
 use tokio::time::{Instant, sleep, sleep_until};
 use world::ObjectStorage;
 
@@ -86,6 +86,8 @@ struct BackupAgent {
     report: BackupHealth,
     /// Last time any member archived something; initially the start of this member.
     newest_ms: u64,
+    /// Of the files that were there when this member took over.
+    archived: LogHistory,
     trial_failed_ms: u64,
     /// Cluster time at the last backup.
     cluster_time: Timestamp,
@@ -151,6 +153,7 @@ pub async fn run_backup_agent(
         folder,
         report,
         newest_ms: now,
+        archived: LogHistory::default(),
         trial_failed_ms: 0,
         cluster_time: Timestamp(0),
         failure_logged: None,
@@ -235,6 +238,8 @@ impl BackupAgent {
     /// Continues where another member, or an earlier start, ended.
     async fn pick_up(&mut self) -> Result<(), BackupError> {
         let items = self.repository.items().await?;
+        self.archived = self.repository.history(&items).await?;
+        self.refuse_other_history(&self.archived)?;
         self.audit_copy.pick_up().await?;
         self.note_future_dates(&items);
         let full = items.iter().rev().find(|item| matches!(item, BackupObject::Full { .. }));
@@ -250,6 +255,38 @@ impl BackupAgent {
         Ok(())
     }
 
+    fn refuse_other_history(&self, history: &LogHistory) -> Result<(), BackupError> {
+        let fork = self.core.latest.borrow().log_history().fork_from(history);
+        let Some(fork) = fork.filter(|_| !mutants::is_active("archive-continued-by-index")) else { return Ok(()) };
+        Err(BackupError::Unusable(format!(
+            "{} contains another history of this cluster from log index {} on, so nothing is added; if members were \
+             started from disk snapshots, stop them; then move that directory away, and backups begin anew",
+            self.repository.name(),
+            fork.index
+        )))
+    }
+
+    /// Before anything is added. The head also stops a copy of this cluster that shares the location.
+    async fn claim_repository(&mut self, state: &State) -> Result<(), BackupError> {
+        let Some(key) = self.core.tailnet_key().filter(|_| state.log_history().has_terms()) else {
+            return self.refuse_other_history(&self.archived);
+        };
+        let head = self.repository.head(&self.core.cluster_id, &key).await?.unwrap_or_default();
+        let fork = state.log_history().fork_from(&head);
+        let is_outdated = fork.map_or(head.last < state.revision().0, |fork| !fork.is_copy);
+        let refused = self.refuse_other_history(&head).and(self.refuse_other_history(&self.archived));
+        // A bucket with a retention lock may refuse to replace an object.
+        if is_outdated
+            && (refused.is_ok() || fork.is_some())
+            && let Err(error) = self.repository.put_head(state, &key, &self.core.world.entropy).await
+        {
+            tracing::debug!(%error, "cannot write the head of the backups");
+        }
+        // The next turn reads the files again.
+        self.report.acting = refused.is_ok();
+        refused
+    }
+
     fn note_future_dates(&mut self, items: &[BackupObject]) {
         let fulls = items.iter().filter(|item| matches!(item, BackupObject::Full { .. }));
         let now = self.core.world.clock.now_ms();
@@ -263,13 +300,16 @@ impl BackupAgent {
         }
         let (now, index) = (self.core.world.clock.now_ms(), state.revision().0);
         let mut complete = self.report.full_at_ms > 0;
-        if complete && index > self.report.index {
-            complete = self.archive_log(index, now).await?;
-        }
         // A restore to a point in time cannot replay the entries from before a reset of the clock: they are dated later.
         let cluster_time = state.now();
-        let is_due =
-            !complete || cluster_time < self.cluster_time || !is_within(FULL_EVERY_MS, self.report.full_at_ms, now);
+        let is_old = cluster_time < self.cluster_time || !is_within(FULL_EVERY_MS, self.report.full_at_ms, now);
+        if !complete || is_old || index > self.report.index {
+            self.claim_repository(&state).await?;
+        }
+        if complete && index > self.report.index {
+            complete = self.archive_log(&state, now).await?;
+        }
+        let is_due = !complete || is_old;
         if is_due {
             // While cluster time is wrong, the older backups are the better ones.
             let may_prune = !is_trying && !state.is_ahead_of(Timestamp(now));
@@ -286,7 +326,8 @@ impl BackupAgent {
     }
 
     /// False: the log was purged in the meantime, and only a full backup can close the gap.
-    async fn archive_log(&mut self, index: u64, now: u64) -> Result<bool, BackupError> {
+    async fn archive_log(&mut self, state: &State, now: u64) -> Result<bool, BackupError> {
+        let index = state.revision().0;
         while self.report.index < index {
             let first = self.report.index + 1;
             let broken = |source| BackupError::Disk { path: "log".into(), source };
@@ -303,9 +344,10 @@ impl BackupAgent {
                 last: end.log_id.index,
                 term: end.log_id.leader_id.term,
                 taken_ms: now,
+                history: state.log_history(),
             };
             let last = head.last;
-            if state_machine::mutants::is_active("backup-skips-an-entry") && entries.len() > 1 {
+            if mutants::is_active("backup-skips-an-entry") && entries.len() > 1 {
                 entries.pop();
             }
             let level = self.core.latest.borrow().feature_level();
@@ -317,16 +359,7 @@ impl BackupAgent {
 
     async fn archive_full(&mut self, state: Arc<State>, now: u64) -> Result<(), BackupError> {
         let index = state.revision().0;
-        let head = FullBackupHeader {
-            cluster_id: self.core.cluster_id.to_string(),
-            member: self.name.clone(),
-            index,
-            term: self.core.status().term,
-            taken_ms: now,
-            state_ms: state.now().0,
-            program: env!("CARGO_PKG_VERSION").into(),
-            ..FullBackupHeader::default()
-        };
+        let head = FullBackupHeader { member: self.name.clone(), ..self.core.full_backup_header(&state, now) };
         let item = self.repository.put_full(head, state).await?;
         // Verify it at once: read it and compare the State.
         self.repository.full(&item).await?;
@@ -369,7 +402,7 @@ impl BackupAgent {
     fn finish_trial(&mut self, ended: Option<(u64, Result<ReplayResult, BackupError>)>) {
         let Some((begun_ms, result)) = ended else { return };
         let found = match result {
-            Ok(ReplayResult { stopped: Some(why), .. }) => Err(why),
+            Ok(ReplayResult { stopped: Some(why), .. } | ReplayResult { other_history: Some(why), .. }) => Err(why),
             Ok(done) => Ok(done),
             Err(error) => Err(error.to_string()),
         };
@@ -394,6 +427,25 @@ impl BackupAgent {
             }
         }
         self.core.health.report_backup(self.report.clone());
+    }
+}
+
+impl MemberCore {
+    /// Without the hash of the State.
+    pub fn full_backup_header(&self, state: &State, now_ms: u64) -> FullBackupHeader {
+        let replaced = self.own_note().map(|note| &note.replaces).filter(|replaced| !replaced.is_rehearsal);
+        FullBackupHeader {
+            cluster_id: self.cluster_id.to_string(),
+            member: state.member(self.me).map(|member| member.name.clone()).unwrap_or_default(),
+            index: state.revision().0,
+            term: self.status().term,
+            taken_ms: now_ms,
+            state_ms: state.now().0,
+            program: env!("CARGO_PKG_VERSION").into(),
+            history: state.log_history(),
+            replaces: replaced.map(|replaced| replaced.cluster_ids.clone()).unwrap_or_default(),
+            ..FullBackupHeader::default()
+        }
     }
 }
 

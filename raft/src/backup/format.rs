@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use bytes::Bytes;
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use state_machine::{Feature, Revision, State, codec};
+use state_machine::{Feature, LogHistory, Revision, State, codec};
 
 use crate::encoding::{self, Blob, types::Entry};
 
@@ -68,6 +68,11 @@ pub struct FullBackupHeader {
     pub state_hash: Blob,
     /// Version of the program.
     pub program: String,
+    #[serde(skip_serializing_if = "LogHistory::has_no_terms")]
+    pub history: LogHistory,
+    /// The clusters that this one has superseded.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replaces: Vec<String>,
 }
 
 /// Header of a log segment.
@@ -80,6 +85,9 @@ pub struct LogSegmentHeader {
     pub last: u64,
     pub term: u64,
     pub taken_ms: u64,
+    /// Of the log that it was cut from, which may go on after it.
+    #[serde(skip_serializing_if = "LogHistory::has_no_terms")]
+    pub history: LogHistory,
 }
 
 /// A decoded full backup.
@@ -137,6 +145,10 @@ pub fn full_head(file: &Bytes) -> Result<FullBackupHeader, String> {
     read(FULL, file).map(|(head, _)| head)
 }
 
+pub fn segment_head(file: &Bytes) -> Result<LogSegmentHeader, String> {
+    read(SEGMENT, file).map(|(head, _)| head)
+}
+
 /// Encodes a log segment.
 pub fn segment_to_file(head: &LogSegmentHeader, entries: &[Entry], level: u32) -> Vec<u8> {
     let mut body = Vec::new();
@@ -174,9 +186,10 @@ pub fn segment_from_file(file: &Bytes) -> Result<(LogSegmentHeader, Vec<Entry>),
 
 /// Applies one entry to a State as a member does. `Ok(false)`: the entry is later than `until_ms`, nothing happened.
 pub fn apply(state: &mut State, entry: &Entry, until_ms: Option<u64>) -> Result<bool, String> {
-    let revision = Revision(entry.log_id.index);
+    let (revision, term) = (Revision(entry.log_id.index), entry.log_id.leader_id.term);
     let EntryPayload::Normal(payload) = &entry.payload else {
         state.advance(revision);
+        state.record_term(term, None);
         return Ok(true);
     };
     let command = codec::decode_entry(&payload.0).map_err(|error| format!("log entry {revision}: {error}"))?;
@@ -185,5 +198,6 @@ pub fn apply(state: &mut State, entry: &Entry, until_ms: Option<u64>) -> Result<
     }
     // A refused command changes nothing, as at the first time.
     let _ = state.apply_entry(revision, &command);
+    state.record_term(term, Some(command.at));
     Ok(true)
 }

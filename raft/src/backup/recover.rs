@@ -10,14 +10,14 @@ use std::{
 };
 
 use openraft::EntryPayload;
-use state_machine::{MemberId, State};
+use state_machine::{LogHistory, MemberId, State, mutants};
 use tokio::time::timeout;
 use world::World;
 
 use crate::{
     backup::{
-        BackupError, format,
-        restore::{RestoredMember, open_store, replace_member},
+        BackupError, Predecessors, ReplayResult, TailnetKey, format,
+        restore::{RestoredMember, RestoredState, open_store, replace_member},
     },
     encoding::entry_from_row,
     engine::failed_entry::{FailedEntry, read_note},
@@ -44,6 +44,8 @@ pub struct SurvivingMember {
     pub left_out: std::ops::RangeInclusive<u64>,
     /// The index it had applied, and which was therefore committed.
     pub applied: u64,
+    /// The history up to there.
+    pub committed: LogHistory,
     /// The State including the end of the log.
     pub state: State,
     /// Members that voted, itself among them.
@@ -115,6 +117,7 @@ pub async fn inspect_folder_before(
         last,
         left_out: last.0 + 1..=end,
         applied,
+        committed: recovered.state.0.log_history(),
         state,
         voters: recovered.membership.membership().voter_ids().map(MemberId).collect(),
         learned_address: identity.address_is_learned.then(|| (identity.listen.clone(), identity.address.clone())),
@@ -138,6 +141,22 @@ impl SurvivingMember {
         answering
     }
 
+    /// The first entry of a backup that this folder lacks. A longer log may end with entries that were never committed.
+    pub fn first_missing_of(&self, backup: &ReplayResult) -> Option<u64> {
+        let (archived, own) = (backup.state.log_history(), self.state.log_history());
+        let after_end = (archived.last > own.last).then(|| own.last + 1);
+        match archived.has_terms() && own.has_terms() {
+            _ if mutants::is_active("plan-compares-length") => after_end,
+            true => archived.first_missing_in(&own),
+            false if archived.last > self.applied && backup.term > self.last.1 => Some(self.applied + 1),
+            false => after_end,
+        }
+    }
+
+    pub fn tailnet_key(&self) -> Option<TailnetKey> {
+        TailnetKey::of(&self.state, self.sealing.as_ref().ok()?)
+    }
+
     /// How many voters make a majority.
     pub fn quorum(&self) -> usize {
         self.voters.len() / 2 + 1
@@ -145,14 +164,20 @@ impl SurvivingMember {
 }
 
 /// Turns it into a new cluster of one member. The old files are set aside inside the folder.
-pub async fn recover(left: SurvivingMember, world: &World) -> Result<RestoredMember, BackupError> {
+pub async fn recover(
+    left: SurvivingMember,
+    replaces: Predecessors,
+    world: &World,
+) -> Result<RestoredMember, BackupError> {
     let sealing = left.sealing?;
     let replacement = Replacement::begin(&left.folder, world)?;
     let term = left.term.max(left.last.1);
+    // Without terms, nobody can tell whether the uncommitted entries are those that the others have.
+    let kept = Some(left.state.log_history()).filter(LogHistory::has_terms).unwrap_or(left.committed);
     replace_member(
         replacement,
         (&left.name, left.learned_address),
-        left.state.into(),
+        RestoredState { replaces, kept, ..left.state.into() },
         term,
         &sealing,
         &left.keys,

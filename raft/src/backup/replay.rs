@@ -1,6 +1,7 @@
 //! Replays a repository to the State at a point in time: the last full backup before it, then the log, entry by entry.
 
 use futures::{StreamExt, stream};
+use openraft::EntryPayload;
 use state_machine::State;
 
 use crate::backup::{
@@ -33,6 +34,12 @@ pub struct ReplayResult {
     pub stopped: Option<String>,
     /// A file could not be read, as opposed to a damaged one: if the replay ended early, another attempt may get further.
     pub had_read_error: bool,
+    /// A file continues another history than those before it: a copy of the cluster has written here too.
+    pub other_history: Option<String>,
+}
+
+fn other_history(repository: &BackupRepository, item: &BackupObject, index: u64) -> String {
+    format!("{} belongs to another history of this cluster, which differs at log index {index}", repository.path(item))
 }
 
 /// The last index that the segments cover without a gap from `index`.
@@ -140,6 +147,8 @@ async fn replay_all_fulls(
                 continue;
             }
         };
+        let fork = done.state.log_history().fork_from(&full.head.history);
+        let other = done.other_history.take().or(fork.map(|fork| other_history(repository, item, fork.index)));
         let gap = || format!("entries {} to {index} are missing", reached + 1);
         let mut gaps = std::mem::take(&mut done.gaps);
         gaps.push(done.stopped.take().unwrap_or_else(gap));
@@ -147,6 +156,7 @@ async fn replay_all_fulls(
         done = replay_from(repository, items, full, until_ms, true).await?;
         tried = tried.max(done.state.revision().0);
         gaps.append(&mut done.gaps);
+        done.other_history = other.or(done.other_history);
         done = ReplayResult { entries: done.entries + entries, compared: done.compared + compared, gaps, ..done };
     }
 }
@@ -169,6 +179,7 @@ async fn replay_from(
         gaps: Vec::new(),
         stopped: None,
         had_read_error: false,
+        other_history: None,
     };
     let begin = done.state.revision().0;
     let is_later = |item: &BackupObject| matches!(item, BackupObject::Segment { last, .. } if *last > begin);
@@ -182,6 +193,7 @@ async fn replay_from(
         .buffered(READ_AHEAD);
     // A damaged segment may have been written again under another name.
     let mut damage: Option<(u64, String)> = None;
+    let mut last_term = None;
     for item in items {
         let at = done.state.revision().0;
         match item {
@@ -209,6 +221,10 @@ async fn replay_from(
             BackupObject::Segment { last, .. } => {
                 let read = segments.next().await.expect("each later segment is read once");
                 if *last <= at {
+                    let head = read.ok().and_then(|bytes| format::segment_head(&bytes).ok());
+                    let fork = head.and_then(|head| done.state.log_history().fork_from(&head.history));
+                    done.other_history =
+                        done.other_history.or(fork.map(|it| other_history(repository, item, it.index)));
                     continue;
                 }
                 // Only now: decoded, a segment is many times larger.
@@ -220,7 +236,17 @@ async fn replay_from(
                         continue;
                     }
                 };
+                if let Some(fork) = done.state.log_history().fork_from(&segment.history) {
+                    done.other_history.get_or_insert_with(|| other_history(repository, item, fork.index));
+                    continue;
+                }
                 for entry in entries.iter().filter(|entry| entry.log_id.index > at) {
+                    // Files from below feature level 9 name no history, but every term begins with an empty entry.
+                    let term = entry.log_id.leader_id.term;
+                    if last_term.replace(term).is_some_and(|last| last != term) && entry.payload != EntryPayload::Blank
+                    {
+                        done.other_history.get_or_insert_with(|| other_history(repository, item, entry.log_id.index));
+                    }
                     let applied = format::apply(&mut done.state, entry, until_ms)
                         .map_err(|why| BackupError::Unusable(format!("{why}; use a newer version of hsraft")))?;
                     if !applied {

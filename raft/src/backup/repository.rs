@@ -8,12 +8,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use state_machine::{State, mutants};
-use world::{Disk, ObjectStorage};
+use state_machine::{LogHistory, State, mutants};
+use world::{Disk, Entropy, ObjectStorage};
 
 use crate::{
     backup::{
-        BackupError,
+        BackupError, TailnetKey,
         format::{self, FullBackup, FullBackupHeader, LogSegmentHeader},
     },
     encoding::{Blob, types::Entry},
@@ -23,6 +23,12 @@ use crate::{
 
 const FULL_ENDING: &str = ".hsfull";
 const SEGMENT_ENDING: &str = ".hslog";
+/// The note of the cluster that has replaced this one.
+pub const NOTE_FILE: &str = "superseded";
+/// The history of the log that is archived here, authenticated. It is written before the files that continue it.
+const HEAD_FILE: &str = "head";
+/// Of the newest files, so many are tried before the history counts as unknown.
+const HISTORY_ATTEMPTS: usize = 4;
 
 /// One object of a repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -183,10 +189,10 @@ impl BackupRepository {
     }
 
     /// Writes an object and reads it back, so that damage on the storage is noticed now.
-    async fn write(&self, item: &BackupObject, bytes: Vec<u8>) -> Result<(), BackupError> {
-        let name = below(&self.folder, &item.file_name());
-        self.place.put(&name, bytes.clone()).await.map_err(self.failed(&self.path(item)))?;
-        let unread = |source| BackupError::NotReadBack { path: self.path(item), source };
+    async fn write(&self, file: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+        let (name, path) = (below(&self.folder, file), below(&self.name(), file));
+        self.place.put(&name, bytes.clone()).await.map_err(self.failed(&path))?;
+        let unread = |source| BackupError::NotReadBack { path: path.clone(), source };
         match self.place.get(&name).await.map_err(unread)? {
             Some(again) if again == bytes => Ok(()),
             _ => {
@@ -194,13 +200,50 @@ impl BackupRepository {
                 if let Err(error) = self.place.remove(&name).await {
                     tracing::warn!(%error, name, "cannot delete a damaged backup object");
                 }
-                Err(self.damaged(
-                    item,
-                    "the data read back differs from the data written; the object was deleted and will be written \
-                     again",
-                ))
+                let why = "the data read back differs from the data written; the object was deleted and will be \
+                           written again";
+                Err(BackupError::Damaged { path, why: why.into() })
             }
         }
+    }
+
+    async fn get(&self, file: &str) -> Result<Option<Vec<u8>>, BackupError> {
+        self.place.get(&below(&self.folder, file)).await.map_err(self.failed(&below(&self.name(), file)))
+    }
+
+    /// A sealed [`Succession`](super::Succession), or whatever else somebody has put in its place.
+    pub async fn note(&self) -> Result<Option<Vec<u8>>, BackupError> {
+        self.get(NOTE_FILE).await
+    }
+
+    pub async fn put_note(&self, sealed: Vec<u8>) -> Result<(), BackupError> {
+        self.write(NOTE_FILE, sealed).await
+    }
+
+    /// None unless a member of that cluster has written it.
+    pub(super) async fn head(&self, cluster_id: &str, key: &TailnetKey) -> Result<Option<LogHistory>, BackupError> {
+        Ok(self.get(HEAD_FILE).await?.and_then(|bytes| key.open(&format!("{HEAD_FILE} {cluster_id}"), &bytes)))
+    }
+
+    pub(super) async fn put_head(&self, state: &State, key: &TailnetKey, entropy: &Entropy) -> Result<(), BackupError> {
+        let purpose = format!("{HEAD_FILE} {}", state.cluster_id());
+        self.write(HEAD_FILE, key.seal(&purpose, &state.log_history(), entropy)).await
+    }
+
+    /// What the newest undamaged file says of its log. Anybody who can write here can say that.
+    pub(super) async fn history(&self, items: &[BackupObject]) -> Result<LogHistory, BackupError> {
+        for item in items.iter().rev().take(HISTORY_ATTEMPTS) {
+            let Some(bytes) = self.get(&item.file_name()).await?.map(Bytes::from) else { continue };
+            let is_full = matches!(item, BackupObject::Full { .. });
+            let read = move || match is_full {
+                true => format::full_head(&bytes).map(|head| head.history),
+                false => format::segment_head(&bytes).map(|head| head.history),
+            };
+            if let Ok(history) = self.slowly(read).await? {
+                return Ok(history);
+            }
+        }
+        Ok(LogHistory::default())
     }
 
     pub(super) async fn slowly<T: Send + 'static>(
@@ -219,7 +262,7 @@ impl BackupRepository {
         };
         let bytes = self.slowly(work).await?;
         world::failpoint!("archive.full.before", |error| Err(self.failed(&self.name())(error)));
-        self.write(&item, bytes).await?;
+        self.write(&item.file_name(), bytes).await?;
         world::failpoint!("archive.full.after", |error| Err(self.failed(&self.name())(error)));
         Ok(item)
     }
@@ -233,7 +276,7 @@ impl BackupRepository {
         let item = BackupObject::Segment { first: head.first, last: head.last, taken_ms: head.taken_ms };
         let bytes = self.slowly(move || format::segment_to_file(&head, &entries, level)).await?;
         world::failpoint!("archive.segment.before", |error| Err(self.failed(&self.name())(error)));
-        self.write(&item, bytes).await?;
+        self.write(&item.file_name(), bytes).await?;
         world::failpoint!("archive.segment.after", |error| Err(self.failed(&self.name())(error)));
         Ok(item)
     }

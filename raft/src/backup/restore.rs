@@ -1,7 +1,8 @@
 //! Restores a State into a member's folder: the same tailnet continues as a new cluster of one member.
 //!
 //! Users, nodes, keys, policy and the Noise key are kept, so clients find the server key they pinned. The cluster gets
-//! a new id, a new CA and a new member with an unused id. Surviving members of the old cluster cannot connect to it.
+//! a new id, a new CA and a new member with an unused id. Surviving members of the old cluster cannot connect to it,
+//! and stop when they learn of it.
 
 use std::{
     io,
@@ -9,12 +10,13 @@ use std::{
 };
 
 use state_machine::{
-    Command, Feature, LogEntry, ManagedCertificate, Member, MemberId, Revision, SealedSecret, State, Timestamp,
+    Command, Feature, LogEntry, LogHistory, ManagedCertificate, Member, MemberId, Revision, SealedSecret, State,
+    Timestamp, mutants,
 };
 use world::World;
 
 use crate::{
-    backup::BackupError,
+    backup::{BackupError, Predecessors, Succession, TailnetKey, succession::SUCCESSION_SECRET},
     encoding::{WireLogId, WireMembership, WireRaftNode, WireStoredMembership, WireVote, encode},
     interface::{error::StartError, metrics::Metrics},
     membership::founding::first_identity,
@@ -38,6 +40,8 @@ pub struct RestoredMember {
     pub nodes: usize,
     /// Where the files are that the folder had before.
     pub set_aside: Option<PathBuf>,
+    /// For the backups of the old clusters; none after a rehearsal.
+    pub note: Option<Vec<u8>>,
 }
 
 /// What a new cluster begins with.
@@ -45,11 +49,15 @@ pub struct RestoredState {
     pub state: State,
     /// Applied before any client can connect.
     pub revocations: Vec<Command>,
+    /// Beside the cluster of the State, and those that it has replaced.
+    pub replaces: Predecessors,
+    /// The part of the old log that the State is known to have.
+    pub kept: LogHistory,
 }
 
 impl From<State> for RestoredState {
     fn from(state: State) -> RestoredState {
-        RestoredState { state, revocations: Vec::new() }
+        RestoredState { kept: state.log_history(), state, revocations: Vec::new(), replaces: Predecessors::default() }
     }
 }
 
@@ -116,7 +124,7 @@ pub(super) async fn replace_member(
 async fn write_member(
     name: &str,
     learned_address: Option<(String, String)>,
-    RestoredState { mut state, revocations }: RestoredState,
+    RestoredState { mut state, revocations, mut replaces, kept }: RestoredState,
     term: u64,
     sealing: &SealingKey,
     keys: &KeyLocation,
@@ -131,15 +139,24 @@ async fn write_member(
     if state.feature_level() > state_machine::FEATURE_LEVEL {
         return Err(unusable("the state was written by a newer version of hsraft; use that version"));
     }
-    let command =
-        Command::Refound { cluster_id: cluster_id.clone(), member, secrets: vec![(CA_SECRET.to_owned(), sealed)] };
-    let certificate_kept = certificate_for_clients(&state, me);
     let at = Timestamp(world.clock.now_ms());
+    Succession::stored_in(&state, sealing).inspect(|note| replaces.add_note(note));
+    replaces.add_cluster(&state);
+    replaces.rank = replaces.rank.max(at.0);
+    replaces.is_rehearsal &= !mutants::is_active("rehearsal-supersedes");
+    let tailnet_id = state.tailnet_id().to_owned();
+    let note = Succession { tailnet_id, cluster_id: cluster_id.clone(), created_at: at, replaces, kept };
+    let stored_note = sealing.seal_in(&state, SUCCESSION_SECRET, &encode(&note), &world.entropy);
+    let key = TailnetKey::of(&state, sealing).filter(|_| !note.replaces.is_rehearsal);
+    let secrets = vec![(CA_SECRET.to_owned(), sealed), (SUCCESSION_SECRET.to_owned(), stored_note)];
+    let command = Command::Refound { cluster_id: cluster_id.clone(), member, secrets };
+    let certificate_kept = certificate_for_clients(&state, me);
     for (command, revision) in std::iter::once(command).chain(certificate_kept).chain(revocations).zip(index..) {
         // As on a member's socket, so that the audit log keeps it as a person's change.
         let api = state.has(Feature::CallersInLog).then(Box::default);
         let entry = LogEntry { request: None, at, by: "restore".into(), command, api };
         state.apply_entry(Revision(revision), &entry).map_err(unusable)?;
+        state.record_term(term + 1, Some(at));
     }
 
     // Without a listen address the folder would look like one written by 4bdd5f8, and only local members could join.
@@ -155,6 +172,7 @@ async fn write_member(
         users: state.users().len(),
         nodes: state.nodes().len(),
         set_aside: None,
+        note: key.map(|key| note.seal(&key, &world.entropy)),
     };
     write_member_dir(&identity, &state, term + 1, sealing, keys, world).await?;
     Ok(settled)

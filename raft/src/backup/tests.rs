@@ -138,7 +138,7 @@ async fn surviving_member_becomes_a_new_cluster() {
     assert_eq!((left.state.revision().0, left.voters.len(), left.quorum()), (revision, 1, 1));
     assert!(left.who_answers(&world).await.is_empty());
     let old_cluster = left.cluster_id.clone();
-    let settled = recover(left, &world).await.unwrap();
+    let settled = recover(left, Default::default(), &world).await.unwrap();
     let aside = settled.set_aside.as_ref().unwrap();
     let old = inspect_folder(aside, None, &world).await.unwrap();
     assert!(aside.starts_with(&data), "the folder may be a mount point");

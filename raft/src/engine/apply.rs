@@ -155,12 +155,14 @@ impl ApplyBatch {
     fn apply(&mut self, entry: Entry, responder: Option<ApplyResponder<Types>>) -> io::Result<()> {
         let revision = Revision(entry.log_id.index);
         self.last = Some(entry.log_id);
+        let term = entry.log_id.leader_id.term;
         let reply = match entry.payload {
             EntryPayload::Normal(payload) => {
                 let mut entry = codec::decode_entry(&payload.0).map_err(|error| {
                     let what = format!("log entry {revision} cannot be applied by this version of hsraft: {error}");
                     io::Error::new(io::ErrorKind::InvalidData, what)
                 })?;
+                let at = entry.at;
                 if let Some(clock) = &self.own_clock {
                     entry.at = Timestamp(clock.now_ms());
                 }
@@ -169,6 +171,7 @@ impl ApplyBatch {
                 }
                 let minute = fingerprints::minute(&self.state);
                 let answer = self.state.apply_entry(revision, &entry);
+                self.state.record_term(term, Some(at));
                 let asked = entry.by == fingerprints::FINGERPRINT_AUTHOR && entry.command == Command::Elapse;
                 if asked || fingerprints::minute(&self.state) != minute {
                     self.sample = Some(self.state.clone());
@@ -181,10 +184,12 @@ impl ApplyBatch {
             }
             EntryPayload::Blank => {
                 self.state.advance(revision);
+                self.state.record_term(term, None);
                 ApplyResponse(None)
             }
             EntryPayload::Membership(membership) => {
                 self.state.advance(revision);
+                self.state.record_term(term, None);
                 tracing::debug!(%revision, %membership, "membership");
                 self.membership = Some(StoredMembership::new(Some(entry.log_id), membership));
                 ApplyResponse(None)

@@ -18,6 +18,7 @@ use crate::{
     backup,
     encoding::{PeerMethod, encode},
     health::{HealthReport, ReportResponse, staleness::STALE_AFTER},
+    integrity::forks::TERMS_REPORTED,
     interface::{fatal::Fatal, status::RaftStatus},
     member::core::MemberCore,
     pki,
@@ -104,9 +105,13 @@ fn own_report(core: &MemberCore, status: &RaftStatus) -> HealthReport {
         (inner.client_port_closed.clone(), inner.relay_key.clone(), inner.detours.clone(), inner.port_probes.clone())
     };
     let (time, failures) = (core.clock.read(), core.dialer.links.map(|link| link.failure.clone()));
+    // Before the term is read: that must be no older than the one in which these entries were committed.
+    let history = core.latest.borrow().log_history().recent(TERMS_REPORTED);
     HealthReport {
         incarnation: core.dialer.greeter.incarnation,
-        term: status.term,
+        history,
+        is_rehearsal: core.is_rehearsal(),
+        term: status.term.max(core.log.position().0),
         applied: status.applied.unwrap_or_default(),
         settled: status.applied.unwrap_or_default().min(core.metrics.store.synced.load(Ordering::Acquire)),
         clock_ms: time.host_ms,
@@ -161,6 +166,7 @@ impl MemberCore {
     }
 
     fn take_report(&self, from: MemberId, report: HealthReport) {
+        self.check_for_fork(from, &report);
         let fresh = self.dialer.fresh();
         let has_clock =
             |link: &Link| link.answered_within(fresh) && link.response().is_some_and(|it| it.member.is_some());

@@ -111,6 +111,12 @@ pub struct HealthReport {
     /// Its probes of the other members' public ports.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub port_probes: Vec<PortProbe>,
+    /// The latest terms that it has applied.
+    #[serde(skip_serializing_if = "state_machine::LogHistory::has_no_terms")]
+    pub history: state_machine::LogHistory,
+    /// Its cluster was restored with `--rehearsal`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_rehearsal: bool,
 }
 
 /// Something that a member has noticed about a client or caller.

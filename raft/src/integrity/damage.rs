@@ -157,6 +157,11 @@ pub async fn record_fingerprints(
 pub async fn watch_disk(core: Arc<MemberCore>, broken: FatalSignal) {
     match broken.wait().await {
         Fatal::Quarantined(why) => quarantine(&core, &why).await,
+        why @ (Fatal::Forked(_) | Fatal::Superseded(_)) => {
+            // Again, with what was applied while the first report was written.
+            core.quarantine_report.report_abandoned(&why, &core.latest.borrow().clone());
+            core.fatal.report(why);
+        }
         why => core.fatal.report(why),
     }
 }

@@ -24,6 +24,16 @@ pub enum StartError {
     )]
     Integrity(String),
     #[error(
+        "{0}; quarantine.txt in the data directory lists the lost changes; on a member that has not stopped, run: \
+         hsraft recover plan"
+    )]
+    Forked(String),
+    #[error(
+        "{0}; quarantine.txt in the data directory lists the lost changes; run hsraft data set-aside, then join the \
+         new cluster"
+    )]
+    Superseded(String),
+    #[error(
         "the data directory belongs to another member or cluster: {0}; use another data_dir, or first run: hsraft data \
          set-aside"
     )]
@@ -110,6 +120,8 @@ impl StartError {
             StartError::SealingKeyMissing { .. } => (16, &codes::START_LOCKED),
             StartError::CatchingUp => (20, &codes::START_CATCHING_UP),
             StartError::Integrity(_) => (40, &codes::START_INTEGRITY),
+            StartError::Forked(_) => (40, &codes::START_FORKED),
+            StartError::Superseded(_) => (14, &codes::START_SUPERSEDED),
             StartError::Engine(_) => (70, &codes::START_FATAL),
         }
     }
@@ -130,6 +142,8 @@ impl From<Fatal> for StartError {
             Fatal::Removed => StartError::Removed,
             Fatal::Outdated { theirs, ours } => StartError::Outdated(theirs, ours),
             Fatal::Quarantined(why) => StartError::Integrity(why),
+            Fatal::Forked(why) => StartError::Forked(why.to_string()),
+            Fatal::Superseded(why) => StartError::Superseded(why.to_string()),
             Fatal::ProgramTooOld { .. } => StartError::VersionSkew(why.to_string()),
             Fatal::Failed(why) => StartError::Engine(why),
         }

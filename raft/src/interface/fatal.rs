@@ -17,10 +17,25 @@ pub enum Fatal {
     /// Damaged storage, or a State that differs from the majority's.
     #[error("storage integrity: {0}")]
     Quarantined(String),
+    /// This member's log has continued from an old copy, and differs from the original's.
+    #[error("{0}")]
+    Forked(Abandoned),
+    /// A recovery or restore has replaced the cluster.
+    #[error("{0}")]
+    Superseded(Abandoned),
     #[error("the cluster is at feature level {needs}, but this version supports only level {has}; run a newer version")]
     ProgramTooOld { has: u32, needs: u32 },
     #[error("{0}")]
     Failed(String),
+}
+
+/// The tailnet continues without this member's log.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{why}{}", lost_from.map(|index| format!("; its changes from log index {index} on are lost")).unwrap_or_default())]
+pub struct Abandoned {
+    pub why: String,
+    /// The first entry that the tailnet lacks.
+    pub lost_from: Option<u64>,
 }
 
 /// Keeps the first reason: later ones are only its consequences. Clones share it.

@@ -139,6 +139,11 @@ impl Cluster {
         &self.core.cluster_id
     }
 
+    /// Whether it was restored as a test, and must leave everything outside itself alone.
+    pub fn is_rehearsal(&self) -> bool {
+        self.core.is_rehearsal()
+    }
+
     /// Whether this member leads, as far as it knows.
     pub fn is_leader(&self) -> bool {
         self.leader() == Some(self.core.me)
@@ -357,14 +362,8 @@ impl Cluster {
         let state = self.latest();
         let now = self.core.world.clock.now_ms();
         let head = backup::FullBackupHeader {
-            cluster_id: self.core.cluster_id.to_string(),
-            member: state.member(self.core.me).map(|member| member.name.clone()).unwrap_or_default(),
-            index: state.revision().0,
-            term: self.core.status().term,
-            taken_ms: now,
-            state_ms: state.now().0,
             state_hash: crate::encoding::Blob(state.hash().to_vec().into()),
-            program: env!("CARGO_PKG_VERSION").into(),
+            ..self.core.full_backup_header(&state, now)
         };
         let item = backup::BackupObject::Full { index: head.index, taken_ms: now };
         (item.file_name(), format::full_to_file(&head, &state))

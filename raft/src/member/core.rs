@@ -84,6 +84,10 @@ pub struct MemberCore {
     pub shared_config: Mutex<SharedConfig>,
     /// Why writes are refused: States differ and no majority agrees.
     pub halted: watch::Sender<Option<String>>,
+    /// The note of the recovery that created this cluster, once State has this member.
+    pub succession: std::sync::OnceLock<Option<crate::backup::Succession>>,
+    /// The note of a cluster that has replaced this one.
+    pub successor: watch::Sender<Option<crate::backup::Succession>>,
     pub scrubbing: Mutex<ScrubStatus>,
     pub quarantine_report: QuarantineReport,
     pub disk_space: watch::Receiver<DiskSpace>,

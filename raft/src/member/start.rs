@@ -20,6 +20,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 use world::{Listener, World};
+use zeroize::Zeroizing;
 
 use crate::{
     backup,
@@ -61,7 +62,10 @@ use crate::{
     },
     requests::{forward::ProposalForwarder, shared_reads::SharedReads},
     runtime::{clock::EngineClock, cluster_clock::ClusterClock, drills::DrillController, task_group::TaskGroup},
-    sealing::{completion, keyring::Keyring},
+    sealing::{
+        completion,
+        keyring::{KeyLocation, Keyring},
+    },
     storage::{
         DatabaseClosed, Store,
         disk_space::DiskSpace,
@@ -121,6 +125,17 @@ async fn prepare_folder(options: &Options, world: &World) -> Result<MemberDirInf
     owner.ok_or_else(|| StartError::NoMember(options.data_dir.display().to_string()))
 }
 
+/// Gives a cluster that was prepared, and has never started, its recovery key. None: the folder has no such cluster.
+pub fn prepare_recovery_key(options: &Options, world: &World) -> Result<Option<Zeroizing<String>>, StartError> {
+    let files = MemberDir { disk: &*world.disk, folder: &options.data_dir };
+    let is_unstarted = |identity: &Identity| identity.authority_key.is_some() && identity.incarnation == 0;
+    let Some(identity) = files.identity()?.filter(is_unstarted) else { return Ok(None) };
+    let (key, sealing) = (backup::RecoveryKey::new(&world.entropy), KeyLocation::of(options));
+    let recovery_secret = Some(key.wrap(&sealing.find(&*world.disk, &State::default())?, &world.entropy));
+    files.put_identity(&Identity { recovery_secret, ..identity })?;
+    Ok(Some(key.text()))
+}
+
 /// Binds the peer port before anything else: a port that is in use must not consume a join token.
 async fn listen(options: &Options, world: &World) -> Result<(Box<dyn Listener>, Member), StartError> {
     let listener = world
@@ -168,7 +183,12 @@ async fn start_with(
     } else if is_new {
         wait_for_admission(&core, options.join_within).await?;
     }
-    if let Some(storage) = options.backup.clone() {
+    core.spawn_vital("succession", backup::watch_for_successor(core.clone(), options.backup.clone()).boxed());
+    if core.is_rehearsal() {
+        tracing::warn!(
+            "this cluster is a rehearsal: it writes no backups, and calls no webhook, CA or identity provider"
+        );
+    } else if let Some(storage) = options.backup.clone() {
         let (name, folder) = (options.name.clone(), options.data_dir.clone());
         let agent = backup::run_backup_agent(core.clone(), storage, engine.log, name, folder);
         core.spawn_vital("backup", agent.boxed());
@@ -257,7 +277,7 @@ async fn start_engine(
         tls,
         cluster_id: identity.cluster_id.as_str().into(),
         book: AddressBook::new(published.latest.clone(), &identity.peers),
-        greeter: new_greeter(member, &log, &published, world),
+        greeter: new_greeter(member, &log, &published, options, world),
         tasks: tasks.clone(),
         clock: EngineClock::new(options.timing),
         links: Links::default(),
@@ -285,8 +305,14 @@ async fn start_engine(
     Ok(Engine { raft, log, closed: store.closed(), clock: clock.clone(), dialer, published, samples, holds })
 }
 
-fn new_greeter(member: &OpenedMember, log: &Log, published: &StateReader, world: &World) -> Arc<Greeter> {
-    let log = log.weak();
+fn new_greeter(
+    member: &OpenedMember,
+    log: &Log,
+    published: &StateReader,
+    options: &Options,
+    world: &World,
+) -> Arc<Greeter> {
+    let (log, report) = (log.weak(), QuarantineReport::new(options, world));
     Arc::new(Greeter {
         process: world.entropy.u64(),
         incarnation: member.identity.incarnation,
@@ -296,6 +322,7 @@ fn new_greeter(member: &OpenedMember, log: &Log, published: &StateReader, world:
         memory: OnceLock::new(),
         has_connected: false.into(),
         exposed: OnceLock::new(),
+        report: Box::new(move |why, state| report.report_abandoned(why, state)),
         // This also keeps anything more from being written.
         stop: member.store.broken.clone(),
         copies: Mutex::default(),
@@ -345,6 +372,8 @@ fn new_core(
         metrics: metrics.clone(),
         health: HealthTracker::default(),
         shared_config: Mutex::default(),
+        successor: watch::Sender::default(),
+        succession: OnceLock::new(),
         halted: watch::Sender::default(),
         scrubbing: Mutex::default(),
         quarantine_report: QuarantineReport::new(options, world),
@@ -429,7 +458,8 @@ async fn check_for_rollback(dialer: &Dialer, state: &State, identity: &Identity)
     });
     let answers = join_all(asked).await;
     if let Some(why) = dialer.greeter.exposed.get() {
-        return Err(StartError::Integrity(why.clone()));
+        dialer.greeter.abandon(why.clone());
+        return Err(why.clone().into());
     }
     for (name, answer) in answers {
         let memory: RememberedProgress = match answer {

@@ -14,7 +14,7 @@ use crate::{
     },
     member::core::MemberCore,
     pki::{self, PkiError},
-    sealing::{CA_SECRET, DataKey},
+    sealing::{CA_SECRET, DataKey, RECOVERY_SECRET},
     storage::identity::Identity,
 };
 
@@ -76,6 +76,7 @@ pub async fn finish(
         let seal = |name: &str, secret: &[u8]| (name.to_string(), data_key.seal(name, secret, entropy));
         let mut sealed = vec![data_key.row(&core.sealing.both().0, entropy), seal(CA_SECRET, &authority_key.0)];
         sealed.extend(secrets.iter().filter(|(name, _)| name != CA_SECRET).map(|(name, secret)| seal(name, secret)));
+        sealed.extend(identity.recovery_secret.clone().map(|secret| (RECOVERY_SECRET.to_owned(), secret)));
         let command = Command::Found {
             cluster_id: core.cluster_id.to_string(),
             member: Member { id: core.me, ..own_row.clone() },
@@ -93,6 +94,6 @@ pub async fn finish(
         }
         tracing::info!(cluster = %core.cluster_id, "founded");
     }
-    identity.authority_key = None;
+    (identity.authority_key, identity.recovery_secret) = (None, None);
     Ok(())
 }

@@ -128,7 +128,15 @@ impl KeyLocation {
             let key = here.as_deref().and_then(|bytes| SealingKey::from_bytes(bytes)).ok_or_else(|| {
                 StartError::Integrity(format!("{} is missing or damaged", self.in_folder().display()))
             })?;
-            return Ok(HeldKeys { key, next });
+            // People copy this file, and older versions read it, so it stays 32 bytes. The secrets are its checksum.
+            let held = HeldKeys { key, next };
+            return match held.of(state).opens(state) {
+                Some(false) => Err(StartError::Integrity(format!(
+                    "{} is damaged, or belongs to another cluster: it does not decrypt the secrets",
+                    self.in_folder().display()
+                ))),
+                _ => Ok(held),
+            };
         };
         let there = read(disk, path)?;
         let opens = |bytes: &Option<Zeroizing<Vec<u8>>>| {
@@ -152,7 +160,7 @@ impl KeyLocation {
             (None, None) => Err(self.locked(match there {
                 None => "the file does not exist",
                 Some(bytes) if SealingKey::from_bytes(&bytes).is_none() => "the file is not a sealing key (32 bytes)",
-                Some(_) => "it belongs to another cluster",
+                Some(_) => "it is damaged, or it belongs to another cluster",
             })),
         }
     }
@@ -160,8 +168,8 @@ impl KeyLocation {
     fn next(&self, disk: &dyn Disk) -> Result<Option<SealingKeySuccessor>, StartError> {
         let path = self.next_file();
         let Some(bytes) = read(disk, &path)? else { return Ok(None) };
-        let next: SealingKeySuccessor =
-            encoding::decode(&bytes).map_err(|error| StartError::Integrity(format!("{}: {error}", path.display())))?;
+        let next: SealingKeySuccessor = encoding::decode_file(&bytes)
+            .map_err(|error| StartError::Integrity(format!("{} is damaged: {error}", path.display())))?;
         match next.key() {
             Some(_) => Ok(Some(next)),
             None => Err(StartError::Integrity(format!("{} contains no sealing key", path.display()))),
@@ -208,7 +216,7 @@ impl KeyLocation {
     pub fn put_next(&self, disk: &dyn Disk, next: Option<&SealingKeySuccessor>) -> Result<(), StartError> {
         let path = self.next_file();
         let done = match next {
-            Some(next) => disk.write(&path, &Zeroizing::new(encoding::encode(next))),
+            Some(next) => disk.write(&path, &Zeroizing::new(encoding::encode_file(next))),
             None => disk.remove(&path),
         };
         done.map_err(|error| StartError::disk(&path, error))
@@ -430,11 +438,19 @@ mod tests {
         // Dead between the two steps: the successor lies there twice.
         world.disk.write(&location.file(), new.bytes()).unwrap();
         assert!(opens(&location, &world, &after));
-        let ring = keyring();
+        // The rows were synced before the first step.
+        let ring = Keyring::open(location.clone(), world.disk.clone(), &after).unwrap();
         assert_eq!(ring.due(&after), SuccessorAction::Replace);
         ring.replace().unwrap();
         assert!(opens(&location, &world, &after) && !ring.is_waiting());
         assert_eq!(world.disk.list(folder.path()).unwrap(), [SEALING_KEY_FILE], "the old one is gone");
+
+        let mut damaged = new.bytes().to_vec();
+        damaged[7] ^= 1;
+        world.disk.write(&location.file(), &damaged).unwrap();
+        assert!(
+            matches!(location.find(&*world.disk, &after), Err(StartError::Integrity(why)) if why.contains("damaged"))
+        );
     }
 
     #[test]

@@ -49,6 +49,9 @@ pub struct Identity {
     /// The founder keeps the CA's private key here until it is in the log, sealed.
     #[serde(default)]
     pub authority_key: Option<Blob>,
+    /// And the sealing key, wrapped with the recovery key that `init` has shown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_secret: Option<state_machine::SealedSecret>,
     /// Listen address at the last start, and the advertised address; empty in folders written by 4bdd5f8.
     #[serde(default)]
     pub listen: String,
@@ -120,13 +123,13 @@ impl MemberDir<'_> {
 
     pub fn identity(&self) -> Result<Option<Identity>, StartError> {
         let Some(bytes) = self.read(FILE)? else { return Ok(None) };
-        let identity = encoding::decode(&bytes)
-            .map_err(|error| StartError::Integrity(format!("{}: {error}", self.path(FILE).display())))?;
+        let identity = encoding::decode_file(&bytes)
+            .map_err(|error| StartError::Integrity(format!("{} is damaged: {error}", self.path(FILE).display())))?;
         Ok(Some(identity))
     }
 
     pub fn put_identity(&self, identity: &Identity) -> Result<(), StartError> {
-        self.write(FILE, &encoding::encode(identity))
+        self.write(FILE, &encoding::encode_file(identity))
     }
 
     /// The key pair of the join request; kept across restarts so that a retry is recognised.
@@ -167,5 +170,25 @@ impl MemberDir<'_> {
 impl Identity {
     pub fn member(&self) -> MemberId {
         MemberId(self.member)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_flipped_bit_of_an_identity_is_noticed() {
+        let peers = vec![(1, "192.0.2.1:7443".to_owned())];
+        let identity = Identity { name: "hs2".into(), key: Blob(vec![7; 48].into()), peers, ..Identity::default() };
+        let file = encoding::encode_file(&identity);
+        assert_eq!(encoding::decode_file::<Identity>(&file).unwrap().name, "hs2");
+        assert!(encoding::decode::<Identity>(&file).is_ok(), "an older version reads it");
+        assert!(encoding::decode_file::<Identity>(&encoding::encode(&identity)).is_ok(), "and writes it like this");
+        for bit in 0..file.len() * 8 {
+            let mut damaged = file.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert!(encoding::decode_file::<Identity>(&damaged).is_err(), "bit {bit}");
+        }
     }
 }

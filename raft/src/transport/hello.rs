@@ -21,7 +21,7 @@ use std::{
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use state_machine::{MemberId, State, mutants};
+use state_machine::{LogHistory, MemberId, State, mutants};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::watch,
@@ -31,7 +31,7 @@ use world::Stream;
 
 use crate::{
     encoding::{PeerMethod, decode, encode},
-    interface::fatal::{Fatal, FatalSignal},
+    interface::fatal::{Abandoned, Fatal, FatalSignal},
     transport::{
         self, Dialer,
         address_book::{Hint, split_address},
@@ -75,7 +75,11 @@ struct Hello {
     remembered: RememberedProgress,
     /// Another process answers as the receiver.
     is_duplicate: bool,
+    /// What the sender has applied.
+    history: LogHistory,
 }
+
+type WriteReport = Box<dyn Fn(&Fatal, &State) + Send + Sync>;
 
 /// This member's side of the exchange.
 pub struct Greeter {
@@ -91,12 +95,44 @@ pub struct Greeter {
     /// Until then, no other member can know of this start.
     pub has_connected: AtomicBool,
     /// Set as soon as this member knows that it is a copy; `stop` follows when it has said so.
-    pub exposed: OnceLock<String>,
+    pub exposed: OnceLock<Fatal>,
+    /// Writes the report of a member whose log is abandoned.
+    pub report: WriteReport,
     pub stop: FatalSignal,
     pub copies: Mutex<BTreeMap<MemberId, (Instant, StoppedCopy)>>,
 }
 
+/// Why a state was continued from an old copy, given the history that `witness` has.
+pub fn forked(state: &State, witness: &str, history: &LogHistory) -> Option<Fatal> {
+    let fork = state.log_history().fork_from(history).filter(|fork| fork.is_copy)?;
+    let why = format!(
+        "this member has continued from an old copy of its data: {witness} has other acknowledged entries from log \
+         index {} on",
+        fork.index
+    );
+    (!mutants::is_active("fork-not-noticed")).then_some(Fatal::Forked(Abandoned { why, lost_from: Some(fork.index) }))
+}
+
 impl Greeter {
+    /// Stops this member, which must not start again. The report comes first, because the process may end at once.
+    pub fn abandon(&self, why: Fatal) {
+        if self.stop.get().is_none() {
+            let state = self.latest.borrow().clone();
+            (self.report)(&why, &state);
+            self.stop.report(why);
+        }
+    }
+
+    /// Tells `status` of a copy that stops itself.
+    pub fn note_copy(&self, member: MemberId, address: SocketAddr, is_duplicate: bool) {
+        let host = address.ip().to_canonical().to_string();
+        let copy = StoppedCopy { host: host.clone(), is_duplicate };
+        let known = self.copies.lock().expect("no panic while locked").insert(member, (Instant::now(), copy.clone()));
+        if known.is_none_or(|(_, known)| known != copy) {
+            tracing::warn!(%member, host, "a copy of another member's data directory was started, and stops itself");
+        }
+    }
+
     /// The copies of other members that this one has met.
     pub fn stopped_copies(&self) -> BTreeMap<u64, StoppedCopy> {
         let mut copies = self.copies.lock().expect("no panic while locked");
@@ -125,7 +161,8 @@ impl Greeter {
         let incarnation = self.latest.borrow().member(to).map_or(0, |member| member.incarnation);
         let remembered = self.memory.get().map(|memory| memory(to)).unwrap_or_default();
         let remembered = RememberedProgress { incarnation, ..remembered };
-        Hello { process: self.process, address: self.address.borrow().clone(), remembered, is_duplicate: false }
+        let (address, history) = (self.address.borrow().clone(), self.latest.borrow().log_history());
+        Hello { process: self.process, address, remembered, is_duplicate: false, history }
     }
 
     /// Judges this member by the other's hello, and sends the verdict after `before`.
@@ -144,11 +181,12 @@ impl Greeter {
             )),
             false => self.contradiction(&name, &theirs.remembered, !self.has_connected.load(Ordering::SeqCst)),
         };
+        let why = forked(&self.latest.borrow(), &name, &theirs.history).or(why.map(Fatal::Quarantined));
         let why = why.filter(|_| !mutants::is_active("copy-checked-only-at-start"));
         let exposed = why.map(|why| self.exposed.get_or_init(|| why)).or(self.exposed.get());
         let sent = send(stream, [before, frame(&exposed.is_some())].concat()).await;
         let Some(why) = exposed else { return sent };
-        self.stop.report(Fatal::Quarantined(why.clone()));
+        self.abandon(why.clone());
         Err(io::Error::other(why.clone()))
     }
 
@@ -159,15 +197,13 @@ impl Greeter {
         is_duplicate: bool,
     ) -> io::Result<()> {
         let is_copy: bool = receive(stream).await?;
-        let mut copies = self.copies.lock().expect("no panic while locked");
         if !is_copy {
             // Somebody has put the right disk back.
+            let mut copies = self.copies.lock().expect("no panic while locked");
             copies.retain(|known, (_, copy)| *known != member || copy.is_duplicate);
             return Ok(());
         }
-        let host = address.ip().to_canonical().to_string();
-        tracing::warn!(%member, host, "a copy of another member's data directory was started, and has stopped itself");
-        copies.insert(member, (Instant::now(), StoppedCopy { host, is_duplicate }));
+        self.note_copy(member, address, is_duplicate);
         Err(io::Error::other("it was started from a copy of its data directory"))
     }
 }
@@ -212,17 +248,17 @@ async fn another_answers(dialer: &Dialer, member: MemberId, process: u64) -> boo
 }
 
 /// The length has 16 bits, which also bounds what the other end can make this one read.
-fn frame(message: &impl Serialize) -> Vec<u8> {
+pub fn frame(message: &impl Serialize) -> Vec<u8> {
     let bytes = encode(message);
     [&(bytes.len() as u16).to_be_bytes()[..], &bytes].concat()
 }
 
-async fn send(stream: &mut impl Stream, bytes: Vec<u8>) -> io::Result<()> {
+pub async fn send(stream: &mut impl Stream, bytes: Vec<u8>) -> io::Result<()> {
     stream.write_all(&bytes).await?;
     stream.flush().await
 }
 
-async fn receive<T: DeserializeOwned>(stream: &mut impl Stream) -> io::Result<T> {
+pub async fn receive<T: DeserializeOwned>(stream: &mut impl Stream) -> io::Result<T> {
     let mut bytes = vec![0; stream.read_u16().await?.into()];
     stream.read_exact(&mut bytes).await?;
     decode(&bytes).map_err(io::Error::other)

@@ -19,7 +19,7 @@ use tower::Service as _;
 use world::{BoxStream, Listener};
 
 use crate::{
-    pki::{self, HELLO_PROTOCOL},
+    pki::{self, HELLO_PROTOCOL, SUCCESSION_PROTOCOL},
     transport::{
         Caller, EXPORTER_LABEL, MESSAGE_BYTES_MAX,
         dial::Dialer,
@@ -41,6 +41,7 @@ const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(30);
 /// Serves until the tasks of the member end.
 pub async fn serve(mut listener: Box<dyn Listener>, dialer: Dialer, service: PeerService) {
     let strangers = UnauthenticatedConnections::default();
+    let core = service.0.clone();
     let server = PeersServer::new(service)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -48,9 +49,14 @@ pub async fn serve(mut listener: Box<dyn Listener>, dialer: Dialer, service: Pee
         match listener.accept().await {
             Ok((stream, from)) => {
                 let (dialer, server, stay) = (dialer.clone(), server.clone(), strangers.enter());
-                let mut credentials = dialer.tls.changes();
+                let (mut credentials, core) = (dialer.tls.changes(), core.clone());
                 dialer.tasks.clone().spawn(async move {
                     match stay.bounded(handshake(stream, from, &dialer)).await {
+                        Some(Ok((stream, _))) if stream.get_ref().1.alpn_protocol() == Some(SUCCESSION_PROTOCOL) => {
+                            if let Some(Err(error)) = stay.bounded(core.answer_succession(stream)).await {
+                                tracing::debug!(%from, %error, "exchange of recovery notes failed");
+                            }
+                        }
                         Some(Ok((stream, caller))) if caller.member.is_some() => {
                             drop(stay);
                             serve_connection(stream, caller, server, &dialer, &mut credentials).await;

@@ -1,6 +1,7 @@
 //! The gRPC service for other members.
 
 use std::{
+    net::SocketAddr,
     pin::Pin,
     sync::{Arc, Mutex},
     time::Duration,
@@ -57,6 +58,17 @@ fn leaving<T>(request: &Request<T>) -> CancellationToken {
     request.extensions().get::<Caller>().map(|caller| caller.leaving.clone()).unwrap_or_default()
 }
 
+fn address_of<T>(request: &Request<T>) -> Option<SocketAddr> {
+    request.extensions().get::<Caller>().map(|caller| caller.from)
+}
+
+/// The engine would panic at such a request. The copy stops itself at the next health report.
+fn is_from_copy(core: &MemberCore, request: &AppendRequest, from: MemberId, address: Option<SocketAddr>) -> bool {
+    let is_copy = core.contradicts_applied(request);
+    address.filter(|_| is_copy).inspect(|address| core.dialer.greeter.note_copy(from, *address, false));
+    is_copy
+}
+
 impl PeerService {
     /// The calling member; removed members and unauthenticated callers are refused.
     fn member<T>(&self, request: &Request<T>) -> Result<MemberId, Status> {
@@ -90,7 +102,7 @@ impl Peers for PeerService {
 
     async fn append(&self, request: Request<Streaming<Frame>>) -> Result<Response<Frames>, Status> {
         let from = self.member(&request)?;
-        let (core, leaving) = (self.0.clone(), leaving(&request));
+        let (core, leaving, address) = (self.0.clone(), leaving(&request), address_of(&request));
         let mut frames = request.into_inner();
         let Some(first) = leaving.run_until_cancelled(frames.message()).await.transpose()?.flatten() else {
             return Ok(Response::new(Box::pin(stream::empty())));
@@ -121,6 +133,7 @@ impl Peers for PeerService {
                     tracing::debug!(member = %from, "disk full: refusing entries");
                     None
                 }
+                Ok(request) if is_from_copy(&core, &request, from, address) => None,
                 Ok(request) => Some((request, (messages, core))),
                 Err(status) => {
                     tracing::warn!(member = %from, error = status.message(), "invalid append request");
@@ -145,7 +158,7 @@ impl Peers for PeerService {
     }
 
     async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
-        let from = self.member(&request)?;
+        let (from, address) = (self.member(&request)?, address_of(&request));
         let (kind, data) = (request.get_ref().kind, request.into_inner().into_data()?);
         let raft = &self.0.raft;
         let call = PeerMethod::from_wire(kind).ok_or_else(|| Status::unimplemented(format!("call {kind}")))?;
@@ -165,6 +178,9 @@ impl Peers for PeerService {
                 let request = AppendRequest::from_wire(&data).map_err(malformed)?;
                 if !request.entries.is_empty() && self.0.disk_space().exhausted {
                     return Err(Status::resource_exhausted("the disk of this member is full"));
+                }
+                if is_from_copy(&self.0, &request, from, address) {
+                    return Err(Status::data_loss("this member has applied other entries"));
                 }
                 let result = raft.call(|raft| async move { raft.append_entries(request).await }).await;
                 encode(&AppendResponse::from(result.map_err(unavailable)?))

@@ -40,6 +40,10 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
             };
         }
 
+        Command::UndeleteNode { node } => check.node_row(check.deleted_node(*node), Effect::Admits),
+        Command::PurgeNode { node } => {
+            check.node_row(check.find_node(*node).or(check.deleted_node(*node)), Effect::Restricts)
+        }
         Command::SetNodeNote { node, .. } => check.node(*node, Effect::Restricts),
         Command::DiagnoseConnection { source, receiver, .. } => {
             check.node(*source, Effect::Restricts).and_then(|()| match receiver {
@@ -223,10 +227,17 @@ impl Check<'_> {
         self.state.node(id).map(|node| &**node)
     }
 
+    fn deleted_node(&self, id: NodeId) -> Option<&Node> {
+        self.state.deleted_nodes().get(&id).map(|row| &row.node)
+    }
+
     fn node(&self, id: NodeId, effect: Effect) -> Checked {
-        let node = self.find_node(id);
+        self.node_row(self.find_node(id), effect)
+    }
+
+    fn node_row(&self, node: Option<&Node>, effect: Effect) -> Checked {
         require("node", self.administers(node), || self.rights.lacks(Scopes::of(&[Scope::Devices])))?;
-        self.tags_of_node(id)?;
+        node.map_or(Ok(()), |node| self.existing_tags(&node.given_name, &node.tags))?;
         let Some((node, user)) = node.and_then(|node| Some((node, self.owner_of(node.user, &node.tags)?))) else {
             return Ok(());
         };

@@ -172,6 +172,9 @@ impl Rights {
             false => self.owns_node(node).then(|| Arc::new(Node { note: String::new(), ..(**node).clone() })),
         });
         let keys = keys.into_iter().filter(|key| self.manages_key(&state, key) || self.owns_key(key));
-        Arc::new(state.subset(users, nodes, keys.cloned()))
+        let mut view = state.subset(users, nodes, keys.cloned());
+        let deleted = state.deleted_nodes().iter().filter(|(_, row)| self.manages_node(&state, &row.node));
+        view.tables.deleted_nodes = deleted.map(|(id, row)| (*id, row.clone())).collect();
+        Arc::new(view)
     }
 }

@@ -49,12 +49,16 @@ impl State {
         Err(Refusal::AddressOfService { address: address.to_string(), service })
     }
 
-    /// Whether a node or service that does not have the address may choose it.
-    pub(super) fn check_address_is_free(&self, address: IpAddr) -> Result<(), Refusal> {
+    pub(super) fn check_address_has_no_owner(&self, address: IpAddr) -> Result<(), Refusal> {
         if let Some(AddressOwner::Node(node)) = self.address_owner(address) {
             return Err(Refusal::AddressTaken { address: address.to_string(), node });
         }
-        self.check_not_of_service(address)?;
+        self.check_not_of_service(address)
+    }
+
+    /// Whether a node or service that does not have the address may choose it.
+    pub(super) fn check_address_is_free(&self, address: IpAddr) -> Result<(), Refusal> {
+        self.check_address_has_no_owner(address)?;
         let unfit = |why: Reason| Err(Refusal::AddressRejected { address: address.to_string(), reason: why });
         if let IpAddr::V4(address) = address
             && let Some(service) = self.service_reserving(address)

@@ -8,6 +8,7 @@ mod fields;
 mod json;
 mod long_lists;
 mod retention;
+mod summary;
 
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
@@ -74,17 +75,11 @@ impl State {
             let as_connector = || ::policy::PolicyNode { app_connector: true, ..policy_input::owner(node) };
             policy.is_some_and(|policy| node.hostinfo.is_app_connector() && policy.is_connector(&as_connector()))
         };
-        let mut changes = Vec::new();
-        if !earlier.has_same_lock(self) || earlier.is_lock_allowed() != self.is_lock_allowed() {
-            push(
-                &mut changes,
-                "tailnet lock",
-                String::new(),
-                Some(&fields::of_lock(earlier)),
-                Some(&fields::of_lock(self)),
-            );
+        let mut changes = self::changes(earlier, self, &learns_routes);
+        if let Command::PurgeNode { node } = &entry.command {
+            let facts = before.deleted_nodes.get(node).map(|row| row.node.facts());
+            push(&mut changes, "deleted node", node.to_string(), facts.as_ref(), None);
         }
-        changes.extend(self::changes(before, &self.tables, &learns_routes));
         if let Command::RebalanceService { name } = &entry.command {
             let [old, new] = [before, &self.tables].map(|tables| tables.placements.get(name).map(|row| row.facts()));
             push(&mut changes, "service", name.clone(), old.as_ref(), new.as_ref());
@@ -201,26 +196,45 @@ pub(super) fn actor(by: &str) -> (&str, &str) {
     }
 }
 
-fn changes(before: &Tables, after: &Tables, learns_routes: &dyn Fn(&Node) -> bool) -> Vec<Json> {
+fn changes(earlier: &State, later: &State, learns_routes: &dyn Fn(&Node) -> bool) -> Vec<Json> {
+    let (before, after) = (&earlier.tables, &later.tables);
+    // No wildcard, so that a new table does not compile until it is decided whether people are told of its changes.
+    #[rustfmt::skip]
+    let Tables {
+        clock: _, cluster: _, settings: _, nodes: _, users, services, pre_auth_keys, api_keys, policies, logins,
+        ssh_checks, members, join_tokens, secrets, webhooks, relay_hosts, derp_regions,
+        // Compared as the lock.
+        lock_updates: _, disabled_locks: _,
+        // They follow from the tables above, or their keys are secrets.
+        primaries: _, placements: _, freed_addresses: _, retired_names: _, deleted_nodes: _, settings_history: _,
+        authorities: _, certificates: _,
+        // What nodes and members do by themselves.
+        presences: _, requests: _, sign_ins: _, audit: _, node_events: _, text_records: _, drill_writers: _,
+        user_checks: _, terms: _,
+    } = after;
     let mut changes = Vec::new();
+    if !earlier.has_same_lock(later) || earlier.is_lock_allowed() != later.is_lock_allowed() {
+        let [old, new] = [earlier, later].map(fields::of_lock);
+        push(&mut changes, "tailnet lock", String::new(), Some(&old), Some(&new));
+    }
     if after.clock.now < before.clock.now {
         let [old, new] = [before, after].map(|tables| vec![("time", Json::Text(tables.clock.now.to_string()))]);
         push(&mut changes, "cluster", String::new(), Some(&old), Some(&new));
     }
-    compare(&mut changes, "user", &before.users, &after.users);
+    compare(&mut changes, "user", &before.users, users);
     compare_nodes(&mut changes, before, after, learns_routes);
-    compare(&mut changes, "service", &before.services, &after.services);
-    compare(&mut changes, "pre-auth key", &before.pre_auth_keys, &after.pre_auth_keys);
-    compare(&mut changes, "api key", &before.api_keys, &after.api_keys);
-    compare(&mut changes, "policy", &before.policies, &after.policies);
-    compare(&mut changes, "login", &before.logins, &after.logins);
-    compare(&mut changes, "ssh check", &before.ssh_checks, &after.ssh_checks);
-    compare(&mut changes, "member", &before.members, &after.members);
-    compare(&mut changes, "join token", &before.join_tokens, &after.join_tokens);
-    compare(&mut changes, "secret", &before.secrets, &after.secrets);
-    compare(&mut changes, "webhook", &before.webhooks, &after.webhooks);
-    compare(&mut changes, "relay host", &before.relay_hosts, &after.relay_hosts);
-    compare(&mut changes, "relay region", &before.derp_regions, &after.derp_regions);
+    compare(&mut changes, "service", &before.services, services);
+    compare(&mut changes, "pre-auth key", &before.pre_auth_keys, pre_auth_keys);
+    compare(&mut changes, "api key", &before.api_keys, api_keys);
+    compare(&mut changes, "policy", &before.policies, policies);
+    compare(&mut changes, "login", &before.logins, logins);
+    compare(&mut changes, "ssh check", &before.ssh_checks, ssh_checks);
+    compare(&mut changes, "member", &before.members, members);
+    compare(&mut changes, "join token", &before.join_tokens, join_tokens);
+    compare(&mut changes, "secret", &before.secrets, secrets);
+    compare(&mut changes, "webhook", &before.webhooks, webhooks);
+    compare(&mut changes, "relay host", &before.relay_hosts, relay_hosts);
+    compare(&mut changes, "relay region", &before.derp_regions, derp_regions);
     if !Arc::ptr_eq(&before.settings, &after.settings) {
         push(&mut changes, "settings", String::new(), Some(&before.settings.facts()), Some(&after.settings.facts()));
     }

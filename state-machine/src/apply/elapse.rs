@@ -21,6 +21,7 @@ impl State {
                 ScheduledEvent::TextRecord(key) => self.drop_text_record(key),
                 ScheduledEvent::Attributes(node) => self.expire_attributes(*node),
                 ScheduledEvent::SpentKey(id) => self.forget_pre_auth_key(*id),
+                ScheduledEvent::DeletedNode(id) => self.drop_deleted_node(*id),
             }
             // Each event removes its own deadline. If one does not, the entry must still end.
             self.indexes.deadlines.remove(&(at, due));

@@ -181,6 +181,12 @@ pub enum Feature {
     AuditedLoginSources,
     /// A joining member sends the secret of its token, not a proof that the stored hash is enough for.
     JoinSecrets,
+    /// The state records the terms of its log, so that a member that was continued from an old copy is recognized.
+    LogHistory,
+    /// A deleted node is kept for a week, and can be brought back.
+    DeletedNodes,
+    /// Extending the expiry of a node completes the login that it has begun since it expired.
+    ExpiryCompletesLogin,
 }
 
 impl Feature {
@@ -262,7 +268,10 @@ impl Feature {
             | Feature::SshChecksEndWithOwner
             | Feature::ProtectedNames
             | Feature::AuditedLoginSources
-            | Feature::JoinSecrets => 9,
+            | Feature::JoinSecrets
+            | Feature::LogHistory
+            | Feature::DeletedNodes
+            | Feature::ExpiryCompletesLogin => 9,
         }
     }
 }
@@ -275,6 +284,7 @@ impl Command {
     pub fn feature_level(&self) -> u32 {
         match self {
             Command::SetNodeNote { .. } => Feature::NodeNotes.level(),
+            Command::UndeleteNode { .. } | Command::PurgeNode { .. } => Feature::DeletedNodes.level(),
             Command::LinkUser { .. } | Command::MergeUsers { .. } | Command::ChangeIssuer { .. } => {
                 Feature::IdentityLinks.level()
             }

@@ -134,6 +134,7 @@ impl State {
         }
         self.check_import_of_node(&node, used_keys)?;
         used_keys.extend(node.pre_auth_key);
+        self.drop_deleted_node(node.id);
         let facts = self.cluster_mut();
         facts.last_node = facts.last_node.max(node.id.0);
         // The sequential search for addresses continues after the imported ones.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tailcfg::NodeKey;
+
 use super::{
     check_text,
     feature_levels::Feature,
@@ -44,6 +46,23 @@ impl ClientRegistration {
 
 fn tag_bytes(hostinfo: &Hostinfo) -> usize {
     hostinfo.request_tags.iter().map(|tag| 32 + tag.len()).sum()
+}
+
+fn registration_of(login: &Login, seed: u64) -> ClientRegistration {
+    ClientRegistration {
+        machine_key: login.machine_key,
+        node_key: login.node_key,
+        old_node_key: login.old_node_key,
+        nl_key: login.nl_key,
+        key_signature: login.key_signature.clone(),
+        hostname: login.hostname.clone(),
+        hostinfo: login.hostinfo.clone(),
+        capability_version: login.capability_version,
+        ephemeral: login.ephemeral,
+        expiry: login.expiry,
+        seed,
+        source: None,
+    }
 }
 
 impl State {
@@ -131,20 +150,7 @@ impl State {
         let person = self.user(user).ok_or_else(|| not_found(ObjectKind::User, user))?;
         let tags = login.hostinfo.request_tags.clone();
         self.check_not_suspended(Some(user))?;
-        let client = ClientRegistration {
-            machine_key: login.machine_key,
-            node_key: login.node_key,
-            old_node_key: login.old_node_key,
-            nl_key: login.nl_key,
-            key_signature: login.key_signature.clone(),
-            hostname: login.hostname.clone(),
-            hostinfo: login.hostinfo.clone(),
-            capability_version: login.capability_version,
-            ephemeral: login.ephemeral,
-            expiry: login.expiry,
-            seed,
-            source: None,
-        };
+        let client = registration_of(&login, seed);
         let known = self.node_this_login_renews(&client, user);
         let tagged = known.as_ref().ok().and_then(Option::as_deref).filter(|_| self.has(Feature::TagsFromOneSource));
         if self.check_tags(&tags).is_err() || !tags.iter().all(|tag| self.may_log_in_with_tag(person, tag, tagged)) {
@@ -168,6 +174,20 @@ impl State {
         };
         self.end_login(login, LoginResult::Registered(node));
         Ok(Outcome::Registered(node))
+    }
+
+    /// For a node that is valid again. If its client has restarted meanwhile, it waits for a login with a new key, and
+    /// never tries the old one. The node gets that key and nothing else from the login.
+    pub(super) fn complete_login_of(&mut self, id: NodeId) {
+        let Some(node) = self.node(id).filter(|_| !self.is_expired(id)).cloned() else { return };
+        let of_machine = self.indexes.logins_by_keys.range((node.machine_key, NodeKey::default())..);
+        let of_machine = of_machine.take_while(|((machine, _), _)| *machine == node.machine_key);
+        let logins = of_machine.filter_map(|(_, id)| self.open_login(id).ok());
+        let renewals = logins.filter(|it| it.old_node_key == node.node_key && self.node_by_key(&it.node_key).is_none());
+        let Some(login) = renewals.max_by_key(|login| login.created_at) else { return };
+        let key_signature = self.take_signature(&registration_of(&login, 0), Some(&node));
+        self.put_node(Node { node_key: login.node_key, nl_key: login.nl_key, key_signature, ..Node::clone(&node) });
+        self.end_login(login, LoginResult::Registered(id));
     }
 
     pub(super) fn reject_login(&mut self, id: &LoginId, reason: String) -> CommandResult {

@@ -64,7 +64,12 @@ impl State {
         }
         let expiry = expiry.map(|expiry| expiry.max(self.now()));
         let expiry_disabled = expiry.is_none() && self.has(crate::Feature::LastingDisabledExpiry);
-        self.replace_node(&node.clone(), Node { expiry, expiry_disabled, ..node })
+        let was_expired = self.is_expired(id);
+        let outcome = self.replace_node(&node.clone(), Node { expiry, expiry_disabled, ..node });
+        if was_expired && self.has(crate::Feature::ExpiryCompletesLogin) {
+            self.complete_login_of(id);
+        }
+        outcome
     }
 
     pub(super) fn set_node_approval(&mut self, id: NodeId, approved: bool) -> CommandResult {
@@ -82,12 +87,6 @@ impl State {
     pub(super) fn diagnose_connection(&self, source: NodeId, destination: &str) -> CommandResult {
         self.known_node(source)?;
         check_text(ObjectKind::Node, "destination", destination, NOTE_BYTES_MAX).map(|_| Outcome::Done)
-    }
-
-    pub(super) fn delete_node(&mut self, id: NodeId) -> CommandResult {
-        self.known_node(id)?;
-        self.drop_node(id);
-        Ok(Outcome::Done)
     }
 
     /// Replaces all tags. The user of a tagged node is kept, so that removing the tags restores it.

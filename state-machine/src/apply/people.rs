@@ -61,6 +61,11 @@ impl State {
         for node in nodes.cloned().collect::<Vec<_>>() {
             self.put_node(Node { expiry: Some(now), ..(*node).clone() });
         }
+        let is_valid = |node: &Node| node.user == Some(user.id) && !node.is_tagged() && !node.is_expired(now);
+        for row in self.deleted_nodes().clone().values().filter(|row| is_valid(&row.node)) {
+            let node = Node { expiry: Some(now), ..row.node.clone() };
+            self.put_deleted_node(DeletedNode { node, ..DeletedNode::clone(row) });
+        }
     }
 
     /// A confirmation page that is still open must not bring an earlier answer back.

@@ -60,7 +60,11 @@ impl State {
         if self.policy().is_some_and(|policy| policy.text == text) {
             return Ok(Outcome::Unchanged);
         }
+        Ok(Outcome::Policy(self.store_policy(text, author)))
+    }
 
+    /// Returns the number of the new version.
+    pub(crate) fn store_policy(&mut self, text: Arc<str>, author: String) -> u64 {
         let facts = self.cluster_mut();
         facts.last_policy += 1;
         let number = facts.last_policy;
@@ -73,7 +77,7 @@ impl State {
         self.forget_ssh_approvals();
         let advertising = self.nodes().values().filter(|node| !node.hostinfo.routable_ips.is_empty());
         self.approve_by_policy(advertising.cloned().collect());
-        Ok(Outcome::Policy(number))
+        number
     }
 
     pub(super) fn roll_back_policy(&mut self, to: u64, over: Option<u64>, author: String) -> CommandResult {

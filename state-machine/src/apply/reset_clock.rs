@@ -102,10 +102,19 @@ impl State {
     }
 
     fn correct_credentials(&mut self, times: &Correction) {
+        let before = self.now();
         let (tables, now) = (&mut self.tables, times.to);
-        update_rows(&mut tables.nodes, |node| {
+        let correct_node = |node: &mut Node| {
             node.expiry = node.expiry.map(|at| times.expiry(at, node.created_at));
             node.created_at = times.past(node.created_at);
+        };
+        update_rows(&mut tables.nodes, correct_node);
+        update_rows(&mut tables.deleted_nodes, |row| {
+            // Offboarding expires such a node without an audit entry of its own.
+            let expired_at = row.node.expiry.filter(|at| (row.deleted_at..=before).contains(at));
+            correct_node(&mut row.node);
+            row.node.expiry = expired_at.map(|at| times.past(at)).or(row.node.expiry);
+            row.deleted_at = times.past(row.deleted_at);
         });
         update_rows(&mut tables.pre_auth_keys, |key| {
             key.expiration = key.expiration.map(|at| times.expiry(at, key.created_at));

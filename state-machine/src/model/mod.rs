@@ -4,6 +4,7 @@ mod api_key;
 mod attribute;
 mod audit;
 mod certificate;
+mod deleted_node;
 mod derp;
 mod federation;
 mod ids;
@@ -33,6 +34,7 @@ pub use certificate::{
     AcmeChallenge, AcmeChallengeKind, AcmeOrder, CertificateAuthority, CertificateRequest, DerBytes,
     ManagedCertificate, RecoveryKeyConfirmation,
 };
+pub use deleted_node::DeletedNode;
 pub use derp::{DerpNode, DerpRegion};
 pub use federation::Federation;
 pub use ids::{ApiKeyId, LoginId, MemberId, NodeId, PreAuthKeyId, RequestId, Revision, ServiceId, SessionId, UserId};

@@ -234,7 +234,11 @@ impl Generator {
                 let expiry = self.rng.often(60).then(|| Timestamp(self.now + self.rng.below(400_000)));
                 Command::SetNodeExpiry { node: self.node(state), expiry }
             }
-            76 => Command::DeleteNode { node: self.node(state) },
+            76 => match state.deleted_nodes().keys().next_back().copied() {
+                Some(node) if rng.often(40) => Command::UndeleteNode { node },
+                deleted if self.rng.often(15) => Command::PurgeNode { node: deleted.unwrap_or(self.node(state)) },
+                _ => Command::DeleteNode { node: self.node(state) },
+            },
             77..=78 => Command::SetNodeTags { node: self.node(state), tags: self.tags() },
             79..=82 => Command::ApproveRoutes { node: self.node(state), routes: self.routes() },
             83 => Command::MoveNode { node: self.node(state), user: self.user(state) },

@@ -303,6 +303,8 @@ impl Story {
                 expiry: if words.flag("never") { None } else { self.moment(words, "expires")?.or(Some(self.now)) },
             },
             "delete" => Command::DeleteNode { node: words.node()? },
+            "undelete" => Command::UndeleteNode { node: words.node()? },
+            "purge" => Command::PurgeNode { node: words.node()? },
             "tag" => Command::SetNodeTags { node: words.node()?, tags: words.list("tags")?.into_iter().collect() },
             "approve" => {
                 Command::ApproveRoutes { node: words.node()?, routes: words.list("routes")?.into_iter().collect() }

@@ -59,7 +59,7 @@ pub async fn restore(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     let missing = acknowledged.iter().filter(|name| !has.contains(name.as_str())).count() as u64;
 
     let folder = scratch.path("data");
-    let words = ["snapshot", "restore", &backup, "--data-dir", &folder, "--name", "drill", flag, &file];
+    let words = ["snapshot", "restore", &backup, "--data-dir", &folder, "--name", "drill", "--rehearsal", flag, &file];
     run_hsraft(&words, &[]).await?;
     let took = (run.log.now() - since) / 1000;
     run.value("restore", "ms", took);

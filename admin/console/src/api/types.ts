@@ -723,6 +723,36 @@ export interface Coverage {
 }
 
 /**
+ * A deleted node that can be brought back.
+ */
+export interface DeletedNode {
+  deletedAt: string | null;
+  id: string;
+  ipAddresses: string[];
+  /**
+   * When it is deleted for good.
+   */
+  keptUntil: string | null;
+  name: string;
+  tags: string[];
+  /**
+   * The name of its user; empty for a tagged node.
+   */
+  user: string;
+  /**
+   * Empty for a tagged node.
+   */
+  userId: string;
+}
+
+/**
+ * The deleted nodes that can be brought back, the latest first.
+ */
+export interface DeletedNodes {
+  nodes: DeletedNode[];
+}
+
+/**
  * Whether the online nodes have received the changes up to a revision.
  */
 export interface Delivery {
@@ -2198,6 +2228,10 @@ export interface SavedBackup {
    */
   data: string;
   file: string;
+  /**
+   * Whether a recovery key decrypts it. Otherwise only a member's `sealing.key` file does.
+   */
+  hasRecoveryKey: boolean;
 }
 
 /**

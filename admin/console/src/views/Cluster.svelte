@@ -102,13 +102,14 @@
   }
 
   async function download() {
-    const { file, data } = await client.get<SavedBackup>('/api/v1/cluster/backup', {
+    const { file, data, hasRecoveryKey } = await client.get<SavedBackup>('/api/v1/cluster/backup', {
       patience: 120_000,
       slowAfter: 60_000,
     });
     const content = Uint8Array.from(atob(data), (letter) => letter.charCodeAt(0));
     saveFile(file, new Blob([content], { type: 'application/octet-stream' }));
-    changes.tell({ text: t.cluster.downloaded(file), command: command('snapshot', 'save') });
+    const details = hasRecoveryKey ? [] : [t.cluster.noRecoveryKey];
+    changes.tell({ text: t.cluster.downloaded(file), details, command: command('snapshot', 'save') });
   }
 
   async function finalize() {

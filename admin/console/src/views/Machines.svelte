@@ -103,6 +103,7 @@
   let grid = $state<HTMLElement>();
   let menu = $state.raw<{ node: NodeRow; anchor: HTMLElement } | null>(null);
   let isMenuOpen = $state(false);
+  let showsDeleted = $state(false);
 
   function toggleMenu(index: number, node: NodeRow) {
     const anchor = document.querySelector<HTMLElement>(`#machine-${index} .menu button`);
@@ -294,6 +295,11 @@
           {t.machines.clear}
         </button>
       {/if}
+      {#if may.seeOthers}
+        <button type="button" class="quiet small deleted" onclick={() => (showsDeleted = true)}>
+          {t.machines.deleted}
+        </button>
+      {/if}
     {/if}
   </div>
 
@@ -430,6 +436,12 @@
   </div>
 </section>
 
+{#if showsDeleted}
+  {#await import('../actions/DeletedNodes.svelte') then { default: DeletedNodes }}
+    <DeletedNodes onclose={() => (showsDeleted = false)} />
+  {:catch}<p class="bad" role="alert">{t.problem.part}</p>{/await}
+{/if}
+
 {#if menu}
   {@const { node, anchor } = menu}
   {#await import('../actions/NodeMenu.svelte') then { default: NodeMenu }}
@@ -494,6 +506,10 @@
   .states [aria-pressed='true'] {
     background: var(--chosen);
     font-weight: 600;
+  }
+
+  .deleted {
+    margin-inline-start: auto;
   }
 
   .trouble {

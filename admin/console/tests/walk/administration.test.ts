@@ -7,6 +7,7 @@ import { text } from 'node:stream/consumers';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { ExtraRecords, PreAuthKeys, TailscaleKeys, WaitingLogins, WebhookList } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
+import { zh } from '../../src/i18n/zh';
 import { go, signIn } from './browser';
 import { eventually } from './cluster';
 import {
@@ -24,6 +25,7 @@ import {
   SUBMIT,
   submitAndUndo,
   visit,
+  visitAs,
 } from './steps';
 
 const logins = async () => (await lab.api<WaitingLogins>('/api/v1/cluster/logins')).logins.map(({ id }) => id);
@@ -279,4 +281,26 @@ test('the log has names for machines, users and keys, also after they are delete
   await see(page, 'summary', /Create API key\s*: night shift/);
   await page.locator('summary', { hasText: 'Approve login' }).first().click();
   await inspectAll(page, 'log-names');
+});
+
+test('a deleted machine is restored with its address, and another is deleted permanently', async () => {
+  for (const name of ['printer', 'stolen']) await lab.addMachine('ann', name);
+  const [before] = await machines('printer');
+  for (const name of ['printer', 'stolen']) await lab.shell(`hsraft nodes delete --identifier ${name} --force`);
+  const page = await visit('machines');
+  await press(page, 'Recently deleted');
+  await see(page, `${DIALOG} li`, 'stolen');
+  await inspect(page, 'machines-deleted');
+  await press(page, 'Restore… printer');
+  await submit(page);
+  await see(page, 'tr', 'printer');
+  expect(await machines('printer')).toMatchObject([{ id: before!.id, addresses: before!.addresses }]);
+
+  const chinese = await visitAs(lab.key, 'machines', 'zh-CN');
+  await press(chinese, zh.machines.deleted);
+  await see(chinese, `${DIALOG} li`, 'stolen');
+  await inspect(chinese, 'machines-deleted-zh');
+  await press(chinese, `${zh.deletedNodes.purge} stolen`);
+  await submit(chinese);
+  await eventually(async () => expect(await lab.shell('hsraft nodes deleted')).not.toContain('stolen'));
 });

@@ -302,6 +302,7 @@ impl FailpointCluster {
         let key = path("hs1/data/sealing.key");
         let words =
             ["snapshot", "restore", &backup, "--data-dir", &target, "--name", "hs1", "--sealing-key-file", &key];
+        let words = [&words[..], &["--rehearsal"]].concat();
         let text = format!("{}={}", point.name, action.word());
         let (status, _, complaint) = self.cluster.run_command_with(0, &words, &[("HSRAFT_FAILPOINTS", &text)]).await?;
         reached_in(&complaint, point, action)?;

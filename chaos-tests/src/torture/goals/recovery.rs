@@ -145,7 +145,7 @@ async fn restore_to_a_moment(options: GoalRequest<'_>) -> Result<Measurement> {
         let mut lone = ProcessCluster::prepared(options.plan(1), ClusterNetwork::Loopback).await?;
         let [backups, key, data] = [&backups, &key, &lone.members[0].data()].map(|path| path.display().to_string());
         let restore = ["snapshot", "restore", &backups, "--data-dir", &data, "--name", "hs1", "--at", &moment];
-        lone.word(0, &[&restore[..], &["--sealing-key-file", &key]].concat()).await?;
+        lone.word(0, &[&restore[..], &["--sealing-key-file", &key, "--rehearsal"]].concat()).await?;
         lone.start(0)?;
         lone.known().await?;
         lone.ask(0, Method::POST, "/api/v1/user", Some(&json!({ "name": "after-the-restore" }))).await?;

@@ -176,8 +176,11 @@ impl ServerParts {
         if let Some(provider) = provider {
             provider.report_to(self.cluster.clone());
             let checks = login::offboarding::run(control.clone(), provider.clone(), self.closing.stop.clone());
-            // A drain waits for these tasks.
-            self.run("offboarding", control.tasks.track_future(checks));
+            // A rehearsal would use up production's refresh tokens.
+            if !self.cluster.is_rehearsal() {
+                // A drain waits for these tasks.
+                self.run("offboarding", control.tasks.track_future(checks));
+            }
             self.run("sign-in", provider.discover_for_ever());
         }
         login::flow::router(Arc::new(handler)).merge(login::setup_pages::router(self.cluster.clone()))

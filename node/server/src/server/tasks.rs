@@ -52,6 +52,8 @@ pub fn start(
         metrics: metrics.clone(),
     };
     let has_urls = !options.derp.urls.is_empty();
+    // A rehearsal has production's webhooks, DNS zone and certificates.
+    let acts_outside = !cluster.is_rehearsal();
     // The names are labels of hsraft_task_panics_total.
     let all: [(&'static str, bool, StartTask); 14] = [
         ("elapse", true, |it| elapse::run(it.cluster, it.world.clock, it.name).boxed()),
@@ -60,15 +62,15 @@ pub fn start(
         ("addresses", true, |it| addresses::run(it.cluster, (*it.options).clone(), it.world).boxed()),
         ("relay address", true, |it| address::run(it.cluster, it.options, it.world).boxed()),
         ("restart", true, |it| restart::run(it.cluster, it.world, it.options.data_dir.clone(), it.name).boxed()),
-        ("webhooks", true, |it| {
+        ("webhooks", acts_outside, |it| {
             webhooks::run(sender(&it.cluster, &it.world, &it.options), it.metrics, it.name).boxed()
         }),
-        ("text records", true, |it| {
+        ("text records", acts_outside, |it| {
             let (server, failures) = (it.options.cert_dns.update.clone(), it.metrics.cert_dns_failures);
             text_records::run(it.cluster, it.world, server, it.name, failures).boxed()
         }),
         // Whoever leads orders for all, also for members whose files differ from its own.
-        ("orders", true, |it| {
+        ("orders", acts_outside, |it| {
             let external_account = it.options.client_acme.as_ref().and_then(|acme| acme.external_account.clone());
             let http = crate::certificates::acme::AcmeHttp {
                 world: it.world,

@@ -205,6 +205,7 @@ async fn ask_to_join(
         trusted: joined.trusted,
         peers: joined.peers,
         authority_key: None,
+        recovery_secret: None,
     };
     Ok((identity, sealing, joined.successor))
 }

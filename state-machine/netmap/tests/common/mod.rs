@@ -292,7 +292,15 @@ impl Tailnet {
                 self.wait(Duration::from_secs(seconds));
             }
             22 => _ = self.apply(Command::RenameNode { node, name: format!("name{fresh}") }),
-            23 if self.state.nodes().len() > 3 => _ = self.apply(Command::DeleteNode { node }),
+            23 if self.state.nodes().len() > 3 => {
+                let deleted = self.state.deleted_nodes().keys().next_back().copied();
+                let command = match (self.roll(4), deleted) {
+                    (0, _) => Command::PurgeNode { node },
+                    (1 | 2, Some(node)) => Command::UndeleteNode { node },
+                    _ => Command::DeleteNode { node },
+                };
+                _ = self.apply(command);
+            }
             24 => {
                 let tags: BTreeSet<String> =
                     if self.roll(2) == 0 { BTreeSet::new() } else { BTreeSet::from(["tag:web".to_owned()]) };

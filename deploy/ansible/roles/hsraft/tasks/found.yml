@@ -23,7 +23,7 @@
     - hsraft_backups.rc != 0 or hsraft_backups.stdout | from_json | length > 0
 
 - name: Create the cluster on this host
-  # Standard output contains a join token, so only standard error is shown, by the next task.
+  # Standard output contains a join token, so only standard error is shown, without the recovery key.
   ansible.builtin.command: hsraft init
   register: hsraft_begun
   no_log: true
@@ -32,5 +32,14 @@
 
 - name: Report why the cluster was not created
   ansible.builtin.fail:
-    msg: "{{ hsraft_begun.stderr | default(hsraft_begun.msg, true) }}"
+    msg: "{{ hsraft_begun.stderr | default(hsraft_begun.msg, true) | regex_replace('hsrk1-[A-Za-z0-9-]+', 'hsrk1-…') }}"
   when: hsraft_begun.rc != 0
+
+- name: Write the recovery key to /root/hsraft-recovery-key.txt; move it away from the members
+  ansible.builtin.copy:
+    content: "{{ hsraft_begun.stderr | regex_search('hsrk1-[A-Za-z0-9-]+') }}\n"
+    dest: /root/hsraft-recovery-key.txt
+    mode: "0600"
+  no_log: true
+  # A restored cluster keeps its key, and an older package creates none.
+  when: hsraft_begun.stderr is search('hsrk1-[A-Za-z0-9-]+')
