@@ -83,8 +83,11 @@ impl State {
             let command = Command::ApplySettings { settings: settings.clone() };
             add(RevocationKind::Settings, name, vec![("was restricted", vec![command])]);
         }
-        if self.is_lock_allowed() && self.lock().is_none() && !later.is_lock_allowed() {
-            let found = vec![("was disallowed", vec![Command::AllowLock { allowed: false }])];
+        let may_enable_lock = |state: &State| state.is_lock_allowed() && state.lock().is_none();
+        if may_enable_lock(self) && !may_enable_lock(later) {
+            let event =
+                if later.lock().is_some() { "was enabled (if repeated, it is disallowed)" } else { "was disallowed" };
+            let found = vec![(event, vec![Command::AllowLock { allowed: false }])];
             add(RevocationKind::Settings, "tailnet lock", found);
         }
         let now = self.now().max(later.now());

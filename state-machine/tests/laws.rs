@@ -107,12 +107,18 @@ fn a_restore_that_keeps_all_revocations_gives_nobody_more_access() {
             restored.avoid_reuse_from(&later);
             kinds.extend(restored.revocations_in(&later).iter().map(|revocation| revocation.kind));
             let KeptRevocations { mut state, commands, failed } = restored.keep_revocations(&later, |_| true, now);
-            assert_eq!(failed, [], "seed {seed} at {}", earlier.revision());
+            if !failed.is_empty() {
+                // The restore reports them: before level 7, no user can be suspended.
+                let is_expected =
+                    earlier.feature_level() < 7 && failed.iter().all(|it| it.kind == RevocationKind::Users);
+                assert!(is_expected, "seed {seed} at {}: {failed:?}", earlier.revision());
+                continue;
+            }
             for command in commands {
                 state.apply(ApplyContext { at: now, revision: later.revision() }, command).unwrap();
             }
             state.check();
-            let more = &access_facts::access_facts(&state, now) - &access_facts::access_facts(&later, now);
+            let more = &access_facts::access_facts(&state, &later) - &access_facts::access_facts(&later, &later);
             assert!(more.is_empty(), "seed {seed} at {}: {more:#?}", earlier.revision());
         }
     }

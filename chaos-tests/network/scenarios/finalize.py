@@ -47,9 +47,7 @@ def run(context: Context) -> None:
     credentials = _credentials(first, key)
     before = _round_trips(members, key, 0)
     stored = _stored(first)
-    first.run(
-        "rm -rf old.hsrbak test; hsraft recovery-key create --force >old.key; hsraft snapshot save old.hsrbak"
-    )
+    first.run("rm -rf old.hsrbak test; hsraft recovery-key create --force >old.key; hsraft snapshot save old.hsrbak")
 
     def check() -> None:
         for member in members:

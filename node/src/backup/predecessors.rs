@@ -135,7 +135,9 @@ pub async fn require_stopped(
         true => return Ok(()),
     };
     if is_running && !is_confirmed {
-        let text = format!("the cluster of this backup is still running: {sign}; nothing was changed");
+        let text = format!(
+            "the cluster of this backup is still running: {sign}; nothing was changed; for a test, pass --rehearsal"
+        );
         return Err(Problem::of(&codes::RESTORE_CLUSTER_RUNS, text));
     }
     output.warn(&[format!(

@@ -64,7 +64,10 @@ impl State {
         node.user = node.user.filter(|user| self.user(*user).is_some());
         self.check_place_is_free(&node)?;
 
-        node.pre_auth_key = node.pre_auth_key.filter(|key| self.pre_auth_key(*key).is_some());
+        // An import can give the key's id to another key, or the key to another node.
+        let is_taken = |id| self.nodes().values().any(|other| other.pre_auth_key == Some(id));
+        let key = node.pre_auth_key.and_then(|id| self.pre_auth_key(id));
+        node.pre_auth_key = key.filter(|key| key.used && (key.reusable || !is_taken(key.id))).map(|key| key.id);
         node.attributes.retain(|_, attribute| attribute.expiry.is_none_or(|expiry| expiry > self.now()));
         node.withdraw_routes(&self.routes_without_rule(&node));
         self.drop_deleted_node(id);

@@ -1,6 +1,6 @@
 //! How a node or a service loses access.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, net::IpAddr};
 
 use super::Found;
 use crate::{Command, Feature, State, model::*};
@@ -34,8 +34,12 @@ pub(super) fn of_node(state: &State, old: &Node, later: &State) -> Found {
         found.push(("replaced its key (if repeated, the old key is expired)", vec![expire]));
     }
 
-    let has_moved =
-        old.ipv4.zip(*ipv4).is_some_and(|(a, b)| a != b) || old.ipv6.zip(*ipv6).is_some_and(|(a, b)| a != b);
+    // A family that was turned off takes nothing away, until its addresses go to others.
+    let is_lost = |old: Option<IpAddr>, new: Option<IpAddr>| {
+        old.is_some_and(|old| new.map_or_else(|| later.address_owner(old).is_some(), |new| new != old))
+    };
+    let has_moved = is_lost(old.ipv4.map(Into::into), ipv4.map(Into::into))
+        || is_lost(old.ipv6.map(Into::into), ipv6.map(Into::into));
     let reasons = [
         (*unapproved, "lost its approval"),
         (

@@ -5,7 +5,7 @@ use crate::{Command, State, access::Rights, model::*};
 
 pub(super) fn of_api_key(old: &ApiKey, later: &State) -> Found {
     let prefix = old.prefix.clone();
-    let Some(new) = later.api_key_by_prefix(&prefix) else {
+    let Some(new) = later.api_key_by_prefix(&prefix).filter(|new| new.id == old.id) else {
         return vec![("was deleted", vec![Command::DeleteApiKey { prefix }])];
     };
     #[rustfmt::skip]
@@ -27,7 +27,8 @@ pub(super) fn of_api_key(old: &ApiKey, later: &State) -> Found {
 }
 
 pub(super) fn of_pre_auth_key(old: &PreAuthKey, later: &State) -> Found {
-    let event = match later.pre_auth_key_by_prefix(&old.prefix).filter(|new| new.expiration == old.expiration) {
+    let new = later.pre_auth_key_by_prefix(&old.prefix);
+    let event = match new.filter(|new| new.id == old.id && new.expiration == old.expiration) {
         None => Some("was deleted or expired"),
         Some(new) if new.used && !new.reusable => Some("was used (if repeated, it is expired)"),
         Some(_) => None,
@@ -39,7 +40,8 @@ pub(super) fn of_user(state: &State, old: &User, later: &State) -> Found {
     let (user, suspend) = (old.id, Command::SuspendUser { user: old.id });
     let is_suspended_for_good = old.suspended && !old.suspended_by_delegate;
     let Some(new) = later.user(user) else {
-        let found = ("was deleted (if repeated, the user is suspended)", vec![suspend]);
+        // Old feature levels cannot suspend.
+        let found = ("was deleted (if repeated, the user is suspended)", vec![suspend, Command::DeleteUser { user }]);
         return Vec::from_iter((!is_suspended_for_good).then_some(found));
     };
     // No wildcard, so that a new field does not compile until it is decided whether it can take access away.

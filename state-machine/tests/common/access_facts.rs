@@ -11,14 +11,17 @@ fn of_rights(who: &str, rights: &Rights) -> Vec<String> {
     scopes.chain(rights.owner.then(|| format!("{who} is an owner"))).collect()
 }
 
-/// One sentence for each thing that somebody may do at that time.
-pub fn access_facts(state: &State, now: Timestamp) -> BTreeSet<String> {
-    let mut facts = BTreeSet::new();
+/// One sentence for each thing that somebody may do at the time of the `latest` state.
+pub fn access_facts(state: &State, latest: &State) -> BTreeSet<String> {
+    let (mut facts, now) = (BTreeSet::new(), latest.now());
     for node in state.nodes().values().filter(|node| node.may_serve() && !node.is_expired(now)) {
         let mut add = |fact: String| _ = facts.insert(format!("{} with {} {fact}", node.machine_key, node.node_key));
         node.user.filter(|_| !node.is_tagged()).into_iter().for_each(|user| add(format!("acts as user {user}")));
         node.tags.iter().for_each(|tag| add(format!("has {tag}")));
-        node.ipv4.filter(|_| state.settings().prefix_v4.is_some()).iter().for_each(|ip| add(format!("has {ip}")));
+        // An address that nobody has, of a node that has none: its family was turned off.
+        let has_one = latest.node(node.id).is_some_and(|node| node.ipv4.is_some());
+        let address = node.ipv4.filter(|ip| has_one || latest.address_owner((*ip).into()).is_some());
+        address.iter().for_each(|ip| add(format!("has {ip}")));
         node.approved_routes.iter().for_each(|route| add(format!("may route {route}")));
         let attributes = node.attributes.iter().filter(|(_, it)| it.expiry.is_none_or(|end| end > now));
         attributes.for_each(|(name, it)| add(format!("has {name} {:?}", it.value)));

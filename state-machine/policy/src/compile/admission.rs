@@ -1,6 +1,6 @@
 //! Decides which rules fit into the map of each class, before any of them is expanded.
 //!
-//! A policy is within the [budget](crate::budget) when it is set, but nodes and routes are added later. Rules are
+//! A policy is within the [budget] when it is set, but nodes and routes are added later. Rules are
 //! admitted in the order of the filter, so every member leaves out the same ones. A rule only allows, so a map without
 //! it allows less. Of SSH rules the first match decides, so all rules after an omitted one are omitted too.
 
