@@ -230,7 +230,8 @@ fn frames_of(body: mpsc::Receiver<EncodedFrame>) -> ControlResponse {
 }
 
 /// The client's node was deleted while it was away. Refused, it would ask for ever without a word to anybody; with a key
-/// that has expired it asks for a login. The stream stays open for a while, or it would come back at once.
+/// that has expired it asks for a login. The stream stays open for a while, or the client would come back at once; it ends
+/// when the node is brought back.
 fn deleted_node_map(control: &Arc<Control>, peer: &NoisePeer, request: &MapRequest) -> ControlResponse {
     let map = netmap::unknown_node_map(&control.atlas.borrow(), peer.machine_key, request.node_key, &control.moment());
     let Ok(frame) = coding(request).frame(&map) else {
@@ -238,11 +239,20 @@ fn deleted_node_map(control: &Arc<Control>, peer: &NoisePeer, request: &MapReque
     };
     let (frames, body) = mpsc::channel(1);
     let (leaving, time_limit) = (peer.leaving.clone(), control.limits.keep_alive * 2);
+    let (mut atlas, machine_key, node_key) = (control.atlas.clone(), peer.machine_key, request.node_key);
+    let is_back = move |state: &State| state.node_by_key(&node_key).is_some_and(|node| node.machine_key == machine_key);
+    let undeleted = async move {
+        while !is_back(atlas.borrow_and_update().state()) && atlas.changed().await.is_ok() {
+            // Strangers can hold such streams, and must not add to the cost of each change.
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
     control.tasks.spawn(async move {
         if frames.send(frame.into()).await.is_ok() {
             tokio::select! { biased;
                 () = leaving.cancelled() => {}
                 () = frames.closed() => {}
+                () = undeleted => {}
                 () = tokio::time::sleep(time_limit) => {}
             }
         }

@@ -52,6 +52,25 @@ async fn a_deleted_node_is_asked_to_log_in() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_waiting_client_gets_its_map_when_its_node_is_undeleted() {
+    let member = Member::start().await;
+    let ann = Machine::new(1, "laptop");
+    let mut connection = ann.dial(&member).await;
+    ann.enter(&mut connection, &member.auth_key().await).await;
+    let node = member.server.cluster().latest().node_by_key(&ann.node_key).unwrap().id;
+    member.done(Command::DeleteNode { node }).await;
+    let mut waiting = connection.stream(&ann, "zstd").await;
+    assert!(asks_for_login(&waiting.next().await.unwrap()));
+
+    member.done(Command::UndeleteNode { node }).await;
+    assert!(within(waiting.next()).await.is_none());
+    let mut stream = connection.stream(&ann, "zstd").await;
+    assert!(!asks_for_login(&stream.next().await.unwrap()));
+    drop((waiting, stream, connection));
+    within(member.server.drain()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_expired_node_is_offline_and_comes_back_without_a_login() {
     let member = Member::start().await;
     let key = member.auth_key().await;
