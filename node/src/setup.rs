@@ -58,7 +58,7 @@ impl SetupTarget {
     fn parse(&self, text: &str, world: &World) -> Result<Config, Problem> {
         // What this shell sets, the service does not see.
         let env: BTreeMap<String, String> = match self.service {
-            Some(_) => BTreeMap::new(),
+            Some(_) => service::variables(&read(Path::new(service::ENVIRONMENT), world)?.unwrap_or_default()),
             None => std::env::vars().collect(),
         };
         let parsed = config::parse(text, &self.file, &env, &*world.disk);

@@ -1,6 +1,6 @@
 //! Where a command looks for backups.
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
 use api::problem::Problem;
 use cli::GlobalOptions;
@@ -33,7 +33,17 @@ impl Location {
     /// Without a name: where a member with this configuration writes its backups, with the same credentials.
     pub fn named_or_configured(name: Option<&str>, global: &GlobalOptions, world: &World) -> Result<Location, Problem> {
         if let Some(name) = name {
-            return Location::named(name, world);
+            let of_env = bucket::BucketConfig::from_env(name, &std::env::vars().collect());
+            let needs_endpoint = bucket::is_bucket(name) && of_env.endpoint.is_empty();
+            let configured = needs_endpoint.then(|| crate::read_config(global).ok()?.backup).flatten();
+            return match configured.filter(|it| Path::new(name).starts_with(&it.url)) {
+                // Other commands print such names, of one cluster's backups.
+                Some(bucket) => {
+                    let storage = open_bucket(&bucket::BucketConfig { url: name.to_owned(), ..bucket })?;
+                    Ok(Location { name: name.to_owned(), storage })
+                }
+                None => Location::named(name, world),
+            };
         }
         let missing = |why: String| {
             Problem::of(

@@ -1,6 +1,6 @@
 //! The service `hsraft` of systemd: who it runs as, whether it runs, what it said last.
 
-use std::{io, path::Path, process::Stdio};
+use std::{collections::BTreeMap, io, path::Path, process::Stdio};
 
 use state_machine::codes::ErrorCode;
 use tokio::process::Command;
@@ -9,6 +9,7 @@ use world::Disk;
 /// What the unit names.
 pub const CONFIG: &str = "/etc/hsraft/config.yaml";
 pub use node::config::DATA_DIR as DATA;
+pub const ENVIRONMENT: &str = "/etc/default/hsraft";
 const UNIT: &str = "hsraft.service";
 
 /// A service of this machine that root may start.
@@ -121,6 +122,17 @@ impl SystemdService {
     }
 }
 
+/// Those of an `EnvironmentFile` that stand on one line each.
+pub fn variables(text: &str) -> BTreeMap<String, String> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';']));
+    let variable = |(name, value): (&str, &str)| {
+        let value = value.trim();
+        let unquoted = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
+        (name.trim().to_owned(), unquoted.unwrap_or(value).to_owned())
+    };
+    lines.filter_map(|line| line.split_once('=')).map(variable).collect()
+}
+
 /// `Name=value` of `systemctl show`.
 fn value<'a>(shown: &'a str, name: &str) -> &'a str {
     let mut lines = shown.lines();
@@ -172,6 +184,12 @@ mod tests {
         assert!(condition("ActiveState=failed\nNRestarts=0\n").has_failed);
         // The unit looks for a member elsewhere than the configuration keeps it.
         assert!(condition("ActiveState=inactive\nConditionResult=no\nNRestarts=0\n").has_failed);
+    }
+
+    #[test]
+    fn the_environment_file_is_read_as_systemd_reads_it() {
+        let found = variables("# KEY=no\r\nID = first\r\n\nID=\"a b\"\nSECRET='x=/+'\n; OTHER=no\nnothing\n");
+        assert_eq!(found, [("ID", "a b"), ("SECRET", "x=/+")].map(|(name, it)| (name.into(), it.into())).into());
     }
 
     #[test]

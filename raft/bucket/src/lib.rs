@@ -100,7 +100,8 @@ pub enum BucketError {
     #[error("{0:?} is not s3://bucket or s3://bucket/prefix")]
     Url(String),
     #[error(
-        "there are no credentials for {0}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or cluster.backup_s3.instance_role"
+        "there are no credentials for {0}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (for the service, in \
+         /etc/default/hsraft), or cluster.backup_s3.instance_role"
     )]
     NoCredentials(String),
     #[error("cluster.backup_s3.{key}: {value:?} is not one of {choices}")]
