@@ -44,6 +44,8 @@ pub enum Contact {
     BackupsWithoutHead,
     /// All members restart together, so that none remembers the others, and the connections are older than the fork.
     PeersFromTheStart,
+    /// The same, and no connection is opened after the fork.
+    OpenConnections,
     /// The successor reaches one old member, and none reaches it.
     OnePeer,
 }
@@ -126,7 +128,7 @@ impl Simulation<'_> {
         let contact = if originals.is_empty() { Contact::Backups } else { contact };
         self.store().set_unavailable(contact != Contact::BackupsWithoutHead);
         match contact {
-            Contact::PeersFromTheStart => {
+            Contact::PeersFromTheStart | Contact::OpenConnections => {
                 self.switch_off_all(originals);
                 originals.iter().for_each(|machine| self.bring_back(*machine));
             }
@@ -136,12 +138,21 @@ impl Simulation<'_> {
             self.store().tamper(&format!("{}/head", original.cluster_id()), None);
         }
         copies.iter().for_each(|machine| self.bring_back(*machine));
+        let is_copy = |state: &State| state.log_history().fork_from(&original.log_history()).is_some();
+        let has_forked = |this: &Self| this.states().values().any(|state| is_copy(state));
+        // An original may win the election instead.
+        if contact == Contact::OpenConnections
+            && self.wait_for("a copy leads", Duration::from_secs(3), has_forked).is_ok()
+        {
+            edge::drop_new_connections();
+        }
         self.write_for(if contact == Contact::BackupsWithoutHead { APART } else { Duration::from_secs(8) })?;
         match contact {
             Contact::Backups => self.store().set_unavailable(false),
             _ => self.repair_due(true),
         }
-        self.require_stopped(|state| state.log_history().fork_from(&original.log_history()).is_some())?;
+        self.require_stopped(is_copy)?;
+        edge::open_all_ports();
         self.require_running(originals)?;
         self.store().set_unavailable(false);
         self.repair_due(true);

@@ -22,6 +22,8 @@ struct Edges {
     moves: BTreeMap<u64, u8>,
     published: BTreeMap<u64, u8>,
     closed: BTreeSet<(u64, u16, Direction)>,
+    /// Firewalls pass only the connections that are already open.
+    drops_new: bool,
     blocked: Vec<Waker>,
 }
 
@@ -33,8 +35,16 @@ pub fn close_port(machine: u64, port: u16, direction: Direction) {
     EDGES.with_borrow_mut(|edges| edges.closed.insert((machine, port, direction)));
 }
 
+pub fn drop_new_connections() {
+    EDGES.with_borrow_mut(|edges| edges.drops_new = true);
+}
+
+pub fn drops_new_connections() -> bool {
+    EDGES.with_borrow(|edges| edges.drops_new)
+}
+
 pub fn open_all_ports() {
-    EDGES.with_borrow_mut(|edges| edges.closed.clear());
+    EDGES.with_borrow_mut(|edges| (edges.closed, edges.drops_new) = Default::default());
     EDGES.with_borrow_mut(|edges| std::mem::take(&mut edges.blocked)).into_iter().for_each(Waker::wake);
 }
 

@@ -64,6 +64,9 @@ impl Net for SimNet {
             trace::event("dial", self.host, host_port.as_bytes());
             let route = Route::new(self.host, host_port);
             let connected = async {
+                if route.is_some() && edge::drops_new_connections() {
+                    std::future::pending::<()>().await;
+                }
                 poll_fn(|context| poll_open(route, context)).await;
                 turmoil::net::TcpStream::connect(route.map_or_else(|| host_port.to_owned(), Route::destination)).await
             };

@@ -146,6 +146,7 @@ pub fn all() -> Vec<Script> {
         Script::partial("partial-failures-of-five", 5, &[(LEADER, Any); 2]),
         Script::ending("copies-outvote", Disaster::Copies(2, Contact::Peers)),
         Script::ending("copies-start-with-original", Disaster::Copies(2, Contact::PeersFromTheStart)),
+        Script::ending("copies-keep-connections", Disaster::Copies(2, Contact::OpenConnections)),
         Script::ending("copies-share-backups", Disaster::Copies(2, Contact::BackupsWithoutHead)),
         Script::ending("all-members-are-copies", Disaster::Copies(3, Contact::Backups)),
         Script::ending("recovered-beside-majority", Disaster::Replaced(Procedure::FollowPlan, Contact::OnePeer)),
