@@ -45,7 +45,7 @@ make_base() {
     cp -a --reflink=auto "$plain/debian-machine" "$base"
     rm "$base/.complete"
     install /dev/stdin "$base/usr/sbin/policy-rc.d" <<<$'#!/bin/sh\nexit 101'
-    chroot "$base" sh -c 'apt-get update && apt-get install -y --no-install-recommends openssh-server python3 python3-apt && apt-get clean' \
+    env -u TMPDIR chroot "$base" sh -c 'apt-get update && apt-get install -y --no-install-recommends openssh-server python3 python3-apt && apt-get clean' \
         </dev/null >"$base.log" 2>&1 || { tail -n 5 "$base.log" >&2; return 1; }
     # Ansible reads the lists of packages at each run, which takes seconds.
     rm -r "$base/usr/sbin/policy-rc.d" "$base"/var/lib/apt/lists/*_*
