@@ -172,9 +172,10 @@ async fn run(options: Options, shared: String, join: Option<&JoinArgs>, mut relo
     let in_time = match until_end(&server, &service, &mut signals, &mut reloader, arrival).await {
         Ok(in_time) => in_time,
         Err(why) => {
-            tracing::error!(%why, "this member has failed; the process is exiting");
+            let error = raft::StartError::from(why.clone());
+            tracing::error!(%why, code = %error.code(), "this member has failed; the process is exiting");
             // 70: start again. Starting again would not help a member that was removed (14) or quarantined (40).
-            return raft::StartError::from(why).exit_code();
+            return error.exit_code();
         }
     };
     drop(serving);
