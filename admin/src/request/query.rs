@@ -134,6 +134,14 @@ impl<'de> IntoDeserializer<'de> for Parameter<'_> {
     }
 }
 
+macro_rules! deserialize_numbers {
+    ($($method:ident $visit:ident $expected:literal,)*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            visitor.$visit(self.number($expected)?)
+        }
+    )*};
+}
+
 impl<'de> Deserializer<'de> for Parameter<'_> {
     type Error = Error;
 
@@ -154,12 +162,17 @@ impl<'de> Deserializer<'de> for Parameter<'_> {
         }
     }
 
-    fn deserialize_u64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_u64(self.number("a whole number")?)
-    }
-
-    fn deserialize_u16<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_u16(self.number("a whole number up to 65535")?)
+    deserialize_numbers! {
+        deserialize_u8 visit_u8 "a whole number up to 255",
+        deserialize_u16 visit_u16 "a whole number up to 65535",
+        deserialize_u32 visit_u32 "a whole number up to 4294967295",
+        deserialize_u64 visit_u64 "a whole number",
+        deserialize_i8 visit_i8 "a whole number from -128 to 127",
+        deserialize_i16 visit_i16 "a whole number from -32768 to 32767",
+        deserialize_i32 visit_i32 "a whole number from -2147483648 to 2147483647",
+        deserialize_i64 visit_i64 "a whole number",
+        deserialize_f32 visit_f32 "a number",
+        deserialize_f64 visit_f64 "a number",
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -177,8 +190,8 @@ impl<'de> Deserializer<'de> for Parameter<'_> {
     }
 
     forward_to_deserialize_any! {
-        i8 i16 i32 i64 u8 u32 f32 f64 char str string bytes byte_buf unit unit_struct newtype_struct seq tuple
-        tuple_struct map struct identifier ignored_any
+        char str string bytes byte_buf unit unit_struct newtype_struct seq tuple tuple_struct map struct identifier
+        ignored_any
     }
 }
 
@@ -203,6 +216,16 @@ mod tests {
         assert_eq!(read("user=&limit=%20&other=x"), Ok(Parameters::default()));
         let expected = Parameters { user: Some("7".into()), all: true, limit: Some(3) };
         assert_eq!(read("user=+7&user=8&all=True&limit=3"), Ok(expected));
+    }
+
+    #[test]
+    fn every_type_of_number_is_read() {
+        macro_rules! check {
+            ($($number:ty)*) => {$(
+                assert_eq!(<$number>::deserialize(Parameter { name: "n", text: "7" }).unwrap().to_string(), "7");
+            )*};
+        }
+        check!(u8 u16 u32 u64 usize i8 i16 i32 i64 f32 f64);
     }
 
     #[test]

@@ -114,6 +114,7 @@ async fn drills_break_heal_and_judge() {
     nothing_was_lost(&report);
     assert_eq!((code, report["verdict"].as_str()), (20, Some("VOID")), "{report:#}");
     assert!(!happened(&report, "injected"), "{report:#}");
+    assert!(report["measured"]["rpo"]["reads"].as_u64().unwrap() > 0, "no read was checked: {report:#}");
 
     // A second member goes down while the first is: it is broken off, and both are brought back.
     let words = ["follower-stop", "--hold", "60s"];
@@ -189,7 +190,7 @@ async fn a_client_of_the_lab_survives_any_member() {
     let _daemon = Daemon::log_in(&programs, "laptop", url, key, &[]).await;
 
     let isolated = holder("").await;
-    let (_, report) = lab.json(&["drill", "run", "isolated-member", "--lab", &dir, "--steady", "1s", "--yes"]).await;
+    let (_, report) = drill(&lab, &["isolated-member"]).await;
     let figures = &report["measured"]["figures"];
     if report["aborted"].is_null() {
         assert_eq!((&figures["clients"]["max"], &figures["clients_left"]["max"]), (&1.into(), &0.into()), "{report:#}");

@@ -109,6 +109,9 @@ pub struct Rpo {
     pub ambiguous: u64,
     pub ambiguous_applied: u64,
     pub stale_reads: u64,
+    /// Reads that were answered, and so were checked. Absent in the reports of 0.3.0 and older.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reads: Option<u64>,
 }
 
 impl Rpo {
@@ -199,6 +202,9 @@ pub fn findings(measured: &Measures, aborted: Option<&str>, floor: bool) -> Vec<
     }
     if stale_reads > 0 {
         add("critical", format!("{stale_reads} linearizable reads returned stale data"));
+    }
+    if measured.rpo.reads == Some(0) && measured.errors.get("reads").is_some_and(|failed| *failed > 0) {
+        add("major", "every canary read failed, so stale reads were not checked; see canary-history.jsonl".into());
     }
     match measured.integrity.state_hash_equal {
         Some(false) => {
