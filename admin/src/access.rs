@@ -1,12 +1,11 @@
 //! Authorization, the same for REST v1, v2, gRPC and the console.
 //!
-//! A request passes three steps, all decided by the caller's [`Rights`]: its route names a [`Permission`]; its handler
+//! A request passes three steps, all decided by the caller's rights: its route names a permission; its handler
 //! reads a state that has only the objects which the caller may see; and each command that it proposes is checked by
 //! [`state_machine::access`].
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`permission`] | what a route needs |
 //! | [`middleware`] | from a request to its caller |
 
 #[cfg(test)]
@@ -18,7 +17,6 @@ pub mod middleware;
 mod network_properties;
 #[cfg(test)]
 mod origin_tests;
-mod permission;
 #[cfg(test)]
 mod properties;
 #[cfg(test)]
@@ -35,6 +33,3 @@ mod tag_limit_tests;
 mod tests;
 #[cfg(test)]
 mod trust_tests;
-
-pub use permission::{ANY_KEY, Permission, read, scope_name, write};
-pub use state_machine::access::{Rights, Scope};

@@ -3,105 +3,34 @@
 //! A key is found by its public prefix and proved by comparing SHA-256 in constant time. Requests through the unix
 //! socket carry none: who may open the socket is the operating system's decision.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+pub mod session;
+
+use std::{collections::BTreeMap, net::IpAddr, sync::Mutex, time::Duration};
 
 use api::key_format;
 use axum::{
-    extract::Request,
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
+use limits::{
+    Source,
+    refused_keys::{KeyFault, KeyKind, RefusedKeyLog},
+    throttle::Activity,
+};
 use state_machine::{
-    ApiKey, Command, Role, State, Timestamp,
-    access::{Credential, Denial},
+    ApiKey, Command,
+    access::{Credential, Rights},
     codes,
 };
 use subtle::ConstantTimeEq;
-use tokio::{
-    runtime::{Handle, RuntimeFlavor},
-    sync::Semaphore,
-    time::Instant,
-};
+use tokio::time::Instant;
 
 use crate::{
-    Api, CATCH_UP,
-    access::{ANY_KEY, Permission, Rights},
-    consistency::RequestProgress,
-    console::session,
-    idempotency::IdempotencyKey,
-    limits::{Source, body::Meter, throttle::Activity},
-    refused_keys::{KeyFault, KeyKind, RefusedKeyLog},
+    caller::Caller,
+    context::{Api, CATCH_UP},
     status::ApiError,
 };
-
-/// Who makes a request.
-#[derive(Clone, Debug)]
-pub struct Caller {
-    /// `cli`, or a name such as `api key <prefix>` or `oidc <person>` followed by `from <address>`.
-    pub by: String,
-    /// When the request began.
-    pub rights: Arc<Rights>,
-    /// None on the unix socket.
-    pub credential: Option<Credential>,
-    /// What the route of the request needs.
-    pub need: Permission,
-    /// Of a request that may come twice.
-    pub request: Option<IdempotencyKey>,
-    pub progress: Arc<RequestProgress>,
-}
-
-impl Caller {
-    /// Anyone with access to the unix socket.
-    pub fn local() -> Caller {
-        Caller::new("cli".into(), None, Rights::of_role(Role::Owner))
-    }
-
-    pub fn new(by: String, credential: Option<Credential>, rights: Rights) -> Caller {
-        Caller { by, rights: rights.into(), credential, need: ANY_KEY, request: None, progress: Arc::default() }
-    }
-
-    /// Its rights in a later state, if it may still use the route there.
-    pub fn rights_in(&self, state: &State, now: Timestamp) -> Result<Rights, ApiError> {
-        let Some(credential) = &self.credential else { return Ok((*self.rights).clone()) };
-        let rights = credential.rights_in(state, now).ok_or(Denial::InvalidCredential)?;
-        self.need.admit(&rights).map(|()| rights)
-    }
-
-    /// Whether a write that would change nothing can be answered without an entry in the log. A request that may be
-    /// repeated needs one: otherwise its repetition could undo a later change.
-    pub fn may_skip_log(&self) -> bool {
-        self.request.is_none()
-    }
-
-    /// Whom its requests count for: the person behind a personal key or session, or else the key.
-    pub fn source(&self) -> Option<Source> {
-        self.credential.as_ref().map(|credential| self.rights.own.map_or(Source::ApiKey(credential.key), Source::User))
-    }
-
-    /// Moves the request from the budget of strangers to that of this caller.
-    pub fn take_over(&self, request: &Request) -> Result<(), ApiError> {
-        let meter = request.extensions().get::<Meter>().zip(self.source());
-        Ok(meter.map_or(Ok(()), |(meter, source)| meter.authenticate(source))?)
-    }
-
-    /// Who it is, wherever it calls from.
-    pub fn name(&self) -> &str {
-        without_address(&self.by)
-    }
-}
-
-pub fn without_address(by: &str) -> &str {
-    match by.rsplit_once(" from ") {
-        Some((name, from)) if from.parse::<IpAddr>().is_ok() => name,
-        _ => by,
-    }
-}
 
 /// State shared by all requests.
 #[derive(Default)]
@@ -133,7 +62,7 @@ pub fn record_failure(api: &Api, from: Option<IpAddr>) -> AuthError {
 
 /// Logs why the ID token of a workload was refused.
 pub fn record_refused_token(api: &Api, reason: &'static str, identity: Option<&str>, from: Option<IpAddr>) {
-    api.guard.refused_keys.record_token(reason, identity, from);
+    api.shared::<AuthState>().refused_keys.record_token(reason, identity, from);
 }
 
 /// The key that a text proves, whatever it may do, and who calls with it. `kind` and `path` are for the log.
@@ -148,7 +77,7 @@ pub async fn authenticate(
     // A request without a key presents none, and sessions end every day.
     let log = |fault| {
         if !text.is_empty() && !is_session {
-            api.guard.refused_keys.record(kind, fault, from, path);
+            api.shared::<AuthState>().refused_keys.record(kind, fault, from, path);
         }
     };
     let known = match is_session {
@@ -219,7 +148,7 @@ async fn verify_bcrypt_key(
     from: Option<IpAddr>,
 ) -> Result<(), KeyFault> {
     check_not_throttled(api, from)?;
-    if !verify_bcrypt(secret, hash).await {
+    if !limits::offload::verify_bcrypt(secret, hash).await {
         return Err(KeyFault::Unknown);
     }
     let command = Command::LearnApiKey { prefix: prefix.to_owned(), secret_sha256: key_format::hash(secret) };
@@ -248,7 +177,8 @@ pub fn basic(headers: &HeaderMap) -> Option<(String, String)> {
 pub fn touch(api: &Api, key: &ApiKey) {
     let seen = key.last_seen.is_some_and(|seen| (api.options.now)().since(seen) < TOUCH_EVERY);
     let now = Instant::now();
-    let mut touched = api.guard.touched.lock().expect("nothing panics under this lock");
+    let shared = api.shared::<AuthState>();
+    let mut touched = shared.touched.lock().expect("nothing panics under this lock");
     if seen || touched.get(&key.prefix).is_some_and(|at| now.saturating_duration_since(*at) < TOUCH_EVERY) {
         return;
     }
@@ -273,19 +203,6 @@ pub fn too_many(wait: Duration) -> Response {
     response
 }
 
-/// One at a time: each takes a tenth of a second of a core.
-static SLOW_PROOFS: Semaphore = Semaphore::const_new(1);
-
-/// Whether a secret is the one of a bcrypt hash, as keys of other servers are kept. Takes a tenth of a second.
-pub async fn verify_bcrypt(secret: &str, hash: &str) -> bool {
-    let Ok(_turn) = SLOW_PROOFS.acquire().await else { return false };
-    let prove = || bcrypt::verify(secret, hash).unwrap_or(false);
-    match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => tokio::task::block_in_place(prove),
-        _ => prove(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -306,8 +223,8 @@ mod tests {
     async fn a_slow_proof() {
         // Cost 4, so that the test is quick.
         let hash = bcrypt::hash("secret", 4).unwrap();
-        assert!(verify_bcrypt("secret", &hash).await);
-        assert!(!verify_bcrypt("Secret", &hash).await);
-        assert!(!verify_bcrypt("secret", "nonsense").await);
+        assert!(limits::offload::verify_bcrypt("secret", &hash).await);
+        assert!(!limits::offload::verify_bcrypt("Secret", &hash).await);
+        assert!(!limits::offload::verify_bcrypt("secret", "nonsense").await);
     }
 }

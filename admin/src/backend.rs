@@ -4,10 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use api::key_format::NewKey;
 use futures::future::BoxFuture;
+use health::RaftView;
 use raft::{DrillController, DrillError, Fault};
 use state_machine::{Command, CommandResult, MemberId, Proposer, Refusal, RequestId, SealedSecret, State, Timestamp};
 
-use crate::{Random, cluster::view::RaftView};
+/// Fills bytes with randomness.
+pub type Random = Arc<dyn Fn(&mut [u8]) + Send + Sync>;
 
 /// Why a request to the cluster failed.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,43 +5,38 @@ mod backup;
 pub mod certificates;
 mod clock;
 mod delivery;
-mod diagnosis;
 mod discovery;
 pub mod drills;
 mod events;
-mod links;
+mod history;
 pub(crate) mod live;
 mod members;
 mod raft_backend;
 mod relay_hosts;
 mod relays;
-pub(crate) mod tailnet_warnings;
 pub mod tokens;
-mod tolerance;
 pub mod upgrade;
 mod urls;
 pub mod verify;
-pub mod view;
 pub mod webhooks;
 
+use state_machine::access::Scope::{Cluster, Devices};
+
 use crate::{
-    access::{
-        ANY_KEY,
-        Scope::{Cluster, Devices},
-        read, write,
-    },
-    health,
+    permission::{ANY_KEY, read, write},
+    readiness,
     route::{Route, routes},
 };
 
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/api/v1/health" => health::database, ANY_KEY, "Health", "Check whether this member can read the current state";
+    GET "/api/v1/health" => readiness::database, ANY_KEY, "Health", "Check whether this member can read the current state";
     GET "/api/v1/cluster/members" => members::list, read(Cluster).or_drill_token(), "ListMembers", "List members and their state";
     DELETE "/api/v1/cluster/members/{member}" => members::remove, write(Cluster), "RemoveMember", "Remove a member permanently";
     POST "/api/v1/cluster/members/{member}/role" => members::set_role, write(Cluster), "SetMemberRole", "Promote a member to voter or demote it to learner";
     POST "/api/v1/cluster/members/{member}/draining" => members::set_draining, write(Cluster), "SetMemberDraining", "Drain a member or return it to service";
     POST "/api/v1/cluster/transfer-leader" => members::transfer_leader, write(Cluster), "TransferLeader", "Transfer leadership to a given member or to the most up-to-date one";
     GET "/api/v1/cluster/status" => members::status, read(Cluster).or_drill_token(), "ClusterStatus", "Show cluster health; works without a quorum";
+    GET "/api/v1/cluster/history" => history::list, read(Cluster), "ListHistory", "List findings, leaders, restarts and outages of tagged nodes in a range of time";
     GET "/api/v1/cluster/delivery" => delivery::show, read(Cluster), "DeliveryStatus", "Count the online nodes that have not received a change yet";
     POST "/api/v1/cluster/connect" => members::connect, write(Cluster), "ConnectMember", "Tell this member the new address of another one; without a quorum, only on its Unix socket";
     GET "/api/v1/cluster/clock" => clock::status, write(Cluster), "ClockStatus", "Compare cluster time with the clocks, and list what a reset would make valid again";

@@ -6,11 +6,9 @@
 #[cfg(test)]
 mod tests;
 
-use std::sync::{
-    Arc, Mutex,
-    atomic::{AtomicBool, Ordering},
-};
+use std::sync::{Arc, atomic::Ordering};
 
+use limits::throttle::Activity;
 use state_machine::{
     ApiRequest, Command, CommandResult, Creator, Feature, LogEntry, Outcome, Proposer, Refusal, RequestId, State,
     Version,
@@ -18,9 +16,8 @@ use state_machine::{
 };
 
 use crate::{
-    Api, CATCH_UP,
-    auth::Caller,
-    limits::throttle::Activity,
+    caller::Caller,
+    context::{Api, CATCH_UP},
     request::{Consistency, Query},
     stale,
     status::ApiError,
@@ -29,20 +26,6 @@ use crate::{
 /// How often a change is repeated because its object changed at the same moment. Each round has one winner, and
 /// Terraform changes ten resources at a time, starting the next when one is done.
 const ATTEMPTS: usize = 64;
-
-/// What one request has done so far.
-#[derive(Debug, Default)]
-pub struct RequestProgress {
-    /// Since it began, this member has caught up with the cluster. Once is enough for a linearizable request.
-    is_confirmed: AtomicBool,
-    last_command: Mutex<Option<RequestId>>,
-}
-
-impl RequestProgress {
-    fn last_command(&self) -> std::sync::MutexGuard<'_, Option<RequestId>> {
-        self.last_command.lock().expect("nothing panics under this lock")
-    }
-}
 
 impl Api {
     /// The state to answer from: what is certainly current, because consoles change at one member and look at another.

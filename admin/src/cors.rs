@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 
-use crate::{Api, console, request::Shared};
+use crate::{context::Api, request::Shared};
 
 /// CORS headers that are added to replies.
 const HEADERS: [(HeaderName, HeaderValue); 3] = [
@@ -42,7 +42,7 @@ pub(crate) async fn check(Shared(api): Shared<Api>, request: Request, next: Next
 fn is_allowed(api: &Api, origin: &HeaderValue) -> bool {
     let allowed = &api.options.allowed_origins;
     allowed.iter().any(|name| name == "*" || name.trim_end_matches('/').as_bytes() == origin.as_bytes())
-        || console::origins(&api.backend.latest()).iter().any(|name| name.as_bytes() == origin.as_bytes())
+        || crate::origins::origins(&api.backend.latest()).iter().any(|name| name.as_bytes() == origin.as_bytes())
 }
 
 fn mark(headers: &mut HeaderMap, origin: HeaderValue, is_asked_before: bool) {

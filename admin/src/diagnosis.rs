@@ -10,6 +10,8 @@ mod tests;
 
 use api::diagnosis::ConnectionDiagnosis;
 use axum::{Extension, Json as Reply};
+use limits::offload::SHORT;
+use reachability::{Connection, Path};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, NodeId, access::Scope};
@@ -17,12 +19,8 @@ use tokio::sync::Semaphore;
 
 use self::clients::Clients;
 use crate::{
-    Api,
-    auth::Caller,
-    policies::{
-        offload::SHORT,
-        questions::{Connection, Path},
-    },
+    caller::Caller,
+    context::Api,
     request::{Json, Shared, StrictJson},
     status::ApiError,
 };
@@ -31,8 +29,12 @@ use crate::{
 const RUNNING_MAX: usize = 4;
 const NAME_BYTES_MAX: usize = 300;
 
-pub(crate) fn slots() -> Semaphore {
-    Semaphore::new(RUNNING_MAX)
+struct Slots(Semaphore);
+
+impl Default for Slots {
+    fn default() -> Slots {
+        Slots(Semaphore::new(RUNNING_MAX))
+    }
 }
 
 /// The connection to check.
@@ -55,7 +57,8 @@ pub(crate) async fn diagnose(
         return Err(ApiError::invalid(format!("a name can have at most {NAME_BYTES_MAX} bytes")));
     }
     let busy = |_| ApiError::over_quota(format!("this member is running {RUNNING_MAX} diagnoses; try again in 15 s"));
-    let _slot = api.diagnoses.try_acquire().map_err(busy)?;
+    let slots = api.shared::<Slots>();
+    let _slot = slots.0.try_acquire().map_err(busy)?;
     let (state, rights) = api.confirm_for(&caller).await?;
     let found = SHORT.run(|| Connection::find(&state, &src, &dst, proto.as_deref())).await;
     // One answer for what does not exist and what the caller may not see.

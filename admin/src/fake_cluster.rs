@@ -1,7 +1,7 @@
 //! A single State as a cluster, for tests: no log, no network, manual time.
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     sync::{
         Arc, Mutex, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -14,16 +14,17 @@ use api::{
     key_format,
 };
 use futures::future::BoxFuture;
-use raft::{DrillController, DrillError, Fault};
+use health::RaftView;
+use raft::{DrillController, DrillError, Fault, MemberHealth};
 use state_machine::{
     Command, CommandResult, Hostinfo, LogEntry, Member, MemberId, NodeId, NodeReport, OfferedService, OfferedServices,
     Proposer, RequestId, Revision, Settings, State, Timestamp,
 };
 
 use crate::{
-    Api, RouterOptions,
+    RouterOptions,
     backend::{Backend, BackendError, RefusableResult},
-    cluster::view::{MemberContact, RaftView},
+    context::Api,
     router_over,
 };
 
@@ -39,7 +40,7 @@ pub struct FakeCluster {
     /// How often a quorum was asked.
     pub round_trips: AtomicU64,
     /// Members other than the first, as the leader hears of them.
-    pub contacts: Mutex<Vec<(MemberId, MemberContact)>>,
+    pub contacts: Mutex<Vec<(MemberId, MemberHealth)>>,
     /// Of the socket for [`FakeCluster::client`].
     folder: OnceLock<tempfile::TempDir>,
 }
@@ -276,33 +277,40 @@ impl Backend for FakeCluster {
         let contacts = self.contacts.lock().unwrap();
         let me = MemberId(1);
         let leader = self.quorum.load(Ordering::Relaxed).then_some(me);
-        let voters: BTreeSet<MemberId> = contacts.iter().map(|(id, _)| *id).chain([me]).collect();
+        let own =
+            MemberHealth { last_contact: Some(Duration::ZERO), report: Some(Default::default()), ..Default::default() };
+        let members = BTreeMap::from_iter([(me, own)].into_iter().chain(contacts.iter().cloned()));
         let revision = self.latest().revision().0;
         RaftView {
             me,
             leader,
             quorum: if leader.is_some() { raft::Quorum::Available } else { raft::Quorum::NoLeader },
             election_timeout: raft::Timing::lan().election_min(),
-            links: contacts.iter().filter_map(|(id, contact)| Some((*id, *contact.links.get(&me)?))).collect(),
+            links: members
+                .iter()
+                .filter_map(|(id, seen)| Some((*id, *seen.report.as_ref()?.links.get(&me.0)?)))
+                .collect(),
             term: 3,
-            voters,
-            learners: BTreeSet::new(),
+            voters: members.keys().copied().collect(),
+            learners: Vec::new(),
             last_log: revision,
             committed: revision,
             applied: revision,
-            contacts: contacts.iter().cloned().collect(),
             halted: None,
-            own_report: raft::HealthReport::default(),
-            seen_by: Some(me),
-            // Without a quorum the last leader's view grows old.
-            seen_ago: if leader.is_some() { Duration::ZERO } else { Duration::from_secs(37) },
-            leading_for: Duration::from_secs(7),
-            able: None,
+            own_report: members[&me].report.clone().unwrap_or_default(),
+            seen: raft::ClusterHealth {
+                by: Some(me),
+                // Without a quorum the last leader's view grows old.
+                age: if leader.is_some() { Duration::ZERO } else { Duration::from_secs(37) },
+                leading_for: Duration::from_secs(7),
+                members,
+                ..Default::default()
+            },
             now: Timestamp(self.now.load(Ordering::Relaxed)),
         }
     }
 
-    fn join_credential(&self, random: crate::Random) -> Result<key_format::NewKey, BackendError> {
+    fn join_credential(&self, random: crate::backend::Random) -> Result<key_format::NewKey, BackendError> {
         let fresh = key_format::generate("", &*random);
         let id = fresh.prefix[..8].to_owned();
         Ok(key_format::NewKey { text: format!("hsr1.c1.pin.{id}.secret"), prefix: id, ..fresh })

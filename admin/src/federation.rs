@@ -1,26 +1,22 @@
 //! Workload identity federation: a CI job or pod presents its platform's OIDC token instead of a stored secret.
 //!
 //! A federated identity is an OAuth client without a secret. Its row says which ID tokens stand for it, and any member
-//! exchanges such a token for the same kind of access token that OAuth clients get (`keys/oauth.rs`).
+//! exchanges such a token for the same kind of access token that OAuth clients get (`oauth.rs`).
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`exchange`] | `POST /api/v2/oauth/token-exchange` |
 //! | [`id_token`] | reading an ID token, checking its claims, and the reasons for refusing one |
 //! | [`rules`] | what an identity may ask of a token, and how patterns match |
 //! | [`public_keys`], [`issuers`] | an issuer's keys; fetching and caching them |
 //! | [`spent_keys`] | deleting the auth keys that finished jobs leave behind |
 
-pub(crate) mod exchange;
-mod id_token;
-mod issuers;
-mod public_keys;
+pub(crate) mod id_token;
+pub(crate) mod issuers;
+pub(crate) mod public_keys;
 pub(crate) mod rules;
 pub(crate) mod spent_keys;
 #[cfg(test)]
 pub(crate) mod tests;
-
-pub use issuers::IssuerClient;
 
 use serde::{Deserialize, Serialize};
 use state_machine::{Creator, Federation};
@@ -28,21 +24,14 @@ use state_machine::{Creator, Federation};
 /// A caller's name, with its address, must fit into the 255 bytes of a policy's author.
 const NAMED_SUBJECT_BYTES_MAX: usize = 170;
 
-/// What all requests to one member share.
-#[derive(Default)]
-pub(crate) struct FederationState {
-    issuers: issuers::IssuerCache,
-    sweep: spent_keys::Sweep,
-}
-
 /// Who has presented a valid ID token. Access tokens carry it.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Workload {
     #[serde(rename = "s")]
-    subject: String,
+    pub subject: String,
     /// The fingerprint of the key that signed the ID token, if the identity holds the keys.
     #[serde(rename = "k", default, skip_serializing_if = "Option::is_none")]
-    key: Option<String>,
+    pub key: Option<String>,
 }
 
 impl Workload {

@@ -28,14 +28,12 @@ use state_machine::codes;
 use tonic::{Code, Status};
 
 use crate::{
-    Api,
-    access::{
-        Permission,
-        middleware::{Interface, admit},
-    },
-    auth::{AuthError, Caller},
+    access::middleware::{Interface, admit},
+    auth::AuthError,
+    caller::Caller,
+    context::Api,
+    permission::Permission,
     request::{POLICY_BODY_BYTES_MAX, Shared},
-    route,
 };
 
 /// Generated from `proto/headscale/v1/headscale.proto`.
@@ -134,7 +132,8 @@ async fn authorize_call(api: &Api, call: &CallMetadata) -> Result<Caller, Status
 
 /// A method has the permission of the route of REST that has its name.
 pub(crate) fn permission_of_method(name: &str) -> Permission {
-    let route = route::current().find(|route| route.documented.iter().any(|operation| operation.id == name));
+    let route =
+        crate::route_tables::current().find(|route| route.documented.iter().any(|operation| operation.id == name));
     route.map_or(Permission::UNKNOWN, |route| route.permission)
 }
 

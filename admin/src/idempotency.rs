@@ -4,25 +4,19 @@
 //! minutes by these ids. So whichever member hears the request again finds the first answer in the log. An id begins
 //! with a hash of the key and one of the body, which shows when a key comes again with another body.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
-};
-
 use axum::{
     extract::Request,
     http::{Method, StatusCode},
     middleware::Next,
     response::{IntoResponse, Response},
 };
-use ring::hmac;
 use serde_json::json;
 use sha2::{Digest, Sha256};
-use state_machine::{RequestId, State};
 
 use crate::{
-    Api, Random,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
+    idempotency_key::IdempotencyKey,
     request::{POLICY_BODY_BYTES_MAX, read},
     status::ApiError,
 };
@@ -30,97 +24,39 @@ use crate::{
 const HEADER: &str = "idempotency-key";
 const LENGTH_MAX: usize = 64;
 
-/// The key of one request.
-#[derive(Clone, Debug)]
-pub struct IdempotencyKey(Arc<Inner>);
-
-#[derive(Debug)]
-struct Inner {
-    /// Of who asks, for what, under which key.
-    hash: [u8; 32],
-    body_hash: u32,
-    /// How many commands were proposed.
-    commands: AtomicU64,
-}
-
-impl IdempotencyKey {
-    /// The key in the request's header, if it changes something.
-    async fn of(api: &Api, request: &mut Request, caller: &Caller) -> Result<Option<IdempotencyKey>, ApiError> {
-        let Some(key) = request.headers().get(HEADER).cloned() else { return Ok(None) };
-        if matches!(*request.method(), Method::GET | Method::HEAD) {
-            return Ok(None);
-        }
-        let is_good = |key: &&[u8]| {
-            (1..=LENGTH_MAX).contains(&key.len())
-                && key.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-')
-        };
-        let Some(key) = Some(key.as_bytes()).filter(is_good) else {
-            let text = format!("Idempotency-Key must consist of 1 to {LENGTH_MAX} letters, digits and hyphens");
-            return Err(ApiError::invalid(text));
-        };
-        let body = read(std::mem::take(request.body_mut()), POLICY_BODY_BYTES_MAX).await?;
-        let body_hash = u32::from_be_bytes(*Sha256::digest(&body).first_chunk().expect("32 bytes have a first 4"));
-        *request.body_mut() = body.into();
-        let target = request.uri().path_and_query().map_or("", |target| target.as_str());
-        // With a secret, so that nobody can search for a key whose ids collide with another caller's.
-        let mut hash = Sha256::new().chain_update(api.options.token_key);
-        // Members may see the same caller under different addresses.
-        for part in [caller.name().as_bytes(), request.method().as_str().as_bytes(), target.as_bytes(), key] {
-            hash.update((part.len() as u64).to_be_bytes());
-            hash.update(part);
-        }
-        let inner = Inner { hash: hash.finalize().into(), body_hash, commands: AtomicU64::new(0) };
-        let key = IdempotencyKey(Arc::new(inner));
-        let state = api.seen_by(caller).confirm_soon().await.unwrap_or_else(|| api.backend.latest());
-        state.check_idempotency_key(key.first(), api.now())?;
-        Ok(Some(key))
+/// The key in the request's header, if it changes something.
+async fn key_of(api: &Api, request: &mut Request, caller: &Caller) -> Result<Option<IdempotencyKey>, ApiError> {
+    let Some(key) = request.headers().get(HEADER).cloned() else { return Ok(None) };
+    if matches!(*request.method(), Method::GET | Method::HEAD) {
+        return Ok(None);
     }
-
-    /// The id of the first command.
-    pub fn first(&self) -> RequestId {
-        self.nth(0)
+    let is_good = |key: &&[u8]| {
+        (1..=LENGTH_MAX).contains(&key.len()) && key.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-')
+    };
+    let Some(key) = Some(key.as_bytes()).filter(is_good) else {
+        let text = format!("Idempotency-Key must consist of 1 to {LENGTH_MAX} letters, digits and hyphens");
+        return Err(ApiError::invalid(text));
+    };
+    let body = read(std::mem::take(request.body_mut()), POLICY_BODY_BYTES_MAX).await?;
+    let body_hash = u32::from_be_bytes(*Sha256::digest(&body).first_chunk().expect("32 bytes have a first 4"));
+    *request.body_mut() = body.into();
+    let target = request.uri().path_and_query().map_or("", |target| target.as_str());
+    // With a secret, so that nobody can search for a key whose ids collide with another caller's.
+    let mut hash = Sha256::new().chain_update(api.options.token_key);
+    // Members may see the same caller under different addresses.
+    for part in [caller.name().as_bytes(), request.method().as_str().as_bytes(), target.as_bytes(), key] {
+        hash.update((part.len() as u64).to_be_bytes());
+        hash.update(part);
     }
-
-    /// The id of the next command that the request proposes.
-    pub fn next(&self) -> RequestId {
-        self.nth(self.0.commands.fetch_add(1, Ordering::Relaxed))
-    }
-
-    fn nth(&self, number: u64) -> RequestId {
-        self.named(&number.to_string())
-    }
-
-    /// The id of a command that does not depend on the order of commands.
-    pub fn named(&self, name: &str) -> RequestId {
-        let hash = Sha256::new().chain_update(self.0.hash).chain_update(name).finalize();
-        let head = |hash: &[u8]| u128::from_be_bytes(*hash.first_chunk().expect("32 bytes have a first 16"));
-        RequestId::of_key(head(&self.0.hash), self.0.body_hash, head(&hash))
-    }
-
-    /// Whether the first command of this request was applied already.
-    pub fn was_applied(&self, state: &State) -> bool {
-        state.answer_to(self.first()).is_some_and(Result::is_ok)
-    }
-
-    /// Randomness that is the same when the request is repeated, so that both answers show the same new secret. Only
-    /// members can compute it.
-    pub fn random(&self, token_key: &[u8; 32], name: &str) -> Random {
-        let (key, inner) = (hmac::Key::new(hmac::HMAC_SHA256, token_key), self.0.clone());
-        let (name, blocks) = (name.to_owned(), AtomicU64::new(0));
-        Arc::new(move |bytes: &mut [u8]| {
-            for chunk in bytes.chunks_mut(32) {
-                let block = blocks.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-                let parts = [b"hsraft repeated request 2".as_slice(), &inner.hash, &block, name.as_bytes()];
-                let made = hmac::sign(&key, &parts.concat());
-                chunk.copy_from_slice(&made.as_ref()[..chunk.len()]);
-            }
-        })
-    }
+    let key = IdempotencyKey::new(hash.finalize().into(), body_hash);
+    let state = api.seen_by(caller).confirm_soon().await.unwrap_or_else(|| api.backend.latest());
+    state.check_idempotency_key(key.first(), api.now())?;
+    Ok(Some(key))
 }
 
 /// Has a request answered for a caller who is known.
 pub async fn run(api: &Api, caller: Caller, mut request: Request, next: Next) -> Response {
-    let key = match IdempotencyKey::of(api, &mut request, &caller).await {
+    let key = match key_of(api, &mut request, &caller).await {
         Ok(key) => key,
         Err(error) => return error.into_response(),
     };
@@ -128,8 +64,7 @@ pub async fn run(api: &Api, caller: Caller, mut request: Request, next: Next) ->
     request.extensions_mut().insert(Caller { request: key.clone(), ..caller });
     let answer = next.run(request).await;
     // What is gone because this very request deleted it was deleted.
-    let was_deleted =
-        |key: IdempotencyKey| key.0.commands.load(Ordering::Relaxed) == 0 && key.was_applied(&api.backend.latest());
+    let was_deleted = |key: IdempotencyKey| !key.has_proposed() && key.was_applied(&api.backend.latest());
     match is_delete && answer.status() == StatusCode::NOT_FOUND && key.is_some_and(was_deleted) {
         true => axum::Json(json!({})).into_response(),
         false => answer,

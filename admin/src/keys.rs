@@ -3,16 +3,13 @@
 pub(crate) mod api_keys;
 pub(crate) mod appended_attributes;
 mod new_keys;
-pub(crate) mod oauth;
 pub(crate) mod pre_auth_keys;
-pub(crate) mod remaining;
 mod v2;
 
+use state_machine::access::Scope::{ApiKeys, AuthKeys, OauthClients};
+
 use crate::{
-    access::{
-        Scope::{ApiKeys, AuthKeys, OauthClients},
-        read, write,
-    },
+    permission::{read, write},
     route::{Route, routes},
 };
 

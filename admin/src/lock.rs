@@ -2,18 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::lock::{LockKey, LockProblem, LockStatus, LockedNode};
+use api::lock::{LockKey, LockStatus};
 use axum::{Extension, Json as Reply};
-use state_machine::{Command, Node, State, UserId, tailnet_lock::KEYS_MAX};
+use health::{
+    lock::{of_keys, problems, still_trusted, usable_signers},
+    texts,
+};
+use state_machine::{
+    Command, Node, State, UserId,
+    access::Scope::{Cluster, Devices},
+};
 
 use crate::{
-    Api,
-    access::{
-        Scope::{Cluster, Devices},
-        read, write,
-    },
-    auth::Caller,
-    nodes::warnings::first_few,
+    caller::Caller,
+    context::Api,
+    permission::{read, write},
     request::{Query, Shared},
     route::{Route, routes},
     status::ApiError,
@@ -72,63 +75,8 @@ fn status(state: &State) -> LockStatus {
         signing_nodes: usable_signers(state).len(),
         keys,
         nodes: problems(state),
-        warnings: key_warnings(state),
+        warnings: texts(of_keys(state)),
     }
-}
-
-fn problems(state: &State) -> Vec<LockedNode> {
-    let mut nodes = Vec::from_iter(state.nodes().values().filter_map(|node| LockedNode::of(state, node)));
-    nodes.sort_by_key(|node| node.problem);
-    nodes
-}
-
-/// Every node is behind for a moment after each update, so only the lock's own status shows that.
-fn is_lasting(node: &LockedNode) -> bool {
-    node.problem != LockProblem::NotCurrent
-}
-
-pub(crate) fn problem_of(state: &State, node: &Node) -> Option<LockedNode> {
-    LockedNode::of(state, node).filter(is_lasting)
-}
-
-/// For `hsraft status`.
-pub(crate) fn warnings(state: &State) -> Vec<String> {
-    let nodes = Vec::from_iter(problems(state).into_iter().filter(is_lasting));
-    let line = |node: &LockedNode| format!("node {} ({}): {}", node.id, node.name, node.text());
-    let kinds = nodes.chunk_by(|one, next| one.problem == next.problem);
-    // A provider offboards users, and keys expire, without a reply in which that could be said.
-    let inactive = state.signing_nodes().filter(|node| state.active_node(node.id).is_err());
-    let inactive =
-        inactive.map(|node| format!("{} has lost its access, but {}", node.given_name, still_trusted(state, node)));
-    let problems = kinds.flat_map(|nodes| first_few(nodes.iter().map(line)));
-    problems.chain(first_few(inactive)).chain(key_warnings(state)).collect()
-}
-
-/// One for each key.
-fn usable_signers(state: &State) -> Vec<&Node> {
-    let nodes = Vec::from_iter(state.signing_nodes().filter(|node| state.active_node(node.id).is_ok()));
-    // Any node can report a key, which is public. The oldest one is least likely to have copied it.
-    BTreeMap::from_iter(nodes.into_iter().rev().map(|node| (node.nl_key, &**node))).into_values().collect()
-}
-
-fn key_warnings(state: &State) -> Vec<String> {
-    let Some(chain) = state.lock().filter(|_| !state.is_subset()) else { return Vec::new() };
-    let few = match usable_signers(state)[..] {
-        [] => {
-            Some("tailnet lock has no usable signing node, so no node can be signed; see docs/tailnet/lock.md".into())
-        }
-        [only] => Some(format!(
-            "{} is the only usable signing node of tailnet lock; run on it, with the key of another node: tailscale \
-             lock add KEY",
-            only.given_name
-        )),
-        _ => None,
-    };
-    let count = chain.authority().keys.len();
-    let many = (count >= KEYS_MAX * 3 / 4).then(|| {
-        format!("tailnet lock trusts {count} of at most {KEYS_MAX} keys; remove those of old auth keys: tailscale lock remove KEY")
-    });
-    few.into_iter().chain(many).collect()
 }
 
 /// After a signing node was deleted.
@@ -136,26 +84,13 @@ pub(crate) fn after_deletion(state: &State, node: &Node) -> Vec<String> {
     if !is_signing(state, node) {
         return Vec::new();
     }
-    [still_trusted(state, node)].into_iter().chain(key_warnings(state)).collect()
+    texts([still_trusted(state, node)].into_iter().chain(of_keys(state)))
 }
 
 /// After these users have lost access or a role.
 pub(crate) fn trusted_keys_of(state: &State, users: &BTreeSet<UserId>) -> Vec<String> {
     let nodes = state.signing_nodes().filter(|node| node.user.is_some_and(|user| users.contains(&user)));
-    first_few(nodes.map(|node| still_trusted(state, node)))
-}
-
-/// Only the node says that the key is its own. One that names another node's key must not get that key removed.
-fn still_trusted(state: &State, node: &Node) -> String {
-    let (name, key) = (&node.given_name, node.nl_key.for_people());
-    match state.signing_nodes().find(|other| other.nl_key == node.nl_key && other.machine_key != node.machine_key) {
-        Some(other) => format!(
-            "{name} and {} both report the trusted key {key} of tailnet lock as their own; before you remove it, see \
-             which one has it with: tailscale lock status",
-            other.given_name
-        ),
-        None => format!("the key of {name} is still trusted; run on a signing node: tailscale lock remove {key}"),
-    }
+    texts(nodes.map(|node| still_trusted(state, node)))
 }
 
 pub(crate) fn is_signing(state: &State, node: &Node) -> bool {

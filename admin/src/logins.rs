@@ -4,8 +4,10 @@ mod ssh_checks;
 pub(crate) mod v1;
 pub(crate) mod waiting;
 
+use state_machine::access::Scope::Devices;
+
 use crate::{
-    access::{Scope::Devices, read, write},
+    permission::{read, write},
     route::{Route, routes},
 };
 

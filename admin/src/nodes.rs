@@ -3,38 +3,31 @@
 //! | module | holds |
 //! |---|---|
 //! | [`v1`], [`pages`] | Headscale's operations; its list, streamed |
-//! | [`legacy`] | paths that Headscale has removed |
 //! | [`v2`] | Tailscale's operations |
 //! | [`search`], [`details`], [`mod@routes`] | what the console shows: a filtered page, one node, routes by prefix |
 //! | [`change`] | one change to many nodes, and its undo |
 //! | [`addresses`] | addresses and approval |
 //! | [`deleted`] | deleted nodes that can be brought back |
 //! | [`attributes`] | posture attributes |
-//! | [`warnings`], [`offer_warnings`] | problems of nodes, and of the services and apps that they offer |
 
 mod addresses;
 mod attributes;
 mod change;
 mod deleted;
 mod details;
-pub(crate) mod legacy;
-mod offer_warnings;
 pub(crate) mod pages;
 mod routes;
 mod search;
 pub(crate) mod v1;
 mod v2;
-pub mod warnings;
 
 pub(crate) use addresses::parse_addresses;
-pub(crate) use details::region_name;
 pub(crate) use v1::{find, parse_routes, reply, view};
 
+use state_machine::access::Scope::{DeviceAttributes, Devices, Routes};
+
 use crate::{
-    access::{
-        Scope::{DeviceAttributes, Devices, Routes},
-        read, write,
-    },
+    permission::{read, write},
     route::{Route, routes},
 };
 

@@ -5,7 +5,6 @@
 
 mod document;
 mod page;
-mod signature;
 mod swagger;
 #[cfg(test)]
 mod tests;
@@ -20,8 +19,7 @@ use axum::{
 };
 use serde_json::Value;
 
-use crate::Api;
-pub(crate) use signature::{Handler, Input, Output, Signature, Written};
+use crate::context::Api;
 
 static OPENAPI: LazyLock<Value> = LazyLock::new(document::build);
 static SWAGGER: LazyLock<Value> = LazyLock::new(|| swagger::convert(&OPENAPI));

@@ -2,15 +2,15 @@
 
 mod document;
 mod forms;
-pub mod offload;
 mod overview;
 pub(crate) mod questions;
 pub(crate) mod v1;
 mod v2;
-pub(crate) mod warnings;
+
+use state_machine::access::Scope::Policy;
 
 use crate::{
-    access::{Scope::Policy, read, write},
+    permission::{read, write},
     route::{Route, routes},
 };
 
@@ -34,3 +34,22 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v2/tailnet/{tailnet}/acl" => v2::set, write(Policy), "V2SetPolicy", "Set the policy from the request body; If-Match protects against concurrent changes";
     POST "/api/v2/tailnet/{tailnet}/acl/validate" => v2::validate, read(Policy), "V2ValidatePolicy", "Validate a policy, or run a list of tests";
 };
+
+/// The answers name services and attributes, and are not filtered. OAuth clients cannot use `/api/v1`.
+#[cfg(test)]
+#[test]
+fn every_role_that_may_ask_may_read_services_and_attributes() {
+    use state_machine::{
+        Role::*,
+        access::{Rights, Scope},
+    };
+    let questions = ROUTES.iter().filter(|route| route.template().contains("/cluster/policy/"));
+    for route in questions {
+        for rights in [Owner, Admin, NetworkAdmin, ItAdmin, Auditor, DelegatedAdmin, Member].map(Rights::of_role) {
+            let own = Some(state_machine::UserId(1));
+            let rights = Rights { own, delegation: Some(Default::default()), ..rights };
+            let reads = rights.read.has(Scope::Services) && rights.read.has(Scope::DeviceAttributes);
+            assert!(reads || route.permission.admit(&rights).is_err(), "{}", route.template());
+        }
+    }
+}

@@ -15,7 +15,7 @@ use futures::{StreamExt, stream};
 use schemars::JsonSchema;
 use sha2::{Digest, Sha256};
 
-use crate::openapi::{Output, Signature};
+use crate::signature::{Output, Signature};
 
 /// A reply of type `T` with an ETag, or 304.
 pub(crate) struct Polled<T>(Response, PhantomData<T>);

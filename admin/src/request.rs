@@ -4,7 +4,8 @@
 mod fields;
 mod query;
 
-pub use query::{Consistency, Query, from_pairs, pairs};
+pub use limits::body::POLICY_BODY_BYTES_MAX;
+pub use query::{Consistency, Query, from_pairs, pairs, time_range};
 
 use std::{
     convert::Infallible,
@@ -19,12 +20,10 @@ use axum::{
 };
 use serde::de::DeserializeOwned;
 
-use crate::{Api, auth::Caller, status::ApiError};
+use crate::{caller::Caller, context::Api, status::ApiError};
 
 /// The longest body that is read: 1 MiB.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
-/// A policy has up to 1 MiB, and JSON writes each of its quotes and line ends with two bytes.
-pub const POLICY_BODY_BYTES_MAX: usize = 3 << 20;
 
 /// What consoles send beside the fields that count: the object that the path names, or what they read of it.
 pub const HARMLESS_FIELDS: [&str; 9] =
@@ -148,7 +147,7 @@ impl<S: Sync> FromRequest<S> for Text {
 }
 
 pub async fn read(body: Body, bytes_max: usize) -> Result<bytes::Bytes, ApiError> {
-    Ok(crate::limits::body::read(body, bytes_max).await?)
+    Ok(limits::body::read(body, bytes_max).await?)
 }
 
 /// The caller's address; none on the unix socket.

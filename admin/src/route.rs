@@ -2,10 +2,7 @@
 
 use axum::{Router, routing::MethodRouter};
 
-use crate::{
-    Api, access::Permission, cluster, keys, logins, nodes, openapi::Signature, policies, services, settings, transfer,
-    users,
-};
+use crate::{context::Api, permission::Permission, signature::Signature};
 
 /// Headscale's API, and ours below `/cluster`.
 pub(crate) const V1: &str = "/api/v1";
@@ -47,35 +44,12 @@ macro_rules! routes {
                 path: $path,
                 id: $id,
                 summary: $summary,
-                describe: |signature| $crate::openapi::Handler::describe(&$handler, signature),
+                describe: |signature| $crate::signature::Handler::describe(&$handler, signature),
             })?],
         }),*]
     };
 }
 pub(crate) use routes;
-
-const TABLES: [&[Route]; 10] = [
-    users::ROUTES,
-    nodes::ROUTES,
-    services::ROUTES,
-    crate::lock::ROUTES,
-    logins::ROUTES,
-    keys::ROUTES,
-    policies::ROUTES,
-    settings::ROUTES,
-    cluster::ROUTES,
-    transfer::ROUTES,
-];
-
-/// The routes that need a credential, without those that Headscale has removed.
-pub(crate) fn current() -> impl Iterator<Item = &'static Route> {
-    TABLES.into_iter().flatten()
-}
-
-/// All routes that need a credential.
-pub(crate) fn all() -> impl Iterator<Item = &'static Route> {
-    current().chain(nodes::legacy::ROUTES)
-}
 
 /// A router to be nested at `base`, with the routes that lie below it.
 pub(crate) fn router<P: 'static>(base: &str, routes: impl IntoIterator<Item = &'static Route<P>>) -> Router<Api> {

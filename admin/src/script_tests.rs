@@ -23,7 +23,7 @@ use state_machine::{
 use tailcfg::{MachineKey, NodeKey};
 use tower::ServiceExt;
 
-use crate::{cluster::view::MemberContact, fake_cluster::FakeCluster};
+use crate::fake_cluster::FakeCluster;
 
 #[tokio::test]
 async fn scripts() {
@@ -183,14 +183,18 @@ fn happen(cluster: &Arc<FakeCluster>, deed: &str) -> String {
         ["member", name, token, silence] => {
             let silent_ms = duration::parse(silence).unwrap().as_millis() as u64;
             let link = raft::LinkHealth { round_trip_us: Some(70_400), bits_per_second: Some(9_500_000), silent_ms };
-            let contact = MemberContact {
-                lag: Some(2),
-                report: (silent_ms < 5_000).then(|| raft::HealthReport { term: 3, ..raft::HealthReport::default() }),
-                silent_for: Some(duration::parse(silence).unwrap()),
+            let report = raft::HealthReport {
+                term: 3,
+                certificate_ends_ms: cluster.now().after(Duration::from_secs(27 * 86_400 + 3600)).0,
+                links: [(1, link)].into(),
+                ..raft::HealthReport::default()
+            };
+            let contact = raft::MemberHealth {
+                lag: 2,
+                report: (silent_ms < 5_000).then_some(report),
+                last_contact: Some(duration::parse(silence).unwrap()),
                 clock_ahead_ms: Some(-1),
-                certificate_ends: Some(cluster.now().after(Duration::from_secs(27 * 86_400 + 3600))),
-                links: [(state_machine::MemberId(1), link)].into(),
-                ..MemberContact::default()
+                ..raft::MemberHealth::default()
             };
             let member = Member {
                 name: name.into(),

@@ -12,14 +12,14 @@ mod tests;
 mod v1;
 mod v2;
 
-pub(crate) use hosts::{advice, with_changed_hosts};
+pub(crate) use hosts::with_changed_hosts;
 
 use std::sync::Arc;
 
-use state_machine::{Feature, Refusal, Service, State};
+use state_machine::{Feature, Refusal, Service, State, access::Scope::Services};
 
 use crate::{
-    access::{Scope::Services, read, write},
+    permission::{read, write},
     route::{Route, routes},
     status::ApiError,
 };

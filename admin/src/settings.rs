@@ -7,13 +7,12 @@ mod tailnet;
 mod v1;
 pub mod values;
 
-pub use v1::ConfigFiles;
+pub use crate::options::ConfigFiles;
+
+use state_machine::access::Scope::{Cluster, Dns, Settings};
 
 use crate::{
-    access::{
-        Scope::{Cluster, Dns, Settings},
-        read, write,
-    },
+    permission::{read, write},
     route::{Route, routes},
 };
 

@@ -5,15 +5,15 @@ use axum::{
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use limits::{
+    body::BodyError,
+    throttle::{Activity, Throttled},
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 use state_machine::{Outcome, Refusal, access::Denial, codes};
 
 use crate::backend::BackendError;
-use crate::limits::{
-    body::BodyError,
-    throttle::{Activity, Throttled},
-};
 
 /// The numbers gRPC gave to kinds of failure; consoles of Headscale up to 0.29 find them in `code`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -20,17 +20,3 @@ impl TokenKeys {
         [self.rotating].into_iter().chain(state.accepts_old_tokens(now).then_some(self.fixed))
     }
 }
-
-impl crate::Api {
-    fn token_keys(&self) -> TokenKeys {
-        TokenKeys { rotating: self.backend.token_key(), fixed: self.options.token_key }
-    }
-
-    pub(crate) fn signing_key(&self) -> [u8; 32] {
-        self.token_keys().signing(&self.backend.latest())
-    }
-
-    pub(crate) fn accepted_keys(&self) -> impl Iterator<Item = [u8; 32]> + use<> {
-        self.token_keys().accepted(&self.backend.latest(), self.now())
-    }
-}

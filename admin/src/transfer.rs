@@ -2,12 +2,12 @@
 
 use api::transfer::{ExportedTailnet, ImportTarget, Imported};
 use axum::{Extension, Json as Reply};
-use state_machine::{Command, ImportedRows, Outcome, Service, State};
+use state_machine::{Command, ImportedRows, Outcome, Service, State, access::Scope::Cluster};
 
 use crate::{
-    Api,
-    access::{Scope::Cluster, read, write},
-    auth::Caller,
+    caller::Caller,
+    context::Api,
+    permission::{read, write},
     request::{Json, Query, Shared, StrictJson},
     route::{Route, routes},
     status::ApiError,
@@ -52,20 +52,7 @@ async fn import(
 }
 
 async fn export(Shared(api): Shared<Api>) -> Result<Reply<ExportedTailnet>, ApiError> {
-    Ok(Reply(exported(&*api.current().await?)))
-}
-
-pub(crate) fn exported(state: &State) -> ExportedTailnet {
-    let seen = |id| state.presence(id).and_then(|presence| presence.last_seen);
-    let rows = ImportedRows {
-        users: state.users().values().map(|user| (**user).clone()).collect(),
-        pre_auth_keys: state.pre_auth_keys().values().map(|key| (**key).clone()).collect(),
-        api_keys: state.api_keys().values().map(|key| (**key).clone()).collect(),
-        nodes: state.nodes().values().map(|node| (**node).clone()).collect(),
-        last_seen: state.nodes().keys().filter_map(|id| Some((*id, seen(*id)?))).collect(),
-    };
-    let policy = state.policy().map(|policy| policy.text.to_string());
-    ExportedTailnet { rows, policy, services: services(state), feature_level: state.feature_level() }
+    Ok(Reply(ExportedTailnet::of(&*api.current().await?)))
 }
 
 fn services(state: &State) -> Vec<Service> {

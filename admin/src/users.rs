@@ -1,6 +1,5 @@
 //! Users, with their roles, identities, suspension and address ranges.
 
-pub(crate) mod checks;
 mod identities;
 mod ranges;
 pub(crate) mod roles;
@@ -10,11 +9,10 @@ mod v2;
 pub(crate) use v1::{find, reply, tagged_devices, view};
 pub(crate) use v2::login_name;
 
+use state_machine::access::Scope::{Cluster, Users};
+
 use crate::{
-    access::{
-        Scope::{Cluster, Users},
-        read, write,
-    },
+    permission::{read, write},
     route::{Route, routes},
 };
 

@@ -18,8 +18,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::{
-    Api, access,
-    keys::oauth,
+    access,
+    context::Api,
+    oauth,
     route::{self, V2},
     status::ApiError,
 };
@@ -38,7 +39,7 @@ const UNSUPPORTED: &[&str] = &[
 
 /// Every path below `/api/v2`.
 pub(crate) fn router(api: &Api) -> Router<Api> {
-    route::router(V2, route::current())
+    route::router(V2, crate::route_tables::current())
         .fallback(unknown_path)
         .method_not_allowed_fallback(unknown_method)
         .layer(middleware::from_fn_with_state(api.clone(), access::middleware::check_v2))

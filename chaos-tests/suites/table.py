@@ -34,7 +34,8 @@ from suite import BACKGROUND, ROOT, WAITING, Suite
 
 EVERYTHING = ["."]
 BUILD = ["Cargo.toml", "Cargo.lock", ".cargo", "deploy/build/r*.sh"]
-CORE = [*BUILD, "state-machine/*src/*", "raft/*src/*", "node/server/src", "derp/src"]
+CORE = [*BUILD, "state-machine/*src/*", "raft/*src/*", "node/server/src", "derp/src", "admin/health/src",
+        "admin/limits/src"]
 API = ["admin/src", "admin/api/src"]
 PROGRAM = [*CORE, *API, "node/src", "admin/cli/src", "admin/resilience/src", "admin/headscale/src"]
 SIMULATION = [*CORE, "admin/src/cluster*", "chaos-tests/src", "chaos-tests/examples/sim"]
@@ -85,7 +86,7 @@ SUITES = [
     Suite("simulation", "test", 3, SIMULATION, SIMULATOR, seeds=10, lane=BACKGROUND, command=SEEDS),
     Suite("properties", "test", 2, [*CORE, *API], [*TESTS, *GO_CHECKERS], seeds=CASES, lane=BACKGROUND, tests=[
           "policy::oracle", "state-machine::laws", "netmap::law", "chaos-tests::peers lock_chains::*",
-          "admin policies::questions::tests::agreement::*", "admin policies::questions::tests::review::*",
+          "reachability tests::agreement::*", "reachability tests::review::*",
           "server settings::tests::an_unedited_file_*"]),
     Suite("processes", "test", 4, PROCESSES, [*TESTS, *TAILSCALED, *GO_CHECKERS], seeds=CASES, threads=6, tests=[
           "node::process", "chaos-tests::fleets", "chaos-tests::torture", "chaos-tests::machines quick_start::*",

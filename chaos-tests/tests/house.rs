@@ -45,9 +45,44 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("api", &["dial", "permission", "policy", "state-machine"]),
     ("cli", &["api", "netmap", "policy", "resilience", "state-machine"]),
     ("headscale", &["api", "policy", "state-machine", "tailcfg"]),
-    // The command line, the console, the databases and the maps only in tests.
-    ("admin", &["api", "cli", "console-files", "headscale", "netmap", "policy", "raft", "state-machine", "tailcfg"]),
-    ("server", &["admin", "api", "bucket", "derp", "netmap", "policy", "raft", "state-machine", "tailcfg", "world"]),
+    ("limits", &["api", "state-machine", "tailcfg"]),
+    ("health", &["api", "policy", "raft", "state-machine", "tailcfg"]),
+    // All but the first three only in tests.
+    ("reachability", &["api", "policy", "state-machine", "headscale", "health", "netmap", "tailcfg"]),
+    // The command line, the console and the databases only in tests.
+    (
+        "admin",
+        &[
+            "api",
+            "cli",
+            "console-files",
+            "headscale",
+            "health",
+            "limits",
+            "policy",
+            "raft",
+            "reachability",
+            "state-machine",
+            "tailcfg",
+        ],
+    ),
+    (
+        "server",
+        &[
+            "admin",
+            "api",
+            "bucket",
+            "derp",
+            "health",
+            "limits",
+            "netmap",
+            "policy",
+            "raft",
+            "state-machine",
+            "tailcfg",
+            "world",
+        ],
+    ),
     (
         "node",
         &[
@@ -67,11 +102,11 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     (
         "chaos-tests",
         &[
-            "admin",
             "api",
             "bucket",
             "cli",
             "derp",
+            "limits",
             "netmap",
             "policy",
             "raft",

@@ -7,6 +7,8 @@ mod api_reference;
 mod cli_reference;
 #[path = "manual/commands.rs"]
 mod commands;
+#[path = "manual/findings.rs"]
+mod findings;
 #[path = "manual/limits.rs"]
 mod limits;
 #[path = "manual/links.rs"]

@@ -27,7 +27,10 @@ use cli::{
 };
 use raft::{World, timing_profile};
 use serde::Serialize;
-use state_machine::Timestamp;
+use state_machine::{
+    Timestamp,
+    findings::{Topic, port_443_not_served},
+};
 use url::Url;
 
 pub use backup_target::BackupTarget;
@@ -55,8 +58,8 @@ pub struct CheckTarget {
     pub client_certificate: Option<Result<Timestamp, String>>,
     /// The cluster keeps the certificate for clients.
     pub has_cluster_certificate: bool,
-    /// Although the URL is `http://`.
-    pub serves_tls_at_443: bool,
+    /// What follows from the configuration alone.
+    pub findings: Vec<state_machine::Finding>,
 }
 
 impl CheckTarget {
@@ -93,7 +96,9 @@ pub async fn run(args: CheckArgs, global: &GlobalOptions, place: &CheckTarget, w
     let output = Output::new(global.output, context::shape());
     let lines = look(&args, global, place, world).await;
     let ready = lines.iter().all(|line| line.verdict != CheckVerdict::Fail);
-    match output.show_native(&Report { ready, lines: &lines }, || findings::page(&lines, output.shows_hints())) {
+    match output.show_native(&Report { ready, lines: &lines }, || {
+        findings::page(&lines, output.shows_hints(), output.language.into())
+    }) {
         Ok(()) if ready => exit::OK,
         Ok(()) => exit::PREFLIGHT,
         Err(problem) => {
@@ -114,6 +119,10 @@ async fn look(args: &CheckArgs, global: &GlobalOptions, place: &CheckTarget, wor
             CheckKind::Perf => lines.push(perf(place, world, status.as_ref().ok())),
             CheckKind::Net => {
                 lines.extend(status.as_ref().ok().map(findings::cluster));
+                lines.extend(
+                    findings::about("net", Topic::Clients, &status)
+                        .filter(|line| line.code != port_443_not_served::CODE),
+                );
                 lines.extend(net(args, world, &status).await);
                 if status.is_ok() {
                     lines.extend(relays::check(global, world).await);
@@ -124,7 +133,8 @@ async fn look(args: &CheckArgs, global: &GlobalOptions, place: &CheckTarget, wor
             CheckKind::Certs => {
                 let client = place.client_certificate.as_ref();
                 lines.extend(findings::certs(client, place.has_cluster_certificate, &status, now(world)));
-                lines.extend(findings::plain_server_url(&place.server_url).filter(|_| !place.serves_tls_at_443));
+                lines.extend(place.findings.iter().map(|finding| findings::of_finding("certs", &finding.into())));
+                lines.extend(findings::about("certs", Topic::Certificates, &status));
             }
             CheckKind::Clock => lines.extend(findings::clock(&status)),
             CheckKind::Backup => {

@@ -27,7 +27,7 @@ use cli::{
     program::RestartArgs,
 };
 use raft::{World, restart::RestartLock};
-use state_machine::codes;
+use state_machine::{MemberId, availability::CAUGHT_UP_LAG, codes};
 use tokio::time::{Instant, sleep};
 
 use super::leave;
@@ -46,10 +46,6 @@ const KNOWN_WITHIN: Duration = Duration::from_secs(10);
 const QUORUM_WITHIN: Duration = Duration::from_secs(30);
 /// How long the first of several drained members waits for the others to undrain.
 const GIVEN_WAY_WITHIN: Duration = Duration::from_secs(3);
-/// Members have contact at least once a second.
-const SILENT_MS: u64 = 2_000;
-/// Under load a follower is always some entries behind.
-const LAG_MAX: u64 = 100;
 /// A member without a quorum for this long is not part of one. Shorter than [`QUORUM_WITHIN`], which ends in an error.
 const ISOLATED_AFTER: Duration = Duration::from_secs(15);
 /// How long `--prepare-stop` keeps the lock. Without it the member would undrain itself just before it is stopped.
@@ -384,23 +380,12 @@ fn obstacle(all: &MemberList, needs: Needs) -> Option<String> {
     {
         return Some(format!("{} is not a voter yet", learner.name));
     }
-    let mut unavailable = others(all).filter_map(|member| {
-        let name = &member.name;
-        match member {
-            _ if !["leader", "follower"].contains(&member.state.as_str()) => Some(format!("{name} does not reply")),
-            // Tables wait longer before they call it silent.
-            _ if member.last_contact_ms.is_some_and(|silence| silence > SILENT_MS) => {
-                Some(format!("{name} does not reply"))
-            }
-            MemberInfo { draining: true, .. } => {
-                Some(format!("{name} is being restarted, or was drained manually (to undo: hsraft undrain {name})"))
-            }
-            MemberInfo { disk_full: true, .. } => Some(format!("the disk of {name} is full")),
-            _ if member.lag.is_none_or(|lag| lag > LAG_MAX) => Some(format!("{name} has not caught up")),
-            _ => None,
-        }
-    });
-    unavailable.nth(needs.spare(all))
+    let (members, me) = (all.availability(), MemberId(all.members.iter().find(|member| member.me)?.id));
+    let decision = match needs {
+        Needs::AllVoters => members.may_restart(me),
+        Needs::Quorum => members.may_be_away(me),
+    };
+    decision.err().map(|obstacle| obstacle.to_string())
 }
 
 /// Followers first: each change of the leader costs the clients a moment.
@@ -419,7 +404,7 @@ fn missing(before: &MemberInfo, now: &MemberInfo, is_led: bool) -> Option<&'stat
         }
         _ if !is_led => Some("there is no leader"),
         _ if now.role != before.role => Some("it is not a voter yet"),
-        _ if now.lag.is_none_or(|lag| lag > LAG_MAX) => Some("it is catching up"),
+        _ if now.lag.is_none_or(|lag| lag > CAUGHT_UP_LAG) => Some("it is catching up"),
         _ => None,
     }
 }
@@ -558,10 +543,15 @@ mod tests {
         };
         assert!(one(|member| member.draining = true).unwrap().contains("hsraft undrain hs3"));
         assert_eq!(one(|member| member.state = "unreachable".into()).unwrap(), "hs3 does not reply");
-        assert_eq!(one(|member| member.last_contact_ms = Some(SILENT_MS + 1)).unwrap(), "hs3 does not reply");
-        assert_eq!(one(|member| member.lag = Some(LAG_MAX + 1)).unwrap(), "hs3 has not caught up");
+        assert_eq!(one(|member| member.last_contact_ms = Some(2_001)).unwrap(), "hs3 does not reply");
+        assert_eq!(one(|member| member.lag = Some(CAUGHT_UP_LAG + 1)).unwrap(), "hs3 has not caught up");
         assert_eq!(one(|member| member.lag = None).unwrap(), "hs3 has not caught up");
         assert!(one(|member| member.disk_full = true).is_some());
+        assert_eq!(one(|member| member.stores_entries = Some(false)).unwrap(), "hs3 is not storing log entries");
+        assert_eq!(
+            one(|member| member.cut_off_from = vec!["hs1".into()]).unwrap(),
+            "hs1 and hs3 cannot reach each other"
+        );
         // Nobody waits for a learner, nor for itself.
         assert_eq!(one(|member| (member.role, member.draining) = ("learner".into(), true)), None);
         assert_eq!(obstacle(&members(|member| member.draining = member.me)), None);

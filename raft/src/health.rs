@@ -6,6 +6,7 @@
 //! it has connections to and from all voters (membership/voters.rs). And members remember reports, so a member whose folder
 //! was restored from an old copy is refused ([`RememberedProgress`]).
 
+mod conditions;
 pub mod exchange;
 pub mod own_status;
 pub mod quorum;
@@ -18,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use state_machine::{MemberId, NodeId};
+use state_machine::{Finding, Incident, MemberId, NodeId, findings};
 use tokio::time::Instant;
 
 use crate::{
@@ -29,16 +30,14 @@ use crate::{
 };
 
 pub use reports::{
-    BackupHealth, ClientCertificate, ClientNotice, ClusterHealth, Detour, HealthReport, MemberCertificate,
-    MemberHealth, PortProbe, PublicPort, ReportResponse, WireClusterHealth, WireMemberHealth,
+    BackupHealth, ClientCertificate, ClusterHealth, Detour, HealthReport, MemberCertificate, MemberHealth, PortProbe,
+    PublicPort, ReportResponse, WireClusterHealth, WireMemberHealth,
 };
 
 /// Entries that wait for this long are worth a warning.
 pub const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// Older reports are ignored.
 const FRESH: Duration = Duration::from_secs(5);
-/// Why a service fails is partly its own text, and is sent every second.
-const FAILURE_CHARS_MAX: usize = 400;
 /// A report is sent every second; the metrics name all.
 const DUPLICATED_NODES_MAX: usize = 20;
 /// Samples, one a second, over which a rate is computed.
@@ -75,12 +74,12 @@ pub struct Inner {
     pub scrubbed_ms: u64,
     pub client_certificate: Option<ClientCertificate>,
     pub client_port_closed: Option<String>,
-    failing_services: BTreeMap<String, String>,
-    unapplied_edits: Vec<String>,
+    /// By the part of the member that has found them.
+    findings: BTreeMap<&'static str, Vec<Finding>>,
+    pub announced_outage: Option<Incident>,
     pub relay_hosts: BTreeMap<u32, Instant>,
     pub maps_delivered: Option<(u64, u64)>,
     duplicated_nodes: Vec<NodeId>,
-    pub client_notices: Vec<ClientNotice>,
     pub failed_entry: Option<crate::engine::failed_entry::FailedEntry>,
     pub staleness: staleness::Staleness,
     pub write_check: WriteCheck,
@@ -172,18 +171,14 @@ impl HealthTracker {
         self.inner().client_port_closed = Some(closed);
     }
 
-    /// Why a service outside the cluster fails; none: it works.
-    pub fn report_service(&self, service: &str, failure: Option<&str>) {
-        let line =
-            |why: &str| why.chars().map(|c| if c.is_control() { ' ' } else { c }).take(FAILURE_CHARS_MAX).collect();
-        match failure {
-            Some(why) => self.inner().failing_services.insert(service.to_owned(), line(why)),
-            None => self.inner().failing_services.remove(service),
-        };
+    /// Replaces what this source has reported before.
+    pub fn report_findings(&self, source: &'static str, found: impl IntoIterator<Item = Finding>) {
+        let found = findings::first_few(found);
+        self.inner().findings.insert(source, found);
     }
 
-    pub fn report_unapplied_edits(&self, lines: Vec<String>) {
-        self.inner().unapplied_edits = lines;
+    pub fn findings(&self) -> Vec<Finding> {
+        self.inner().findings.values().flatten().cloned().collect()
     }
 
     pub fn relay_hosts(&self) -> Vec<u32> {
@@ -196,24 +191,12 @@ impl HealthTracker {
         self.inner().maps_delivered
     }
 
-    pub fn unapplied_edits(&self) -> Vec<String> {
-        self.inner().unapplied_edits.clone()
-    }
-
     pub fn report_duplicated_nodes(&self, nodes: impl Iterator<Item = NodeId>) {
         self.inner().duplicated_nodes = nodes.take(DUPLICATED_NODES_MAX).collect();
     }
 
     pub fn duplicated_nodes(&self) -> Vec<NodeId> {
         self.inner().duplicated_nodes.clone()
-    }
-
-    pub fn client_notices(&self) -> Vec<ClientNotice> {
-        self.inner().client_notices.clone()
-    }
-
-    pub fn failing_services(&self) -> BTreeMap<String, String> {
-        self.inner().failing_services.clone()
     }
 
     /// Adds the fingerprint of another minute.

@@ -41,8 +41,8 @@ mod transport;
 
 pub use engine::{failed_entry::FailedEntry, log::LogEntryInfo, timing_profile};
 pub use health::{
-    ClientCertificate, ClientNotice, ClusterHealth, Detour, HealthReport, MemberCertificate, MemberHealth, PortProbe,
-    PublicPort, staleness::STALE_AFTER,
+    ClientCertificate, ClusterHealth, Detour, HealthReport, MemberCertificate, MemberHealth, PortProbe, PublicPort,
+    staleness::STALE_AFTER,
 };
 pub use integrity::{
     damage::StateComparison,
@@ -57,6 +57,7 @@ pub use interface::{
     status::{Quorum, RaftStatus, RelayAddresses, ReplicationProgress, Role, SnapshotProgress},
 };
 pub use member::{
+    client_questions::{ClientQuestion, PingKind},
     cluster::{Cluster, JoinTokenRequest},
     start::{prepare, prepare_recovery_key},
 };
@@ -80,6 +81,7 @@ pub use storage::{
     disk_space::DiskSpace,
     identity::{MemberDirInfo, has_identity, is_founding_pending, member_dir_info},
     restart,
+    write_check::PreviousRun,
 };
 pub use transport::{
     connect::{DialFailure, DialStep},

@@ -14,6 +14,7 @@ mod drills;
 mod edits;
 mod elapse;
 mod feature_levels;
+mod history;
 mod identity_links;
 mod import;
 mod learned_routes;
@@ -228,6 +229,7 @@ impl State {
             Command::RouterHealth { node, session, responds } => self.set_router_health(node, session, responds),
             Command::ForgetSessions { member } => self.forget_sessions_of(member),
             Command::MemberSilence { member, silent } => self.member_silence(member, silent),
+            Command::RecordIncidents { incidents } => self.record_incidents(incidents),
 
             Command::RenameNode { node, name } => self.rename_node(node, name),
             Command::SetNodeExpiry { node, expiry } => self.set_node_expiry(node, expiry),

@@ -431,6 +431,10 @@ pub enum Command {
         member: MemberId,
         silent: bool,
     },
+    /// Findings have begun or ended.
+    RecordIncidents {
+        incidents: Vec<Incident>,
+    },
 
     // nodes in the hands of people
     RenameNode {

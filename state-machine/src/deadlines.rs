@@ -31,6 +31,7 @@ pub(crate) enum ScheduledEvent {
     Attributes(NodeId),
     SpentKey(PreAuthKeyId),
     DeletedNode(NodeId),
+    LongOutage(NodeId),
 }
 
 impl ScheduledEvent {
@@ -46,6 +47,7 @@ impl ScheduledEvent {
             ScheduledEvent::Attributes(_) => "a posture attribute expires",
             ScheduledEvent::SpentKey(_) => "a spent pre-auth key is removed",
             ScheduledEvent::DeletedNode(_) => "a deleted node is removed",
+            ScheduledEvent::LongOutage(_) => "a node has been offline for long enough to be reported",
         }
     }
 }
@@ -103,4 +105,8 @@ pub(crate) fn text_record_deadline(record: &TextRecord) -> (Timestamp, Scheduled
 
 pub(crate) fn deleted_node_deadline(row: &DeletedNode) -> (Timestamp, ScheduledEvent) {
     (row.kept_until(), ScheduledEvent::DeletedNode(row.node.id))
+}
+
+pub(crate) fn long_outage_deadline(id: NodeId, row: &NodeOutages) -> Option<(Timestamp, ScheduledEvent)> {
+    Some((*row.pending.values().min()?, ScheduledEvent::LongOutage(id)))
 }

@@ -128,6 +128,8 @@ impl Indexes {
             indexes.join_token(None, Some(token));
         }
         indexes.deadlines.extend(tables.deleted_nodes.values().map(|row| (deadlines::deleted_node_deadline(row), ())));
+        let outages = tables.node_outages.iter().filter_map(|(id, row)| deadlines::long_outage_deadline(*id, row));
+        indexes.deadlines.extend(outages.map(|due| (due, ())));
         for (id, remembered) in &tables.requests {
             indexes.request(*id, remembered);
         }

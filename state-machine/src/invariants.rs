@@ -25,6 +25,13 @@ impl State {
         for (id, row) in &tables.deleted_nodes {
             assert!(*id == row.node.id && !tables.nodes.contains_key(id), "node {id} is deleted or not");
         }
+        assert!(tables.node_outages.keys().all(|id| tables.nodes.contains_key(id)), "outages belong to nodes");
+        assert!(tables.finding_history.len() <= FindingHistory::ROWS_MAX, "the history is bounded");
+        for (key, row) in &tables.finding_history {
+            assert!((1..=FindingHistory::INCIDENTS_MAX).contains(&row.incidents.len()), "{key} is bounded");
+            let times = row.incidents.iter().flat_map(|it| [it.began, it.ended.unwrap_or(Timestamp(u64::MAX))]);
+            assert!(times.is_sorted(), "the incidents of {key} follow each other");
+        }
         check_presences(tables);
         check_primaries(self);
         check_lock(self);

@@ -27,6 +27,8 @@
 //! | [`deadlines`] | what happens without a request, and when |
 //! | [`rows`], [`snapshot`], [`codec`] | storage formats, with versions |
 //! | [`dns_names`] | what extra records and aliases mean |
+//! | [`availability`] | which members store entries, could lead, and may be away |
+//! | [`findings`] | what can be wrong with the cluster, in English and Chinese |
 //! | [`text`] | counts in messages |
 //! | [`reason`], [`wording`] | why a value is invalid; how the texts that earlier feature levels store are shown |
 //! | [`invariants`] | what must be true after every command |
@@ -34,6 +36,7 @@
 pub mod access;
 mod allocate;
 mod apply;
+pub mod availability;
 pub mod codec;
 pub mod codes;
 pub mod command;
@@ -41,6 +44,7 @@ mod command_names;
 mod deadlines;
 mod dns_names;
 mod eviction;
+pub mod findings;
 mod free_ranges;
 mod freed_addresses;
 mod hosts;
@@ -80,6 +84,7 @@ pub use command::{
 };
 pub use dns_names::DnsNames;
 pub use eviction::address_block;
+pub use findings::{Finding, MessageLanguage, Severity};
 pub use log_history::{Fork, LogHistory};
 pub use model::*;
 pub use mutants;

@@ -53,6 +53,17 @@ impl State {
         self.inventory_by(State::inventory_node)
     }
 
+    /// The users that a person means by an id, a name or an email address; a number is always an id.
+    pub fn find_users(&self, text: &str) -> Vec<&Arc<model::User>> {
+        if let Some(user) = text.parse().ok().and_then(|id| self.user(model::UserId(id))) {
+            return vec![user];
+        }
+        let is_called = |user: &&Arc<model::User>| !text.is_empty() && (user.name == text || user.email == text);
+        let exact = Vec::from_iter(self.users().values().filter(is_called));
+        // As the policy compares names; the exact spelling still tells apart users from before that was checked.
+        if exact.is_empty() { self.users_called(text).collect() } else { exact }
+    }
+
     /// As much of [`State::inventory`] as this policy reads. Attributes for postures take half of the time.
     pub fn inventory_for(&self, policy: &policy::Policy) -> policy::Tailnet {
         self.inventory_by(if policy.has_postures() { State::inventory_node } else { State::node_without_posture })

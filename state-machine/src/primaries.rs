@@ -41,6 +41,11 @@ impl State {
         shared.flatten().map(|(_, node)| *node).collect()
     }
 
+    /// Each subnet route that is advertised and approved, with each of its routers.
+    pub fn subnet_routers(&self) -> impl Iterator<Item = (IpNet, NodeId)> {
+        self.indexes.routes.keys().copied()
+    }
+
     /// Whether the node has a stream and fails no probe.
     pub fn responds(&self, node: NodeId) -> bool {
         self.is_online(node)

@@ -225,6 +225,8 @@ reasons! {
 
     webhook_id_syntax() => "an id has 8 hexadecimal digits";
     too_many_webhooks(most) => "there are {most} already; delete one first: hsraft webhooks delete";
+    webhook_filter(tags, days) => "a webhook has at most {tags} tags, each beginning with tag:, and a minimum duration of at most {days} days";
+    incidents_too_large() => "the findings are too many or too long";
     webhook_url() => "the URL must start with https:// or http:// and name a host";
     unknown_event(unknown, known) => "{unknown:?} is not a known event; valid events are {known}",
         released "{unknown:?} never happens; there are {known}";

@@ -56,6 +56,8 @@ macro_rules! every_table {
             36 "retired_names" retired_names;
             37 "terms" terms;
             38 "deleted_nodes" deleted_nodes;
+            39 "finding_history" finding_history;
+            40 "node_outages" node_outages;
         }
     };
 }
@@ -350,6 +352,8 @@ rows_without_ids! {
     Arc<crate::retired_names::RetiredName>: String;
     crate::log_history::Term: u64;
     Arc<DeletedNode>: NodeId;
+    Arc<FindingHistory>: String;
+    Arc<NodeOutages>: NodeId;
     Arc<crate::DrillWriter>: String;
     Arc<crate::state::StoredAnswer>: RequestId;
 }

@@ -77,6 +77,8 @@ pub(crate) struct Tables {
     /// By their first log index.
     pub terms: OrdMap<u64, crate::log_history::Term>,
     pub deleted_nodes: OrdMap<NodeId, Arc<DeletedNode>>,
+    pub finding_history: OrdMap<String, Arc<FindingHistory>>,
+    pub node_outages: OrdMap<NodeId, Arc<NodeOutages>>,
 }
 
 /// The position in the log, and the time.

@@ -174,6 +174,7 @@ impl State {
         self.drop_ssh_checks_of(id);
         self.end_text_records(id);
         self.withdraw_host_approvals(id);
+        self.put_node_outages(id, NodeOutages::default());
         if let Some(old) = self.tables.nodes.remove(&id) {
             self.reindex_node(id, Some(&old), None);
             self.retire_name_of(&old);
@@ -190,6 +191,17 @@ impl State {
     pub(crate) fn drop_deleted_node(&mut self, id: NodeId) {
         if let Some(old) = self.tables.deleted_nodes.remove(&id) {
             self.indexes.deadlines.remove(&deadlines::deleted_node_deadline(&old));
+        }
+    }
+
+    /// An empty row is not stored.
+    pub(crate) fn put_node_outages(&mut self, id: NodeId, row: NodeOutages) {
+        let old = self.tables.node_outages.remove(&id);
+        old.and_then(|old| deadlines::long_outage_deadline(id, &old))
+            .inspect(|due| _ = self.indexes.deadlines.remove(due));
+        self.indexes.deadlines.extend(deadlines::long_outage_deadline(id, &row).map(|due| (due, ())));
+        if row != NodeOutages::default() {
+            self.tables.node_outages.insert(id, Arc::new(row));
         }
     }
 
@@ -281,6 +293,7 @@ impl State {
             && let Some(node) = self.tables.nodes.get(&id).cloned()
         {
             self.record_presence_event(&node, presence.online);
+            self.record_outage(&node, &presence);
         }
         if primaries::standing(old.as_deref()) != primaries::standing(Some(&presence))
             && let Some(node) = self.tables.nodes.get(&id).cloned()

@@ -30,6 +30,8 @@ pub struct CertificateStatus {
     pub clients: Vec<ClientCertificateInfo>,
     pub fetched: Vec<ManagedCertificateInfo>,
     pub warnings: Vec<String>,
+    /// The same with their codes and translations.
+    pub findings: Vec<crate::cluster::Finding>,
 }
 
 /// The certificate that a member presents to other members.
@@ -96,8 +98,8 @@ pub struct ManagedCertificateInfo {
     pub name: String,
     pub directory: String,
     pub challenge: String,
-    /// One of `valid`, `ordered`, `waiting` (after a failure), `due` or `missing` (an operator must provide the
-    /// certificate).
+    /// One of `valid`, `ordered`, `waiting` (after a failure), `due`, `expired` or `missing` (an operator must provide
+    /// the certificate).
     pub state: String,
     #[serde(with = "Moment")]
     pub not_after: Option<Timestamp>,

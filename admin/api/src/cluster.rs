@@ -1,5 +1,6 @@
 //! What `/api/v1/cluster` sends about the members and what they keep.
 
+mod findings;
 mod status;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -12,9 +13,8 @@ use state_machine::Timestamp;
 
 use crate::types::{Id, Moment, Time};
 
-pub use status::{
-    Cause, ClusterStatus, ClusterSummary, ClusterVerdict, Finding, LinkState, MemberInfo, MemberLink, MemberList,
-};
+pub use findings::{Cause, Finding, FindingText, History, HistoryEntry};
+pub use status::{ClusterStatus, ClusterSummary, ClusterVerdict, LinkState, MemberInfo, MemberLink, MemberList};
 
 /// Whether the online nodes have received the changes up to a revision.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -33,10 +33,13 @@ pub struct Delivery {
 }
 
 impl Delivery {
+    pub fn names(&self) -> String {
+        self.delayed_names.join(", ") + if self.delayed > self.delayed_names.len() as u64 { ", …" } else { "" }
+    }
+
     /// None if no node is delayed.
     pub fn warning(&self, what: &str) -> Option<String> {
-        let Delivery { online, delayed, delayed_names, .. } = self;
-        let names = delayed_names.join(", ") + if *delayed > delayed_names.len() as u64 { ", …" } else { "" };
+        let (Delivery { online, delayed, .. }, names) = (self, self.names());
         let when = match self.within_secs {
             0 => "they are overdue, so check whether they are running".to_owned(),
             secs => format!("they will within {secs} s"),
@@ -140,6 +143,9 @@ pub struct BackupStatus {
 
 /// A restore would lose more than the promised 60 s.
 pub const BACKUP_OLD: Duration = Duration::from_secs(60);
+
+/// A clock that differs more from the leader's causes a warning.
+pub const CLOCK_SKEW_WARNING_MS: u64 = 250;
 
 /// A join token without its secret.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -296,6 +302,13 @@ pub struct WebhookInfo {
     /// The subscribed events. Empty means the default events.
     pub events: Vec<String>,
     pub format: state_machine::WebhookFormat,
+    pub language: state_machine::MessageLanguage,
+    /// It gets the events only of nodes with one of these tags. Empty means all nodes.
+    pub tags: Vec<String>,
+    /// It is not told of nodes that are offline for a shorter time.
+    pub min_offline_secs: u64,
+    /// The lowest severity of the findings that it gets.
+    pub min_severity: state_machine::Severity,
     #[serde(with = "Moment")]
     pub created_at: Option<Timestamp>,
     /// The delivery backlog: audit log entries, including those that the webhook does not subscribe to, plus its

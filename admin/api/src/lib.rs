@@ -30,6 +30,7 @@ pub mod key_format;
 pub mod lock;
 pub mod policy;
 pub mod posture;
+pub mod prefixes;
 pub mod problem;
 pub mod relays;
 pub mod secrets;

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{Node, State, counted};
+use state_machine::{Finding, MessageLanguage, Node, State, counted, findings};
 
 use crate::types::Id;
 
@@ -88,25 +88,21 @@ impl LockedNode {
         Some(LockedNode { id: node.id.0, name: node.given_name.clone(), problem, command })
     }
 
+    pub fn finding(&self) -> Finding {
+        let finding = match self.problem {
+            LockProblem::UnknownLock => findings::lock_unknown,
+            LockProblem::LockedOut => findings::locked_out,
+            LockProblem::NoRotationKey => findings::lock_key_unknown,
+            LockProblem::CannotRenew => findings::lock_cannot_renew,
+            LockProblem::LongSignature => findings::lock_signature_long,
+            LockProblem::NotCurrent => findings::lock_not_current,
+        };
+        finding(&self.name, self.id, &self.command)
+    }
+
     /// Without the node's name.
     pub fn text(&self) -> String {
-        let text = match self.problem {
-            LockProblem::UnknownLock => {
-                "it enforces a tailnet lock that the cluster does not know, and may reach nobody; if this persists \
-                 after a restore, see docs/tailnet/lock.md, and run on an administrator's node"
-            }
-            LockProblem::LockedOut => "it is locked out by tailnet lock; if you trust it, run on a signing node",
-            LockProblem::NoRotationKey => {
-                "its key for tailnet lock is not known yet, so a signature would end at its next login; run on it"
-            }
-            LockProblem::CannotRenew => "it will be locked out when it renews its key; run on a signing node",
-            LockProblem::LongSignature => {
-                "its signature has grown long with key renewals, which enlarges the maps of its peers; run on a signing \
-                 node"
-            }
-            LockProblem::NotCurrent => "it does not enforce the current tailnet lock; if this persists, run on it",
-        };
-        format!("{text}: {}", self.command)
+        self.finding().text_without_node(MessageLanguage::English)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{ImportedRows, Service};
+use state_machine::{ImportedRows, Service, State};
 
 /// The cluster's data for an export to Headscale.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -14,6 +14,26 @@ pub struct ExportedTailnet {
     /// Headscale has no services, so the export names them and removes their addresses from the policy.
     pub services: Vec<Service>,
     pub feature_level: u32,
+}
+
+impl ExportedTailnet {
+    pub fn of(state: &State) -> ExportedTailnet {
+        let seen = |id| state.presence(id).and_then(|presence| presence.last_seen);
+        let rows = ImportedRows {
+            users: state.users().values().map(|user| (**user).clone()).collect(),
+            pre_auth_keys: state.pre_auth_keys().values().map(|key| (**key).clone()).collect(),
+            api_keys: state.api_keys().values().map(|key| (**key).clone()).collect(),
+            nodes: state.nodes().values().map(|node| (**node).clone()).collect(),
+            last_seen: state.nodes().keys().filter_map(|id| Some((*id, seen(*id)?))).collect(),
+        };
+        let policy = state.policy().map(|policy| policy.text.to_string());
+        ExportedTailnet {
+            rows,
+            policy,
+            services: state.services().values().map(|service| (**service).clone()).collect(),
+            feature_level: state.feature_level(),
+        }
+    }
 }
 
 /// Information about the cluster that an importer needs before it starts.

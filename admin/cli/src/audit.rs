@@ -18,7 +18,7 @@ use serde_json::Value;
 use state_machine::codes;
 
 use self::chain::HashChainVerifier;
-use super::{Output, context::CommandContext, table::Table};
+use super::{Output, context::CommandContext, history::TimeRange, table::Table};
 
 /// Between two looks of `tail --follow`.
 const EVERY: Duration = Duration::from_secs(1);
@@ -40,8 +40,10 @@ pub enum AuditCommand {
         /// Show only changes to this kind of object (user, node, policy, …) or object id
         #[arg(long)]
         object: Option<String>,
+        #[command(flatten)]
+        time: TimeRange,
         /// Keep running and print new changes
-        #[arg(short, long)]
+        #[arg(short, long, conflicts_with = "until")]
         follow: bool,
     },
     /// Print all entries as JSON, one per line; later exports can be appended to earlier ones
@@ -61,7 +63,7 @@ pub enum AuditCommand {
 
 pub async fn run(word: AuditCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
-        AuditCommand::Tail { lines, by, object, follow } => tail(ctx, lines, by, object, follow).await,
+        AuditCommand::Tail { lines, by, object, time, follow } => tail(ctx, lines, by, object, &time, follow).await,
         AuditCommand::Export { after } => export(ctx, after).await,
         AuditCommand::Verify { file: Some(file) } => verify_file(&file, &ctx.output),
         AuditCommand::Verify { file: None } => {
@@ -126,13 +128,15 @@ async fn tail(
     lines: u64,
     by: Option<String>,
     object: Option<String>,
+    time: &TimeRange,
     follow: bool,
 ) -> Result<(), Problem> {
     let filter: String = [("by", by), ("object", object)]
         .into_iter()
         .filter_map(|(name, value)| Some(format!("&{name}={}", escape(&value?))))
         .collect();
-    let reply: AuditPage = ctx.client.get(&format!("/api/v1/cluster/audit?limit={lines}{filter}")).await?;
+    let reply: AuditPage =
+        ctx.client.get(&format!("/api/v1/cluster/audit?limit={lines}{filter}{}", time.query(ctx.now)?)).await?;
     let mut last = reply.last;
     let records: Vec<Value> = reply.rows.iter().map(record).collect();
     ctx.output.show_native(&records, || {

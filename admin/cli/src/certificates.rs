@@ -255,7 +255,9 @@ fn page(status: &CertificateStatus) -> String {
         }
         page += &table.render();
     }
-    for warning in &status.warnings {
+    let language = crate::Language::from_environment().into();
+    for (place, warning) in status.warnings.iter().enumerate() {
+        let warning = status.findings.get(place).map_or(&**warning, |finding| finding.text_in(language));
         page += &format!("! {warning}\n");
     }
     page

@@ -12,7 +12,7 @@ use api::{
 };
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Value, json};
-use state_machine::{Timestamp, codes, counted};
+use state_machine::{MessageLanguage, Timestamp, codes, counted};
 
 use super::{
     Format,
@@ -143,8 +143,9 @@ pub async fn members(args: MembersArgs, ctx: &CommandContext) -> Result<(), Prob
             // Clears the screen.
             ctx.output.write_exact("\x1b[2J\x1b[H")?;
         }
-        ctx.output
-            .show_native(&reply, || table(&reply.members, ctx.now).render() + &footer(&reply.summary, ctx.now))?;
+        ctx.output.show_native(&reply, || {
+            table(&reply.members, ctx.now).render() + &footer(&reply.summary, ctx.now, ctx.output.language.into())
+        })?;
         if !args.watch {
             return Ok(());
         }
@@ -220,7 +221,14 @@ pub async fn drain(args: DrainArgs, draining: bool, ctx: &CommandContext) -> Res
         Some(member) => member,
         None => this_member(ctx).await?.name,
     };
+    let before = list(ctx).await.ok().filter(|all| draining && all.summary.is_fresh);
     set_draining(&member, draining, ctx).await?;
+    let obstacle = before.and_then(|all| {
+        let row = all.members.iter().find(|it| it.name == member || it.id.to_string() == member)?;
+        all.availability().may_be_away(state_machine::MemberId(row.id)).err()
+    });
+    ctx.output
+        .warn(&Vec::from_iter(obstacle.map(|why| format!("writes stop if {member} is stopped now, because {why}"))));
     ctx.output.done(&match draining {
         true => format!(
             "{member} is draining: it gives up leadership and its clients reconnect to other members; to undo this, \
@@ -303,7 +311,7 @@ pub async fn token(word: TokenCommand, ctx: &CommandContext) -> Result<(), Probl
 /// `status`; the result is the exit code.
 pub async fn status(ctx: &CommandContext) -> Result<i32, Problem> {
     let status: ClusterStatus = ctx.client.get("/api/v1/cluster/status").await?;
-    ctx.output.show_native(&status, || page(&status, ctx.now))?;
+    ctx.output.show_native(&status, || page(&status, ctx.now, ctx.output.language.into()))?;
     Ok(match status.verdict {
         ClusterVerdict::Healthy => exit::OK,
         ClusterVerdict::Degraded => exit::FAILED,
@@ -312,7 +320,7 @@ pub async fn status(ctx: &CommandContext) -> Result<i32, Problem> {
 }
 
 /// One screen.
-pub fn page(status: &ClusterStatus, now: Timestamp) -> String {
+pub fn page(status: &ClusterStatus, now: Timestamp, language: MessageLanguage) -> String {
     let verdict = match status.verdict {
         ClusterVerdict::Healthy => "healthy",
         ClusterVerdict::Degraded => "degraded",
@@ -337,9 +345,9 @@ pub fn page(status: &ClusterStatus, now: Timestamp) -> String {
         page += &format!("\n{}", crate::relays::table(&status.relay_hosts));
     }
     let summary = ClusterSummary { verdict: Some(status.verdict), advice: Vec::new(), ..status.summary.clone() };
-    page += &footer(&summary, now);
+    page += &footer(&summary, now, language);
     for reason in &status.reasons {
-        page += &marked(reason);
+        page += &marked(summary.translate(reason, language));
     }
     page
 }
@@ -430,23 +438,27 @@ fn backup_age(at: Timestamp, now: Timestamp) -> String {
     }
 }
 
-fn footer(summary: &ClusterSummary, now: Timestamp) -> String {
+fn footer(summary: &ClusterSummary, now: Timestamp, language: MessageLanguage) -> String {
     let ClusterSummary { voters, quorum, can_lose, term, leader, .. } = summary;
     if summary.verdict == Some(ClusterVerdict::NoQuorum) {
-        let advice: String = summary.advice.iter().map(|line| marked(line)).collect();
+        let advice: String = summary.advice.iter().map(|line| marked(summary.translate(line, language))).collect();
         return format!("quorum {quorum} of {voters} · lost\n{}{advice}", whose_view(summary));
     }
     let spare = can_lose.map_or_else(String::new, |spare| format!(" · tolerates {}", counted(spare, "more failure")));
     let leader = leader.as_deref().unwrap_or("nobody");
     let backup = summary.backup_at.map_or_else(String::new, |at| format!(" · backup {}", backup_age(at, now)));
     let message = summary.advice.iter().chain(&summary.warnings);
-    let message: String = message.map(|line| marked(line)).collect();
+    let message: String = message.map(|line| marked(summary.translate(line, language))).collect();
+    let incidents = match summary.recent_incidents {
+        0 => String::new(),
+        count => format!("{} in the last 24 hours; see: hsraft history\n", counted(count, "incident")),
+    };
     let since = match summary.leading_secs {
         0 => String::new(),
         secs => format!(" for {}", span(secs * 1000)),
     };
     format!(
-        "quorum {quorum} of {voters}{spare} · term {term} · leader {leader}{since}{backup}\n{}{message}",
+        "quorum {quorum} of {voters}{spare} · term {term} · leader {leader}{since}{backup}\n{incidents}{}{message}",
         whose_view(summary)
     )
 }

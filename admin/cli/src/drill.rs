@@ -529,7 +529,9 @@ fn evaluate(drill: &Drill, settings: &Settings, measured: &RunResult) -> (report
             ambiguous: measured.found.ambiguous,
             ambiguous_applied: measured.found.ambiguous_done,
             stale_reads: measured.stale,
-            reads: Some(measured.ops.iter().filter(|op| op.kind == resilience::OperationKind::Read && op.ok).count() as u64),
+            reads: Some(
+                measured.ops.iter().filter(|op| op.kind == resilience::OperationKind::Read && op.ok).count() as u64
+            ),
         },
         errors: measured.errors.clone(),
         elections: measured.elections,

@@ -8,7 +8,10 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Set up a member", &["init", "join", "serve", "configtest", "check"]),
     ("Manage the tailnet", &["users", "nodes", "services", "preauthkeys", "auth", "ssh", "policy", "lock", "settings"]),
     ("Connect other programs", &["apikeys", "oauth-clients", "federated-identities", "webhooks"]),
-    ("Monitor and troubleshoot", &["status", "members", "health", "diagnose", "audit", "verify", "explain", "debug"]),
+    (
+        "Monitor and troubleshoot",
+        &["status", "history", "members", "health", "diagnose", "audit", "verify", "explain", "debug"],
+    ),
     (
         "Maintain the cluster",
         &[

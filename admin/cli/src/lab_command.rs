@@ -234,7 +234,7 @@ fn status_page(report: &LabReport) -> String {
         table.row([member.name.clone(), process, member.url.clone(), member.log.clone()]);
     }
     let cluster = match &report.cluster {
-        Some(status) => super::cluster::page(status, api::files::now()),
+        Some(status) => super::cluster::page(status, api::files::now(), crate::Language::from_environment().into()),
         None => "no member responds\n".into(),
     };
     format!("{}\n{cluster}", table.render())

@@ -15,6 +15,12 @@ pub enum Language {
     Chinese,
 }
 
+impl From<Language> for state_machine::MessageLanguage {
+    fn from(language: Language) -> Self {
+        if language == Language::Chinese { Self::Chinese } else { Self::English }
+    }
+}
+
 impl Language {
     /// The language of this process.
     pub fn from_environment() -> Language {

@@ -24,6 +24,7 @@ pub mod duration;
 mod federated_identities;
 mod go_format;
 mod help_groups;
+mod history;
 pub mod init;
 pub mod join;
 mod lab;
@@ -217,6 +218,11 @@ pub enum CliCommand {
     /// Show cluster health; exit codes: 0 healthy, 1 degraded, 3 no quorum, 12 unreachable
     #[command(after_help = "Example:\n  hsraft status -o json | jq .verdict")]
     Status,
+    /// Show past findings, leaders, restarts and outages of tagged nodes
+    #[command(
+        after_help = "Example:\n  hsraft history --since 12h\n  hsraft history --subject hs2 --severity degraded"
+    )]
+    History(history::HistoryArgs),
     /// Manage join tokens, which admit new members
     #[command(subcommand)]
     Token(cluster::TokenCommand),
@@ -476,6 +482,7 @@ async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result
         CliCommand::Debug(command) => debug::run(command, ctx).await,
         CliCommand::Members(args) => cluster::members(args, ctx).await,
         CliCommand::Member(command) => cluster::member(command, ctx).await,
+        CliCommand::History(args) => history::run(args, ctx).await,
         CliCommand::Status => return cluster::status(ctx).await,
         CliCommand::Token(command) => cluster::token(command, ctx).await,
         CliCommand::Relays(relays::RelayCommand::Manage(command)) => relays::run(command, ctx).await,

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use api::{
     client::escape,
-    cluster::{NewWebhook, Tried, WebhookList as List},
+    cluster::{NewWebhook, Tried, WebhookInfo, WebhookList as List},
     problem::Problem,
 };
 use clap::Subcommand;
@@ -13,7 +13,7 @@ use state_machine::Webhook;
 
 use super::{
     context::CommandContext,
-    table::{Table, moment},
+    table::{Table, moment, span},
 };
 
 /// What can be done with them.
@@ -31,7 +31,7 @@ pub enum WebhookCommand {
         url: String,
         /// Events to send: all, default (nodeCreated, nodeNeedsApproval, nodeApproved, nodeDeleted, policyUpdate,
         /// userCreated, userDeleted), nodeOffline, nodeOnline, nodeKeyExpiringInSevenDays, nodeKeyExpiringInOneDay,
-        /// nodeKeyExpired, nodeNeedsSignature, nodeSigned, userSuspended, userRestored
+        /// nodeKeyExpired, nodeNeedsSignature, nodeSigned, userSuspended, userRestored, findingStarted, findingResolved
         #[arg(long, value_delimiter = ',')]
         events: Vec<String>,
         /// Send text messages to a chat service instead of signed JSON
@@ -40,6 +40,18 @@ pub enum WebhookCommand {
         /// File with the signing secret of a DingTalk or Feishu bot; - reads standard input
         #[arg(long, value_name = "FILE")]
         secret_file: Option<PathBuf>,
+        /// Language of the messages
+        #[arg(long, value_parser = ["en", "zh"])]
+        language: Option<String>,
+        /// Send the events of a node only if it has one of these tags
+        #[arg(long, value_delimiter = ',')]
+        tags: Vec<String>,
+        /// Send nodeOffline only after a node has been offline for this long, and nodeOnline only after that
+        #[arg(long, value_name = "DURATION", value_parser = super::duration::parse)]
+        min_offline: Option<std::time::Duration>,
+        /// Lowest severity of the findings to send [default: warning]
+        #[arg(long, value_parser = ["warning", "outage", "degraded", "critical"])]
+        min_severity: Option<String>,
     },
     /// Send a test event from this member and show the response
     #[command(after_help = "Example:\n  hsraft webhooks test 0a1b2c3d")]
@@ -65,7 +77,7 @@ pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Probl
                     table.row([
                         row.id.clone(),
                         row.url.clone(),
-                        describe_events(&row.events),
+                        describe_events(&row.events) + &describe_filters(row),
                         row.behind.to_string(),
                         moment(row.created_at).unwrap_or_default(),
                         row.format.to_string(),
@@ -74,11 +86,17 @@ pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Probl
                 table.render()
             })
         }
-        WebhookCommand::Create { url, events, format, secret_file } => {
+        WebhookCommand::Create { url, events, format, secret_file, language, tags, min_offline, min_severity } => {
             // Older members refuse fields that they do not know, so unused ones are left out.
             let mut request = json!({ "url": url, "events": events });
-            if let Some(format) = format {
-                request["format"] = format.into();
+            for (name, value) in [
+                ("format", format.map(Value::from)),
+                ("language", language.map(Value::from)),
+                ("tags", Some(tags).filter(|tags| !tags.is_empty()).map(Value::from)),
+                ("minOfflineSecs", min_offline.map(|span| span.as_secs().into())),
+                ("minSeverity", min_severity.map(Value::from)),
+            ] {
+                value.into_iter().for_each(|value| request[name] = value);
             }
             if let Some(file) = secret_file {
                 request["secret"] = super::policy::read(&file)?.trim().into();
@@ -87,7 +105,7 @@ pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Probl
             let id = &new.id;
             ctx.output.show_native(&new, || match new.secret.as_str() {
                 "" if events.is_empty() => format!(
-                    "Webhook {id} created, without events for offline nodes and expiring keys (--events all includes \
+                    "Webhook {id} created, without events for findings, offline nodes and expiring keys (--events all includes \
                      them). Test it with: hsraft webhooks test {id}\n"
                 ),
                 "" => format!("Webhook {id} created. Test it with: hsraft webhooks test {id}\n"),
@@ -113,4 +131,15 @@ fn describe_events(events: &[String]) -> String {
         _ if events.iter().map(String::as_str).eq(Webhook::all_events()) => "all".into(),
         _ => events.join(", "),
     }
+}
+
+fn describe_filters(row: &WebhookInfo) -> String {
+    let filters = [
+        (!row.tags.is_empty()).then(|| row.tags.join(", ")),
+        (row.min_offline_secs > 0).then(|| format!("offline for {}", span(row.min_offline_secs * 1000))),
+        (row.min_severity != Default::default()).then(|| format!("from {}", row.min_severity.name())),
+        (!row.language.is_english()).then(|| "in Chinese".to_owned()),
+    ];
+    let filters = Vec::from_iter(filters.into_iter().flatten());
+    if filters.is_empty() { String::new() } else { format!(" ({})", filters.join("; ")) }
 }

@@ -28,6 +28,7 @@ const ROOTS = [
   'DrillStatus',
   'EmptyWithWarnings',
   'ExtraRecords',
+  'History',
   'LockStatus',
   'NewJoinToken',
   'NewRelayHost',

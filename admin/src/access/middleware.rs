@@ -14,16 +14,16 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures::StreamExt;
+use limits::refused_keys::KeyKind;
 use state_machine::codes;
 
-use super::{ANY_KEY, Permission, permission::Confirmation};
 use crate::{
-    Api,
-    auth::{self, AuthError, Caller},
+    auth::{self, AuthError},
+    caller::Caller,
     cluster::drills,
-    idempotency,
-    keys::oauth,
-    refused_keys::KeyKind,
+    context::Api,
+    idempotency, oauth,
+    permission::{ANY_KEY, Confirmation, Permission},
     request::{BODY_BYTES_MAX, Shared, read},
     route,
     status::ApiError,
@@ -134,7 +134,9 @@ fn must_confirm_first(api: &Api, caller: &Caller, method: &Method) -> bool {
         // Any administrator may end the faults; only the caller who began the drill may continue it.
         Confirmation::FirstOutsideDrills => {
             let session = api.backend.drills().look().session;
-            session.is_none_or(|(_, by, _)| method != Method::DELETE && auth::without_address(&by) != caller.name())
+            session.is_none_or(|(_, by, _)| {
+                method != Method::DELETE && crate::caller::without_address(&by) != caller.name()
+            })
         }
     }
 }
@@ -156,8 +158,9 @@ fn while_permitted(api: Api, caller: Caller, events: Body) -> Body {
 
 /// The permission of a route of REST. `path` is its whole template.
 pub fn permission_of_route(method: &str, path: &str) -> Permission {
-    static ROUTES: LazyLock<Vec<(&str, String, Permission)>> =
-        LazyLock::new(|| route::all().map(|route| (route.method, route.template(), route.permission)).collect());
+    static ROUTES: LazyLock<Vec<(&str, String, Permission)>> = LazyLock::new(|| {
+        crate::route_tables::all().map(|route| (route.method, route.template(), route.permission)).collect()
+    });
     let method = if method == "HEAD" { "GET" } else { method };
     // A method that the path does not have is answered as such to whoever may use another one.
     let row = ROUTES.iter().filter(|(_, at, _)| at == path).min_by_key(|(of, ..)| *of != method);

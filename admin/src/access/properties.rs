@@ -435,7 +435,7 @@ async fn no_sequence_of_requests_exceeds_the_role() {
 #[tokio::test]
 async fn each_removed_check_is_found() {
     let source = [
-        include_str!("permission.rs"),
+        include_str!("../permission.rs"),
         include_str!("../../../state-machine/src/access/changes.rs"),
         include_str!("../../../state-machine/src/access/addresses.rs"),
         include_str!("../../../state-machine/src/access/self_service.rs"),

@@ -8,7 +8,7 @@ use state_machine::{Command, Delegation, FEATURE_LEVEL, Role, State, UserId};
 use tower::ServiceExt;
 
 use super::sample::{Sample, credential};
-use crate::{backend::Backend, grpc, route};
+use crate::{backend::Backend, grpc};
 
 const ADAM: UserId = UserId(2);
 
@@ -64,7 +64,7 @@ fn path_of(template: &str) -> String {
 
 #[tokio::test]
 async fn every_route_that_writes_or_returns_a_secret_refuses_it() {
-    let routes = Vec::from_iter(route::all().filter(|route| route.permission.writes));
+    let routes = Vec::from_iter(crate::route_tables::all().filter(|route| route.permission.writes));
     assert!(routes.len() > 100, "{}", routes.len());
     for (sample, stale, expected, _) in revocations().await {
         let entries = sample.cluster.committed().audit_log().len();

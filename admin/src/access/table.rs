@@ -9,7 +9,7 @@ use super::{
     middleware::{Interface, admit},
     sample::{Sample, USERS},
 };
-use crate::{grpc, route};
+use crate::grpc;
 
 const OTHERS: [&str; 2] = ["user key", "operator"];
 
@@ -23,7 +23,7 @@ async fn roles_by_route() {
                      # O owner, A admin, N network-admin, I it-admin, D delegated-admin, R auditor, M member,\n\
                      # u API key of role user, c OAuth client with auth_keys, devices:core, oauth_keys and services\n"
             .to_owned();
-    for route in route::all() {
+    for route in crate::route_tables::all() {
         let path = route.path;
         for (caller, mark) in callers.iter().zip("OANIDRMuc".chars()) {
             table.push(if passes(&sample, caller, route.method, path).await { mark } else { '-' });

@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::{
-    Api,
-    request::{Query, Shared},
+    context::Api,
+    request::{Query, Shared, time_range},
     status::ApiError,
 };
 
@@ -26,6 +26,10 @@ pub(crate) struct AuditQuery {
     after: Option<u64>,
     /// Return the latest entries before this number.
     before: Option<u64>,
+    /// Return the entries from this time on (RFC 3339).
+    since: Option<String>,
+    /// Return the entries up to this time (RFC 3339).
+    until: Option<String>,
     /// The maximum number of entries, at most 1,000.
     limit: Option<u64>,
     /// Text to find in the name of the caller or of the user behind the caller's key.
@@ -86,6 +90,10 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<AuditQuery>) -> 
                 })
         }
     };
+    let time = time_range(query.since.as_deref(), query.until.as_deref())?;
+    let has_time = query.since.is_some() || query.until.is_some();
+    let fits =
+        |row: &state_machine::AuditRow| (!has_time || row.at().is_some_and(|at| time.contains(&at))) && fits(&row.text);
     let line = |row: &state_machine::AuditRow| {
         let before = state.audit_hash_before(row).map(hex::encode);
         let record = RawValue::from_string(row.text.to_string()).ok()?;
@@ -96,11 +104,11 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<AuditQuery>) -> 
     let rows: Vec<AuditEntry> = match query.after {
         Some(after) => {
             let from = after.saturating_add(1);
-            log.range(from..).filter(|(_, row)| fits(&row.text)).take(limit).filter_map(|(_, row)| line(row)).collect()
+            log.range(from..).filter(|(_, row)| fits(row)).take(limit).filter_map(|(_, row)| line(row)).collect()
         }
         None => {
             let until = query.before.unwrap_or(u64::MAX);
-            let latest = log.range(..until).rev().filter(|(_, row)| fits(&row.text)).take(limit);
+            let latest = log.range(..until).rev().filter(|(_, row)| fits(row)).take(limit);
             let mut rows: Vec<AuditEntry> = latest.filter_map(|(_, row)| line(row)).collect();
             rows.reverse();
             rows

@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Shared},
     status::ApiError,
 };

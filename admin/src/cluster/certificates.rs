@@ -4,27 +4,24 @@
 use api::{
     Empty,
     certificates::{
-        CaRotation, CaStatus, CertificateStatus, ClientCertificateInfo, DataKeyRotationReply, EARLY_RETRY,
-        MANUAL_CERTIFICATE, ManagedCertificateInfo, MemberCertificateInfo, RenewReply, SealingKeyRotationReply,
-        SetClientCertificateReply, is_validation_failure,
+        CaRotation, CaStatus, CertificateStatus, ClientCertificateInfo, DataKeyRotationReply, MANUAL_CERTIFICATE,
+        ManagedCertificateInfo, MemberCertificateInfo, RenewReply, SealingKeyRotationReply, SetClientCertificateReply,
     },
 };
 use axum::{Extension, Json as Reply};
+use health::{name_of, upkeep::days_left as days};
 use raft::certificate_chain::CertificateChain;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{AcmeChallengeKind, Command, ManagedCertificate, MemberState, State, Timestamp, codes, counted};
+use state_machine::{AcmeChallengeKind, Command, ManagedCertificate, MemberState, State, Timestamp, codes};
 
-use super::{members::find, view::RaftView};
+use super::members::find;
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Query, Shared},
     status::ApiError,
 };
-
-/// A warning appears below this remaining fraction of the lifetime; renewal starts at a third.
-const EXPIRY_WARN_FRACTION: u64 = 4;
 
 /// The member whose certificate is renewed.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -34,82 +31,11 @@ pub(crate) struct RenewRequest {
     member: String,
 }
 
-const DAY_MS: u64 = 24 * 3600 * 1000;
-
-fn days(until: u64, now: Timestamp) -> u64 {
-    until.saturating_sub(now.0) / DAY_MS
-}
-
-fn is_late(from: u64, until: u64, now: Timestamp) -> bool {
-    until.saturating_sub(now.0) < until.saturating_sub(from) / EXPIRY_WARN_FRACTION
-}
-
-fn name_of(state: &State, id: state_machine::MemberId) -> String {
-    state.member(id).map_or_else(|| format!("member {id}"), |member| member.name.clone())
-}
-
-/// Warnings about certificates.
-pub(crate) fn warnings(state: &State, raft_view: &RaftView) -> Vec<String> {
-    let (mut warnings, now) = (Vec::new(), raft_view.now);
-    for (id, contact) in &raft_view.contacts {
-        let name = name_of(state, *id);
-        if let Some(shown) =
-            contact.certificate.as_ref().filter(|own| is_late(own.not_before_ms, own.not_after_ms, now))
-        {
-            let left = counted(days(shown.not_after_ms, now), "day");
-            warnings.push(format!(
-                "the member certificate of {name} expires in {left} and has not been renewed; check the member's log, \
-                 then run: hsraft cert renew {name}"
-            ));
-        }
-        let Some(shown) = &contact.client_certificate else { continue };
-        if shown.source != "self-signed" && is_late(shown.not_before_ms, shown.not_after_ms, now) {
-            let left = counted(days(shown.not_after_ms, now), "day");
-            warnings.push(format!(
-                "the certificate that {name} serves to clients expires in {left} and has not been renewed; see: hsraft \
-                 cert status"
-            ));
-        }
-        if !shown.error.is_empty() {
-            warnings.push(format!(
-                "{name} cannot load its new certificate files and still uses the previous ones: {}",
-                shown.error
-            ));
-        }
-    }
-    for row in state.certificates().values().filter(|row| row.failures > 0) {
-        let sooner = if is_validation_failure(&row.error) { format!(", or {EARLY_RETRY}") } else { String::new() };
-        warnings.push(format!(
-            "obtaining the certificate for {} failed {} in a row: {}; next attempt at {}{sooner}",
-            row.request.name,
-            counted(row.failures, "time"),
-            row.error,
-            row.retry_at
-        ));
-    }
-    let waiting = state.members_to_move();
-    if !waiting.is_empty() {
-        let names: Vec<String> = waiting.iter().map(|id| name_of(state, *id)).collect();
-        warnings.push(format!(
-            "the CA rotation is waiting for {}; start the members that are down, or remove them with: hsraft member \
-             remove",
-            names.join(", ")
-        ));
-    }
-    if state.recovery_fingerprint().is_some() && !state.recovery_confirmed() {
-        warnings.push(
-            "the recovery key has not been confirmed; store it in a safe place, then run: hsraft recovery-key confirm"
-                .into(),
-        );
-    }
-    warnings
-}
-
 fn view(api: &Api, state: &State) -> CertificateStatus {
     let raft_view = api.backend.raft_view();
     let now = raft_view.now;
     let active = || state.members().values().filter(|member| member.state == MemberState::Active);
-    let contact = |member: &state_machine::Member| raft_view.contacts.get(&member.id).cloned().unwrap_or_default();
+    let contact = |member: &state_machine::Member| raft_view.last_report_of(member.id).cloned().unwrap_or_default();
     let members = active().map(|member| {
         let shown = contact(member).certificate.unwrap_or_default();
         let known = shown.not_after_ms > 0;
@@ -163,6 +89,7 @@ fn view(api: &Api, state: &State) -> CertificateStatus {
         .into(),
         state: match (&row.order, row.failures) {
             _ if row.request.directory == MANUAL_CERTIFICATE && row.chain.is_empty() => "missing",
+            _ if !row.chain.is_empty() && row.not_after <= now && row.order.is_none() => "expired",
             _ if row.request.directory == MANUAL_CERTIFICATE => "valid",
             (Some(_), _) => "ordered",
             (None, 1..) => "waiting",
@@ -177,13 +104,15 @@ fn view(api: &Api, state: &State) -> CertificateStatus {
         error: row.error.clone(),
         retry_at: (row.failures > 0).then_some(row.retry_at),
     });
+    let findings = health::upkeep::certificates(state, &raft_view);
     CertificateStatus {
         members: members.collect(),
         authorities: authorities.collect(),
         rotation,
         clients: clients.collect(),
         fetched: fetched.collect(),
-        warnings: warnings(state, &raft_view),
+        warnings: health::texts(findings.clone()),
+        findings: findings.iter().map(Into::into).collect(),
     }
 }
 

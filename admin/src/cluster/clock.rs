@@ -4,7 +4,7 @@ use api::cluster::ClockStatus;
 use axum::{Extension, Json as Reply};
 use state_machine::Command;
 
-use crate::{Api, auth::Caller, request::Shared, status::ApiError};
+use crate::{caller::Caller, context::Api, request::Shared, status::ApiError};
 
 /// `GET /cluster/clock`.
 pub(crate) async fn status(Shared(api): Shared<Api>) -> Result<Reply<ClockStatus>, ApiError> {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use state_machine::{MemberRole, MemberState};
 
 use crate::{
-    Api,
+    context::Api,
     request::{Query, Shared},
     status::ApiError,
     users,

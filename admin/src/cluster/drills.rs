@@ -19,8 +19,8 @@ use serde::Deserialize;
 use state_machine::{MemberId, codes};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Path, Query, Shared},
     status::ApiError,
 };

@@ -37,10 +37,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Api,
     cluster::live::{EventKinds, LiveEvents, NodeIds, ServiceNames, StatusEvent, Waiting, keep_alive},
-    openapi::{Output, Signature},
+    context::Api,
     request::{Query, Shared, number},
+    signature::{Output, Signature},
     status::ApiError,
 };
 

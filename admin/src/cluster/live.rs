@@ -24,7 +24,7 @@ use serde::Serialize;
 use state_machine::{MemberState, Node, NodeId, SshCheckResult, State, Timestamp};
 use tokio::time::{Instant, sleep_until};
 
-use crate::{Api, cluster::view, logins::waiting as logins, services, status::ApiError};
+use crate::{context::Api, logins::waiting as logins, services, status::ApiError};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const STATUS_EVERY: Duration = Duration::from_secs(5);
@@ -91,7 +91,7 @@ pub(crate) struct TimedStatus {
 impl TimedStatus {
     pub fn of(api: &Api) -> TimedStatus {
         let raft_view = api.backend.raft_view();
-        TimedStatus { now: raft_view.now, status: view::status(&api.backend.latest(), &raft_view) }
+        TimedStatus { now: raft_view.now, status: health::status(&api.backend.latest(), &raft_view) }
     }
 
     /// What is worth an event at once.

@@ -13,11 +13,10 @@ use serde::Deserialize;
 use state_machine::{Command, MemberId, MemberRole, MemberState, State};
 use tokio::time::{Instant, sleep};
 
-use super::view;
 use crate::{
-    Api, QUORUM_TIMEOUT,
-    auth::Caller,
+    caller::Caller,
     cluster::live::TimedStatus,
+    context::{Api, QUORUM_TIMEOUT},
     request::{Json, Path, Query, Shared},
     status::ApiError,
 };
@@ -37,7 +36,7 @@ pub(crate) async fn list(
 ) -> Result<Reply<MemberList>, ApiError> {
     await_reports(&api).await;
     let state = api.read(&query).await?;
-    Ok(Reply(view::members(&state, &api.backend.raft_view(), query.all)))
+    Ok(Reply(health::member_list(&state, &api.backend.raft_view(), query.all)))
 }
 
 /// `GET /cluster/status`: always an answer, also without a quorum.
@@ -53,7 +52,7 @@ async fn await_reports(api: &Api) {
     const WAIT_MAX: Duration = Duration::from_secs(2);
     const POLL_INTERVAL: Duration = Duration::from_millis(50);
     let until = Instant::now() + WAIT_MAX;
-    while Instant::now() < until && view::lacks_only_reports(&api.backend.latest(), &api.backend.raft_view()) {
+    while Instant::now() < until && health::lacks_only_reports(&api.backend.latest(), &api.backend.raft_view()) {
         sleep(POLL_INTERVAL).await;
     }
 }
@@ -80,7 +79,7 @@ pub(crate) async fn connect(
     }
     let member = api.backend.connect_to(&address).await?;
     tracing::info!(by = caller.by, %member, address, "connected to a member at the given address");
-    Ok(Reply(ConnectedMember { name: view::name_of(&api.backend.latest(), member) }))
+    Ok(Reply(ConnectedMember { name: health::name_of(&api.backend.latest(), member) }))
 }
 
 /// The target of a leadership transfer.

@@ -4,10 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use api::key_format::NewKey;
 use futures::future::BoxFuture;
-use raft::{Cluster, DrillController, DrillError, Fault, ProposeError, PublicPort, ReadError};
+use health::RaftView;
+use raft::{Cluster, DrillController, DrillError, Fault, ProposeError, ReadError};
 use state_machine::{Command, CommandResult, MemberId, Proposer, RequestId, SealedSecret, State, Timestamp};
 
-use super::view::{MemberContact, RaftView, backup_status};
 use crate::backend::{Backend, BackendError, RefusableResult};
 
 impl From<ProposeError> for BackendError {
@@ -78,74 +78,10 @@ impl Backend for Cluster {
     }
 
     fn raft_view(&self) -> RaftView {
-        let (status, cluster_health) = (self.status(), self.cluster_health());
-        let agreements = cluster_health.agreements(&status.voters);
-        let same_state = |id| match agreements.get(&id) {
-            Some(raft::StateAgreement::Same) => Some(true),
-            Some(raft::StateAgreement::Differs | raft::StateAgreement::NoMajority) => Some(false),
-            Some(raft::StateAgreement::Unknown) | None => None,
-        };
-        let contact = |id: MemberId, seen: &raft::MemberHealth| MemberContact {
-            same_state: same_state(id),
-            report: seen.report.clone(),
-            port_failures: [PublicPort::Client, PublicPort::Relay]
-                .into_iter()
-                .filter_map(|port| Some((port, cluster_health.public_port(id, port)?.err()?)))
-                .collect(),
-            stalled: seen.stalled,
-            links: seen
-                .report
-                .iter()
-                .flat_map(|report| &report.links)
-                .map(|(to, link)| (MemberId(*to), *link))
-                .collect(),
-            relay_key: seen.report.as_ref().map(|report| report.relay_key.clone()).unwrap_or_default(),
-            lag: Some(match (seen.matched, &seen.report) {
-                // A new leader counts the whole log until it has found where the member's ends.
-                (None, Some(report)) => seen.lag.saturating_sub(report.applied),
-                _ => seen.lag,
-            }),
-            silent_for: seen.last_contact,
-            per_second: seen.per_second,
-            clock_ahead_ms: seen.clock_ahead_ms,
-            backup: seen.report.as_ref().and_then(|report| report.backup.clone()).map(backup_status),
-            disk_space: seen.report.as_ref().and_then(|report| report.disk_space),
-            scrubbed_at: seen.report.as_ref().map(|report| Timestamp(report.scrubbed_ms)).filter(|at| at.0 > 0),
-            reaches: seen.report.as_ref().map(|report| report.reaches.iter().copied().map(MemberId).collect()),
-            feature_level: seen.report.as_ref().map(|report| report.feature_level),
-            certificate: seen.report.as_ref().and_then(|report| report.certificate.clone()),
-            client_certificate: seen.report.as_ref().and_then(|report| report.client_certificate.clone()),
-            duplicated_nodes: seen.report.as_ref().map(|report| report.duplicated_nodes.clone()).unwrap_or_default(),
-            failing_services: seen.report.as_ref().map(|report| report.failing_services.clone()).unwrap_or_default(),
-            unapplied_edits: seen.report.as_ref().map(|report| report.unapplied_edits.clone()).unwrap_or_default(),
-            client_port_closed: seen.report.as_ref().and_then(|report| report.client_port_closed.clone()),
-            certificate_ends: seen.report.as_ref().map(|report| Timestamp(report.certificate_ends_ms)),
-            append_p99_us: seen.report.as_ref().and_then(|report| report.append_p99_us),
-        };
-        RaftView {
-            me: status.me,
-            leader: status.leader,
-            quorum: self.quorum(),
-            election_timeout: self.timing().election_min(),
-            links: self.links(),
-            term: status.term,
-            voters: status.voters.iter().copied().collect(),
-            learners: status.learners.iter().copied().collect(),
-            last_log: status.last_log.unwrap_or_default(),
-            committed: status.committed.unwrap_or_default(),
-            applied: status.applied.unwrap_or_default(),
-            contacts: cluster_health.members.iter().map(|(id, seen)| (*id, contact(*id, seen))).collect(),
-            halted: self.halted(),
-            own_report: self.own_report(),
-            seen_by: cluster_health.by,
-            seen_ago: cluster_health.age,
-            leading_for: cluster_health.leading_for,
-            able: cluster_health.able,
-            now: Timestamp(self.now_ms()),
-        }
+        RaftView::of(self)
     }
 
-    fn join_credential(&self, random: crate::Random) -> Result<NewKey, BackendError> {
+    fn join_credential(&self, random: crate::backend::Random) -> Result<NewKey, BackendError> {
         let token = Cluster::join_credential(self, move |bytes| random(bytes))?;
         Ok(NewKey { text: token.text(), secret_sha256: token.secret_sha256(), prefix: token.id.clone() })
     }

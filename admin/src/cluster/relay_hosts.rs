@@ -4,18 +4,14 @@ use api::{Empty, relays::*};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, State, Timestamp, counted};
+use state_machine::{Command, Timestamp};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
 };
-
-const NAMES_MAX: usize = 10;
-/// A host renews its certificate much earlier.
-const EXPIRES_SOON: std::time::Duration = std::time::Duration::from_secs(90 * 86_400);
 
 /// The options of a new relay host.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -59,7 +55,7 @@ pub(crate) async fn create(
     Ok(Reply(NewRelayHost {
         token,
         server_url: state.settings().server_url.clone(),
-        warnings: Vec::from_iter(old_clients(&state)),
+        warnings: health::texts(health::tailnet::old_clients(&state)),
     }))
 }
 
@@ -73,32 +69,4 @@ pub(crate) async fn delete(
     }
     api.propose(&caller, Command::DeleteRelayHost { name }).await?;
     Ok(Reply(Empty {}))
-}
-
-pub(super) fn warnings(state: &State, now: Timestamp) -> impl Iterator<Item = String> {
-    let failed = state.relay_hosts().values().filter_map(move |host| {
-        let (name, joined) = (&host.name, host.joined.as_ref()?);
-        let problem = match joined.report.certificate_expires_at {
-            _ if host.down => "does not respond or cannot reach the members, so clients use the other regions".into(),
-            end if end < now.after(EXPIRES_SOON) => format!("has not renewed its certificate, which expires at {end}"),
-            _ => return None,
-        };
-        Some(format!("relay host {name} ({}) {problem}; on that host, see: journalctl -u hsraft-relay", joined.address))
-    });
-    let has_pins = state.active_members().any(|member| member.relay.as_ref().is_some_and(|relay| relay.pin.is_some()))
-        || state.other_regions().any(|region| region.nodes.iter().any(|it| it.cert_name.starts_with("sha256-raw:")));
-    failed.chain(has_pins.then(|| old_clients(state)).flatten())
-}
-
-fn old_clients(state: &State) -> Option<String> {
-    let old = state.nodes().values().filter(|node| !node.accepts_pins() && !state.is_expired(node.id));
-    let old = Vec::from_iter(old.map(|node| &*node.given_name));
-    let names = old[..old.len().min(NAMES_MAX)].join(", ") + if old.len() > NAMES_MAX { ", …" } else { "" };
-    (!old.is_empty()).then(|| {
-        format!(
-            "{} ({names}) cannot use relays with a pinned certificate, and may not reach the nodes there; update \
-             Tailscale to 1.84 or later",
-            counted(old.len(), "node")
-        )
-    })
 }

@@ -3,7 +3,7 @@
 use api::cluster::{RelayList, RelayNode};
 use axum::Json as Reply;
 
-use crate::{Api, request::Shared};
+use crate::{context::Api, request::Shared};
 
 /// Port 0 in a DERP map stands for this one.
 const DEFAULT_PORT: u16 = 443;
@@ -22,7 +22,7 @@ pub(crate) async fn list(Shared(api): Shared<Api>) -> Reply<RelayList> {
             ipv4: relay.ipv4.clone(),
             ipv6: relay.ipv6.clone(),
             port: or_default(relay.derp_port),
-            key: raft_view.contacts.get(&member.id).map(|contact| contact.relay_key.clone()).unwrap_or_default(),
+            key: raft_view.last_report_of(member.id).map(|report| report.relay_key.clone()).unwrap_or_default(),
         })
     });
     let regions = Vec::from_iter(state.other_regions());

@@ -13,8 +13,8 @@ use serde::Deserialize;
 use state_machine::{Command, JoinToken, MemberRole, Timestamp};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
 };
@@ -116,7 +116,7 @@ fn network(text: &str) -> Result<IpNet, ApiError> {
     let alone = || text.parse::<std::net::IpAddr>().ok().map(IpNet::from);
     let network = text.parse::<IpNet>().ok().or_else(alone);
     let invalid = || ApiError::invalid(format!("{text:?} is not a network; use CIDR notation, such as 10.0.0.0/24"));
-    crate::prefixes::network_of(network.ok_or_else(invalid)?)
+    api::prefixes::network_of(network.ok_or_else(invalid)?).map_err(ApiError::invalid)
 }
 
 /// Where a joiner may call: this member first, then the others that vote.

@@ -11,8 +11,8 @@ use serde::Deserialize;
 use state_machine::State;
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Shared},
     status::ApiError,
 };

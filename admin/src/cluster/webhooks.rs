@@ -11,11 +11,13 @@ use api::{
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, Feature, Refusal, State, Webhook, WebhookFormat, codes};
+use state_machine::{
+    Command, Feature, MessageLanguage, NodeEventKind, Refusal, Severity, State, Webhook, WebhookFormat, codes,
+};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
 };
@@ -27,7 +29,7 @@ const CHAT_SECRET_BYTES_MAX: usize = 256;
 
 /// The URL and events of a new webhook.
 #[derive(Default, Deserialize, JsonSchema)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub(crate) struct CreateWebhookRequest {
     /// The receiver's URL. A `user:password@` part is sent as Basic authentication and is never shown again.
     url: String,
@@ -37,6 +39,14 @@ pub(crate) struct CreateWebhookRequest {
     format: Option<WebhookFormat>,
     /// The signing secret of a DingTalk or Feishu bot, if it has one.
     secret: Option<String>,
+    /// The language of the messages. The default is `en`.
+    language: Option<MessageLanguage>,
+    /// Send the events of a node only if it has one of these tags.
+    tags: BTreeSet<String>,
+    /// Send `nodeOffline` only after this time, and `nodeOnline` only after that.
+    min_offline_secs: u64,
+    /// The lowest severity of the findings to send. The default is `warning`.
+    min_severity: Option<Severity>,
 }
 
 /// `GET /cluster/webhooks`. URLs may be secrets of their receivers, so this is for administrators.
@@ -48,6 +58,10 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply
         url: without_credentials(&row.url),
         events: row.events.iter().cloned().collect(),
         format: row.format,
+        language: row.language,
+        tags: row.tags.iter().cloned().collect(),
+        min_offline_secs: row.min_offline_secs,
+        min_severity: row.min_severity.unwrap_or_default(),
         created_at: Some(row.created_at),
         behind: state.audit_log().range(row.delivered + 1..).count() as u64
             + state.node_events().values().filter(|event| row.awaits(event)).count() as u64,
@@ -76,7 +90,20 @@ pub(crate) async fn create(
         None => String::new(),
     };
     let sealed = api.backend.seal(&Webhook::secret(&id), secret.as_bytes())?;
-    let webhook = Webhook { id: id.clone(), url: request.url, events, format, ..Webhook::default() };
+    let CreateWebhookRequest { url, tags, min_offline_secs, min_severity, .. } = request;
+    let language = request.language.unwrap_or_default();
+    let webhook = Webhook {
+        id: id.clone(),
+        url,
+        events,
+        format,
+        language,
+        tags,
+        min_offline_secs,
+        min_severity,
+        ..Webhook::default()
+    };
+    check_filters(&webhook, &*api.current().await?)?;
     api.propose(&caller, Command::CreateWebhook { webhook, secret: sealed }).await?;
     // A repeated request shows what its first try stored.
     let stored = api.backend.secret(&Webhook::secret(&id));
@@ -143,6 +170,31 @@ fn expand_events(mut events: BTreeSet<String>, state: &State) -> Result<BTreeSet
         return Err(Refusal::LevelTooLow { needs, at: state.feature_level() }.into());
     }
     Ok(events)
+}
+
+/// A filter that cannot take effect would leave somebody waiting for an alert.
+fn check_filters(webhook: &Webhook, state: &State) -> Result<(), ApiError> {
+    let wants = |kinds: [NodeEventKind; 2]| kinds.iter().any(|kind| webhook.wants(kind.name()));
+    let unknown = |tag: &&String| state.policy_in_force().is_some_and(|policy| !policy.has_tag(tag));
+    let why = match webhook.tags.iter().find(unknown) {
+        Some(tag) => format!(
+            "the policy does not define {:?}; correct it, or add it to tagOwners",
+            tag.chars().take(100).collect::<String>()
+        ),
+        None if webhook.min_offline_secs > 0 && !wants([NodeEventKind::Offline, NodeEventKind::Online]) => {
+            "a minimum duration needs the event nodeOffline or nodeOnline".to_owned()
+        }
+        None if webhook.min_severity.is_some()
+            && !wants([NodeEventKind::FindingStarted, NodeEventKind::FindingResolved]) =>
+        {
+            "a minimum severity needs the event findingStarted or findingResolved".to_owned()
+        }
+        None if webhook.min_severity == Some(Severity::Info) => {
+            "events of severity info are not sent; use warning".to_owned()
+        }
+        None => return Ok(()),
+    };
+    Err(ApiError::invalid(why))
 }
 
 fn check_chat_secret(format: WebhookFormat, secret: String) -> Result<String, ApiError> {

@@ -1,10 +1,6 @@
 //! The files of the console, as `admin/console` built them.
 
-use std::{
-    fmt,
-    io::Write,
-    sync::{Arc, OnceLock},
-};
+use std::io::Write;
 
 use axum::{
     body::{Body, Bytes},
@@ -13,33 +9,7 @@ use axum::{
 };
 use flate2::{Compression, write::GzEncoder};
 
-use crate::{Api, request::Shared, status::ApiError};
-
-/// The files that are served under `/console/`; by default none. Cheap to clone.
-#[derive(Clone, Default)]
-pub struct ConsoleFiles(Arc<[ConsoleFile]>);
-
-impl ConsoleFiles {
-    /// From the name and the content of each file.
-    pub fn new(files: &[(&'static str, &'static [u8])]) -> ConsoleFiles {
-        ConsoleFiles(
-            files.iter().map(|&(name, content)| ConsoleFile { name, content, gzip: OnceLock::new() }).collect(),
-        )
-    }
-}
-
-impl fmt::Debug for ConsoleFiles {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_list().entries(self.0.iter().map(|file| file.name)).finish()
-    }
-}
-
-struct ConsoleFile {
-    name: &'static str,
-    content: &'static [u8],
-    /// Compressed once somebody asked for it.
-    gzip: OnceLock<Bytes>,
-}
+use crate::{console_files::ConsoleFile, context::Api, request::Shared, status::ApiError};
 
 /// Smaller files do not become smaller.
 const COMPRESS_FROM: usize = 1_024;
@@ -66,7 +36,7 @@ pub(super) async fn show(Shared(api): Shared<Api>, uri: Uri, headers: HeaderMap)
         None => ApiError::not_found(format!("no such file: {}", uri.path())).into_response(),
     };
     let guards = [
-        (header::CONTENT_SECURITY_POLICY, security_policy(super::origins(&api.backend.latest()))),
+        (header::CONTENT_SECURITY_POLICY, security_policy(crate::origins::origins(&api.backend.latest()))),
         (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
     ];
     answer.headers_mut().extend(guards);

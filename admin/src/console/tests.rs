@@ -17,7 +17,7 @@ use state_machine::{
 };
 use tower::ServiceExt;
 
-use crate::{backend::Backend, cluster::view::MemberContact, fake_cluster::FakeCluster};
+use crate::{backend::Backend, fake_cluster::FakeCluster};
 
 struct Answer {
     status: u16,
@@ -513,7 +513,8 @@ async fn rows_mark_unresponsive_routers_and_duplicated_nodes() {
     local.presence(3, true);
     let failed = Command::RouterHealth { node: NodeId(3), session: Some(SessionId(3)), responds: false };
     local.cluster.apply(failed).unwrap();
-    let contact = MemberContact { duplicated_nodes: vec![NodeId(1)], ..MemberContact::default() };
+    let report = Some(raft::HealthReport { duplicated_nodes: vec![NodeId(1)], ..Default::default() });
+    let contact = raft::MemberHealth { report, ..Default::default() };
     local.cluster.contacts.lock().unwrap().push((MemberId(2), contact));
     let page = local.get("/api/v1/cluster/nodes").await;
     let marked = |field: &str| -> Vec<&Value> {

@@ -4,16 +4,14 @@ use std::net::IpAddr;
 
 use api::diagnosis::{ConnectionCheck, ConnectionDiagnosis, ConnectionFinding, FindingStatus};
 use futures::future::join_all;
+use reachability::{Connection, Path};
 use state_machine::{Node, State};
 
 use super::{
     clients::{Answer, ClientReport, Clients, PingKind, Pong, Refusals},
     findings::*,
 };
-use crate::{
-    nodes::region_name,
-    policies::questions::{Connection, Path},
-};
+use crate::named::region_name;
 
 /// Clients use services without `--accept-routes` from 1.94 on, which has the capability version of 1.92.
 const SERVICES_WITHOUT_ROUTES: u16 = 94;

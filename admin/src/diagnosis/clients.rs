@@ -3,14 +3,17 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
-    sync::Arc,
     time::Duration,
 };
 
-use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use futures::{StreamExt, stream::FuturesUnordered};
+use serde::{Deserialize, de::DeserializeOwned};
 use state_machine::{NodeId, Revision};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::options::AskClient;
+
+pub(super) use raft::{ClientQuestion, PingKind};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 /// After a lost handshake, WireGuard waits five seconds.
@@ -19,41 +22,6 @@ const PING_EVERY: Duration = Duration::from_millis(1300);
 const PINGS: u32 = 6;
 /// The first answers come through the relay even where a direct path exists.
 const RELAYED_ANSWERS: usize = 4;
-
-/// Returns the body of a client's answer, which is empty if the client does not know the question.
-pub type AskClient = Arc<dyn Fn(NodeId, ClientQuestion) -> BoxFuture<'static, Option<String>> + Send + Sync>;
-
-/// Part of the protocol between members: add variants only at the end.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum ClientQuestion {
-    /// Answered once the client has received the changes up to this revision.
-    HasMap(Revision),
-    Preferences,
-    Health,
-    Refusals,
-    Ping(PingKind, IpAddr),
-}
-
-/// `tailcfg.PingType`.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub enum PingKind {
-    /// Finds the path, outside the tunnel.
-    Disco,
-    /// Goes through the tunnel to the other client.
-    Tsmp,
-    /// Goes through the packet filter to the operating system.
-    Icmp,
-}
-
-impl PingKind {
-    pub fn name(self) -> &'static str {
-        match self {
-            PingKind::Disco => "disco",
-            PingKind::Tsmp => "TSMP",
-            PingKind::Icmp => "ICMP",
-        }
-    }
-}
 
 pub(super) enum Answer<T> {
     Silent,

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use reachability::{Connection, testing::tailnet::Tailnet};
 use serde_json::json;
 use state_machine::{Command, NodeId};
 
@@ -13,10 +14,7 @@ use super::{
         PingKind::*,
     },
 };
-use crate::{
-    access::sample::Sample,
-    policies::questions::{Connection, tests::tailnet::Tailnet},
-};
+use crate::access::sample::Sample;
 
 const REFUSAL: &str = r#"{"Enabled": true, "Incoming":
     [{"Src": "100.64.0.1:0", "Dst": "100.64.0.2:443", "Count": 2, "Reason": "host-firewall", "Last": ""}]}"#;

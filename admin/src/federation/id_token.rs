@@ -25,7 +25,7 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 const QUOTED_CHARS: usize = 300;
 
 /// A token that is well formed; its signature is not verified yet. It has no `Debug`, so that it reaches no log.
-pub(super) struct IdToken<'a> {
+pub(crate) struct IdToken<'a> {
     pub algorithm: CoreJwsSigningAlgorithm,
     pub key_id: Option<String>,
     /// What the signature covers.
@@ -35,7 +35,7 @@ pub(super) struct IdToken<'a> {
 }
 
 /// Why a token is refused.
-pub(super) enum TokenFault {
+pub(crate) enum TokenFault {
     Malformed(&'static str),
     Unsigned,
     Algorithm(String),

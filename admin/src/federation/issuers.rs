@@ -10,7 +10,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use serde_json::Value;
 use state_machine::State;
 use tokio::{
@@ -23,29 +22,21 @@ use super::{
     id_token::{IdToken, TokenFault},
     public_keys::PublicKeys,
 };
-use crate::Api;
+use crate::{context::Api, options::IssuerClient};
 
 /// A key that the issuer withdraws is accepted for at most this long.
-pub(super) const REFRESH_EVERY: Duration = Duration::from_secs(10 * 60);
-pub(super) const RETRY_EVERY: Duration = Duration::from_secs(60);
+pub(crate) const REFRESH_EVERY: Duration = Duration::from_secs(10 * 60);
+pub(crate) const RETRY_EVERY: Duration = Duration::from_secs(60);
 /// The shortest time between two fetches, however many tokens with unknown keys arrive.
-pub(super) const FETCH_PAUSE: Duration = Duration::from_secs(3);
+pub(crate) const FETCH_PAUSE: Duration = Duration::from_secs(3);
 /// How long keys stay usable while the issuer is unreachable.
-pub(super) const KEYS_LIFE: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const KEYS_LIFE: Duration = Duration::from_secs(24 * 3600);
 /// The client gives up after 10 s (`feature/identityfederation`), and should get the reason before that.
 const WAIT_MAX: Duration = Duration::from_secs(8);
 
-/// The member's way to issuers.
-pub trait IssuerClient: Send + Sync {
-    /// A JSON document of bounded size, or why it cannot be had. Ends within seconds.
-    fn get<'a>(&'a self, url: &'a Url) -> BoxFuture<'a, Result<Bytes, String>>;
-    /// Shows in `hsraft status` why an issuer fails; none: all work.
-    fn report(&self, failure: Option<&str>);
-}
-
 /// By issuer. Identities name the issuers, never tokens, so callers cannot add entries.
 #[derive(Default)]
-pub(super) struct IssuerCache(Mutex<BTreeMap<String, Arc<Issuer>>>);
+pub(crate) struct IssuerCache(Mutex<BTreeMap<String, Arc<Issuer>>>);
 
 #[derive(Default)]
 struct Issuer {
@@ -73,8 +64,8 @@ impl Fetched {
 }
 
 /// Verifies the signature of a token with the keys that the issuer publishes.
-pub(super) async fn verify(api: &Api, name: &str, token: &IdToken<'_>) -> Result<(), TokenFault> {
-    let (issuer, is_new) = api.federation.issuers.find_or_add(name);
+pub(crate) async fn verify(api: &Api, name: &str, token: &IdToken<'_>) -> Result<(), TokenFault> {
+    let (issuer, is_new) = api.shared::<IssuerCache>().find_or_add(name);
     let mut updates = issuer.fetched.subscribe();
     if is_new {
         tokio::spawn(keep_fresh(api.clone(), name.to_owned(), issuer));
@@ -111,7 +102,7 @@ impl IssuerCache {
 
 /// Ends when the member stops, or when no identity needs the issuer's keys.
 async fn keep_fresh(api: Api, name: String, issuer: Arc<Issuer>) {
-    let (cache, client) = (&api.federation.issuers, &*api.options.issuers);
+    let (cache, client) = (&api.shared::<IssuerCache>(), &*api.options.issuers);
     let refreshing = async {
         while is_needed(&api.backend.latest(), &name) {
             let fetched = match fetch(client, &name).await {

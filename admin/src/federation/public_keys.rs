@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use super::id_token::{IdToken, TokenFault};
 
 /// Only asymmetric algorithms: with a symmetric one, whoever knows the key that verifies can also sign.
-pub(super) const ALGORITHMS: [(&str, CoreJwsSigningAlgorithm); 9] = {
+pub(crate) const ALGORITHMS: [(&str, CoreJwsSigningAlgorithm); 9] = {
     use CoreJwsSigningAlgorithm::*;
     [
         ("RS256", RsaSsaPkcs1V15Sha256),
@@ -35,7 +35,7 @@ const CANDIDATES_MAX: usize = 10;
 const SUPPORTED: &str = "RSA up to 4096 bits, P-256, P-384 and Ed25519 are supported";
 
 /// The keys of a set that can verify a signature; at least one.
-pub(super) struct PublicKeys(Vec<CoreJsonWebKey>);
+pub(crate) struct PublicKeys(Vec<CoreJsonWebKey>);
 
 impl PublicKeys {
     /// Skips other keys, as RFC 7517, section 5, asks.
@@ -66,7 +66,7 @@ impl PublicKeys {
 }
 
 /// A set that an operator provides, as it is stored. Errors quote nothing of it, since it may be secret by mistake.
-pub(super) fn checked_for_storage(text: &str) -> Result<String, String> {
+pub(crate) fn checked_for_storage(text: &str) -> Result<String, String> {
     let entries = entries(text.as_bytes())?;
     if let Some(index) = entries.iter().position(is_secret) {
         return Err(format!(

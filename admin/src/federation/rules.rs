@@ -2,7 +2,7 @@
 
 use api::issuers::missing_owner;
 use serde_json::{Map, Value};
-use state_machine::{Federation, State, Timestamp};
+use state_machine::Federation;
 
 use super::public_keys;
 use crate::status::ApiError;
@@ -24,16 +24,6 @@ pub(crate) fn checked(federation: Federation, stored: &Federation) -> Result<Fed
         return Err(ApiError::invalid(format!("{field}: it is compared exactly, so it cannot contain *")));
     }
     Ok(federation)
-}
-
-/// Identities that an earlier version has accepted, although they name no owner.
-pub(crate) fn warnings(state: &State, now: Timestamp) -> Vec<String> {
-    let keys = state.api_keys().values().filter(|key| !key.is_expired(now));
-    let wide = keys.filter_map(|key| Some((&key.prefix, missing_owner(key.federation.as_ref()?)?)));
-    wide.map(|(id, why)| {
-        format!("strangers can use the federated identity {id}: {why}; see: hsraft federated-identities update --help")
-    })
-    .collect()
 }
 
 /// Whether a pattern matches the whole text. `*` stands for any number of any characters.

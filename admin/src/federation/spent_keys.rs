@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use state_machine::{Command, Creator, PreAuthKeyId, State};
 use tokio::sync::Semaphore;
 
-use crate::Api;
+use crate::context::Api;
 
 /// The caller in the audit log.
 const BY: &str = "cleanup of spent keys";
@@ -23,7 +23,7 @@ impl Default for Sweep {
 
 /// Starts a sweep, unless one is running. Doing so whenever a workload creates a key bounds their number without a timer.
 pub(crate) fn sweep(api: &Api) {
-    let Ok(turn) = api.federation.sweep.0.clone().try_acquire_owned() else { return };
+    let Ok(turn) = api.shared::<Sweep>().0.clone().try_acquire_owned() else { return };
     let backend = api.backend.clone();
     // Ends by itself: a proposal has a deadline of seconds.
     tokio::spawn(async move {

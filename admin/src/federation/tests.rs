@@ -26,8 +26,7 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 use url::Url;
 
-use super::IssuerClient;
-use crate::{Api, RouterOptions, fake_cluster::FakeCluster, router_over};
+use crate::{RouterOptions, context::Api, fake_cluster::FakeCluster, options::IssuerClient, router_over};
 
 const ISSUER: &str = "https://issuer.example.com";
 const DISCOVERY: &str = "https://issuer.example.com/.well-known/openid-configuration";

@@ -10,7 +10,7 @@ use tonic_health::pb::{
     health_server::{Health, HealthServer},
 };
 
-use crate::{Api, health};
+use crate::{context::Api, readiness};
 
 /// How often a watch looks.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -60,7 +60,7 @@ fn is_ours(service: &str) -> bool {
 }
 
 async fn now(api: &Api) -> ServingStatus {
-    if health::is_current(api).await { ServingStatus::Serving } else { ServingStatus::NotServing }
+    if readiness::is_current(api).await { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 
 fn answer(status: ServingStatus) -> HealthCheckResponse {

@@ -12,13 +12,13 @@ use super::{
     wire::{moment, read_moment},
 };
 use crate::{
-    Api,
-    auth::Caller,
-    health,
+    caller::Caller,
+    context::Api,
     keys::{api_keys, pre_auth_keys},
     logins::v1 as logins,
     nodes::{pages::NodeListQuery, v1 as nodes},
     policies::v1 as policy,
+    readiness,
     request::{Json, Path, Query, Shared},
     users::v1 as users,
 };
@@ -305,7 +305,7 @@ impl HeadscaleService for Service {
 
     async fn health(&self, request: Request<proto::HealthRequest>) -> Answer<proto::HealthResponse> {
         let (api, ..) = self.open(request)?;
-        let Reply(reply) = health::database(api).await;
+        let Reply(reply) = readiness::database(api).await;
         Ok(Response::new(proto::HealthResponse { database_connectivity: reply.database_connectivity }))
     }
 }

@@ -12,10 +12,11 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{ApiKeyId, ApiKeyRole, Command, Feature, State, Timestamp};
 
-use super::{new_keys, remaining};
+use super::new_keys;
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
+    remaining_keys,
     request::{Json, Path, Query, Shared, StrictJson, number},
     status::ApiError,
     users,
@@ -167,7 +168,8 @@ pub(super) async fn end(
     api.propose(caller, command).await?;
     // Where origins are derived, that needs the key itself.
     let state = if before.has(Feature::Origins) { api.written() } else { before }.with_origins();
-    let warnings = remaining::all_from(&state, "this key", |origin| id.is_some_and(|id| origin.api_keys.contains(&id)));
+    let warnings =
+        remaining_keys::all_from(&state, "this key", |origin| id.is_some_and(|id| origin.api_keys.contains(&id)));
     Ok(Reply(WithWarnings { reply: Empty {}, warnings }))
 }
 

@@ -15,8 +15,8 @@ use serde::Deserialize;
 use url::form_urlencoded;
 
 use crate::{
-    openapi::{Input, Signature},
     request::{Query, from_pairs, pairs},
+    signature::{Input, Signature},
     status::ApiError,
 };
 

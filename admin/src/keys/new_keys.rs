@@ -6,7 +6,7 @@ use api::{
 };
 use state_machine::{ApiKey, Command, Creator, Outcome, PreAuthKey, State};
 
-use crate::{Api, auth::Caller, status::ApiError};
+use crate::{caller::Caller, context::Api, status::ApiError};
 
 /// Stores the key with a new prefix and secret.
 pub(crate) async fn create_api_key(api: &Api, caller: &Caller, key: ApiKey) -> Result<NewKey, ApiError> {

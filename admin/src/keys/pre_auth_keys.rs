@@ -12,15 +12,15 @@ use axum::{
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use state_machine::{Command, Feature, ObjectKind, PreAuthKeyId, Refusal, State, Timestamp};
+use state_machine::{Command, Feature, ObjectKind, PreAuthKeyId, Refusal, State, Timestamp, access::Scope};
 
-use super::{new_keys, remaining};
+use super::new_keys;
 use crate::{
-    Api,
-    access::Scope,
-    auth::Caller,
-    openapi::Written,
+    caller::Caller,
+    context::Api,
+    remaining_keys,
     request::{Json, Query, Shared, StrictJson, either, number},
+    signature::Written,
     status::ApiError,
     users,
 };
@@ -258,7 +258,7 @@ pub(super) async fn end(
     let before = api.current().await?;
     api.propose(caller, command).await?;
     let shown = caller.rights.is_limited() || caller.rights.read.has(Scope::Devices);
-    let nodes = remaining::nodes_with_access(&before, "this key", |node| shown && node.pre_auth_key == Some(id));
+    let nodes = remaining_keys::nodes_with_access(&before, "this key", |node| shown && node.pre_auth_key == Some(id));
     Ok(Reply(WithWarnings { reply: Empty {}, warnings: nodes.into_iter().collect() }))
 }
 

@@ -13,21 +13,16 @@ use api::{
 use axum::{Extension, Json as Reply, http::HeaderMap};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Federation, PreAuthKey, State, Timestamp};
+use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Federation, PreAuthKey, State, Timestamp, access::Scope};
 
-use super::{
-    api_keys,
-    appended_attributes::AppendedAttributes,
-    new_keys,
-    oauth::{CLIENT, CLIENTS_OWN},
-    pre_auth_keys,
-};
+use super::{api_keys, appended_attributes::AppendedAttributes, new_keys, pre_auth_keys};
 use crate::{
-    Api,
-    access::{Scope, scope_name, write},
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     etag::{self, Etag},
     federation::{rules, spent_keys},
+    oauth::{CLIENT, CLIENTS_OWN},
+    permission::{scope_name, write},
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
 };

@@ -1,3 +1,4 @@
+use api::lock::LockProblem;
 use serde_json::{Value, json};
 use state_machine::{
     ClientRegistration, LoginId, NodeId, NodeReport, RegisterMethod, UserId, tailnet_lock::testing::Signer,
@@ -46,7 +47,9 @@ async fn only_an_owner_allows_or_resets_the_lock() {
 async fn a_locked_out_node_is_named_with_its_command_to_those_who_see_it() {
     let sample = locked().await;
     let command = sample.cluster.latest().nodes()[&NodeId(7)].sign_command();
-    assert!(matches!(&warnings(&sample.cluster.latest())[..], [only] if only.ends_with(&command)));
+    assert!(
+        matches!(&health::texts(health::lock::all(&sample.cluster.latest()))[..], [only] if only.ends_with(&command))
+    );
     for (who, is_shown) in [("adam", true), ("mia", true), ("stranger", false)] {
         for path in [PATH, "/api/v1/node", "/api/v1/cluster/nodes/7"] {
             let reply = sample.ask(who, "GET", path, Value::Null).await.1.to_string();
@@ -69,7 +72,7 @@ async fn the_loss_of_signing_nodes_is_announced() {
 async fn a_signature_is_reported_when_it_is_long_or_cannot_be_renewed() {
     let (sample, own) = (locked().await, Signer::new(3));
     let row = |id| sample.cluster.latest().nodes()[&NodeId(id)].clone();
-    let problem = |id| problem_of(&sample.cluster.latest(), &row(id)).map(|it| it.problem);
+    let problem = |id| health::lock::problem_of(&sample.cluster.latest(), &row(id)).map(|it| it.problem);
     for renewal in 1..=4 {
         assert_eq!(problem(3), None);
         let (node_key, id) = (tailcfg::NodeKey([200 + renewal; 32]), LoginId(renewal.to_string()));

@@ -8,8 +8,8 @@ use axum::{Extension, Json as Reply};
 use state_machine::{Command, NodeId, SshCheckResult, State};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Path, Query, Shared},
     status::ApiError,
 };

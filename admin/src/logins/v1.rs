@@ -15,8 +15,8 @@ use tailcfg::{MachineKey, NodeKey};
 
 use super::ssh_checks;
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     nodes,
     request::{Json, Query, Shared, either},
     status::ApiError,

@@ -7,13 +7,12 @@ use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
-use state_machine::{Login, LoginResult, State, Timestamp};
+use state_machine::{Login, LoginResult, State, Timestamp, access::Scope};
 
 use crate::{
-    Api,
-    access::Scope,
-    auth::Caller,
-    console::Named,
+    caller::Caller,
+    context::Api,
+    named::Named,
     request::{Query, Shared},
     status::ApiError,
 };

@@ -9,8 +9,8 @@ use serde::Deserialize;
 use state_machine::Command;
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     nodes,
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,

@@ -15,12 +15,11 @@ use policy::AttributeValue;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use state_machine::{Command, CustomAttribute, Timestamp};
+use state_machine::{Command, CustomAttribute, Timestamp, access::Scope};
 
 use crate::{
-    Api,
-    access::Scope,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     nodes,
     request::{Path, Query, RequiredJson, Shared},
     status::ApiError,

@@ -16,12 +16,11 @@ use state_machine::{
     Command, CommandResult, Node, NodeId, ObjectKind, Outcome, Refusal, RequestId, State, Timestamp, UserId, access,
 };
 
-use super::warnings::ended_approvals;
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     nodes::{self, parse_routes},
-    policies::warnings::new_policy_warnings,
+    policy_warnings::new_policy_warnings,
     request::{Json, Shared},
     status::ApiError,
     users,
@@ -308,7 +307,7 @@ pub(crate) async fn change(
     let after = api.written();
     reply.warnings = new_policy_warnings(&before, &after);
     let changed = reply.before.iter().filter_map(|was| was.id.parse().ok());
-    reply.warnings.extend(changed.filter_map(|id| ended_approvals(&before, &after, NodeId(id))));
+    reply.warnings.extend(changed.filter_map(|id| health::nodes::ended_approvals(&before, &after, NodeId(id))));
     Ok(Reply(reply))
 }
 

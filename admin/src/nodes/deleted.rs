@@ -8,10 +8,10 @@ use axum::{Extension, Json as Reply};
 use state_machine::{Command, NodeId, State};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     nodes,
-    policies::warnings::new_policy_warnings,
+    policy_warnings::new_policy_warnings,
     request::{Path, Query, Shared},
     status::ApiError,
 };

@@ -8,8 +8,9 @@ use state_machine::{Node, RegisterMethod, State};
 
 use super::search::NodeRow;
 use crate::{
-    Api,
-    nodes::{self, warnings},
+    context::Api,
+    named::region_name,
+    nodes,
     request::{Path, Query, Shared},
     status::ApiError,
 };
@@ -41,6 +42,8 @@ struct NodeDetails {
     relay: Option<Relay>,
     endpoints: Vec<EndpointInfo>,
     warning_texts: Vec<String>,
+    /// The same with their codes and translations.
+    findings: Vec<api::cluster::Finding>,
     lock: Option<api::lock::LockedNode>,
 }
 
@@ -80,6 +83,7 @@ fn details(state: &State, node: &Node, row: NodeRow) -> NodeDetails {
     let reported = |name: &str| hostinfo[name].as_str().unwrap_or_default().to_owned();
     let domain = &state.settings().base_domain;
     let session = state.presence(node.id).and_then(|presence| presence.session);
+    let findings = Vec::from_iter(health::nodes::without_lock(state, node).iter().map(api::cluster::Finding::of_node));
     NodeDetails {
         row,
         domain_name: if domain.is_empty() { String::new() } else { format!("{}.{domain}", node.given_name) },
@@ -101,16 +105,8 @@ fn details(state: &State, node: &Node, row: NodeRow) -> NodeDetails {
                 kind: ENDPOINT_KINDS.get(usize::from(endpoint.kind)).unwrap_or(&ENDPOINT_KINDS[0]),
             })
             .collect(),
-        warning_texts: warnings::without_lock(state, node),
-        lock: crate::lock::problem_of(state, node),
+        warning_texts: findings.iter().map(|finding| finding.text.clone()).collect(),
+        findings,
+        lock: health::lock::problem_of(state, node),
     }
-}
-
-/// The member whose region it is, or the name of one outside.
-pub(crate) fn region_name(state: &State, id: u32) -> String {
-    let member = state.members().values().find(|member| member.region_id == id).map(|member| member.name.clone());
-    member
-        .or_else(|| state.derp_regions().get(&id).map(|region| region.name.clone()))
-        .or_else(|| state.relay_hosts().values().find(|host| host.region_id == id).map(|host| host.name.clone()))
-        .unwrap_or_default()
 }

@@ -9,8 +9,8 @@ use serde::Serialize;
 use state_machine::{Node, State};
 
 use crate::{
-    Api,
-    console::Named,
+    context::Api,
+    named::Named,
     request::{Query, Shared},
     status::ApiError,
 };

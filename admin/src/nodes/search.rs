@@ -17,9 +17,8 @@ use serde::{Deserialize, Serialize};
 use state_machine::{Node, NodeId, PreAuthKeyId, State, Timestamp, UserId};
 
 use crate::{
-    Api,
-    console::Named,
-    nodes::warnings,
+    context::Api,
+    named::Named,
     request::{Query, Shared, number},
     status::ApiError,
     users,
@@ -102,7 +101,7 @@ impl NodeRow {
             served_routes: if expired { BTreeSet::new() } else { primary.chain(exit).collect() },
             unresponsive: state.is_online(node.id) && state.presence(node.id).is_some_and(|it| it.unresponsive),
             duplicated: duplicated.contains(&node.id),
-            warnings: warnings::of(state, node).len(),
+            warnings: health::nodes::of(state, node).len(),
         }
     }
 }

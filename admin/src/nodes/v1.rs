@@ -12,15 +12,12 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, NodeId, State, Timestamp};
 
-use super::{
-    pages::{self, NodeListQuery},
-    warnings,
-};
+use super::pages::{self, NodeListQuery};
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     keys::pre_auth_keys,
-    policies::warnings::new_policy_warnings,
+    policy_warnings::new_policy_warnings,
     polled::{self, Polled},
     request::{Json, Path, Query, Shared, StrictJson, either},
     status::ApiError,
@@ -71,7 +68,7 @@ pub(super) fn view_with(state: &State, node: &state_machine::Node, primary: impl
         tags,
         valid_tags: Vec::new(),
         invalid_tags: Vec::new(),
-        warnings: warnings::of(state, node),
+        warnings: health::nodes::warnings(state, node),
         note: node.note.clone(),
     }
 }
@@ -184,7 +181,7 @@ async fn change_owner(
     let Reply(reply) = change(shared.clone(), caller, id, command).await?;
     let after = shared.written();
     let mut warnings = new_policy_warnings(&before, &after);
-    warnings.extend(warnings::ended_approvals(&before, &after, NodeId(reply.node.id)));
+    warnings.extend(health::nodes::ended_approvals(&before, &after, NodeId(reply.node.id)));
     Ok(Reply(WithWarnings { reply, warnings }))
 }
 
@@ -213,7 +210,7 @@ pub(crate) fn parse_routes(texts: &[String]) -> Result<BTreeSet<IpNet>, ApiError
         let route = text.parse::<IpNet>().or_else(|_| text.parse().map(|address: std::net::IpAddr| address.into()));
         let route = route
             .map_err(|_| ApiError::invalid(format!("{text:?} is not a route; use a prefix such as 10.0.0.0/24")))?;
-        routes.insert(crate::prefixes::network_of(route)?);
+        routes.insert(api::prefixes::network_of(route).map_err(ApiError::invalid)?);
     }
     if routes.iter().any(|route| route.prefix_len() == 0) {
         routes.extend(["0.0.0.0/0", "::/0"].map(|text| text.parse::<IpNet>().expect("a prefix")));

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use state_machine::{Command, Node, NodeId, State};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     nodes,
-    openapi::{Input, Signature},
     request::{Json, Path, Query, Shared, StrictJson},
+    signature::{Input, Signature},
     status::ApiError,
     users::login_name,
 };

@@ -6,11 +6,11 @@ use api::version;
 use schemars::{Schema, SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
 
-use super::Signature;
 use crate::{
     console::session,
-    keys::oauth,
+    oauth,
     route::{self, Operation},
+    signature::Signature,
     status::Problem,
     v2::TailscaleProblem,
 };
@@ -41,7 +41,7 @@ impl Family {
 /// All operations, in the order of their tables.
 pub(super) fn operations() -> impl Iterator<Item = &'static Operation> {
     let open = session::ROUTES.iter().chain(oauth::ROUTES).flat_map(|route| route.documented);
-    route::all().flat_map(|route| route.documented).chain(open)
+    crate::route_tables::all().flat_map(|route| route.documented).chain(open)
 }
 
 /// The group of an operation.

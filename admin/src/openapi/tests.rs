@@ -10,7 +10,7 @@ use super::{
     OPENAPI, SWAGGER,
     document::{SCHEMAS, each_object, operations},
 };
-use crate::{fake_cluster::FakeCluster, route};
+use crate::fake_cluster::FakeCluster;
 
 async fn ask(method: &str, path: &str) -> (u16, String) {
     let request = Request::builder().method(method).uri(path).body(Body::empty()).unwrap();
@@ -37,7 +37,7 @@ async fn every_operation_exists() {
 
 #[test]
 fn only_paths_that_headscale_has_removed_are_undocumented() {
-    for route in route::current() {
+    for route in crate::route_tables::current() {
         assert_eq!(route.documented.len(), 1, "{} {} is not described", route.method, route.path);
     }
 }

@@ -10,13 +10,14 @@ use api::policy::{
     lines::differences,
 };
 use axum::Json as Reply;
+use limits::offload::SHORT;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
 use self::text::Text;
-use super::{offload::SHORT, v2};
+use super::v2;
 use crate::{
-    Api,
+    context::Api,
     request::{Json, Query, Shared, StrictPolicyJson},
     status::ApiError,
 };

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use axum::Json as Reply;
 use ipnet::IpNet;
+use limits::offload::SHORT;
 use schemars::JsonSchema;
 use serde::Serialize;
 use state_machine::State;
 
-use super::offload::SHORT;
 use crate::{
-    Api,
+    context::Api,
     request::{Query, Shared},
     status::ApiError,
 };

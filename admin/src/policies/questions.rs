@@ -1,33 +1,4 @@
 //! `/api/v1/cluster/policy`: questions about policies that Headscale has no path for.
-//!
-//! All answers come from one model of what clients do with their maps: `network` for routes and peers,
-//! `inbound` for packet filters and SSH rules, `services` and `domains` for destinations that are not nodes. `flows` lists
-//! the access between two subjects for `review`, `matrix` and `coverage`, and `labels` names nodes as a policy does.
-
-mod connection;
-mod coverage;
-mod delivery;
-mod difference;
-mod domains;
-mod flows;
-mod groups;
-mod impact;
-mod inbound;
-mod labels;
-mod link;
-mod matrix;
-mod network;
-mod places;
-mod reach;
-mod review;
-mod rules;
-mod service_notes;
-mod services;
-mod source_index;
-mod subject;
-#[cfg(test)]
-pub(crate) mod tests;
-mod why;
 
 use api::{
     policy::{
@@ -41,26 +12,24 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
+use limits::offload::{LONG, SHORT};
+use reachability::{
+    coverage, impact, matrix,
+    reach::{self, NodeReach},
+    review,
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{Command, NodeId, State};
 
-use self::reach::NodeReach;
-pub(crate) use self::{
-    connection::{Connection, Path},
-    network::compiled_in_force,
-};
-use super::{
-    offload::{LONG, SHORT},
-    v1,
-};
+use super::v1;
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     nodes,
-    openapi::{Output, Signature},
-    policies::warnings::policy_warnings,
+    policy_warnings::policy_warnings,
     request::{Json, PolicyJson, Query, Shared, StrictJson, StrictPolicyJson},
+    signature::{Output, Signature},
     status::ApiError,
 };
 
@@ -83,21 +52,6 @@ pub(crate) async fn check(
         Ok(Reply(PolicyCheckReply { warnings: policy_warnings(&parsed, &state), size: Some(size) }))
     };
     SHORT.run(check).await
-}
-
-/// Errors of the current policy, for the cluster status.
-pub(crate) fn warnings(state: &State) -> Vec<String> {
-    let mend = "to fix it, run hsraft policy get > FILE, edit the file, and run hsraft policy set --file FILE";
-    match (state.policy(), state.policy_in_force()) {
-        (Some(_), None) => {
-            vec![format!("this version cannot read the current policy, so no node can reach another; {mend}")]
-        }
-        (_, Some(policy)) if !policy.outdated().is_empty() => {
-            let outdated: Vec<String> = policy.outdated().iter().map(ToString::to_string).collect();
-            vec![format!("the current policy would be rejected if it were set now: {}; {mend}", outdated.join("; "))]
-        }
-        _ => Vec::new(),
-    }
 }
 
 /// The connection to explain.
@@ -267,7 +221,6 @@ pub(crate) async fn rollback(
     let over = state.policy().map(|current| current.number).filter(|_| request.number.is_none());
     api.propose(&caller, Command::RollBackPolicy { to: number, over, author }).await?;
     let after = api.written();
-    warnings
-        .extend(state.nodes().values().filter_map(|old| nodes::warnings::withdrawn_routes(old, after.node(old.id)?)));
+    warnings.extend(state.nodes().values().filter_map(|old| health::nodes::withdrawn_routes(old, after.node(old.id)?)));
     v1::in_force(&api, version.text.to_string(), warnings)
 }

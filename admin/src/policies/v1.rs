@@ -6,15 +6,15 @@ use api::{
     types::{Policy, PolicyHistory, PolicyVersion, WithWarnings},
 };
 use axum::{Extension, Json as Reply};
+use limits::offload::SHORT;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::State;
 
 use crate::{
-    Api,
-    auth::Caller,
-    nodes::warnings::outlived_approvals,
-    policies::{offload::SHORT, warnings::policy_warnings},
+    caller::Caller,
+    context::Api,
+    policy_warnings::policy_warnings,
     request::{Json, PolicyJson, Query, Shared, StrictPolicyJson},
     status::ApiError,
 };
@@ -116,7 +116,8 @@ pub(crate) fn judge_with_size(text: &str, state: &State) -> Result<(ParsedPolicy
     let parsed = ::policy::Policy::parse(text).map_err(|error| rejected(&error))?;
     let tailnet = state.inventory_for(&parsed.policy);
     let size = parsed.policy.check_size(tailnet.clone()).map_err(|error| rejected(&error))?;
-    parsed.policy.check(&tailnet).map_err(|error| rejected(&error))?;
+    let names = |id| state.node(state_machine::NodeId(id)).map(|node| node.given_name.clone());
+    parsed.policy.check_edit(state.policy_before_edit(), &tailnet, Some(&names)).map_err(|error| rejected(&error))?;
     let edition = state.policy_edition();
     if edition < PolicyEdition::default() {
         let taken = ::policy::Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(&tailnet));
@@ -144,7 +145,7 @@ pub(crate) fn in_force(
 ) -> Result<Reply<WithWarnings<Policy>>, ApiError> {
     let state = api.written();
     let version = state.policy().ok_or_else(ApiError::no_policy)?;
-    warnings.extend(outlived_approvals(&state));
+    warnings.extend(health::nodes::outlived_approvals(&state));
     let reply = Policy { policy, updated_at: Some(version.set_at) };
     Ok(Reply(WithWarnings { reply, warnings }))
 }

@@ -7,6 +7,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
+use limits::offload::SHORT;
 use policy::hujson;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -16,15 +17,14 @@ use state_machine::{Command, ObjectKind, Refusal, State};
 
 use super::{
     document::PolicyDocument,
-    offload::SHORT,
     v1::{judge, refuse_in_file_mode},
-    warnings::policy_warnings,
 };
 use crate::{
-    Api,
-    auth::Caller,
-    openapi::{Input, Output, Signature},
+    caller::Caller,
+    context::Api,
+    policy_warnings::policy_warnings,
     request::{Query, Shared, Text, refuse_query},
+    signature::{Input, Output, Signature},
     status::ApiError,
 };
 

@@ -1,6 +1,10 @@
 //! The query of a URL, read into a struct.
 
-use std::{collections::BTreeMap, ops::Deref, str::FromStr};
+use std::{
+    collections::BTreeMap,
+    ops::{Deref, RangeInclusive},
+    str::FromStr,
+};
 
 use api::Empty;
 use axum::{
@@ -16,8 +20,9 @@ use serde::{
     },
     forward_to_deserialize_any,
 };
+use state_machine::Timestamp;
 
-use crate::{auth::Caller, status::ApiError};
+use crate::{caller::Caller, status::ApiError};
 
 /// The parameters of a request. Empty ones are as good as absent, and a name that occurs twice keeps its first value.
 #[derive(Default)]
@@ -62,6 +67,17 @@ impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for Query<T> {
         let consistency = consistency.map(Consistency::deserialize).transpose().map_err(invalid)?;
         Ok(Query { consistency, parameters: from_pairs(&values)? })
     }
+}
+
+/// The parameters `since` and `until`.
+pub fn time_range(since: Option<&str>, until: Option<&str>) -> Result<RangeInclusive<Timestamp>, ApiError> {
+    let time = |name, text: Option<&str>, default| {
+        let Some(text) = text else { return Ok(Timestamp(default)) };
+        Timestamp::parse(text)
+            .ok_or_else(|| invalid(Parameter { name, text }.expected("a time such as 2027-01-05T02:00:00Z")))
+    };
+    let range = time("since", since, 0)?..=time("until", until, u64::MAX)?;
+    if range.is_empty() { Err(ApiError::invalid("since is later than until; exchange them")) } else { Ok(range) }
 }
 
 /// The names and values of a query or a form.

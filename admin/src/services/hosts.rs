@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::services::ServiceHostDetails;
 use imbl::{OrdMap, ordmap::DiffItem};
-use state_machine::{HostStatus, Node, NodeId, Service, ServiceHost, State};
+use reachability::{advice, compiled_in_force};
+use state_machine::{NodeId, Service, ServiceHost, State};
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     sync::Semaphore,
 };
 
-use crate::{nodes::region_name, policies::questions::compiled_in_force};
+use crate::named::region_name;
 
 /// For each service and host, the number of online nodes whose route leads there.
 #[derive(Default)]
@@ -72,45 +73,6 @@ pub(super) fn details(state: &State, service: &Service, viewers: &ViewerCounts) 
         })
     };
     state.service_hosts(&service.name).into_iter().filter_map(details).collect()
-}
-
-/// Continues a sentence that begins with the name of the node.
-pub(crate) fn advice(service: &Service, node: &Node, host: &ServiceHost) -> String {
-    let (name, id) = (&service.name, node.id);
-    match host.status {
-        HostStatus::Serving => String::new(),
-        HostStatus::Standby => {
-            format!("is a standby; it gets clients when another host stops, or after: hsraft services rebalance {name}")
-        }
-        HostStatus::NotApproved => format!(
-            "is not approved; add one of its tags to autoApprovers.services in the policy, or run: hsraft services \
-             approve {name} {}",
-            node.given_name
-        ),
-        HostStatus::NotTagged => format!(
-            "has no tag, and only tagged nodes can host a service; run: hsraft nodes tag --identifier {id} --tags TAG"
-        ),
-        HostStatus::NotOffered => {
-            format!("does not offer the service; on the node, run: tailscale serve --service={name} TARGET")
-        }
-        HostStatus::Drained => format!("is drained; to resume, run on the node: tailscale serve advertise {name}"),
-        HostStatus::Misconfigured if host.ports.is_empty() => {
-            format!("offers no port; on the node, run: tailscale serve --service={name} TARGET")
-        }
-        HostStatus::Misconfigured => format!(
-            "offers {}, but the service requires {}; add the missing ports on the node with tailscale serve, or run: \
-             hsraft services update {name} --port PORT",
-            host.ports.join(", "),
-            service.ports.join(", ")
-        ),
-        HostStatus::Offline => "is offline; check tailscaled on the node".to_owned(),
-        HostStatus::Unresponsive => "does not answer probes; check the node and its network".to_owned(),
-        HostStatus::Expired => "has an expired key; on the node, run: tailscale up --force-reauth".to_owned(),
-        HostStatus::LockedOut => "is locked out by tailnet lock; see: hsraft lock status".to_owned(),
-        HostStatus::Excluded => {
-            format!("is awaiting approval as a node; run: hsraft nodes approve --identifier {id}")
-        }
-    }
 }
 
 /// The services that a changed node offers or offered, if that changes the offer or the status of a host.

@@ -15,8 +15,8 @@ use super::{
     unavailable,
 };
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Path, Query, Shared},
     status::ApiError,
 };

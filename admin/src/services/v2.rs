@@ -12,11 +12,11 @@ use state_machine::{Command, HostApproval, Node, Service, ServiceSpec, State};
 
 use super::{addresses, find};
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     etag::{self, Etag},
     nodes,
-    policies::warnings::new_policy_warnings,
+    policy_warnings::new_policy_warnings,
     request::{Path, Query, RequiredJson, Shared},
     status::ApiError,
 };

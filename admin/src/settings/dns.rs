@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use state_machine::{Command, Settings, State};
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Query, RequiredJson, Shared},
     status::ApiError,
 };

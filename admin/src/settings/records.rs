@@ -9,8 +9,8 @@ use state_machine::{Command, DnsRecord, Settings};
 
 use super::dns::domain;
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Query, Shared, StrictJson},
     status::ApiError,
 };

@@ -10,8 +10,8 @@ use state_machine::Settings;
 
 use super::dns::change as change_settings;
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Query, Shared},
     status::ApiError,
 };

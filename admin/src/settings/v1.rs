@@ -1,10 +1,9 @@
 //! `/api/v1/cluster/settings`: the settings in effect, their history, and this member's files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use api::settings::*;
 use axum::{Extension, Json as Reply};
-use futures::future::BoxFuture;
 use serde_json::Value;
 use state_machine::{Command, Feature, Refusal, Settings, State, Timestamp};
 
@@ -13,20 +12,11 @@ use super::{
     values::{self, SETTINGS},
 };
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Query, Shared, StrictJson},
     status::ApiError,
 };
-
-/// The configuration files of this member, and their reader.
-pub trait ConfigFiles: Send + Sync {
-    /// The settings with these values, and warnings.
-    fn parse(&self, current: &Settings, values: &BTreeMap<String, String>) -> Result<(Settings, Vec<String>), String>;
-    /// The entries for which the files, as last read, have another value.
-    fn differences(&self, state: &State) -> BTreeSet<String>;
-    fn reload(&self, request: ReloadRequest) -> BoxFuture<'_, Result<SettingsReport, String>>;
-}
 
 pub async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<SettingList>, ApiError> {
     let state = api.read(&query).await?;

@@ -13,10 +13,9 @@ use state_machine::{Command, Node, State, User, UserId, access, provider_id};
 
 use super::find;
 use crate::{
-    Api,
-    auth::Caller,
-    nodes::warnings::first_few,
-    policies::warnings::new_policy_warnings,
+    caller::Caller,
+    context::Api,
+    policy_warnings::new_policy_warnings,
     request::{Json, Path, Shared, StrictJson},
     status::ApiError,
 };
@@ -215,4 +214,12 @@ fn moved_nodes(before: &State, after: &State) -> Vec<String> {
     let reset = reset
         .map(|(node, _)| format!("{} loses its approved routes and posture attributes with its user", node.given_name));
     [first_few(twins), first_few(reset)].concat()
+}
+
+fn first_few(mut warnings: impl Iterator<Item = String>) -> Vec<String> {
+    let mut shown: Vec<String> = warnings.by_ref().take(state_machine::findings::FINDINGS_PER_CODE_MAX).collect();
+    if let (Some(last), more @ 1..) = (shown.last_mut(), warnings.count()) {
+        *last += &format!(" (and {more} more like this)");
+    }
+    shown
 }

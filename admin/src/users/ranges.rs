@@ -10,8 +10,8 @@ use serde::Deserialize;
 use state_machine::Command;
 
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
     users,
@@ -41,9 +41,10 @@ pub(crate) async fn set(
     let read = |text: &String| {
         let alone = || text.trim().parse::<IpAddr>().ok().map(IpNet::from);
         let range = text.trim().parse::<IpNet>().ok().or_else(alone);
-        crate::prefixes::exact(range.ok_or_else(|| {
+        api::prefixes::exact(range.ok_or_else(|| {
             ApiError::invalid(format!("{text:?} is not an address range; use CIDR notation, such as 100.64.8.0/24"))
         })?)
+        .map_err(ApiError::invalid)
     };
     let ranges = request.ranges.iter().map(read).collect::<Result<BTreeSet<IpNet>, ApiError>>()?;
     let user = users::find(&*api.current().await?, &id)?.id;

@@ -9,10 +9,10 @@ use serde::Deserialize;
 use state_machine::{Command, Delegation, Node, PreAuthKeyId, Role};
 
 use crate::{
-    Api,
-    auth::Caller,
-    keys::remaining::{PRE_AUTH_KEY, nodes_with_access, program_keys, still_valid},
-    policies::warnings::new_policy_warnings,
+    caller::Caller,
+    context::Api,
+    policy_warnings::new_policy_warnings,
+    remaining_keys::{PRE_AUTH_KEY, nodes_with_access, program_keys, still_valid},
     request::{Json, Path, Shared, StrictJson},
     status::ApiError,
     users,

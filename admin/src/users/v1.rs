@@ -12,10 +12,10 @@ use serde::Deserialize;
 use state_machine::{Command, Outcome, Role, State, UserId, codes};
 
 use crate::{
-    Api,
-    auth::Caller,
-    keys::remaining,
-    policies::warnings::new_policy_warnings,
+    caller::Caller,
+    context::Api,
+    policy_warnings::new_policy_warnings,
+    remaining_keys,
     request::{Json, Path, Query, Shared},
     status::ApiError,
 };
@@ -25,11 +25,9 @@ const TAGGED_DEVICES: u64 = 2_147_455_555;
 
 /// A user as the wire shows it.
 pub(crate) fn view(user: &state_machine::User) -> User {
-    // Users from a login provider may come without a name; consoles need something to show.
-    let name = [&user.name, &user.email, &user.provider_id].into_iter().find(|text| !text.is_empty()).cloned();
     User {
         id: user.id.0,
-        name: name.unwrap_or_else(|| user.id.to_string()),
+        name: user.shown_name(),
         created_at: Some(user.created_at),
         display_name: user.display_name.clone(),
         email: user.email.clone(),
@@ -50,7 +48,7 @@ pub(crate) fn view(user: &state_machine::User) -> User {
 }
 
 fn view_with_check(api: &Api, state: &State, user: &state_machine::User) -> User {
-    User { provider_check: super::checks::view(state, user, api.now()), ..view(user) }
+    User { provider_check: health::users::provider_check(state, user, api.now()), ..view(user) }
 }
 
 /// The owner of tagged nodes.
@@ -61,15 +59,7 @@ pub(crate) fn tagged_devices() -> User {
 /// Finds a user by id, name or email; a number is always an id. A text that matches several users is an error, because
 /// the caller would change the wrong one.
 pub(crate) fn find<'a>(state: &'a State, text: &str) -> Result<&'a state_machine::User, ApiError> {
-    if let Some(user) = text.parse().ok().and_then(|id| state.user(UserId(id))) {
-        return Ok(user);
-    }
-    let is_called = |user: &&Arc<state_machine::User>| !text.is_empty() && (user.name == text || user.email == text);
-    let mut found: Vec<&Arc<state_machine::User>> = state.users().values().filter(is_called).collect();
-    // As the policy compares names; the exact spelling still tells apart users from before that was checked.
-    if found.is_empty() {
-        found.extend(state.users_called(text));
-    }
+    let found = state.find_users(text);
     match found[..] {
         [user] => Ok(user),
         [] => Err(ApiError::not_found(format!("user not found: {text:?}; see: hsraft users list"))),
@@ -183,7 +173,8 @@ pub(crate) async fn delete(
     api.propose(&caller, Command::DeleteUser { user }).await?;
     let after = api.written();
     let mut warnings = new_policy_warnings(&before, &after);
-    warnings.extend(remaining::all_from(&after.with_origins(), "this user", |origin| origin.users.contains(&user)));
+    warnings
+        .extend(remaining_keys::all_from(&after.with_origins(), "this user", |origin| origin.users.contains(&user)));
     if before.user(user).is_some_and(|user| !user.provider_id.is_empty()) {
         warnings
             .push("this person can sign in again as a new user; to block a person, use hsraft users suspend".into());

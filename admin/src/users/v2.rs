@@ -8,8 +8,8 @@ use state_machine::{Role, State};
 
 use super::roles::{self as access, SetRoleRequest, SuspendRequest};
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
     users,

@@ -266,7 +266,7 @@ impl Simulation<'_> {
     fn expect_cause(&mut self, victim: u64, cause: &str) -> Result<(), String> {
         let within = (self.undisturbed_from + NAMED_WITHIN).saturating_sub(self.net.elapsed());
         let is_named =
-            |verdict: &node::Verdict| matches!(&verdict.findings[..], [finding] if finding.text.contains(cause));
+            |verdict: &node::Verdict| matches!(&verdict.findings[..], [finding] if finding.to_string().contains(cause));
         self.while_writes_go_on(victim, within, "the cause is named", |this| {
             this.verdicts().iter().all(|(member, verdict)| *member == victim || is_named(verdict))
         })

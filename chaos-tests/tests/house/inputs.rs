@@ -33,7 +33,7 @@ fn only_the_metered_reader_reads_request_bodies() {
         "extract::Json",
     ];
     let expected = [
-        "admin/src/limits/body.rs",
+        "admin/limits/src/body.rs",
         // Passes the frames of Noise connections to that reader.
         "node/server/src/control/body.rs",
         // Responses to this member's own requests.
@@ -42,7 +42,10 @@ fn only_the_metered_reader_reads_request_bodies() {
         // A separate command for trials.
         "node/server/src/login/mockoidc.rs",
     ];
-    assert_eq!(files_with(&["admin/src", "node/server/src"], &readers), expected.map(String::from).into());
+    assert_eq!(
+        files_with(&["admin/src", "admin/limits/src", "node/server/src"], &readers),
+        expected.map(String::from).into()
+    );
 }
 
 #[test]

@@ -33,7 +33,12 @@ fn assert_order(folder: &str, whole: Option<&str>) {
     let order: Vec<&str> = map.lines().filter_map(|line| line.strip_prefix("//! | [`")?.split('`').next()).collect();
     for file in sources(&root(), &[folder]) {
         let name = file.strip_prefix(&base).unwrap().to_str().unwrap();
-        if name == "lib.rs" || name.contains("tests") || name.ends_with("samples.rs") {
+        if name == "lib.rs"
+            || name.contains("tests")
+            || ["samples.rs", "sample.rs", "fake_cluster.rs", "access/table.rs", "properties.rs"]
+                .iter()
+                .any(|it| name.ends_with(it))
+        {
             continue;
         }
         let subject = name.split(['/', '.']).next().unwrap();
@@ -51,6 +56,16 @@ fn assert_order(folder: &str, whole: Option<&str>) {
 fn imports_run_one_way() {
     assert_order("raft/src", Some("member"));
     assert_order("node/server/src", None);
+    assert_order("admin/src", None);
+}
+
+#[test]
+fn the_control_protocol_does_not_import_the_admin_api() {
+    let files =
+        sources(&root(), &["node/server/src/control"]).into_iter().chain([root().join("node/server/src/control.rs")]);
+    for file in files {
+        assert!(!read(file.to_str().unwrap()).contains("admin::"), "{}", file.display());
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use admin::limits::{
+use limits::{
     body::BodyLimit,
     throttle::{Activity, REFUSAL_DELAY},
 };

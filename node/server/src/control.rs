@@ -19,7 +19,7 @@
 //! | [`live_questions`] | the same for the pings and questions of `hsraft diagnose` |
 //! | [`host_loss`] | notices at once that a service host was stopped |
 //! | [`proposals`] | the way into the log for what clients ask for, with its throttle |
-//! | [`client_notices`] | tells `hsraft status` who is throttled or cannot use its map |
+//! | [`client_notices`] | tells `hsraft status` who is refused, is throttled or cannot use its map |
 //! | [`relay_hosts`] | `/machine/relay/…`: admits relay hosts, and sends them the keys of the nodes |
 //! | [`lock`] | `/machine/tka/…`: tailnet lock |
 //! | [`login_url`] | which of the server's URLs a node uses |
@@ -73,13 +73,17 @@ use std::{
     time::Duration,
 };
 
-use admin::limits::{Limits, Source, body::BodyLimit};
+use body::{ControlResponse, error_response};
 use bytes::Bytes;
+use connection::ClientLink;
+use first_maps::FirstMaps;
 use futures::future::BoxFuture;
 use h2::RecvStream;
 use http::{Method, Request, StatusCode};
+use limits::{Limits, Source, body::BodyLimit};
 use netmap::{Atlas, FrameTime};
 use raft::Cluster;
+use reports::Reports;
 use state_machine::{State, Timestamp, codes};
 use tailcfg::{ChallengeKey, MachineKey};
 use tokio::sync::watch;
@@ -93,10 +97,7 @@ use crate::{
     observe::Metrics,
     options::ServerLimits,
 };
-use body::{ControlResponse, error_response};
-use connection::ClientLink;
-use first_maps::FirstMaps;
-use reports::Reports;
+
 pub(crate) use session::serves_others;
 
 /// `headscale` 0.29 draws the line at the same place: Tailscale 1.80.
@@ -127,6 +128,7 @@ pub struct Control {
     open_questions: live_questions::OpenQuestions,
     pub(crate) proxies: Arc<TrustedProxies>,
     refused_keys: refused_keys::RefusedPreAuthKeys,
+    refused_clients: client_notices::RefusedClients,
     /// Cancelled when the member shuts down.
     pub drain: CancellationToken,
     /// Cancelled, and replaced, when the current connections move to other members.
@@ -242,6 +244,7 @@ impl Control {
             net: parts.net,
             proxies: Arc::new(TrustedProxies::new(parts.trusted_proxies)),
             refused_keys: refused_keys::RefusedPreAuthKeys::default(),
+            refused_clients: client_notices::RefusedClients::default(),
             name: parts.name,
             noise_private: parts.noise_private,
             challenge,

@@ -18,6 +18,7 @@
 //! | [`relay`] | the embedded DERP relay, and external DERP regions |
 //! | [`relay_host`] | a host that runs only a relay |
 //! | [`webhooks`] | events for external receivers |
+//! | [`monitor`] | runs the policy's tests, records findings, and announces the loss of writes |
 //! | [`listen`] | the client port and its paths; the metrics port with `/readyz` |
 //! | [`server`] | [`Server`]: start, serve, drain |
 //! | [`reload`] | what SIGHUP takes over |
@@ -33,6 +34,7 @@ pub mod control;
 mod host;
 mod listen;
 mod login;
+mod monitor;
 mod net;
 pub mod observe;
 pub mod options;
@@ -44,9 +46,9 @@ mod server;
 mod settings;
 mod webhooks;
 
-pub use admin::{Verdict, verdict};
 pub use certificates::acme::error_chain as with_causes;
 pub use control::{atlas, rounds};
+pub use health::Verdict;
 pub use host::{machine, preflight, public_address};
 pub use listen::quarantine_notice;
 pub use login::mockoidc;
@@ -54,6 +56,11 @@ pub use net::proxy;
 pub use options::Options;
 pub use process::{failpoints, journal, service_manager};
 pub use server::{Server, StartError, raft_options};
+
+/// The verdict at this member now.
+pub fn verdict(cluster: &raft::Cluster) -> Verdict {
+    health::verdict(&cluster.latest(), &health::RaftView::of(cluster))
+}
 
 /// When the certificate in these files ends.
 pub fn certificate_ends(

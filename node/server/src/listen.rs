@@ -13,11 +13,11 @@ use std::{
     sync::Arc,
 };
 
-use admin::limits::{Source, body::BodyLimit};
 use axum::{body::Body as AnyBody, extract::ConnectInfo};
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::rt::TokioIo;
+use limits::{Source, body::BodyLimit};
 use rustls::ServerConfig;
 use state_machine::codes;
 use tailcfg::{DerpAdmitClientRequest, DerpAdmitClientResponse, from_client_json};

@@ -25,7 +25,7 @@ use api::settings::{ReloadRequest, SettingChange, SettingsReport};
 use futures::future::BoxFuture;
 use raft::{Cluster, ProposeError, data_dir::CONFIG_BASELINE_FILE};
 use serde_json::json;
-use state_machine::{Command, Refusal, Settings, State, counted};
+use state_machine::{Command, Refusal, Settings, State, findings};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use world::Disk;
 
@@ -40,9 +40,6 @@ use crate::{
     options::{Options, PendingReload},
 };
 
-/// A report travels with every health message.
-const LINES_REPORTED: usize = 8;
-const LINE_CHARS_MAX: usize = 600;
 /// How often one turn plans again because the settings changed at the same moment.
 const ATTEMPTS: usize = 16;
 
@@ -192,17 +189,19 @@ impl SettingsSync {
         self.metrics.policy_file_differs.set(differences.contains(POLICY).into());
         self.metrics.unapplied_edits.set(report.not_applied.len() as i64);
         let unedited = &differences - &edits.names(&state);
-        report
-            .warnings
-            .extend(BTreeSet::from_iter(unedited.iter().map(|name| key_of(name))).into_iter().map(unedited_line));
-        let shown = report.not_applied.iter().take(LINES_REPORTED).map(|line| format!("not applied: {line}"));
-        let more = report.not_applied.len().saturating_sub(LINES_REPORTED);
-        let more = (more > 0)
-            .then(|| format!("{} not applied; see: hsraft settings reload --dry-run", counted(more, "more edit")));
+        report.warnings.extend(
+            BTreeSet::from_iter(unedited.iter().map(|name| key_of(name)))
+                .into_iter()
+                .map(|key| findings::file_differs(key).to_string()),
+        );
+        let invalid = edits.files.errors.iter().map(findings::file_invalid);
+        let unapplied = listed.iter().map(|(name, why)| findings::edit_not_applied(edits.files.locate(name), why));
+        let shown = invalid.chain(unapplied).take(findings::FINDINGS_PER_CODE_MAX);
+        let more = report.not_applied.len().saturating_sub(findings::FINDINGS_PER_CODE_MAX);
+        let more = (more > 0).then(|| findings::more_edits_not_applied(more));
         // An operator who reads that file would draw wrong conclusions about who has access.
-        let all = shown.chain(more).chain(unedited.contains(POLICY).then(|| unedited_line(POLICY)));
-        let short = |line: String| api::terminal::clean_line(&line).chars().take(LINE_CHARS_MAX).collect();
-        self.cluster.report_unapplied_edits(all.map(short).collect());
+        let all = shown.chain(more).chain(unedited.contains(POLICY).then(|| findings::file_differs(POLICY)));
+        self.cluster.report_findings(findings::edit_not_applied::CODE, all);
         self.edits.send_replace(edits);
         report
     }
@@ -273,13 +272,6 @@ impl admin::settings::ConfigFiles for SettingsSync {
 fn lines(files: &Files, listed: &BTreeMap<String, String>) -> Vec<String> {
     let errors = files.errors.iter().map(|error| format!("{error}; correct that, then run: hsraft settings reload"));
     errors.chain(listed.iter().map(|(name, why)| format!("{}: {why}", files.locate(name)))).collect()
-}
-
-fn unedited_line(key: &str) -> String {
-    format!(
-        "{key} differs from the cluster's value, which stays in effect; update the file, or run on this member: hsraft \
-         settings reload --overwrite {key}"
-    )
 }
 
 fn describe(state: &State, command: &Command, report: &mut SettingsReport) {

@@ -18,9 +18,11 @@ mod format;
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
+use batch::{Position, WebhookBatch};
+use event::WebhookEvent;
 use http::StatusCode;
 use raft::Cluster;
-use state_machine::{Command, Webhook};
+use state_machine::{Command, Incident, Timestamp, Webhook, findings};
 use tokio::{
     task::{self, JoinSet},
     time::{Instant, sleep, sleep_until},
@@ -33,8 +35,6 @@ use crate::{
     options::{Options, authorities},
     process::task::{RETRY, now},
 };
-use batch::{Position, WebhookBatch};
-use event::WebhookEvent;
 
 /// Between two requests to a chat service. DingTalk, the strictest, takes 20 messages a minute from a robot, and then
 /// none for ten minutes.
@@ -113,7 +113,7 @@ pub async fn run(sender: WebhookSender, metrics: Metrics, by: String) {
         }
         metrics.webhooks_failing.set(progress.values().filter(|known| known.failures > 0).count() as i64);
         let failure = progress.iter().find_map(|(id, known)| Some(format!("{id}: {}", known.error.as_ref()?)));
-        cluster.report_service("a webhook", failure.as_deref());
+        cluster.report_findings(findings::webhook_failing::CODE, failure.as_deref().map(findings::webhook_failing));
         let wake = next.unwrap_or_else(Instant::now);
         tokio::select! { biased;
             ended = under_way.join_next_with_id(), if !under_way.is_empty() => {
@@ -191,7 +191,18 @@ async fn save_progress(cluster: &Cluster, by: &str, id: &str, through: Position)
 /// Sends an event `test`, whatever the webhook wants otherwise, from this member and now: the receiver's status, or why
 /// there was none.
 pub async fn test(sender: &WebhookSender, webhook: &Webhook, by: &str) -> Result<StatusCode, String> {
-    let events = vec![WebhookEvent::test(now(&*sender.world.clock), by)];
+    let events = vec![WebhookEvent::test(now(&*sender.world.clock), by, webhook.language)];
+    post(sender, webhook, &WebhookBatch { events, ..WebhookBatch::default() }).await
+}
+
+/// Sends the beginning of an incident that cannot enter the log.
+pub async fn announce(
+    sender: &WebhookSender,
+    webhook: &Webhook,
+    incident: &Incident,
+    at: Timestamp,
+) -> Result<StatusCode, String> {
+    let events = vec![WebhookEvent::of_incident(incident, at, webhook.language)];
     post(sender, webhook, &WebhookBatch { events, ..WebhookBatch::default() }).await
 }
 
@@ -207,7 +218,14 @@ async fn post(sender: &WebhookSender, webhook: &Webhook, batch: &WebhookBatch) -
     let mut reply = exchange(&tailnet, batch).await?;
     if format::is_refused_for_content(webhook.format, &reply) {
         tracing::warn!(webhook = webhook.id, "the chat service refused the content of a message; sending only counts");
-        reply = exchange("(a content filter refused the details; see the audit log)", &batch.without_names()).await?;
+        reply = exchange(
+            webhook.language.pick(
+                "(a content filter refused the details; see the audit log)",
+                "（详情被内容过滤器拒绝，请查看审计日志）",
+            ),
+            &batch.without_names(),
+        )
+        .await?;
     }
     format::check_reply(webhook, &reply).map(|()| reply.status())
 }

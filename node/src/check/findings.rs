@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, io, net::IpAddr, path::Path, time::Duration};
 
 use api::{
-    cluster::{ClusterStatus, ClusterVerdict, MemberInfo, bit_rate},
+    cluster::{BACKUP_OLD, CLOCK_SKEW_WARNING_MS, ClusterStatus, ClusterVerdict, Finding, MemberInfo, bit_rate},
     problem::Problem,
 };
 use raft::{
@@ -11,7 +11,7 @@ use raft::{
     timing_profile::{FAST_SYNC, LatencyStats, ROUND_TRIP_MAX, SYNC_MAX},
 };
 use serde::Serialize;
-use state_machine::{Timestamp, counted};
+use state_machine::{MessageLanguage, Timestamp, counted, findings::Topic};
 
 /// The result of one check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -34,6 +34,11 @@ pub struct CheckResult {
     pub what: String,
     pub why: String,
     pub next: String,
+    /// Of the finding that it shows.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub code: String,
+    #[serde(skip)]
+    chinese: Option<String>,
 }
 
 pub fn line(
@@ -43,18 +48,43 @@ pub fn line(
     why: &str,
     next: impl Into<String>,
 ) -> CheckResult {
-    CheckResult { check, verdict, what: what.into(), why: why.to_owned(), next: next.into() }
+    CheckResult {
+        check,
+        verdict,
+        what: what.into(),
+        why: why.to_owned(),
+        next: next.into(),
+        code: String::new(),
+        chinese: None,
+    }
+}
+
+pub fn of_finding(check: &'static str, finding: &Finding) -> CheckResult {
+    let why = format!("this is the finding {}, of severity {}", finding.code, finding.severity.name());
+    let chinese = Some(finding.text_in(MessageLanguage::Chinese).to_owned());
+    CheckResult { code: finding.code.clone(), chinese, ..line(check, CheckVerdict::Warn, &finding.text, &why, "") }
+}
+
+/// The cluster's findings of one topic.
+pub fn about(
+    check: &'static str,
+    topic: Topic,
+    status: &Result<ClusterStatus, Problem>,
+) -> impl Iterator<Item = CheckResult> {
+    let all = status.iter().flat_map(|status| &status.summary.findings);
+    all.filter(move |finding| finding.is_about(topic)).map(move |finding| of_finding(check, finding))
 }
 
 /// For people. On a terminal, problems come first, and what has passed needs no explanation.
-pub fn page(lines: &[CheckResult], is_terminal: bool) -> String {
+pub fn page(lines: &[CheckResult], is_terminal: bool, language: MessageLanguage) -> String {
     let (mut page, mut lines) = (String::new(), Vec::from_iter(lines));
     if is_terminal {
         lines.sort_by_key(|line| {
             [CheckVerdict::Fail, CheckVerdict::Warn, CheckVerdict::Skipped].map(|it| line.verdict != it)
         });
     }
-    for CheckResult { check, verdict, what, why, next } in lines {
+    for CheckResult { check, verdict, what, why, next, chinese, .. } in lines {
+        let what = chinese.as_ref().filter(|_| !language.is_english()).unwrap_or(what);
         let word = match verdict {
             CheckVerdict::Ok => "ok",
             CheckVerdict::Warn => "WARN",
@@ -270,15 +300,6 @@ pub fn dns(
 /// Renewed at two thirds of their life, so this few days mean that renewal failed.
 const DAYS_WARN: u64 = 7;
 
-/// A warning for a `server_url` whose clients cannot be moved to another member.
-pub fn plain_server_url(server_url: &str) -> Option<CheckResult> {
-    (server_url.starts_with("http:") && !node::control::redial::url_allows_redial(server_url)).then(|| {
-        let why = "a client that connects twice within two minutes uses only HTTPS afterward, so it may not fail over";
-        let next = "use https in server_url, with a certificate on the members or on a proxy in front of them";
-        line("certs", CheckVerdict::Warn, "server_url uses plain HTTP with a host name or a public address", why, next)
-    })
-}
-
 pub fn certs(
     client: Option<&Result<Timestamp, String>>,
     has_cluster_certificate: bool,
@@ -342,9 +363,6 @@ pub fn certs(
     lines
 }
 
-const CLOCK_WARN_MS: u64 = 250;
-const CLOCK_FAIL_MS: u64 = 2_000;
-
 pub fn clock(status: &Result<ClusterStatus, Problem>) -> Vec<CheckResult> {
     let why = "expiry times and certificates depend on the clock, and members use the majority's time";
     let status = match status {
@@ -356,8 +374,8 @@ pub fn clock(status: &Result<ClusterStatus, Problem>) -> Vec<CheckResult> {
         let Some(ahead) = member.clock_ahead_ms else { continue };
         let what = format!("the clock of {} differs from the leader's by {ahead:+} ms", member.name);
         let verdict = match ahead.unsigned_abs() {
-            0..CLOCK_WARN_MS => CheckVerdict::Ok,
-            CLOCK_WARN_MS..CLOCK_FAIL_MS => CheckVerdict::Warn,
+            0..CLOCK_SKEW_WARNING_MS => CheckVerdict::Ok,
+            CLOCK_SKEW_WARNING_MS..raft::CLOCK_SKEW_LIMIT_MS => CheckVerdict::Warn,
             _ => CheckVerdict::Fail,
         };
         let next = if verdict == CheckVerdict::Ok { String::new() } else { format!("start NTP on {}", member.name) };
@@ -374,9 +392,6 @@ pub fn clock(status: &Result<ClusterStatus, Problem>) -> Vec<CheckResult> {
     }
     lines
 }
-
-/// Older than this, what was written since would be lost with all members.
-const BACKUP_OLD: Duration = Duration::from_secs(60);
 
 pub fn backup(keeps: bool, status: &Result<ClusterStatus, Problem>, now: Timestamp) -> Vec<CheckResult> {
     let why = "if every member is lost, the cluster can be restored only from a backup";
@@ -418,13 +433,8 @@ pub fn backup(keeps: bool, status: &Result<ClusterStatus, Problem>, now: Timesta
             lines.push(line("backup", CheckVerdict::Warn, what, why, "see the log of the members that write backups"))
         }
     }
-    let about =
-        status.summary.warnings.iter().filter(|warning| warning.contains("backup") || warning.contains("recovery key"));
-    lines.extend(
-        about.map(|warning| {
-            line("backup", CheckVerdict::Warn, warning.as_str(), why, "follow the advice in the warning")
-        }),
-    );
+    let about = status.summary.findings.iter().filter(|finding| finding.is_about(Topic::Backups));
+    lines.extend(about.map(|finding| of_finding("backup", finding)));
     lines
 }
 
@@ -443,8 +453,8 @@ mod tests {
             .map(|verdict| line("net", verdict, "a", "b", ""));
         let first_words =
             |text: String| Vec::from_iter(text.lines().filter_map(|it| it.split_whitespace().next())).join(" ");
-        assert_eq!(first_words(page(&lines, true)), "FAIL why: WARN why: ok");
-        assert_eq!(first_words(page(&lines, false)), "ok why: WARN why: FAIL why:");
+        assert_eq!(first_words(page(&lines, true, MessageLanguage::English)), "FAIL why: WARN why: ok");
+        assert_eq!(first_words(page(&lines, false, MessageLanguage::English)), "ok why: WARN why: FAIL why:");
     }
     use api::cluster::{ClusterSummary, MemberInfo};
 
@@ -512,7 +522,18 @@ mod tests {
         assert!(fresh[0].what.starts_with("no backup has been written"), "{fresh:?}");
         let nobody = Err(Problem::of(&state_machine::codes::CALL_UNREACHABLE, "no socket"));
         assert_eq!(verdicts(&clock(&nobody)), [CheckVerdict::Skipped]);
-        assert!(page(&clock(&nobody), false).contains("next: start the member"));
+        assert!(page(&clock(&nobody), false, MessageLanguage::English).contains("next: start the member"));
+    }
+
+    #[test]
+    fn findings_are_selected_by_their_code_and_not_by_their_words() {
+        use state_machine::findings::{dns_alias_unresolved, no_recovery_key};
+        let findings =
+            [dns_alias_unresolved("backup.example.org", "x"), no_recovery_key()].iter().map(Into::into).collect();
+        let summary = ClusterSummary { backup_at: Some(Timestamp(9)), findings, ..ClusterSummary::default() };
+        let lines = backup(true, &Ok(ClusterStatus { summary, ..ClusterStatus::default() }), Timestamp(9));
+        assert_eq!(Vec::from_iter(lines.iter().map(|line| &line.code)), ["", "no_recovery_key"]);
+        assert!(page(&lines, false, MessageLanguage::Chinese).contains("没有恢复密钥"));
     }
 
     #[test]

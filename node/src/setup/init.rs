@@ -271,8 +271,8 @@ fn print_url_hints(options: &node::Options) {
     if let Some(ip) = host {
         print_notice(&format!("Even with more members, logins and restarted clients depend on {ip}; {page}"));
     }
-    if options.self_signed && options.extra_ports().is_empty() && !node::control::redial::url_allows_redial(url) {
-        print_notice(&format!("warning: clients reconnect through port 443, which this member does not serve; {page}"));
+    if let Some(finding) = node::control::redial::finding(options) {
+        print_notice(&format!("warning: {}", finding.text(cli::Language::from_environment().into())));
     }
     if options.self_signed && options.relay.as_ref().is_some_and(|relay| relay.stun_listen.is_none()) {
         print_notice("warning: without STUN, more traffic is relayed; set derp.server.stun_listen_addr to a free port");

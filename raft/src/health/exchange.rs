@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
-use state_machine::{MemberId, mutants};
+use state_machine::{Feature, Finding, MemberId, findings, mutants};
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep_until, timeout},
@@ -105,6 +105,11 @@ fn own_report(core: &MemberCore, status: &RaftStatus) -> HealthReport {
         (inner.client_port_closed.clone(), inner.relay_key.clone(), inner.detours.clone(), inner.port_probes.clone())
     };
     let (time, failures) = (core.clock.read(), core.dialer.links.map(|link| link.failure.clone()));
+    let announced_outage = core.health.inner().announced_outage.clone();
+    let mut findings = core.health.findings();
+    findings.extend(core.own_findings(time.now_ms));
+    let may_have_old_members =
+        core.latest.borrow().active_members().any(|it| it.feature_level < Feature::HealthHistory.level());
     // Before the term is read: that must be no older than the one in which these entries were committed.
     let history = core.latest.borrow().log_history().recent(TERMS_REPORTED);
     HealthReport {
@@ -125,12 +130,16 @@ fn own_report(core: &MemberCore, status: &RaftStatus) -> HealthReport {
         scrubbed_ms: core.health.scrubbed_ms(),
         certificate: core.member_certificate(),
         client_certificate: core.health.client_certificate(),
-        failing_services: core.health.failing_services(),
+        plain_warnings: findings
+            .iter()
+            .filter(|_| may_have_old_members)
+            .map(|it| it.clone().with("members", "this member").to_string())
+            .collect(),
+        findings,
+        announced_outage,
         relay_hosts: core.health.relay_hosts(),
         maps_delivered: core.health.maps_delivered(),
-        unapplied_edits: core.health.unapplied_edits(),
         duplicated_nodes: core.health.duplicated_nodes(),
-        client_notices: core.health.client_notices(),
         failed_entry: core.failed_entry(),
         client_port_closed,
         links: core.dialer.links.map(Link::health).into_iter().map(|(to, link)| (to.0, link)).collect(),
@@ -147,6 +156,14 @@ fn own_report(core: &MemberCore, status: &RaftStatus) -> HealthReport {
 }
 
 impl MemberCore {
+    fn own_findings(&self, now_ms: u64) -> impl Iterator<Item = Finding> {
+        let name = &self.quarantine_report.name;
+        let crashes = self.health.inner().write_check.record.recent_crashes(now_ms);
+        let crashing =
+            crashes.map(|(count, within)| findings::member_crashing(name, count, within.as_secs().div_ceil(60).max(1)));
+        crashing.into_iter().chain(self.scrubbing().error.map(|error| findings::integrity_check_failed(name, error)))
+    }
+
     /// Receives a health report; a leader answers with its view of all members.
     pub fn answer_report(&self, from: MemberId, report: HealthReport) -> ReportResponse {
         self.take_report(from, report);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use state_machine::{MemberId, mutants};
+use state_machine::{MemberId, availability::Availability, mutants};
 
 use crate::{
     health::{STALLED_AFTER, staleness::STALE_AFTER},
@@ -71,6 +71,21 @@ impl MemberCore {
             can_write: !self.disk_space().short && self.disk_failure().is_none() && self.behind_for() < STALE_AFTER,
             connected: links.into_iter().filter(|(_, works)| *works).map(|(member, _)| member.0).collect(),
         }
+    }
+
+    /// On the leader with what probes say, which is newer than the reports.
+    pub fn availability(&self) -> Availability {
+        let (state, view) = (self.latest.borrow().clone(), self.cluster_health());
+        let mut all = view.availability(&state, &self.status().voters, self.dialer.timing().election_min());
+        for member in all.members.iter_mut().filter(|_| view.by == Some(self.me)) {
+            let probed = || self.dialer.links.get(member.id, |link| link.response()?.member.clone()).flatten();
+            // 0.2.0 and older answer probes without facts.
+            let Some(facts) = (member.id == self.me).then(|| self.own_facts()).or_else(probed) else { continue };
+            member.refuses_writes =
+                !facts.can_write && (member.refuses_writes || !(member.refuses_entries || member.is_stale));
+            member.connected = Some(facts.connected.into_iter().map(MemberId).collect());
+        }
+        all
     }
 
     /// For how long this member has lacked entries that another one has applied.

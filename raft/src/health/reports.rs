@@ -6,7 +6,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use state_machine::MemberId;
+use state_machine::{Finding, Incident, MemberId};
 
 use super::FRESH;
 use crate::{
@@ -60,12 +60,18 @@ pub struct HealthReport {
     /// Why its client port is closed; empty: it is open; none: not reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_port_closed: Option<String>,
-    /// Services outside the cluster that fail for it, and why.
+    /// What only this member can notice.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Finding>,
+    /// The loss of writes that a member has announced to the webhooks, while it lasts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub announced_outage: Option<Incident>,
+    /// From 0.3.0 and older, which have no `findings`: services outside the cluster that fail, and why.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failing_services: BTreeMap<String, String>,
-    /// Edits of its configuration files that are not in effect, and what to do about them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub unapplied_edits: Vec<String>,
+    /// Lines for `hsraft status`, from and for 0.3.0 and older.
+    #[serde(rename = "unapplied_edits", skip_serializing_if = "Vec::is_empty")]
+    pub plain_warnings: Vec<String>,
     /// The regions of the relay hosts that get their updates from it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub relay_hosts: Vec<u32>,
@@ -75,9 +81,6 @@ pub struct HealthReport {
     /// Nodes whose older map stream at this member is still in use: several machines have their keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub duplicated_nodes: Vec<state_machine::NodeId>,
-    /// What is wrong with its clients and callers.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub client_notices: Vec<ClientNotice>,
     /// The entry that it cannot apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_entry: Option<crate::engine::failed_entry::FailedEntry>,
@@ -117,21 +120,6 @@ pub struct HealthReport {
     /// Its cluster was restored with `--rehearsal`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_rehearsal: bool,
-}
-
-/// Something that a member has noticed about a client or caller.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "snake_case")]
-pub enum ClientNotice {
-    /// The node ends each map stream just after its first map.
-    Reconnects { node: state_machine::NodeId },
-    /// Rules are left out of the maps of so many nodes; this is one of them, with its first such rule.
-    RulesOmitted { node: state_machine::NodeId, rule: String, nodes: usize },
-    /// The source has exceeded the limit for an activity.
-    Throttled { source: String, activity: String },
-    /// From a later release.
-    #[serde(other)]
-    Unknown,
 }
 
 /// Where a member is reached, and why not at its advertised address.

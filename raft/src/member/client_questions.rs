@@ -1,17 +1,49 @@
 //! Carries questions to Tailscale clients between members, outside the log.
 
-use std::time::Duration;
+use std::{net::IpAddr, time::Duration};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde::{Serialize, de::DeserializeOwned};
-use state_machine::MemberId;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use state_machine::{MemberId, Revision};
 
 use super::cluster::Cluster;
 use crate::{
     encoding::{DecodeError, PeerMethod, decode, encode},
     transport::{self, link::Lane},
 };
+
+/// Part of the protocol between members: add variants only at the end.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum ClientQuestion {
+    /// Answered once the client has received the changes up to this revision.
+    HasMap(Revision),
+    Preferences,
+    Health,
+    Refusals,
+    Ping(PingKind, IpAddr),
+}
+
+/// `tailcfg.PingType`.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum PingKind {
+    /// Finds the path, outside the tunnel.
+    Disco,
+    /// Goes through the tunnel to the other client.
+    Tsmp,
+    /// Goes through the packet filter to the operating system.
+    Icmp,
+}
+
+impl PingKind {
+    pub fn name(self) -> &'static str {
+        match self {
+            PingKind::Disco => "disco",
+            PingKind::Tsmp => "TSMP",
+            PingKind::Icmp => "ICMP",
+        }
+    }
+}
 
 pub type Handler = Box<dyn Fn(Bytes) -> BoxFuture<'static, Result<Vec<u8>, DecodeError>> + Send + Sync>;
 

@@ -10,7 +10,10 @@ use std::{
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future::BoxFuture};
 use ipnet::IpNet;
-use state_machine::{Command, JoinToken, MemberId, MemberRole, Proposer, RequestId, SealedSecret, State};
+use state_machine::{
+    Command, Finding, Incident, JoinToken, MemberId, MemberRole, Proposer, RequestId, SealedSecret, State,
+    availability::Availability,
+};
 use tokio::{
     sync::{broadcast, watch},
     time::timeout,
@@ -42,7 +45,7 @@ use crate::{
         task_group,
     },
     sealing::RECOVERY_SECRET,
-    storage::disk_space::DiskSpace,
+    storage::{disk_space::DiskSpace, write_check::PreviousRun},
     transport::{
         link::{Lane, Link, LinkHealth},
         proto::Frame,
@@ -281,6 +284,26 @@ impl Cluster {
         self.core.disk_failure()
     }
 
+    /// Which members store entries, could lead, and may be away.
+    pub fn availability(&self) -> Availability {
+        self.core.availability()
+    }
+
+    /// Tells all members what only this one can notice. It replaces what `source` has reported before.
+    pub fn report_findings(&self, source: &'static str, findings: impl IntoIterator<Item = Finding>) {
+        self.core.health.report_findings(source, findings);
+    }
+
+    /// Tells the others that the webhooks know of this loss of writes.
+    pub fn report_announced_outage(&self, incident: Option<Incident>) {
+        self.core.health.inner().announced_outage = incident;
+    }
+
+    /// How the process before this one ended; none at the first start.
+    pub fn previous_run(&self) -> Option<PreviousRun> {
+        self.core.health.inner().write_check.previous
+    }
+
     /// The last health report of this member.
     pub fn own_report(&self) -> HealthReport {
         self.core.health.inner().own.clone()
@@ -441,6 +464,7 @@ impl Cluster {
             }
         }
         core.stopping.store(true, Ordering::SeqCst);
+        _ = timeout(Duration::from_secs(1), core.note_deliberate_stop()).await;
         if let Err(error) = core.raft.shutdown().await {
             tracing::warn!(%error, "Raft engine did not stop cleanly");
         }
@@ -464,7 +488,13 @@ impl Cluster {
 
     /// Injects a fault for a limited time, within a drill's session.
     pub fn inject(&self, drill: &str, fault: Fault, within: Duration) -> Result<(), DrillError> {
-        self.drills().inject(drill, fault, within, &self.core.tasks)
+        let is_crash = fault == Fault::Crash;
+        self.drills().inject(drill, fault, within, &self.core.tasks)?;
+        if is_crash {
+            let core = self.core.clone();
+            self.core.tasks.spawn(async move { core.note_deliberate_stop().await });
+        }
+        Ok(())
     }
 
     /// Prometheus collectors.

@@ -400,6 +400,8 @@ fn spawn_tasks(
     samples: watch::Receiver<Option<Arc<State>>>,
     store: Store,
 ) {
+    let now = state_machine::Timestamp(core.world.clock.now_ms());
+    core.health.inner().write_check = write_check::WriteCheck::after_start(&*core.world.disk, &options.data_dir, now);
     let (changed_sender, changed) = watch::channel(0);
     let (raft, stopping, broken) = (core.raft.clone(), core.stopping.clone(), store.broken.clone());
     let (fatal, dialer) = (core.fatal.clone(), core.dialer.clone());

@@ -5,7 +5,7 @@
 //! | joint configuration for more than two seconds | finishes the change that the previous leader started |
 //! | removed member still in Raft's membership | removes it, as long as a majority of the rest is healthy |
 //! | voter whose role is learner | demotes it, under the same condition |
-//! | this leader is removed or drained | transfers leadership |
+//! | this leader is removed or drained, and a better voter can lead | transfers leadership |
 //! | member not in Raft's membership | adds it as a learner |
 //! | learners that caught up, stayed so, and have connections to and from all voters | promotes them |
 //! | member that was admitted and never started | removes it after a quarter of an hour |
@@ -22,7 +22,9 @@ use std::{
 };
 
 use openraft::{ChangeMembers, async_runtime::WatchReceiver};
-use state_machine::{Command, Member, MemberId, MemberRole, MemberState, Proposer, State, Timestamp};
+use state_machine::{
+    Command, Member, MemberId, MemberRole, MemberState, Proposer, State, Timestamp, availability::Availability,
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -39,8 +41,6 @@ use crate::{
     transport,
 };
 
-/// A learner with at most this lag counts as caught up.
-const LAG_MAX: u64 = 100;
 /// A learner is promoted after keeping up for twenty heartbeats, or for this long.
 const STABLE_FOR_MAX: Duration = Duration::from_secs(5);
 const VOTERS_MAX: usize = 7;
@@ -126,18 +126,19 @@ fn next_step(core: &MemberCore, status: &RaftStatus, history: &mut ReconcileHist
     history.joint_since = None;
     let stable = (core.dialer.timing().heartbeat() * 20).min(STABLE_FOR_MAX);
     let fresh = core.dialer.fresh();
-    remember_ready(history, status, fresh, now);
-    remember_silent(history, status, fresh, now);
+    let members = core.availability();
+    remember_ready(history, status, &members, now);
+    remember_silent(history, status, &members, now);
     let ready = |member: &MemberId| {
         history.ready_since.get(member).is_some_and(|since| now - *since >= stable)
             && unreached(core, status, fresh, *member).is_empty()
     };
-    remove_fenced(core.me, &state, &membership, status, fresh)
-        .or_else(|| demote(core.me, &state, status, fresh))
-        .or_else(|| hand_over_when_draining(core.me, &state, status, fresh))
+    remove_fenced(core.me, &state, &membership, status, &members)
+        .or_else(|| demote(core.me, &state, status, &members))
+        .or_else(|| hand_over_when_draining(core.me, &state, &members))
         .or_else(|| add_missing(&state, &membership))
-        .or_else(|| promote(&state, status, fresh, ready))
-        .or_else(|| remove_silent_voter(&state, status, history, core.auto_remove_after, fresh, now, ready))
+        .or_else(|| promote(&state, status, &members, ready))
+        .or_else(|| remove_silent_voter(&state, status, history, core.auto_remove_after, &members, now, ready))
         .or_else(|| {
             // On a slow link it may still be receiving its first snapshot.
             let receives = core.dialer.links.sent_at().is_some_and(|at| at.elapsed() < fresh);
@@ -164,36 +165,20 @@ fn desired_role(state: &State, member: MemberId) -> Option<MemberRole> {
     state.member(member).filter(|known| known.state == MemberState::Active).map(|known| known.role)
 }
 
-/// Enough healthy voters remain without `member`.
-fn can_spare(status: &RaftStatus, fresh: Duration, member: MemberId) -> bool {
-    let left = status.voters.len() - 1;
-    left > 0 && healthy(status, fresh, Some(member)) > left / 2
-}
-
-fn demote(me: MemberId, state: &State, status: &RaftStatus, fresh: Duration) -> Option<MembershipStep> {
+fn demote(me: MemberId, state: &State, status: &RaftStatus, members: &Availability) -> Option<MembershipStep> {
     let listens = |voter: &&MemberId| desired_role(state, **voter) == Some(MemberRole::Learner);
     let voter = *status.voters.iter().find(listens)?;
-    can_spare(status, fresh, voter).then_some(if voter == me {
+    members.may_leave(voter).is_ok().then_some(if voter == me {
         MembershipStep::HandOver
     } else {
         MembershipStep::Demote(voter)
     })
 }
 
-/// A drained leader transfers leadership, if another member can lead.
-fn hand_over_when_draining(
-    me: MemberId,
-    state: &State,
-    status: &RaftStatus,
-    fresh: Duration,
-) -> Option<MembershipStep> {
-    let draining = state.member(me).is_some_and(|known| known.draining);
-    (draining && another_can_lead(me, state, status, fresh)).then_some(MembershipStep::HandOver)
-}
-
-fn another_can_lead(me: MemberId, state: &State, status: &RaftStatus, fresh: Duration) -> bool {
-    let draining = |member: MemberId| state.member(member).is_some_and(|known| known.draining);
-    status.voters.iter().any(|voter| *voter != me && status.heard_within(*voter, fresh) && !draining(*voter))
+/// A drained leader does not wait, as one does that is only less well connected than another voter.
+fn hand_over_when_draining(me: MemberId, state: &State, members: &Availability) -> Option<MembershipStep> {
+    let is_drained = |id: MemberId| state.member(id).is_some_and(|known| known.draining);
+    members.better_leader(me).filter(|better| is_drained(me) && !is_drained(*better)).map(|_| MembershipStep::HandOver)
 }
 
 /// Never a voter without a ready replacement, and never one that the quorum needs.
@@ -202,7 +187,7 @@ fn remove_silent_voter(
     status: &RaftStatus,
     history: &ReconcileHistory,
     after: Option<Duration>,
-    fresh: Duration,
+    members: &Availability,
     now: Instant,
     ready: impl Fn(&MemberId) -> bool,
 ) -> Option<MembershipStep> {
@@ -212,13 +197,13 @@ fn remove_silent_voter(
         return None;
     }
     let lost = history.silent_since.iter().find(|(_, since)| now - **since >= after).map(|(member, _)| *member)?;
-    can_spare(status, fresh, lost).then_some(MembershipStep::RemoveSilent(lost))
+    members.may_leave(lost).is_ok().then_some(MembershipStep::RemoveSilent(lost))
 }
 
 /// Measured by the current leader; a new one starts from zero.
-fn remember_silent(history: &mut ReconcileHistory, status: &RaftStatus, fresh: Duration, now: Instant) {
+fn remember_silent(history: &mut ReconcileHistory, status: &RaftStatus, members: &Availability, now: Instant) {
     for voter in status.voters.iter().filter(|voter| **voter != status.me) {
-        if status.heard_within(*voter, fresh) {
+        if members.responds(*voter) {
             history.silent_since.remove(voter);
         } else {
             history.silent_since.entry(*voter).or_insert(now);
@@ -232,14 +217,10 @@ fn remove_never_started(state: &State, now: Timestamp) -> Option<MembershipStep>
     state.active_members().find(never_came).map(|member| MembershipStep::RemoveNeverStarted(member.id))
 }
 
-fn remember_ready(history: &mut ReconcileHistory, status: &RaftStatus, fresh: Duration, now: Instant) {
+fn remember_ready(history: &mut ReconcileHistory, status: &RaftStatus, members: &Availability, now: Instant) {
     for learner in &status.learners {
-        let caught_up = status.members.get(learner).is_some_and(|progress| {
-            progress.matched.is_some()
-                && progress.lag <= LAG_MAX
-                && progress.last_contact.is_none_or(|silence| silence < fresh)
-        });
-        if caught_up {
+        let has_log = status.members.get(learner).is_some_and(|progress| progress.matched.is_some());
+        if has_log && members.doubt(*learner).is_none() {
             history.ready_since.entry(*learner).or_insert(now);
         } else {
             history.ready_since.remove(learner);
@@ -248,23 +229,23 @@ fn remember_ready(history: &mut ReconcileHistory, status: &RaftStatus, fresh: Du
     history.ready_since.retain(|member, _| status.learners.contains(member));
 }
 
-/// Voters heard from recently, including the leader itself.
-fn healthy(status: &RaftStatus, fresh: Duration, but: Option<MemberId>) -> usize {
-    let heard = |member: &MemberId| *member == status.me || status.heard_within(*member, fresh);
-    status.voters.iter().filter(|voter| Some(**voter) != but && heard(voter)).count()
+/// The voters that count toward a quorum.
+fn storing(status: &RaftStatus, members: &Availability, but: Option<MemberId>) -> usize {
+    status.voters.iter().filter(|voter| Some(**voter) != but && members.stores_entries(**voter)).count()
 }
 
+/// A removed member has ended already, so nothing is gained by waiting for more than a quorum of the others.
 fn remove_fenced(
     me: MemberId,
     state: &State,
     membership: &Membership,
     status: &RaftStatus,
-    fresh: Duration,
+    members: &Availability,
 ) -> Option<MembershipStep> {
     let removed = |id: &u64| state.member(MemberId(*id)).is_some_and(|known| known.state == MemberState::Removed);
     let member = membership.nodes().map(|(id, _)| *id).find(removed).map(MemberId)?;
     let voter = status.voters.contains(&member);
-    if voter && !can_spare(status, fresh, member) {
+    if voter && storing(status, members, Some(member)) <= (status.voters.len() - 1) / 2 {
         return None;
     }
     if member == me { Some(MembershipStep::HandOver) } else { Some(MembershipStep::RemoveNode { member, voter }) }
@@ -280,7 +261,7 @@ fn add_missing(state: &State, membership: &Membership) -> Option<MembershipStep>
 fn promote(
     state: &State,
     status: &RaftStatus,
-    fresh: Duration,
+    members: &Availability,
     ready: impl Fn(&MemberId) -> bool,
 ) -> Option<MembershipStep> {
     let may_vote = |member: &MemberId| desired_role(state, *member) == Some(MemberRole::Voter);
@@ -298,7 +279,7 @@ fn promote(
     };
     candidates.truncate(wanted);
     let then = voters + wanted;
-    if then > VOTERS_MAX || healthy(status, fresh, None) + wanted < then / 2 + 1 {
+    if then > VOTERS_MAX || storing(status, members, None) + wanted < then / 2 + 1 {
         return None;
     }
     Some(MembershipStep::Promote(candidates.into_iter().map(|member| member.0).collect()))
@@ -311,9 +292,7 @@ async fn execute(core: &Arc<MemberCore>, step: MembershipStep) {
     world::failpoint!("membership.step.before");
     let result = match step {
         // Just after an election, the only voter that has answered may be one that cannot win the next.
-        MembershipStep::HandOver if core.best_successor(&core.status()).is_some_and(|(_, it)| !it.has_majority) => {
-            return;
-        }
+        MembershipStep::HandOver if core.availability().better_leader(core.me).is_none() => return,
         MembershipStep::HandOver => {
             if let Err(error) = core.hand_over_here(None).await {
                 tracing::warn!(error, "leadership transfer failed");
@@ -373,7 +352,7 @@ impl MemberCore {
             return Ok(());
         }
         let state = self.latest.borrow().clone();
-        let fresh = self.dialer.fresh();
+        let (fresh, members) = (self.dialer.fresh(), self.availability());
         let name = |id: MemberId| state.member(id).map_or_else(|| format!("member {id}"), |known| known.name.clone());
 
         let successor = match to {
@@ -383,8 +362,12 @@ impl MemberCore {
                 return Err(format!("{} does not respond; leadership was not transferred", name(to)));
             }
             Some(to) => to,
-            None => self.best_successor(&status).ok_or("no other voter is healthy")?.0,
+            None => members.successor_of(self.me).ok_or("no other voter is healthy")?,
         };
+        let is_full = |id| members.members.iter().any(|member| member.id == id && member.refuses_writes);
+        if is_full(successor) && !is_full(self.me) {
+            return Err(format!("the disk of {} is full; leadership was not transferred", name(successor)));
+        }
         let mut leadership = self.leadership.clone();
         world::failpoint!("leader.transfer.before", |error: std::io::Error| Err(error.to_string()));
         let timing = self.dialer.timing();
@@ -430,30 +413,11 @@ impl MemberCore {
         result.map_err(ProposeError::Impossible)
     }
 
-    /// Whether this member's view of the others is the current leader's, and that leader has had time to hear from all
-    /// of them: right after an election every member seems silent.
-    fn view_is_settled(&self) -> bool {
-        let cluster_health = self.cluster_health();
-        cluster_health.by.is_some()
-            && cluster_health.by == self.leadership.borrow().leader
-            && cluster_health.leading_for >= HEALTH_SETTLE_TIME
-    }
-
-    /// How many of the other voters answer, according to the leader, and how many there are; none if `id` does not vote.
-    fn other_voters(&self, id: MemberId) -> Option<(usize, usize)> {
-        let (status, cluster_health) = (self.status(), self.cluster_health());
-        let fresh = self.dialer.fresh();
-        let silence = |member: &MemberId| cluster_health.members.get(member).and_then(|seen| seen.last_contact);
-        let heard = |member: &&MemberId| {
-            **member != id && (**member == self.me || silence(member).is_some_and(|silence| silence < fresh))
-        };
-        status.voters.contains(&id).then(|| (status.voters.iter().filter(heard).count(), status.voters.len() - 1))
-    }
-
     /// A removed member stops at once, but the change of the voters still needs a majority of the old ones. Where that
     /// includes this member, as with two voters, it must give up its vote while it still runs.
     async fn demote_if_needed(self: &Arc<Self>, id: MemberId, by: Proposer) -> Result<(), ProposeError> {
-        if self.other_voters(id).is_none_or(|(healthy, left)| healthy * 2 != left + 1) {
+        let status = self.status();
+        if !status.voters.contains(&id) || storing(&status, &self.availability(), Some(id)) * 2 != status.voters.len() {
             return Ok(());
         }
         let command = Command::SetMemberRole { id, role: MemberRole::Learner, insist: false };
@@ -479,25 +443,17 @@ impl MemberCore {
         timeout(PROPOSE_TIMEOUT, reached).await.is_ok()
     }
 
-    /// Why a member must not be removed now, according to the leader; none when it may.
-    fn against_removal(&self, id: MemberId) -> Option<String> {
-        let (healthy, left) = self.other_voters(id)?;
-        (healthy <= left / 2).then(|| {
-            format!(
-                "without it, only {healthy} of {left} voters would be reachable, and writes would stop; start the \
-                 unreachable members first (see hsraft members), or pass --risk-quorum"
-            )
-        })
-    }
-
     /// Removes a member permanently. Refused when the remaining voters would have no quorum, unless `force`.
     pub async fn remove_member(self: &Arc<Self>, id: MemberId, force: bool, by: Proposer) -> Result<(), ProposeError> {
         if !force {
             let until = Instant::now() + HEALTH_SETTLE_TIME;
             // The view arrives once a second and cannot be awaited, so it is polled.
-            while let Some(why) = self.against_removal(id) {
-                if self.view_is_settled() || Instant::now() >= until {
-                    return Err(ProposeError::Impossible(why));
+            while let Err(obstacle) = self.availability().may_leave(id) {
+                if Instant::now() >= until {
+                    return Err(ProposeError::Impossible(format!(
+                        "without it, writes would stop, because {obstacle}; repair that first (see hsraft status), or pass \
+                         --risk-quorum"
+                    )));
                 }
                 sleep(POLL_INTERVAL).await;
             }
@@ -505,7 +461,7 @@ impl MemberCore {
         // Before a transfer: after one, this member has no view of the others for a while.
         self.demote_if_needed(id, by.clone()).await?;
         if self.leadership.borrow().leader == Some(id) {
-            self.transfer_leader(None).await?;
+            self.transfer_leader(None).await.or_else(|error| if force { Ok(()) } else { Err(error) })?;
         }
         world::failpoint!("member.remove.before");
         let applied = self.propose(self.new_request(), by, Command::RemoveMember { id }).await?;

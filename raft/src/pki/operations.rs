@@ -144,25 +144,9 @@ impl Cluster {
         self.core.health.report_client_port(closed);
     }
 
-    /// Reports why a service outside the cluster fails for this member, as a line of `hsraft status`; none: it works, or
-    /// is not used any more.
-    pub fn report_service(&self, service: &'static str, failure: Option<&str>) {
-        self.core.health.report_service(service, failure);
-    }
-
-    /// Reports edits of configuration files that are not in effect, for `hsraft status`: a few short lines.
-    pub fn report_unapplied_edits(&self, lines: Vec<String>) {
-        self.core.health.report_unapplied_edits(lines);
-    }
-
     /// Reports the nodes that run on several machines, for `hsraft status`.
     pub fn report_duplicated_nodes(&self, nodes: impl Iterator<Item = state_machine::NodeId>) {
         self.core.health.report_duplicated_nodes(nodes);
-    }
-
-    /// Reports a few problems of clients and callers, for `hsraft status`.
-    pub fn report_client_notices(&self, notices: Vec<crate::ClientNotice>) {
-        self.core.health.inner().client_notices = notices;
     }
 
     /// Remaining validity of this member's certificate.

@@ -7,7 +7,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use state_machine::{MemberId, MemberState};
+use state_machine::MemberId;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -21,8 +21,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const SLOW_FOR: Duration = Duration::from_secs(10);
 /// Minimum time between two transfers because of a slow disk, whoever led.
 const HANDOVER_COOLDOWN: Duration = Duration::from_secs(60);
-/// A candidate with more lag would first have to catch up, and writes would stall.
-const LAG_MAX: u64 = 1_000;
 
 /// A voter that could lead instead.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +28,6 @@ struct LeaderCandidate {
     id: MemberId,
     /// Its sync times; none: not reported recently.
     append_p99: Option<Duration>,
-    lag: u64,
 }
 
 /// Input of the decision.
@@ -65,8 +62,9 @@ impl SlowDiskDetector {
         if slow_for < SLOW_FOR || observation.stepped_aside_ago.is_some_and(|ago| ago < HANDOVER_COOLDOWN) {
             return None;
         }
-        let fast = observation.others.iter().filter(|other| other.lag <= LAG_MAX);
-        let fast = fast
+        let fast = observation
+            .others
+            .iter()
             .filter_map(|other| Some((other.append_p99?, other.id)))
             .filter(|(p99, _)| *p99 <= observation.limit / 2);
         fast.min().map(|(_, id)| id)
@@ -99,24 +97,21 @@ pub async fn watch(core: Arc<MemberCore>, configured: Timing) {
 
 /// Judged by the configured timing: the current one follows the disk.
 fn observe(core: &MemberCore, configured: Timing) -> DiskObservation {
-    let (status, cluster_health) = (core.status(), core.cluster_health());
-    let state = core.latest.borrow().clone();
-    let fresh = core.dialer.fresh();
+    let (members, cluster_health) = (core.availability(), core.cluster_health());
+    // A successor that is worse in another way would hand leadership back.
     let fit = |id: &MemberId| {
-        *id != core.me
-            && state.member(*id).is_some_and(|member| member.state == MemberState::Active && !member.draining)
-            && status.heard_within(*id, fresh)
+        *id != core.me && members.doubt(*id).is_none() && members.fitness(*id) >= members.fitness(core.me)
     };
     let other = |id: &MemberId| {
         let seen = cluster_health.members.get(id)?;
         let append_p99 = seen.report.as_ref().and_then(|report| report.append_p99_us).map(Duration::from_micros);
-        Some(LeaderCandidate { id: *id, append_p99, lag: seen.lag })
+        Some(LeaderCandidate { id: *id, append_p99 })
     };
     DiskObservation {
         limit: configured.election_min() / 2,
         own_syncs: core.metrics.store.pace.current(),
         stepped_aside_ago: core.health.stepped_aside_ago(),
-        others: status.voters.iter().filter(|id| fit(id)).filter_map(other).collect(),
+        others: cluster_health.members.keys().filter(|id| fit(id)).filter_map(other).collect(),
     }
 }
 
@@ -137,7 +132,7 @@ mod tests {
                 own_syncs: millis(word.parse().ok()),
                 stepped_aside_ago: stepped_aside_secs_ago.map(|ago| Duration::from_secs(ago) + elapsed),
                 others: [2, 3]
-                    .map(|id| LeaderCandidate { id: MemberId(id), append_p99: millis(others[id as usize - 2]), lag: 0 })
+                    .map(|id| LeaderCandidate { id: MemberId(id), append_p99: millis(others[id as usize - 2]) })
                     .to_vec(),
             };
             detector.slower_than_limit(&observation, start + elapsed).map(|id| (second, id.0))
@@ -172,12 +167,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn lagging_voter_is_not_chosen() {
-        let others = [(2, 5_000, 1), (3, 10, 8)].map(|(id, lag, p99)| LeaderCandidate {
-            id: MemberId(id),
-            append_p99: Some(Duration::from_millis(p99)),
-            lag,
-        });
+    async fn fastest_voter_is_chosen() {
+        let others = [(2, 9), (3, 8)]
+            .map(|(id, p99)| LeaderCandidate { id: MemberId(id), append_p99: Some(Duration::from_millis(p99)) });
         let observation = DiskObservation {
             limit: Duration::from_millis(75),
             own_syncs: Some(Duration::from_secs(2)),

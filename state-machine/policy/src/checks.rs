@@ -3,7 +3,7 @@
 //! Tests are about users, tags and addresses. Users and tags need no nodes: a policy may be written before the first
 //! machine joins.
 
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
+use std::{cell::Cell, collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use crate::{
     Policy, PolicyEdition,
@@ -87,7 +87,43 @@ struct TestFailure {
     test: String,
     what: String,
     scope: FailureScope,
+    /// What else tells it from a failure with the same words: the protocol and the posture.
+    context: String,
+    connection: Option<TestedConnection>,
 }
+
+/// A test that does not hold in a tailnet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedTest {
+    /// `tests[0]`.
+    pub name: String,
+    pub message: String,
+    /// None if the test could not run.
+    pub connection: Option<TestedConnection>,
+}
+
+/// A connection that has another result than its test expects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TestedConnection {
+    /// As the test names them.
+    pub source: String,
+    pub target: String,
+    /// `allowed` or `not allowed`; for SSH, `accepted`, `checked` or `denied`.
+    pub result: &'static str,
+    pub example: Option<Example>,
+}
+
+/// One pair for which a test fails.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Example {
+    pub from: String,
+    pub to: String,
+    /// The rule that allows it: `grants[3]`.
+    pub rule: Option<String>,
+}
+
+/// The name of a node. Examples are looked for only if there is one: `apply` needs none.
+pub type NodeNames<'a> = &'a dyn Fn(u64) -> Option<String>;
 
 /// In which tailnets a test fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +138,55 @@ enum FailureScope {
 
 /// Runs all tests; the error names those that failed.
 pub(crate) fn run(policy: &Policy, tailnet: &Tailnet) -> Result<(), PolicyError> {
-    complain(policy, failures_in(&policy.document, tailnet))
+    complain(policy, failures_in(&policy.document, tailnet, None))
+}
+
+/// [`run`] without the failures that `current` has too: a change of the nodes must not block every edit.
+pub(crate) fn run_edit(
+    policy: &Policy,
+    current: Option<&Policy>,
+    tailnet: &Tailnet,
+    names: Option<NodeNames<'_>>,
+) -> Result<(), PolicyError> {
+    let mut failed = failures_in(&policy.document, tailnet, names);
+    if let Some(current) = current.filter(|_| !failed.is_empty()) {
+        let known = failures_in(&current.document, tailnet, None);
+        let known = BTreeSet::from_iter(known.iter().map(|it| (&it.what, &it.context)));
+        failed.retain(|it| !known.contains(&(&it.what, &it.context)));
+    }
+    complain(policy, failed)
+}
+
+pub(crate) fn failed_tests(policy: &Policy, tailnet: &Tailnet, names: NodeNames<'_>) -> Vec<FailedTest> {
+    let failed = failures_in(&policy.document, tailnet, Some(names)).into_iter();
+    let public = |it: TestFailure| FailedTest {
+        message: crate::wording::shown(&it.message()),
+        name: it.test,
+        connection: it.connection,
+    };
+    failed.map(public).collect()
+}
+
+impl TestFailure {
+    fn message(&self) -> String {
+        match self.connection.as_ref().and_then(|connection| connection.example.as_ref()) {
+            Some(Example { from, to, rule: Some(rule) }) => format!("{} ({rule} lets {from} reach {to})", self.what),
+            Some(Example { from, to, rule: None }) => format!("{} (no rule lets {from} reach {to})", self.what),
+            None => self.what.clone(),
+        }
+    }
+}
+
+/// Names a pair. A user or tag without nodes stands for itself.
+fn example(tailnet: &Tailnet, names: NodeNames<'_>, pair: [&PolicySubject; 2], rule: Option<String>) -> Example {
+    let [from, to] = pair.map(|subject| {
+        let address = subject.addresses.first();
+        let node = address.and_then(|address| names(tailnet.node_at(*address)?.id));
+        let name = node.or_else(|| subject.service.clone()).or_else(|| address.map(ToString::to_string));
+        let owner = || subject.tags.first().or(subject.user.as_ref().map(|user| &user.name)).cloned();
+        name.or_else(owner).unwrap_or_default()
+    });
+    Example { from, to, rule }
 }
 
 /// Runs the tests without a tailnet, and returns the names of those whose result depends on one.
@@ -115,7 +199,7 @@ pub(crate) fn run_alone(policy: &Policy) -> Result<Vec<String>, PolicyError> {
         FailureScope::This => false,
     };
     let (sure, open): (Vec<TestFailure>, Vec<TestFailure>) =
-        failures_in(document, &Tailnet::default()).into_iter().partition(is_sure);
+        failures_in(document, &Tailnet::default(), None).into_iter().partition(is_sure);
     complain(policy, sure)?;
     let mut open: Vec<String> = open.into_iter().map(|failure| failure.test).collect();
     open.dedup();
@@ -139,20 +223,25 @@ fn is_plain(document: &Document) -> bool {
     !two_ways && network.chain(ssh).chain(members).all(names_itself)
 }
 
-fn failures_in(document: &Arc<Document>, tailnet: &Tailnet) -> Vec<TestFailure> {
+fn failures_in(document: &Arc<Document>, tailnet: &Tailnet, names: Option<NodeNames<'_>>) -> Vec<TestFailure> {
     let mut failed = Vec::new();
     let has_tests = !document.tests.is_empty() || !document.ssh_tests.is_empty();
     let mut classes =
         (has_tests && document.edition >= PolicyEdition::Third).then(|| ClassEvaluator::new(document, tailnet));
     // It is the only failure that is shown, so that others cannot hide it.
-    let too_much = |at, test| vec![TestFailure { at, test, what: TOO_MUCH_WORK.into(), scope: FailureScope::Every }];
+    let too_much = |at, test| {
+        let (what, context) = (TOO_MUCH_WORK.into(), String::new());
+        vec![TestFailure { at, test, what, scope: FailureScope::Every, context, connection: None }]
+    };
     for test in &document.tests {
-        if failures(document, tailnet, &mut classes, test, &mut failed).is_err() {
+        let names = names.filter(|_| failed.len() < SHOWN_MAX);
+        if failures(document, tailnet, &mut classes, test, names, &mut failed).is_err() {
             return too_much(test.at, format!("tests[{}]", test.index));
         }
     }
     for test in &document.ssh_tests {
-        if ssh_failures(document, tailnet, &mut classes, test, &mut failed).is_err() {
+        let names = names.filter(|_| failed.len() < SHOWN_MAX);
+        if ssh_failures(document, tailnet, &mut classes, test, names, &mut failed).is_err() {
             return too_much(test.at, format!("sshTests[{}]", test.index));
         }
     }
@@ -162,7 +251,7 @@ fn failures_in(document: &Arc<Document>, tailnet: &Tailnet) -> Vec<TestFailure> 
 fn complain(policy: &Policy, failed: Vec<TestFailure>) -> Result<(), PolicyError> {
     let Some(first) = failed.first() else { return Ok(()) };
     let (at, count) = (first.at, failed.len());
-    let shown = failed.into_iter().take(SHOWN_MAX).map(|TestFailure { test, what, .. }| format!("{test}: {what}"));
+    let shown = failed.into_iter().take(SHOWN_MAX).map(|failure| format!("{}: {}", failure.test, failure.message()));
     let mut shown: Vec<String> = shown.collect();
     if count > SHOWN_MAX {
         shown.push(format!("and {} more", count - SHOWN_MAX));
@@ -175,10 +264,14 @@ fn failures(
     tailnet: &Tailnet,
     classes: &mut Option<ClassEvaluator>,
     test: &Test,
+    names: Option<NodeNames<'_>>,
     failed: &mut Vec<TestFailure>,
 ) -> Result<(), TooMuchWork> {
+    // The connection of the next failure, if it has one.
+    let connection = Cell::new(None);
     let mut fail = |scope: FailureScope, what: String| {
-        failed.push(TestFailure { at: test.at, test: format!("tests[{}]", test.index), what, scope });
+        let (name, context) = (format!("tests[{}]", test.index), format!("{} {:?}", test.protocol, test.attributes));
+        failed.push(TestFailure { at: test.at, test: name, what, scope, context, connection: connection.take() });
     };
     if test.accept.is_empty() && test.deny.is_empty() {
         fail(FailureScope::Every, "has neither accept nor deny".into());
@@ -270,6 +363,14 @@ fn failures(
                     true => ("is not allowed", "accept", FailureScope::Plain),
                     false => ("is allowed", "deny", FailureScope::Every),
                 };
+                let example = names.zip(classes.as_ref()).and_then(|(names, classes)| {
+                    let (pair, rule) =
+                        classes.example((&sources, &unmet), parties.as_deref(), port, &protocols, !expected)?;
+                    let rule = rule.map(|rule| crate::compile::explain::describe(document.rules.get(rule)).rule);
+                    Some(example(tailnet, names, pair, rule))
+                });
+                let (source, target, result) = (test.source.clone(), word.clone(), &verdict["is ".len()..]);
+                connection.set(Some(TestedConnection { source, target, result, example }));
                 fail(scope, format!("{} to {word} {verdict}, wanted {wanted}{advice}", test.source));
             }
         }
@@ -393,10 +494,13 @@ fn ssh_failures(
     tailnet: &Tailnet,
     classes: &mut Option<ClassEvaluator>,
     test: &SshTest,
+    names: Option<NodeNames<'_>>,
     failed: &mut Vec<TestFailure>,
 ) -> Result<(), TooMuchWork> {
+    let connection = Cell::new(None);
     let mut fail = |scope: FailureScope, what: String| {
-        failed.push(TestFailure { at: test.at, test: format!("sshTests[{}]", test.index), what, scope });
+        let (name, context) = (format!("sshTests[{}]", test.index), format!("{:?}", test.attributes));
+        failed.push(TestFailure { at: test.at, test: name, what, scope, context, connection: connection.take() });
     };
     if test.accept.is_empty() && test.deny.is_empty() && test.check.is_empty() {
         fail(FailureScope::Every, "has neither accept, deny nor check".into());
@@ -449,8 +553,8 @@ fn ssh_failures(
                     document.edition >= PolicyEdition::Third
                         && (entry, expected) == (SshDecision::Checked, SshDecision::Accepted)
                 };
-                let mut entries = pairs.map(|(source, target)| entry(document, (source, &unmet), target, user));
-                if let Some(entry) = entries.find(|entry| *entry != expected && !is_enough(*entry)) {
+                let mut entries = pairs.map(|(from, to)| ([from, to], entry(document, (from, &unmet), to, user)));
+                if let Some((pair, (entry, rule))) = entries.find(|(_, (it, _))| *it != expected && !is_enough(*it)) {
                     let word = |entry| match entry {
                         SshDecision::Denied => "denied",
                         SshDecision::Checked => "checked",
@@ -463,6 +567,12 @@ fn ssh_failures(
                     } else {
                         FailureScope::Every
                     };
+                    connection.set(Some(TestedConnection {
+                        source: test.source.clone(),
+                        target: format!("{user}@{target}"),
+                        result: word(entry),
+                        example: names.map(|names| example(tailnet, names, pair, rule.map(|it| format!("ssh[{it}]")))),
+                    }));
                     fail(scope, format!("{message}, not {}", word(expected)));
                 }
             }
@@ -471,17 +581,17 @@ fn ssh_failures(
     Ok(())
 }
 
-/// `failed` are the postures that the source fails.
+/// The decision, and the rule that makes it. `failed` are the postures that the source fails.
 fn entry(
     document: &Document,
     (source, failed): (&PolicySubject, &BitSet),
     target: &PolicySubject,
     user: &str,
-) -> SshDecision {
+) -> (SshDecision, Option<usize>) {
     if source.service.is_some() || target.service.is_some() {
-        return SshDecision::Denied;
+        return (SshDecision::Denied, None);
     }
-    let applies = |rule: &&SshRule| {
+    let applies = |(_, rule): &(usize, &SshRule)| {
         let names = &document.names;
         let from = rule.sources.iter().any(|alias| source.is(names, alias)) && admits(&rule.postures, failed);
         let to = rule.targets.iter().any(|alias| match alias {
@@ -491,10 +601,10 @@ fn entry(
         let own_name = source.user.as_ref().and_then(|own| local_part(rule, &own.email));
         from && to && (own_name.as_deref() == Some(user) || allows_login_as(&shared_users(rule), user))
     };
-    let rules = || document.ssh.iter().filter(applies);
-    match (rules().any(|rule| rule.check), rules().next().is_some()) {
-        (true, _) => SshDecision::Checked,
-        (false, true) => SshDecision::Accepted,
-        (false, false) => SshDecision::Denied,
+    let rules = || document.ssh.iter().enumerate().filter(applies);
+    match (rules().find(|(_, rule)| rule.check), rules().next()) {
+        (Some((rule, _)), _) => (SshDecision::Checked, Some(rule)),
+        (None, Some((rule, _))) => (SshDecision::Accepted, Some(rule)),
+        (None, None) => (SshDecision::Denied, None),
     }
 }

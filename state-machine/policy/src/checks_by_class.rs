@@ -145,6 +145,36 @@ impl<'a> ClassEvaluator<'a> {
         Ok(found)
     }
 
+    /// A pair that is allowed, with its rule, or one that is not. It takes no longer than [`Self::reach`] did.
+    pub fn example<'s>(
+        &self,
+        (sources, failed): (&'s [PolicySubject], &BitSet),
+        targets: Option<&'s [PolicySubject]>,
+        port: Option<u16>,
+        protocols: &[u8],
+        is_allowed: bool,
+    ) -> Option<([&'s PolicySubject; 2], Option<usize>)> {
+        let rules = &self.document.rules;
+        let open = open_targets(rules, port, protocols);
+        let is_own = |(rule, target): &&(usize, usize)| rules[*rule].targets[*target].alias == Alias::SelfNodes;
+        let to_own: BitSet = open.iter().filter(is_own).map(|(rule, _)| *rule).collect();
+        let classes = self.classes(&self.network, targets.unwrap_or(sources), &[]);
+        let classes = classes.iter().map(|(key, members)| (self.rules_to(&open, key, members[0]), two_owners(members)));
+        let classes = Vec::from_iter(classes.filter(|_| self.document.restricts));
+        for (key, members) in self.classes(&self.network, sources, &[]) {
+            let (source, from) = (members[0], self.rules_from(&key, members[0], failed));
+            let all = classes.iter().flat_map(|(to, owners)| owners.iter().map(move |target| (to, *target)));
+            for (to, target) in all.filter(|(_, target)| targets.is_some() || *target == source) {
+                let own = from.both(&to_own).iter().next().filter(|_| source.shares_user(target));
+                let rule = from.both(to).iter().next().or(own);
+                if rule.is_some() == is_allowed {
+                    return Some(([source, target], rule));
+                }
+            }
+        }
+        None
+    }
+
     /// A pair for each way in which SSH rules can treat a source and a target with these logins.
     pub fn ssh_pairs<'s>(
         &mut self,

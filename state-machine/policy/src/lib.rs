@@ -50,7 +50,7 @@ pub use attribute_effects::{
     DISABLE_HYBRID_HANDSHAKES, DISABLE_IPV4, DNS_SUBDOMAIN_RESOLVE, FLOW_LOGS, FUNNEL, NextDns, SUGGEST_EXIT_NODE,
     TailnetSettings, WARN_FUNNEL_NO_HTTPS,
 };
-pub use checks::TESTS_FAILED;
+pub use checks::{FailedTest, NodeNames, TESTS_FAILED};
 pub use compile::{
     connectors::PermittedApps,
     explain::{AccessVerdict, RuleExplanation, RuleId},

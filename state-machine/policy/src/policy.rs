@@ -235,6 +235,27 @@ impl Policy {
         crate::checks::run(self, tailnet)
     }
 
+    /// [`Policy::check`] for a policy that replaces `current`: a test that fails under both is no reason to refuse it.
+    /// With `names`, the error has a pair of nodes and the rule.
+    pub fn check_edit(
+        &self,
+        current: Option<&Policy>,
+        tailnet: &Tailnet,
+        names: Option<crate::NodeNames<'_>>,
+    ) -> Result<(), PolicyError> {
+        crate::checks::domains(self, tailnet)?;
+        crate::checks::run_edit(self, current, tailnet, names)
+    }
+
+    pub fn has_tests(&self) -> bool {
+        !self.document.tests.is_empty() || !self.document.ssh_tests.is_empty()
+    }
+
+    /// The tests that do not hold in this tailnet.
+    pub fn failed_tests(&self, tailnet: &Tailnet, names: crate::NodeNames<'_>) -> Vec<crate::FailedTest> {
+        crate::checks::failed_tests(self, tailnet, names)
+    }
+
     /// Whether `tagOwners` defines the tag.
     pub fn has_tag(&self, tag: &str) -> bool {
         self.document.names.tag_owners.contains_key(tag)

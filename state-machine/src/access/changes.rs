@@ -157,6 +157,7 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::ResetClock
         | Command::ForgetSessions { .. }
         | Command::MemberSilence { .. }
+        | Command::RecordIncidents { .. }
         | Command::CreateWebhook { .. }
         | Command::DeleteWebhook { .. }
         | Command::WebhookTold { .. }

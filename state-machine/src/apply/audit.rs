@@ -41,6 +41,7 @@ impl State {
                 | Command::DrillWrite { .. }
                 | Command::ForgetSessions { .. }
                 | Command::MemberSilence { .. }
+                | Command::RecordIncidents { .. }
                 | Command::BeginLogin { .. }
                 | Command::BeginSshCheck { .. }
                 | Command::BeginUserCheck { .. }
@@ -209,6 +210,7 @@ fn changes(earlier: &State, later: &State, learns_routes: &dyn Fn(&Node) -> bool
         primaries: _, placements: _, freed_addresses: _, retired_names: _, deleted_nodes: _, settings_history: _,
         authorities: _, certificates: _,
         // What nodes and members do by themselves.
+        finding_history: _, node_outages: _,
         presences: _, requests: _, sign_ins: _, audit: _, node_events: _, text_records: _, drill_writers: _,
         user_checks: _, terms: _,
     } = after;

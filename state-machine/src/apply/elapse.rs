@@ -22,6 +22,7 @@ impl State {
                 ScheduledEvent::Attributes(node) => self.expire_attributes(*node),
                 ScheduledEvent::SpentKey(id) => self.forget_pre_auth_key(*id),
                 ScheduledEvent::DeletedNode(id) => self.drop_deleted_node(*id),
+                ScheduledEvent::LongOutage(node) => self.report_long_outage(*node),
             }
             // Each event removes its own deadline. If one does not, the entry must still end.
             self.indexes.deadlines.remove(&(at, due));

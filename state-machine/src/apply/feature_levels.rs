@@ -187,6 +187,10 @@ pub enum Feature {
     DeletedNodes,
     /// Extending the expiry of a node completes the login that it has begun since it expired.
     ExpiryCompletesLogin,
+    /// Findings and the outages of tagged nodes are stored, and webhooks can subscribe to them and have filters.
+    HealthHistory,
+    /// A policy is not refused for a test that the current policy fails too.
+    WatchedPolicyTests,
 }
 
 impl Feature {
@@ -271,7 +275,9 @@ impl Feature {
             | Feature::JoinSecrets
             | Feature::LogHistory
             | Feature::DeletedNodes
-            | Feature::ExpiryCompletesLogin => 9,
+            | Feature::ExpiryCompletesLogin
+            | Feature::HealthHistory
+            | Feature::WatchedPolicyTests => 9,
         }
     }
 }
@@ -284,6 +290,7 @@ impl Command {
     pub fn feature_level(&self) -> u32 {
         match self {
             Command::SetNodeNote { .. } => Feature::NodeNotes.level(),
+            Command::RecordIncidents { .. } => Feature::HealthHistory.level(),
             Command::UndeleteNode { .. } | Command::PurgeNode { .. } => Feature::DeletedNodes.level(),
             Command::LinkUser { .. } | Command::MergeUsers { .. } | Command::ChangeIssuer { .. } => {
                 Feature::IdentityLinks.level()
@@ -348,6 +355,11 @@ impl Command {
             }
             Command::CreateApiKey { key } => level_of_api_key(key),
             Command::BeginLogin { client, .. } => level_if(client.source.is_some(), Feature::LoginSources),
+            Command::CreateWebhook { webhook, .. }
+                if webhook.filters_nodes() || webhook.min_severity.is_some() || !webhook.language.is_english() =>
+            {
+                Feature::HealthHistory.level()
+            }
             Command::CreateWebhook { webhook, .. } => level_if(!webhook.format.is_json(), Feature::WebhookAlerts),
             Command::WebhookTold { node_event, .. } => level_if(*node_event > 0, Feature::WebhookAlerts),
             Command::ProveSignIn { identity, .. } => {

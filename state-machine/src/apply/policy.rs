@@ -42,7 +42,7 @@ impl State {
         self.set_policy(text, author)
     }
 
-    /// Refuses an invalid policy, and one whose own tests fail in this tailnet. The server has checked it before; the
+    /// Refuses an invalid policy, and one that breaks a test in this tailnet. The server has checked it before; the
     /// decision is made here, at one position of the log. A change in what the parser accepts needs a new edition and a
     /// feature level, because all members must decide alike.
     pub(super) fn set_policy(&mut self, text: Arc<str>, author: String) -> CommandResult {
@@ -56,11 +56,18 @@ impl State {
         ::policy::hujson::standardize(&text).map_err(|error| rejected(error.to_string()))?;
         let parsed =
             ::policy::Policy::parse_as(self.policy_edition(), &text).map_err(|error| rejected(error.stored_text()))?;
-        parsed.policy.check(&self.inventory_to_check(&parsed.policy)).map_err(|error| rejected(error.stored_text()))?;
+        let checked =
+            parsed.policy.check_edit(self.policy_before_edit(), &self.inventory_to_check(&parsed.policy), None);
+        checked.map_err(|error| rejected(error.stored_text()))?;
         if self.policy().is_some_and(|policy| policy.text == text) {
             return Ok(Outcome::Unchanged);
         }
         Ok(Outcome::Policy(self.store_policy(text, author)))
+    }
+
+    /// The policy whose failing tests an edit may keep.
+    pub fn policy_before_edit(&self) -> Option<&::policy::Policy> {
+        self.policy_in_force().filter(|_| self.has(Feature::WatchedPolicyTests))
     }
 
     /// Returns the number of the new version.

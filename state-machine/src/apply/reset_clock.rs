@@ -174,6 +174,13 @@ impl State {
         update_rows(&mut tables.webhooks, |row| row.created_at = row.created_at.min(now));
         update_rows(&mut tables.settings_history, |row| row.set_at = row.set_at.min(now));
         update_rows(&mut tables.policies, |row| row.set_at = row.set_at.min(now));
+        update_rows(&mut tables.finding_history, |row| {
+            row.incidents.iter_mut().for_each(|it| (it.began, it.ended) = (it.began.min(now), it.ended.min(Some(now))));
+        });
+        update_rows(&mut tables.node_outages, |row| {
+            row.times.iter_mut().for_each(|(began, ended)| (*began, *ended) = (now.min(*began), Some(now).min(*ended)));
+            row.pending.values_mut().for_each(|due| *due = now.min(*due));
+        });
     }
 }
 

@@ -14,21 +14,23 @@ use crate::{
 
 const WEBHOOKS_MAX: usize = 32;
 const URL_BYTES_MAX: usize = 2_048;
+const FILTER_TAGS_MAX: usize = 64;
+const OFFLINE_DAYS_MAX: u64 = 30;
 
 impl State {
     pub(super) fn create_webhook(&mut self, webhook: Webhook, secret: SealedSecret) -> CommandResult {
         let refuse = |why: Reason| Err(invalid(ObjectKind::Webhook, why));
-        let Webhook { id, url, events, format, .. } = webhook;
+        let Webhook { id, url, events, tags, .. } = &webhook;
         if id.len() != 8 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return refuse(reason::webhook_id_syntax());
         }
-        if self.webhooks().contains_key(&id) {
-            return Err(Refusal::Taken { what: ObjectKind::Webhook, name: id });
+        if self.webhooks().contains_key(id) {
+            return Err(Refusal::Taken { what: ObjectKind::Webhook, name: id.clone() });
         }
         if self.webhooks().len() >= WEBHOOKS_MAX {
             return refuse(reason::too_many_webhooks(WEBHOOKS_MAX));
         }
-        check_text(ObjectKind::Webhook, "URL", &url, URL_BYTES_MAX)?;
+        check_text(ObjectKind::Webhook, "URL", url, URL_BYTES_MAX)?;
         let host = url.strip_prefix("https://").or(url.strip_prefix("http://"));
         if !host.is_some_and(|host| !host.is_empty() && !host.starts_with('/') && !host.contains(char::is_whitespace)) {
             return refuse(reason::webhook_url());
@@ -41,13 +43,20 @@ impl State {
             let known = known.join(", ");
             return refuse(reason::unknown_event(unknown, known));
         }
-        let name = Webhook::secret(&id);
+        let is_tag = |tag: &String| tag.starts_with("tag:") && check_text(ObjectKind::Webhook, "tag", tag, 255).is_ok();
+        if tags.len() > FILTER_TAGS_MAX
+            || !tags.iter().all(is_tag)
+            || webhook.min_offline_secs > OFFLINE_DAYS_MAX * 86_400
+        {
+            return refuse(reason::webhook_filter(FILTER_TAGS_MAX, OFFLINE_DAYS_MAX));
+        }
+        let name = Webhook::secret(id);
         check_secret(&name, &secret)?;
         self.check_seal(&secret)?;
         let delivered = self.audit_log().get_max().map_or(0, |(number, _)| *number);
         self.put_secret(name, secret);
         let delivered_node_event = self.tables.cluster.last_node_event;
-        self.put_webhook(Webhook { id, url, events, created_at: self.now(), delivered, format, delivered_node_event });
+        self.put_webhook(Webhook { created_at: self.now(), delivered, delivered_node_event, ..webhook });
         Ok(Outcome::Done)
     }
 

@@ -53,6 +53,12 @@ pub struct User {
 }
 
 impl User {
+    /// Users from a login provider may come without a name.
+    pub fn shown_name(&self) -> String {
+        let name = [&self.name, &self.email, &self.provider_id].into_iter().find(|text| !text.is_empty());
+        name.map_or_else(|| self.id.to_string(), String::clone)
+    }
+
     /// With the provider's groups and, unless an administrator has set one, the role that its claims give.
     pub(crate) fn with_claims(&self, groups: &BTreeSet<String>, role: Role) -> User {
         let follows_provider = self.role_from_provider || self.role.is_member();

@@ -5,8 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ids::{NodeId, Revision},
+    incident::Incident,
     time::Timestamp,
 };
+use crate::{Finding, MessageLanguage, Severity};
 
 /// A webhook: a URL to which changes are reported. Its secret is sealed under the name [`Webhook::secret`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +28,17 @@ pub struct Webhook {
     /// The number of the last [`NodeEvent`] that was delivered, or that is older than the webhook.
     #[serde(skip_serializing_if = "is_zero")]
     pub delivered_node_event: u64,
+    #[serde(skip_serializing_if = "MessageLanguage::is_english")]
+    pub language: MessageLanguage,
+    /// It gets the events only of nodes that have one of these; empty: of all nodes.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub tags: BTreeSet<String>,
+    /// It is not told of shorter outages.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub min_offline_secs: u64,
+    /// Of the findings that it gets; none: warnings too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_severity: Option<Severity>,
 }
 
 impl Webhook {
@@ -51,6 +64,9 @@ impl Webhook {
         match event {
             _ if Webhook::DEFAULT_EVENTS.contains(&event) => 0,
             _ if NodeEventKind::OF_LOCK.iter().any(|kind| kind.name() == event) => crate::Feature::TailnetLock.level(),
+            _ if NodeEventKind::OF_FINDINGS.iter().any(|kind| kind.name() == event) => {
+                crate::Feature::HealthHistory.level()
+            }
             _ => crate::Feature::WebhookAlerts.level(),
         }
     }
@@ -67,7 +83,25 @@ impl Webhook {
 
     /// Whether it subscribes to this event and has not received it yet.
     pub fn awaits(&self, event: &NodeEvent) -> bool {
-        event.number > self.delivered_node_event && self.wants(event.kind.name())
+        let is_meant = match &event.incident {
+            Some(incident) => self.wants_finding(&incident.finding),
+            None => event.webhook == if self.filters_nodes() { self.id.as_str() } else { "" },
+        };
+        event.number > self.delivered_node_event && self.wants(event.kind.name()) && is_meant
+    }
+
+    pub fn wants_finding(&self, finding: &Finding) -> bool {
+        finding.severity >= self.min_severity.unwrap_or_default().max(Severity::Warning)
+    }
+
+    /// Whether it gets only some of the events of nodes.
+    pub fn filters_nodes(&self) -> bool {
+        !self.tags.is_empty() || self.min_offline_secs > 0
+    }
+
+    /// Whether it gets the events of a node with these tags.
+    pub fn covers(&self, tags: &BTreeSet<String>) -> bool {
+        self.tags.is_empty() || !self.tags.is_disjoint(tags)
     }
 
     /// The URL without what may be secret: only scheme and host.
@@ -112,7 +146,7 @@ impl fmt::Display for WebhookFormat {
     }
 }
 
-/// Something that happened to a node and that the audit log does not have. Stored only while a webhook awaits it.
+/// Something that happened to a node, or a finding, that the audit log does not have. Stored only while a webhook awaits it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEvent {
     /// Starts at 1; never reused.
@@ -129,6 +163,12 @@ pub struct NodeEvent {
     /// The command that signs a node which is locked out.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub sign_command: String,
+    /// The one webhook with a filter that it is for; empty: all that have none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub webhook: String,
+    /// The finding that has begun or ended. Such an event has no node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incident: Option<Box<Incident>>,
 }
 
 impl NodeEvent {
@@ -147,11 +187,13 @@ pub enum NodeEventKind {
     KeyExpired,
     NeedsSignature,
     Signed,
+    FindingStarted,
+    FindingResolved,
 }
 
 impl NodeEventKind {
     /// Every kind.
-    pub const ALL: [NodeEventKind; 7] = [
+    pub const ALL: [NodeEventKind; 9] = [
         NodeEventKind::Offline,
         NodeEventKind::Online,
         NodeEventKind::KeyExpiringInSevenDays,
@@ -159,7 +201,11 @@ impl NodeEventKind {
         NodeEventKind::KeyExpired,
         NodeEventKind::NeedsSignature,
         NodeEventKind::Signed,
+        NodeEventKind::FindingStarted,
+        NodeEventKind::FindingResolved,
     ];
+
+    const OF_FINDINGS: [NodeEventKind; 2] = [NodeEventKind::FindingStarted, NodeEventKind::FindingResolved];
 
     /// Those of tailnet lock.
     pub(crate) const OF_LOCK: [NodeEventKind; 2] = [NodeEventKind::NeedsSignature, NodeEventKind::Signed];
@@ -174,6 +220,8 @@ impl NodeEventKind {
             NodeEventKind::KeyExpired => "nodeKeyExpired",
             NodeEventKind::NeedsSignature => "nodeNeedsSignature",
             NodeEventKind::Signed => "nodeSigned",
+            NodeEventKind::FindingStarted => "findingStarted",
+            NodeEventKind::FindingResolved => "findingResolved",
         }
     }
 }

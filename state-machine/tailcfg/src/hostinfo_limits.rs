@@ -33,6 +33,10 @@ pub struct Omission {
 }
 
 impl Omission {
+    pub fn field(&self) -> &str {
+        &self.field
+    }
+
     /// What was left out of a stored Hostinfo. Takes constant time if nothing was.
     pub fn all_in(raw: &str) -> Vec<Omission> {
         let record = split_record(raw).into_iter().flat_map(|(record, _)| record);

@@ -224,6 +224,13 @@ impl Generator {
                 let count = 1 + self.rng.below(4);
                 Command::Presence { member, changes: (0..count).map(|_| self.presence_change(state)).collect() }
             }
+            73 if state.has(Feature::HealthHistory) && rng.often(30) => {
+                let finding = findings::disk_full(format!("hs{}", rng.below(2)), 1);
+                let known = state.finding_history().get(&FindingHistory::key(&finding)).and_then(|row| row.open());
+                let began = known.map_or(Timestamp(self.now + rng.below(2_000) - 1_000), |open| open.began);
+                let ended = rng.often(50).then(|| Timestamp(self.now + rng.below(2_000) - 1_000));
+                Command::RecordIncidents { incidents: vec![Incident { finding, began, ended }] }
+            }
             73 if rng.often(50) => Command::ForgetSessions { member: self.member(state) },
             73 => {
                 let silent = self.rng.often(70);
@@ -294,7 +301,8 @@ impl Generator {
                 let url = self.rng.pick(&["https://x.example", "x"]).to_owned();
                 let wanted = Webhook::all_events().into_iter().filter(|_| state.has(Feature::WebhookAlerts));
                 let events = wanted.filter(|_| self.rng.often(70)).map(str::to_owned).collect();
-                let webhook = Webhook { id, url, events, ..Webhook::default() };
+                let min_offline_secs = if state.has(Feature::HealthHistory) { self.rng.below(2) * 60 } else { 0 };
+                let webhook = Webhook { id, url, events, min_offline_secs, ..Webhook::default() };
                 let secret = SealedSecret { key_id: 1, nonce: vec![0; 12], ciphertext: vec![1; 40] };
                 Command::CreateWebhook { webhook, secret }
             }

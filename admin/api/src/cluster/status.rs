@@ -1,10 +1,15 @@
 //! The status of the cluster and of its members.
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::Timestamp;
+use state_machine::{
+    MemberId, MessageLanguage, Timestamp,
+    availability::{Availability, MemberCondition},
+};
 
-use super::BackupStatus;
+use super::{BackupStatus, Finding};
 use crate::types::{Id, Moment};
 
 /// The state of a cluster member.
@@ -34,6 +39,12 @@ pub struct MemberInfo {
     pub reached_by: Vec<String>,
     /// Whether the member has pending log entries but is not storing them.
     pub stalled: bool,
+    /// Whether the member counts toward a quorum. This and the next two are absent without a current view.
+    pub stores_entries: Option<bool>,
+    /// Whether the member would commit writes as the leader.
+    pub can_lead: Option<bool>,
+    /// Whether the other members are well enough for this one to be stopped now.
+    pub may_be_away: Option<bool>,
     /// The round-trip time from the responding member to this member, in microseconds.
     pub round_trip_us: Option<u64>,
     /// The throughput from the responding member to this member in the last large transfer or throughput test.
@@ -95,6 +106,29 @@ pub struct MemberList {
     pub summary: ClusterSummary,
 }
 
+impl MemberList {
+    /// From fields that every released version sends, so that a new program can restart an old one.
+    pub fn availability(&self) -> Availability {
+        let id_of = |name: &String| self.members.iter().find(|it| it.name == *name).map(|it| MemberId(it.id));
+        let condition = |member: &MemberInfo| MemberCondition {
+            id: MemberId(member.id),
+            name: member.name.clone(),
+            is_voter: member.role == "voter",
+            silent_for: (self.summary.is_fresh && matches!(&*member.state, "leader" | "follower")).then(|| {
+                Duration::from_millis(member.last_contact_ms.unwrap_or(0).saturating_sub(self.summary.seen_ms_ago))
+            }),
+            lag: member.lag,
+            refuses_entries: member.stalled || member.stores_entries == Some(false),
+            refuses_writes: member.disk_full,
+            is_drained: member.draining,
+            cut_off_from: member.cut_off_from.iter().filter_map(id_of).collect(),
+            ..MemberCondition::default()
+        };
+        let election_timeout = Duration::from_millis(self.summary.election_timeout_ms);
+        Availability { members: self.members.iter().map(condition).collect(), election_timeout }
+    }
+}
+
 /// A summary of the cluster's health.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -129,6 +163,17 @@ pub struct ClusterSummary {
     pub outages: Vec<String>,
     /// Problems with individual members, each with the recommended action.
     pub advice: Vec<String>,
+    /// `advice` and `warnings` with their codes and translations. Absent up to version 0.3.0.
+    pub findings: Vec<Finding>,
+    /// The number of outages and faults that ended in the last 24 hours.
+    pub recent_incidents: u64,
+}
+
+impl ClusterSummary {
+    /// The text of `advice` or `warnings` in a language.
+    pub fn translate<'a>(&'a self, text: &'a str, language: MessageLanguage) -> &'a str {
+        self.findings.iter().find(|finding| finding.text == text).map_or(text, |finding| finding.text_in(language))
+    }
 }
 
 /// The overall health of the cluster.
@@ -148,7 +193,7 @@ pub struct ClusterStatus {
     pub verdict: ClusterVerdict,
     /// The reasons why the cluster is not healthy, each with the recommended action.
     pub reasons: Vec<String>,
-    /// The same reasons, each with its cause and member.
+    /// The same reasons, each with its code and subject.
     pub findings: Vec<Finding>,
     pub cluster_id: String,
     pub server_url: String,
@@ -170,51 +215,6 @@ pub struct ClusterStatus {
     /// The network link between each pair of members.
     pub links: Vec<MemberLink>,
     pub relay_hosts: Vec<crate::relays::RelayHostInfo>,
-}
-
-/// One reason why the cluster is not healthy.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Finding {
-    pub cause: Cause,
-    /// The name of the member that has failed. Absent if the finding is about the whole cluster.
-    pub member: Option<String>,
-    /// The description, with the last error and the recommended action.
-    pub text: String,
-}
-
-/// The part that has failed. Later versions may add values.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Cause {
-    NoQuorum,
-    Halted,
-    SlowTransfer,
-    ClusterTimeAhead,
-    MissingReport,
-    OldCopy,
-    Disk,
-    DiskFull,
-    Clock,
-    Dns,
-    Tls,
-    PeerPortInbound,
-    PeerPortOutbound,
-    PublicPortBlocked,
-    ClientPortClosed,
-    ProcessHangs,
-    Unreachable,
-    CutOffFromLeader,
-    BrokenLink,
-    DifferentState,
-    Stalled,
-    Stale,
-    Lagging,
-    Drained,
-    NotConnected,
-    #[default]
-    #[serde(other)]
-    Other,
 }
 
 /// The network link between two members.

@@ -266,7 +266,10 @@ impl DrillCluster {
             if let Some(status) = self.status().await
                 && status.verdict == api::cluster::ClusterVerdict::Healthy
                 && status.members.len() == self.members.len()
-                && status.members.iter().all(|member| member.lag.is_some_and(|lag| lag <= LAG))
+                && status
+                    .members
+                    .iter()
+                    .all(|member| member.lag.is_some_and(|lag| lag <= state_machine::availability::CAUGHT_UP_LAG))
                 && self.all_answer().await
             {
                 return Some(begun.elapsed());
@@ -299,9 +302,6 @@ async fn measure_round_trip(ctx: &CommandContext, members: &[DrillMember]) -> Re
     }
     Ok(if lowest > LAN_ROUND_TRIP { lowest } else { Duration::ZERO })
 }
-
-/// Members under load are a few entries behind at any moment.
-const LAG: u64 = 100;
 
 /// A member's own URL, or else the server URL with the addresses of the dial plan, which need no further certificate.
 fn address_of(member: &MemberInfo, server_url: &str) -> Result<(url::Url, Vec<std::net::IpAddr>), Problem> {

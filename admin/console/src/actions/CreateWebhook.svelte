@@ -7,6 +7,8 @@
   import { command } from '../text/commands';
   import { hostOf, WEBHOOKS } from '../text/webhooks';
 
+  const OUTAGE_EVENTS = ['nodeOffline', 'nodeOnline'];
+
   let { onclose, ondone }: { onclose: () => void; ondone: (webhook: NewWebhook) => void } = $props();
   const t = $derived(lang.t);
   let url = $state('');
@@ -14,10 +16,17 @@
   let typedSecret = $state('');
   let selection = $state<'default' | 'all' | 'chosen'>('default');
   let chosen = $state<string[]>([]);
+  let language = $state(lang.t.code.startsWith('zh') ? 'zh' : 'en');
+  let typedTags = $state('');
+  let minutes = $state<number | null>(null);
 
   const takesSecret = $derived(format === 'dingtalk' || format === 'feishu');
   const secret = $derived(takesSecret ? typedSecret.trim() : '');
   const events = $derived({ default: [], all: ['all'], chosen }[selection]);
+  const isChinese = $derived(format !== 'json' && language === 'zh');
+  const tags = $derived(typedTags.split(/[\s,，]+/).filter(Boolean));
+  const hasOutages = $derived(selection === 'all' || events.some((event) => OUTAGE_EVENTS.includes(event)));
+  const minOfflineSecs = $derived(hasOutages ? Math.round((minutes ?? 0) * 60) : 0);
   const line = $derived(
     command(
       'webhooks',
@@ -26,12 +35,15 @@
       ...(format === 'json' ? [] : ['--format', format]),
       ...(secret ? ['--secret-file', 'FILE'] : []),
       ...(events.length > 0 ? ['--events', events.join(',')] : []),
+      ...(isChinese ? ['--language', 'zh'] : []),
+      ...(tags.length > 0 ? ['--tags', tags.join(',')] : []),
+      ...(minOfflineSecs > 0 ? ['--min-offline', `${minOfflineSecs}s`] : []),
     ),
   );
 
   async function create() {
     // Only without a format does the server refuse the URL of a chat service, which would drop JSON events silently.
-    const json = { url: url.trim(), events, ...(format === 'json' ? {} : { format }), ...(secret ? { secret } : {}) };
+    const json = { url: url.trim(), events, ...(format === 'json' ? {} : { format }), ...(secret ? { secret } : {}), ...(isChinese ? { language } : {}), ...(tags.length > 0 ? { tags } : {}), ...(minOfflineSecs > 0 ? { minOfflineSecs } : {}) };
     ondone(await changes.send<NewWebhook>({ path: WEBHOOKS, method: 'POST', json }));
     changes.tell({ text: t.webhooks.created(hostOf(json.url)) });
   }
@@ -53,6 +65,11 @@
       {#each Object.entries(t.webhooks.formats) as [name, label] (name)}<option value={name}>{label}</option>{/each}
     </select>
   </Field>
+  {#if format !== 'json'}
+    <Field label={t.webhooks.language}>
+      <select bind:value={language}><option value="en">English</option><option value="zh">中文</option></select>
+    </Field>
+  {/if}
   {#if takesSecret}
     <Field label={t.webhooks.secret} hint={t.webhooks.secretHint}>
       <input type="password" bind:value={typedSecret} autocomplete="new-password" />
@@ -71,6 +88,12 @@
         <label class="tick"><input type="checkbox" value={name} bind:group={chosen} />{label}</label>
       {/each}
     </div>
+  {/if}
+  <Field label={t.webhooks.tags} hint={t.webhooks.tagsHint}>
+    <input bind:value={typedTags} placeholder="tag:server" autocapitalize="off" autocomplete="off" spellcheck="false" />
+  </Field>
+  {#if hasOutages}
+    <Field label={t.webhooks.minOffline}><input type="number" min="0" bind:value={minutes} /></Field>
   {/if}
 </FormDialog>
 

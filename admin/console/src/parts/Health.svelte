@@ -3,17 +3,18 @@
   import { lang } from '../i18n/index.svelte';
   import { cluster } from '../state/cluster.svelte';
   import { client } from '../state/session.svelte';
-  import { reasons } from '../text/verdict';
-  import Command from './Command.svelte';
+  import { affectsVerdict, findingsOf, isOutage } from '../text/findings';
+  import Findings from './Findings.svelte';
   import Popup from './Popup.svelte';
 
   /** Behind the verdict: why, what to do, and where else this page can be opened. */
   let { children }: { children: Snippet } = $props();
   const t = $derived(lang.t);
   const status = $derived(cluster.status);
-  const outages = $derived(status?.summary.outages ?? []);
-  const notes = $derived(status?.summary.warnings.filter((warning) => !outages.includes(warning)) ?? []);
-  const found = $derived(status ? reasons(t, status) : []);
+  const findings = $derived(status ? findingsOf(status) : []);
+  const outages = $derived(findings.filter(isOutage));
+  const urgent = $derived([...findings.filter(affectsVerdict), ...outages]);
+  const notes = $derived(findings.filter((finding) => !urgent.includes(finding)));
   const others = $derived((status?.members ?? []).filter((member) => member.clientUrl && !member.me));
 </script>
 
@@ -23,24 +24,13 @@
       </span>{/if}{/snippet}
   <div class="sheet">
     {#if cluster.isUnreachable}<p>{t.verdict.tryingMembers}</p>{/if}
-    {#if found.length + outages.length > 0}
+    {#if urgent.length > 0}
       <h2>{t.verdict.reasons}</h2>
-      <ul>
-        {#each found as { text, detail, command, hint } (text)}
-          <li>
-            {text}
-            {#if detail}<p class="soft" lang="en">{detail}</p>{/if}
-            {#if command}<Command text={command} title={hint ?? ''} />{/if}
-          </li>
-        {/each}
-        {#each outages as outage, index (index)}<li lang="en">{outage}</li>{/each}
-      </ul>
+      <Findings findings={urgent} />
     {/if}
     {#if notes.length > 0}
       <h2>{t.verdict.notes}</h2>
-      <ul class="soft">
-        {#each notes as warning (warning)}<li lang="en">{warning}</li>{/each}
-      </ul>
+      <Findings findings={notes} />
     {/if}
     {#if status}
       <p>{t.frame.answeredBy(status.me)}. <a href="#/cluster">{t.frame.cluster}</a></p>
@@ -72,16 +62,6 @@
     display: grid;
     gap: 0.6rem;
     width: min(30rem, calc(100vw - 3rem));
-  }
-
-  ul {
-    display: grid;
-    gap: 0.5rem;
-    padding-inline-start: 1.1rem;
-  }
-
-  li {
-    overflow-wrap: anywhere;
   }
 
   :global(.health) {

@@ -1,18 +1,16 @@
 <script lang="ts">
   import { lang } from '../i18n/index.svelte';
   import { cluster } from '../state/cluster.svelte';
+  import { findingsOf } from '../text/findings';
+  import Findings from './Findings.svelte';
 
-  // The lines of node/server/src/settings.rs.
-  const lines = $derived(
-    (cluster.status?.summary.warnings ?? []).filter((line) => /not applied|settings reload/.test(line)),
-  );
+  const CODES = ['edit_not_applied', 'more_edits_not_applied', 'file_invalid', 'file_differs'];
+  const findings = $derived(cluster.status ? findingsOf(cluster.status).filter(({ code }) => CODES.includes(code)) : []);
 </script>
 
-{#if lines.length > 0}
+{#if findings.length > 0}
   <section class="card">
     <header><h2 class="warn">{lang.t.verdict.unapplied}</h2></header>
-    <div class="inner">
-      {#each lines as line, index (index)}<p lang="en">{line}</p>{/each}
-    </div>
+    <div class="inner"><Findings {findings} /></div>
   </section>
 {/if}

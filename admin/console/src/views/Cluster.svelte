@@ -14,7 +14,9 @@
   import Deed from '../parts/Deed.svelte';
   import Drills from '../parts/Drills.svelte';
   import Field from '../parts/Field.svelte';
+  import Findings from '../parts/Findings.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
+  import Incidents from '../parts/Incidents.svelte';
   import Moment from '../parts/Moment.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
   import RelayHosts from '../parts/RelayHosts.svelte';
@@ -27,9 +29,9 @@
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
   import { saveFile } from '../text/csv';
+  import { affectsVerdict, findingsOf, isOutage } from '../text/findings';
   import { bytes, milliseconds, span, throughput } from '../text/format';
   import { memberState } from '../text/links';
-  import { reasons } from '../text/verdict';
 
   const MEMBERS = '/api/v1/cluster/members';
   const t = $derived(lang.t);
@@ -37,7 +39,9 @@
   const isAdmin = $derived(session.may.write('cluster'));
   const certificates = resource(() => client.get<CertificateStatus>('/api/v1/cluster/certificates'), ['member']);
   const upgrade = resource(() => client.get<UpgradeStatus>('/api/v1/cluster/upgrade'), ['member', 'cluster']);
-  const found = $derived(status ? reasons(t, status) : []);
+  const findings = $derived(status ? findingsOf(status) : []);
+  const found = $derived([...findings.filter(affectsVerdict), ...findings.filter(isOutage)]);
+  const backupFindings = $derived(findings.filter(({ code }) => code.startsWith('backup_')));
   const backups = $derived((status?.members ?? []).filter((member) => member.backup !== null));
   /** Each member reports only its own test restores, and the one that acts now may not have made the last. */
   const verifiedAt = (place: string) =>
@@ -141,9 +145,7 @@
       <section class="card">
         <div class="inner">
           <h2 class={status.verdict === 'no_quorum' ? 'bad' : 'warn'}>{t.verdict.reasons}</h2>
-          {#each found as reason (reason.text)}<p>{reason.text}</p>
-            {#if reason.detail}<p class="soft" lang="en">{reason.detail}</p>{/if}
-            {#if reason.command}<Command text={reason.command} title={reason.hint ?? ''} />{/if}{/each}
+          <Findings findings={found} />
         </div>
       </section>
     {/if}
@@ -240,6 +242,8 @@
       {#if status.members.length === 1}<p class="below warn">{t.cluster.one}</p>{/if}
     </section>
 
+    <Incidents />
+
     <RelayHosts hosts={status.relayHosts} />
 
     <div class="two">
@@ -272,14 +276,9 @@
                   <dd><Moment at={verifiedAt(backup.place)} otherwise={t.cluster.notYet} /></dd>
                 {/if}
               </dl>
-              {#each [backup.error, backup.trialError, backup.pruneError].filter(Boolean) as error (error)}<p
-                  class="bad"
-                  lang="en"
-                >
-                  {error}
-                </p>{/each}
             {/if}
           {/each}
+          {#if backupFindings.length > 0}<Findings findings={backupFindings} />{/if}
         </div>
       </section>
 
@@ -301,9 +300,8 @@
               {#if row.notAfter}<dt>{t.cluster.ends}</dt>
                 <dd><Moment at={row.notAfter} /></dd>{/if}
             </dl>
-            {#if row.error}<p class="bad" lang="en">{row.error}</p>{/if}
           {/each}
-          {#each certificates.value?.warnings ?? [] as warning (warning)}<p class="warn" lang="en">{warning}</p>{/each}
+          {#if certificates.value?.findings?.length}<Findings findings={certificates.value.findings} />{/if}
         </div>
       </section>
 

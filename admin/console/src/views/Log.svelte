@@ -14,6 +14,9 @@
   const t = $derived(lang.t);
   const search = $derived(router.route.query.get('search') ?? '');
   const object = $derived(router.route.query.get('object') ?? '');
+  /** Local dates, as a date field has them. Both days are included. */
+  const from = $derived(router.route.query.get('from') ?? '');
+  const to = $derived(router.route.query.get('to') ?? '');
   let records = $state.raw<AuditRecord[]>([]);
   let names = $state.raw<Names>();
   let isAll = $state(false);
@@ -27,6 +30,8 @@
     const query = new URLSearchParams({ limit: String(PAGE), names: 'true' });
     if (search) query.set('search', search);
     if (object) query.set('object', object);
+    const bounds = { since: new Date(`${from}T00:00:00`), until: new Date(`${to}T23:59:59.999`) };
+    for (const [name, time] of Object.entries(bounds)) if (time.getTime() >= 0) query.set(name, time.toISOString());
     if (before) query.set('before', String(before));
     try {
       const page = await client.get<AuditPage>(`/api/v1/cluster/audit?${query}`);
@@ -43,8 +48,7 @@
   }
 
   $effect(() => {
-    void search;
-    void object;
+    void [search, object, from, to];
     void read();
   });
 
@@ -55,7 +59,7 @@
     }),
   );
 
-  const refine = (change: Record<string, string>) => router.refine({ search, object, ...change });
+  const refine = (change: Record<string, string>) => router.refine({ search, object, from, to, ...change });
 </script>
 
 <div class="page">
@@ -63,6 +67,11 @@
     <div>
       <h1>{t.log.title}</h1>
       <p class="soft">{t.log.intro}</p>
+    </div>
+    <div class="row" role="group" aria-label={t.log.range}>
+      <input type="date" value={from} max={to} aria-label={t.log.firstDay} onchange={(event) => refine({ from: event.currentTarget.value })} />
+      –
+      <input type="date" value={to} min={from} aria-label={t.log.lastDay} onchange={(event) => refine({ to: event.currentTarget.value })} />
     </div>
     <select
       value={object}

@@ -10,7 +10,9 @@
   import Copy from '../parts/Copy.svelte';
   import Deed from '../parts/Deed.svelte';
   import Empty from '../parts/Empty.svelte';
+  import Findings from '../parts/Findings.svelte';
   import History from '../parts/History.svelte';
+  import Incidents from '../parts/Incidents.svelte';
   import Kinds from '../parts/Kinds.svelte';
   import Loading from '../parts/Loading.svelte';
   import Moment from '../parts/Moment.svelte';
@@ -106,11 +108,11 @@
         {#if node.lockedOut}<p class="bad"><State kind="bad" text={t.lock.lockedOut} /></p>{/if}
         {#if node.lock}<Command title={t.lock.problems[node.lock.problem]} text={node.lock.command} prominent />{/if}
         {#if node.signing}<p><State kind="good" text={t.lock.signing} /></p>{/if}
-        {#if node.warningTexts.length > 0}
+        {#if node.findings?.length}
           <section class="card">
             <div class="inner">
               <h2 class="warn"><State kind="warn" text={t.machine.warnings} /></h2>
-              {#each node.warningTexts as warning (warning)}<p lang="en"><bdi>{warning}</bdi></p>{/each}
+              <Findings findings={node.findings} />
             </div>
           </section>
         {/if}
@@ -277,6 +279,8 @@
         {:else if reach.problem}
           <ProblemText problem={reach.problem} again={() => reach.read()} />
         {/if}
+
+        {#if node.tags.length > 0 && may.read('cluster')}<Incidents node={node.name} />{/if}
 
         {#if log.value}
           <section class="card">

@@ -1,13 +1,15 @@
 import { describe, expect, test } from 'vitest';
-import type { Cause, MemberInfo, TimedStatus } from '../../src/api/types';
+import type { Finding, MemberInfo, TimedStatus } from '../../src/api/types';
 import { en } from '../../src/i18n/en';
+import { zh } from '../../src/i18n/zh';
 import { command, commands, quote } from '../../src/text/commands';
 import { toCsv } from '../../src/text/csv';
 import { bytes, relative, span } from '../../src/text/format';
 import { namesIn, placeOf } from '../../src/text/policy';
 import { isTag } from '../../src/text/tags';
 import { isNetwork, upLine } from '../../src/text/up';
-import { headline, reasons } from '../../src/text/verdict';
+import { commandOf, findingsOf, textOf } from '../../src/text/findings';
+import { headline } from '../../src/text/verdict';
 
 test('a name cannot end a command', () => {
   expect(quote('laptop-1')).toBe('laptop-1');
@@ -131,10 +133,6 @@ describe('the verdict', () => {
       summary: { voters: members.length, canLose },
       members,
     }) as unknown as TimedStatus;
-  const degraded = (members: MemberInfo[], ...causes: [string, string][]): TimedStatus => ({
-    ...status('degraded', 0, members),
-    findings: causes.map(([member, cause]) => ({ member, cause: cause as Cause, text: 'from the server' })),
-  });
   const three = [member('hs1', { state: 'leader', me: true }), member('hs2'), member('hs3')];
 
   test('is one sentence', () => {
@@ -145,52 +143,34 @@ describe('the verdict', () => {
     expect(headline(en, status('no_quorum', null, three))).toBe('No quorum: changes are not possible');
   });
 
-  test('does not advise replacing a member that is only cut off', () => {
-    const cut = [
-      three[0]!,
-      member('hs2', { state: 'unreachable', reachedBy: ['hs3'] }),
-      member('hs3', { stalled: true }),
-      member('hs4', { cutOffFrom: ['hs3'] }),
-    ];
-    expect(
-      reasons(en, degraded(cut, ['hs2', 'cut_off_from_leader'], ['hs3', 'stalled'], ['hs4', 'broken_link'])),
-    ).toEqual([
-      {
-        text: 'hs2 is running but cut off from the leader (it is reachable from hs3): check the network between it and the leader',
-        detail: 'from the server',
-      },
-      { text: 'hs3 responds but is not storing changes: check its disk and network' },
-      { text: 'hs4 cannot reach hs3, so the cluster may lose its quorum if the leader fails' },
-    ]);
+  const finding = (code: string) =>
+    ({
+      code,
+      subject: 'hs2',
+      summary: 'English',
+      text: 'English text',
+      translations: { zh: { summary: '中文', text: '中文内容' } },
+    }) as unknown as Finding;
+
+  test('shows a finding in the language of the page', () => {
+    expect(textOf(en, finding('member_drained')).text).toBe('English text');
+    expect(textOf(zh, finding('member_drained')).text).toBe('中文内容');
   });
 
-  test('takes the status of an older member, which lacks newer fields', () => {
-    const { reachedBy, stalled, ...older } = member('hs2', { state: 'unreachable', lastContactMs: 9_400 });
-    expect(reasons(en, status('degraded', 0, [older as MemberInfo]))).toEqual([{ text: 'from the server' }]);
+  test('does not offer to replace a member that may return', () => {
+    expect(commandOf(finding('member_drained'))).toBe('hsraft undrain hs2');
+    expect(commandOf(finding('different_state'))).toBe('hsraft token create --name hs2');
+    expect(commandOf(finding('member_unreachable'))).toBeUndefined();
+    expect(commandOf(finding('cut_off_from_leader'))).toBeUndefined();
   });
 
-  test('shows the causes that the server names, and not their symptoms', () => {
-    const members = [member('hs2', { state: 'unreachable' }), member('hs3', { cutOffFrom: ['hs2'] })];
-    expect(reasons(en, degraded(members, ['hs2', 'peer_port_inbound'], ['hs3', 'clock'], ['hs3', 'newer']))).toEqual([
-      { text: 'The peer port of hs2 is blocked inbound', detail: 'from the server' },
-      { text: 'The clock of hs3 is wrong', detail: 'from the server' },
-      { text: 'from the server' },
+  test('takes the status of an older member, which sends only texts', () => {
+    const older = status('degraded', 0, three);
+    Object.assign(older.summary, { warnings: ['an outage', 'a note'], outages: ['an outage'] });
+    expect(findingsOf(older).map((found) => [found.severity, textOf(zh, found).text])).toEqual([
+      ['degraded', 'from the server'],
+      ['outage', 'an outage'],
+      ['warning', 'a note'],
     ]);
-  });
-
-  test('says what is wrong with whom', () => {
-    const bad = [
-      three[0]!,
-      member('hs2', { state: 'unreachable', lastContactMs: 9_400 }),
-      member('hs3', { draining: true }),
-    ];
-    expect(reasons(en, degraded(bad, ['hs2', 'unreachable'], ['hs3', 'drained'])).map(({ text }) => text)).toEqual([
-      'hs2 has not responded for 9 s',
-      'hs3 is drained',
-    ]);
-    expect(reasons(en, degraded(bad, ['hs2', 'unreachable']))[0]!.detail).toBe('from the server');
-    expect(reasons(en, status('degraded', 0, three))).toEqual([{ text: 'from the server' }]);
-    const alone = [three[0]!, member('hs2', { state: 'unknown' }), member('hs3', { state: 'unknown' })];
-    expect(reasons(en, status('no_quorum', null, alone))[0]!.text).toContain('hs2, hs3');
   });
 });

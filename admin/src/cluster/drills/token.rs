@@ -7,9 +7,9 @@ use std::{net::IpAddr, time::Duration};
 
 use api::secrets::DRILL_TOKEN;
 use ring::hmac;
-use state_machine::{Role, Timestamp};
+use state_machine::{Role, Timestamp, access::Rights};
 
-use crate::{Api, access::Rights, auth::Caller};
+use crate::{caller::Caller, context::Api};
 
 const LIFETIME: Duration = Duration::from_secs(4 * 3600);
 

@@ -8,8 +8,8 @@ use state_machine::{Command, DrillWriter, Feature};
 
 use super::check_id;
 use crate::{
-    Api,
-    auth::Caller,
+    caller::Caller,
+    context::Api,
     request::{Json, Path, Query, Shared},
     status::ApiError,
 };
@@ -96,7 +96,7 @@ async fn test_writes_keep_their_gaps_and_leave_one_audit_entry() {
 
     for (level, ranges_left, entries) in [(7, 5, 0), (8, 0, 1)] {
         let sample = crate::access::sample::Sample::at_level(level).await;
-        let state = || crate::Backend::latest(&*sample.cluster);
+        let state = || crate::backend::Backend::latest(&*sample.cluster);
         let before = state().audit_log().len();
         for serial in [0, 2, 1, 1, 4, u32::MAX] {
             sample.done("POST", "/api/v1/cluster/drill/d/writes", json!({ "serial": serial })).await;

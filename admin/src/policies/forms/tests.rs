@@ -3,11 +3,12 @@
 use std::ops::Range;
 
 use policy::hujson;
+use reachability::testing::generator::Generator;
 use serde_json::{Value, json};
 use test_support::seeds;
 
 use super::{sections, text::Text};
-use crate::{access::sample::Sample, policies::questions::tests::generator::Generator};
+use crate::access::sample::Sample;
 
 fn edited(text: &str, edit: &Value) -> Result<String, String> {
     let mut text = Text::parse(text.into())?;

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use raft::Cluster;
-use state_machine::{CertificateRequest, Command, ManagedCertificate, State, Timestamp};
+use state_machine::{CertificateRequest, Command, ManagedCertificate, State, Timestamp, findings};
 use tokio::sync::watch;
 use world::World;
 
@@ -118,6 +118,11 @@ impl CertificateFollower {
         self.cluster.report_client_certificate(Some(certificate.report()));
         let now = now(&*self.world.clock);
         let facts = certificate.facts();
+        let url = url::Url::parse(&state.settings().server_url).ok();
+        let host = url.as_ref().and_then(url::Url::host_str).unwrap_or_default().trim_matches(['[', ']']);
+        let is_wrong = files.client.is_some() && !facts.covers(host);
+        let wrong_name = is_wrong.then(|| findings::server_certificate_name(&self.name, facts.names.join(", "), host));
+        self.cluster.report_findings(findings::server_certificate_name::CODE, wrong_name);
         let left = facts.not_after.since(now);
         self.metrics.client_certificate_left.set(i64::try_from(left.as_secs()).unwrap_or(i64::MAX));
         self.metrics.client_certificate_lifetime.set(facts.not_after.since(facts.not_before).as_secs() as i64);
@@ -185,7 +190,10 @@ impl CertificateFollower {
         match self.cluster.propose(&self.name, command).await {
             Ok(applied) => {
                 let refused = applied.answer.as_ref().err().map(ToString::to_string);
-                self.cluster.report_service("requesting the server certificate", refused.as_deref());
+                self.cluster.report_findings(
+                    findings::certificate_request_failing::CODE,
+                    refused.as_deref().map(findings::certificate_request_failing),
+                );
                 if let Err(refusal) = applied.answer {
                     tracing::error!(%refusal, "certificate request rejected");
                 }

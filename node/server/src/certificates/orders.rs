@@ -6,7 +6,7 @@ use std::{
 };
 
 use raft::Cluster;
-use state_machine::{AcmeChallengeKind, ManagedCertificate, MemberId, State, Timestamp};
+use state_machine::{AcmeChallengeKind, ManagedCertificate, MemberId, State, Timestamp, findings};
 
 use crate::{
     certificates::acme::{
@@ -49,7 +49,10 @@ pub async fn run(cluster: Cluster, outside: AcmeHttp, by: String) {
         suggestions.retain(|name, _| cluster.is_leader() && state.certificates().contains_key(name));
         histories.retain(|name, _| cluster.is_leader() && state.certificates().contains_key(name));
         let failure = suggestions.values().find_map(|known| known.error.as_deref());
-        cluster.report_service("asking the ACME server for renewal information", failure);
+        cluster.report_findings(
+            findings::renewal_information_failing::CODE,
+            failure.map(findings::renewal_information_failing),
+        );
         if cluster.is_leader()
             && let Some(row) = due(&cluster, &state, &suggestions, &mut histories, &outside)
         {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use prometheus::IntCounter;
 use raft::Cluster;
-use state_machine::{Command, State, TextRecord, Timestamp};
+use state_machine::{Command, State, TextRecord, Timestamp, findings};
 use tokio::{task::JoinSet, time::Instant};
 use world::World;
 
@@ -25,9 +25,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(60);
 
 /// A record on its way to the secondaries is not sent again before; only when its confirmation was lost.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(30);
-/// In `hsraft status`.
-const UPDATE: &str = "the DNS update for tailscale cert";
-const PROPAGATION: &str = "waiting for name servers for tailscale cert";
 
 /// How often one record was tried, and when again.
 type Failures = BTreeMap<String, (u32, Instant)>;
@@ -47,11 +44,11 @@ pub async fn run(cluster: Cluster, world: World, server: Option<DnsUpdate>, by: 
         // What is confirmed may be removed at once.
         failures.retain(|key, (count, _)| *count > 0 || !state.text_records()[key].acknowledged);
         if !leads || failures.values().all(|(count, _)| *count == 0) {
-            cluster.report_service(UPDATE, None);
+            cluster.report_findings(findings::dns_update_failing::CODE, None);
         }
         if !leads {
             confirmations.abort_all();
-            cluster.report_service(PROPAGATION, None);
+            cluster.report_findings(findings::dns_propagation_failing::CODE, None);
         }
         if leads && let Some((record, change)) = due(&state, at, &failures) {
             let key = TextRecord::key(&record.name, &record.value);
@@ -83,7 +80,10 @@ pub async fn run(cluster: Cluster, world: World, server: Option<DnsUpdate>, by: 
                 }
                 Err(error) => {
                     failed.inc();
-                    cluster.report_service(UPDATE, Some(&error));
+                    cluster.report_findings(
+                        findings::dns_update_failing::CODE,
+                        Some(findings::dns_update_failing(&error)),
+                    );
                     let count = failures.get(&key).map_or(0, |(count, _)| *count);
                     let wait = FIRST_AGAIN.saturating_mul(1 << count.min(8)).min(LAST_AGAIN);
                     failures.insert(key, (count + 1, Instant::now() + wait));
@@ -112,7 +112,10 @@ async fn confirm(cluster: Cluster, world: World, server: DnsUpdate, by: String, 
             "not all name servers have the TXT record; responding to the node anyway"
         );
     }
-    cluster.report_service(PROPAGATION, late.as_deref());
+    cluster.report_findings(
+        findings::dns_propagation_failing::CODE,
+        late.as_deref().map(findings::dns_propagation_failing),
+    );
     propose(&cluster, &by, &record, RecordChange::Add).await;
 }
 

@@ -7,13 +7,13 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use admin::limits::{
-    Limits, Source,
-    body::{BodyError, BodyLimit, Meter},
-};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
+use limits::{
+    Limits, Source,
+    body::{BodyError, BodyLimit, Meter},
+};
 use state_machine::codes::{self, ErrorCode};
 use tokio::sync::mpsc;
 
@@ -124,7 +124,7 @@ pub(crate) async fn read<B: HttpBody<Data = Bytes> + Unpin>(
 ) -> Result<(Request<Bytes>, Meter), ControlResponse> {
     let (head, body) = request.into_parts();
     let meter = Meter::open(limits, source, limit, &head).map_err(unread)?;
-    let body = admin::limits::body::read(meter.wrap(body), limit.bytes).await.map_err(unread)?;
+    let body = limits::body::read(meter.wrap(body), limit.bytes).await.map_err(unread)?;
     Ok((Request::from_parts(head, body), meter))
 }
 

@@ -9,8 +9,8 @@ use std::{
     time::Duration,
 };
 
-use admin::ClientQuestion;
 use futures::{StreamExt, stream::FuturesUnordered};
+use raft::ClientQuestion;
 use serde::{Deserialize, Serialize};
 use state_machine::NodeId;
 use tailcfg::PingRequest;
@@ -66,7 +66,7 @@ pub fn serve(control: &Arc<Control>) {
     });
 }
 
-/// See [`admin::AskClient`]. The id is random.
+/// Returns the body of the client's answer, which is empty if it does not know the question. The id is random.
 pub async fn ask(cluster: raft::Cluster, id: u64, node: NodeId, question: ClientQuestion) -> Option<String> {
     let (request, state) = (Request { id, node, question }, cluster.latest());
     let mut calls = FuturesUnordered::new();

@@ -7,12 +7,9 @@ pub(super) mod reminder;
 
 use std::{sync::Arc, time::Duration};
 
-use admin::{
-    limits::{Source, body::BodyLimit, throttle::Activity},
-    offload::Queue,
-};
 use bytes::Bytes;
 use http::{Request, StatusCode};
+use limits::{Source, body::BodyLimit, offload::Queue, throttle::Activity};
 use serde_json::{Value, json};
 use state_machine::{
     Command, Node, Outcome, Refusal, State,

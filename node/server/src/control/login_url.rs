@@ -1,8 +1,8 @@
 //! Which of the server's URLs a node uses. A client keeps its URL until somebody logs it in again.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use state_machine::{Feature, Node, counted};
+use state_machine::{Feature, Node, findings};
 use url::Url;
 
 use super::Control;
@@ -25,27 +25,15 @@ fn has_authority(url: &str, authority: &str) -> bool {
 }
 
 /// Warns in `hsraft status` of nodes whose URL this member is not configured for.
-pub async fn report_unserved(control: Arc<Control>) {
+pub async fn report_unserved(cluster: raft::Cluster, urls: Vec<String>) {
     loop {
-        let state = control.cluster.latest();
+        let state = cluster.latest();
         // A member that was started before the server's URL changed may well serve the new one.
-        let served = [control.urls.as_slice(), std::slice::from_ref(&state.settings().server_url)].concat();
-        let text = api::urls::UrlList::counts(&state).unserved(&served).next().map(|it| {
-            format!(
-                "{} is the login server of {}; add it to cluster.extra_urls, or see: hsraft urls",
-                it.url,
-                counted(it.nodes, "node")
-            )
-        });
+        let served = [urls.as_slice(), std::slice::from_ref(&state.settings().server_url)].concat();
+        let counts = api::urls::UrlList::counts(&state);
         drop(state);
-        control.cluster.report_service("an earlier server URL", text.as_deref());
+        let found = counts.unserved(&served).map(|it| findings::login_url_not_served(&it.url, it.nodes));
+        cluster.report_findings(findings::login_url_not_served::CODE, found);
         tokio::time::sleep(CHECK_EVERY).await;
     }
-}
-
-#[test]
-fn an_authority_matches_in_any_spelling() {
-    assert!(has_authority("https://hs.example.com", "HS.example.com:443"));
-    assert!(has_authority("http://[2001:db8::1]:8080", "[2001:db8:0::1]:8080"));
-    assert!(!has_authority("http://192.0.2.1:8080", "192.0.2.1") && !has_authority("", ""));
 }

@@ -2,9 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use admin::limits::{Source, throttle::Activity};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode, header};
+use limits::{Source, throttle::Activity};
 use state_machine::{Node, NodeReport, SessionId, State, codes};
 use tailcfg::{MapRequest, MapRequestKind, Omission, from_client_json};
 use tokio::sync::{Notify, mpsc};
@@ -39,6 +39,7 @@ pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<By
         }
     };
     if request.version < CAPABILITY_VERSION_MIN {
+        control.refused_clients.note(state_machine::findings::client_too_old(peer.source.to_canonical()));
         return too_old(request.version);
     }
     // Unauthenticated clients must not learn which node keys exist.

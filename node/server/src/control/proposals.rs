@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use admin::limits::{
+use http::StatusCode;
+use limits::{
     Source,
     throttle::{Activity, Throttled},
 };
-use http::StatusCode;
 use raft::{AppliedCommand, ProposeError, ReadError};
 use state_machine::{ApplyContext, Command, CommandResult, Node, NodeReport, Refusal, State, codes};
 

@@ -4,11 +4,25 @@
 //! `http://`, and every failed attempt starts the two minutes again. Only a private address or `localhost` is spared
 //! (`ts2021/client.go`). So a client of `http://NAME` that is made to reconnect may never come back.
 
+use state_machine::{Finding, findings};
 use url::{Host, Url};
+
+use crate::options::Options;
 
 /// For a client that logged in at this URL.
 pub fn url_allows_redial(url: &str) -> bool {
     Url::parse(url).is_ok_and(|url| url.scheme() == "https" || is_private(&url))
+}
+
+/// Whether the clients of this member cannot come back after a restart. An `https` URL among `cluster.extra_urls`
+/// that it does not listen for is a proxy's.
+pub fn finding(options: &Options) -> Option<Finding> {
+    let url = Url::parse(&options.settings.server_url).ok().filter(|url| !url_allows_redial(url.as_str()))?;
+    let has_443 = options.client_listen.port() == 443 || options.extra_ports().iter().any(|it| it.port() == 443);
+    let is_behind_proxy =
+        options.extra_urls.iter().any(|it| it.scheme() == "https") && options.extra_ports().is_empty();
+    let is_served = is_behind_proxy || (has_443 && (options.self_signed || !options.serves_plain_http(443)));
+    (!is_served).then(|| findings::port_443_not_served(url.host_str().unwrap_or_default()))
 }
 
 /// For a connection without TLS that names `host`. The client may use another URL than `server_url`.

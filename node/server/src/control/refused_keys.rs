@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, sync::Mutex};
 
-use admin::refused_keys::{KeyFault, KeyKind, RefusedKeyLog};
+use limits::refused_keys::{KeyFault, KeyKind, RefusedKeyLog};
 use sha2::{Digest, Sha256};
 use state_machine::Refusal;
 

@@ -6,13 +6,16 @@ mod plan;
 
 use std::sync::Arc;
 
-use admin::limits::{
-    Source,
-    throttle::{Activity, REFUSAL_DELAY},
-};
 use api::key_format;
 use bytes::Bytes;
 use http::{Request, StatusCode};
+use limits::{
+    Source,
+    throttle::{Activity, REFUSAL_DELAY},
+};
+use plan::{
+    LoginProgress, RegistrationPlan, followed_login, is_authorized, must_be_certain, plan, progress, timestamp,
+};
 use state_machine::{
     ClientRegistration, Command, Feature, LoginId, NodeId, Outcome, Refusal, State,
     codes::{self, ErrorCode},
@@ -26,9 +29,6 @@ use super::{
     proposals::{Charge, NotWritten},
     reports::hostinfo_from_wire,
     too_old_text,
-};
-use plan::{
-    LoginProgress, RegistrationPlan, followed_login, is_authorized, must_be_certain, plan, progress, timestamp,
 };
 
 /// What a login's id starts with, as scripts around Headscale expect it.
@@ -61,6 +61,7 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Byte
     // Go sets the field after it has signed; what the handshake said counts where it is missing.
     let version = if request.version == 0 { peer.version } else { request.version };
     if version < CAPABILITY_VERSION_MIN {
+        control.refused_clients.note(state_machine::findings::client_too_old(peer.source.to_canonical()));
         return registration_error(&codes::CLIENT_TOO_OLD, too_old_text(version));
     }
     if request.node_key.is_zero() {
@@ -165,7 +166,7 @@ async fn upgrade_key_hash(control: &Control, peer: &NoisePeer, state: &State, pr
     let Some((_, secret)) = request.auth_key().and_then(|text| key_format::split(key_format::AUTH, text)) else {
         return;
     };
-    if admin::verify_bcrypt(secret, hash).await {
+    if limits::offload::verify_bcrypt(secret, hash).await {
         let secret_sha256 = key_format::hash(secret);
         let command = Command::LearnPreAuthKey { prefix: prefix.to_owned(), secret_sha256 };
         // When this fails, so does the registration that follows, and says why.

@@ -7,9 +7,10 @@ mod reach;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use admin::limits::{Source, throttle::Activity};
 use bytes::Bytes;
 use http::{Request, Response, StatusCode};
+use limits::{Source, throttle::Activity};
+use protocol::*;
 use sha2::{Digest, Sha256};
 use state_machine::{Command, Refusal, RelayEndpoint, RelayHost, RelayReport, State, codes};
 use tokio::{
@@ -17,14 +18,13 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use super::rounds::changed;
 use super::{
     Control, NoisePeer,
     body::{Body, ControlResponse, error_response, json},
     proposals::{Charge, NotWritten},
+    rounds::changed,
     wire::EncodedFrame,
 };
-use protocol::*;
 
 const UPDATE_GAP: Duration = Duration::from_millis(100);
 

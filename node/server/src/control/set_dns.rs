@@ -2,9 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use admin::limits::{Source, throttle::Activity};
 use bytes::Bytes;
 use http::{Request, StatusCode};
+use limits::{Source, throttle::Activity};
 use serde_json::json;
 use state_machine::{Command, NodeCertificateMode, Refusal, Revision, State, TextRecord, codes};
 use tailcfg::{SetDnsRequest, from_client_json};

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use admin::limits::{Source, throttle::Activity};
 use bytes::Bytes;
 use http::{Request, StatusCode};
+use limits::{Source, throttle::Activity};
 use netmap::Atlas;
 use policy::{CheckPeriod, SshRule};
 use state_machine::{Command, Node, NodeId, Outcome, SshCheck, SshCheckResult, State, Timestamp, codes};

@@ -6,7 +6,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use hyper::{body::Incoming, upgrade::OnUpgrade};
 use hyper_util::rt::TokioIo;
-use state_machine::codes;
+use state_machine::{codes, findings};
 use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 use world::BoxStream;
@@ -58,6 +58,12 @@ pub fn upgrade(
         Ok(initiation) => initiation,
         Err(refused) => {
             control.metrics.handshakes.with_label_values(&["refused"]).inc();
+            // A client sends both headers, and only a proxy removes one of them.
+            if request.headers().contains_key(noise::HANDSHAKE_HEADER)
+                && !request.headers().contains_key(header::UPGRADE)
+            {
+                control.refused_clients.note(findings::proxy_drops_upgrade(source.to_canonical()));
+            }
             return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, refused.to_string());
         }
     };
@@ -124,7 +130,10 @@ async fn serve(
     let secured = tokio::time::timeout(control.limits.handshake, Box::pin(secure(&control, opening))).await;
     let result = match &secured {
         Ok(Ok(_)) => "ok",
-        Ok(Err(NoiseError::Handshake(HandshakeError::Cryptography(_)))) => "undecipherable",
+        Ok(Err(NoiseError::Handshake(HandshakeError::Cryptography(_)))) => {
+            control.refused_clients.note(findings::client_expects_other_key(source.to_canonical()));
+            "undecipherable"
+        }
         Ok(Err(NoiseError::Handshake(_))) => "malformed",
         Ok(Err(_)) => "broken_off",
         Err(_) => "timeout",

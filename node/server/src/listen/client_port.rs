@@ -6,8 +6,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use raft::{Cluster, ClusterHealth, PublicPort, Role};
-use state_machine::{MemberId, MemberState, State};
+use raft::{Cluster, Role};
+use state_machine::State;
 use tokio::sync::watch;
 
 use super::{ClientServices, client};
@@ -22,10 +22,6 @@ use crate::{
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A member that was stale serves again once it is no further behind.
 const CAUGHT_UP: Duration = Duration::from_secs(2);
-/// A view of the leader older than this says nothing about now.
-const FRESH: Duration = Duration::from_secs(3);
-/// A member that the leader has not heard from for so long does not serve.
-const SILENT: Duration = Duration::from_secs(3);
 /// Between two attempts to bind the port again.
 const BIND_AGAIN: Duration = Duration::from_millis(200);
 
@@ -113,34 +109,15 @@ pub async fn watch_conditions(cluster: Cluster, control: Arc<Control>, closed_re
 }
 
 fn look(cluster: &Cluster, control: &Control, state: &State) -> PortConditions {
-    let (me, cluster_health) = (cluster.me(), cluster.cluster_health());
-    let status = cluster.status();
+    let (me, status) = (cluster.me(), cluster.status());
     PortConditions {
         engine_stopped: status.role == Role::Stopped,
         key_differs: !cluster.secret(keys::NOISE).is_some_and(|key| control.is_private_key(&key)),
         vanished: cluster.drills().has_vanished(),
         draining: state.member(me).is_some_and(|member| member.draining),
         behind_for: cluster.behind_for(),
-        others_serve: others_serve(state, &cluster_health, me),
+        others_serve: cluster.availability().others_serve(me),
     }
-}
-
-fn others_serve(state: &State, cluster_health: &ClusterHealth, me: MemberId) -> bool {
-    let heard = |id: &MemberId| {
-        cluster_health.age <= FRESH
-            && cluster_health
-                .members
-                .get(id)
-                .and_then(|seen| seen.last_contact)
-                .is_some_and(|silence| silence <= SILENT)
-    };
-    let is_usable = |id: MemberId| {
-        let report = cluster_health.members.get(&id).and_then(|seen| seen.report.as_ref());
-        report.is_none_or(|report| report.stale_ms.is_none())
-            && cluster_health.public_port(id, PublicPort::Client).is_none_or(|result| result.is_ok())
-    };
-    let mut others = state.members().values().filter(|member| member.id != me && is_usable(member.id));
-    others.any(|member| member.state == MemberState::Active && !member.draining && !member.silent && heard(&member.id))
 }
 
 /// Serves clients until told to stop, while the port should be open. `listener` is open already.

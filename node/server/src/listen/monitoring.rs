@@ -137,6 +137,13 @@ impl MonitoringService {
                 checks.push(self.check(name).await);
             }
         }
+        // A proxy that drops every member would end what still works without a valid certificate.
+        for check in checks.iter_mut().filter(|check| for_clients && check.name == "cert" && !check.ok) {
+            if !self.cluster.availability().others_are_ready(self.cluster.me()) {
+                (check.ok, check.reason) =
+                    (true, format!("no other member is ready, so this one serves although: {}", check.reason));
+            }
+        }
         let accept = request.headers().get(header::ACCEPT).and_then(|accept| accept.to_str().ok());
         let json = asked.iter().any(|(key, value)| key == "format" && value == "json")
             || accept.is_some_and(|accept| accept.contains("application/json"));

@@ -14,7 +14,6 @@ use std::{
     time::Duration,
 };
 
-use admin::limits::{Source, body::BodyError, throttle::Activity};
 use axum::{
     Router,
     body::Body,
@@ -23,7 +22,9 @@ use axum::{
     routing::{get, post},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use cookies::{cookie, cookie_name, set_cookie};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
+use limits::{Source, body::BodyError, throttle::Activity};
 use ring::hmac;
 use sha2::{Digest, Sha256};
 use state_machine::{
@@ -44,7 +45,6 @@ use crate::{
     },
     process::keys,
 };
-use cookies::{cookie, cookie_name, set_cookie};
 
 /// Random texts in URLs and pages; nearly 256 bits.
 const TEXT_LENGTH: usize = 43;
@@ -528,7 +528,7 @@ async fn confirm(
             "the cookie for the confirmation page is missing",
         );
     };
-    let form = match admin::limits::body::read(request.into_body(), FORM_BYTES_MAX).await {
+    let form = match limits::body::read(request.into_body(), FORM_BYTES_MAX).await {
         Ok(form) => form,
         Err(BodyError::TooLarge(_)) => {
             return message(&codes::TOO_LARGE, StatusCode::PAYLOAD_TOO_LARGE, "");

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Request, StatusCode, header};
 use raft::Cluster;
+use state_machine::findings;
 use url::Url;
 use world::World;
 
@@ -42,6 +43,6 @@ impl admin::IssuerClient for IssuerHttp {
     }
 
     fn report(&self, failure: Option<&str>) {
-        self.cluster.report_service("the issuer of a federated identity", failure);
+        self.cluster.report_findings(findings::token_issuer_failing::CODE, failure.map(findings::token_issuer_failing));
     }
 }

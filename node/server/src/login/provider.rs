@@ -24,6 +24,8 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use chrono::DateTime;
+use dialects::{RawClaims, SignedIdToken};
+use http_client::OidcHttp;
 use openidconnect::{
     AccessToken, AccessTokenHash, ClaimsVerificationError, Client, ClientId, ClientSecret, DiscoveryError,
     EmptyAdditionalClaims, EndpointMaybeSet, EndpointNotSet, EndpointSet, IdToken, IdTokenFields, IdTokenVerifier,
@@ -36,8 +38,9 @@ use openidconnect::{
     },
 };
 use raft::Cluster;
-use state_machine::{SignInRules, Timestamp};
+use state_machine::{Finding, SignInRules, Timestamp, findings};
 use thiserror::Error;
+use token_endpoint::{Grant, TokenFailure};
 use tokio::{
     sync::{Mutex, Notify, Semaphore, watch},
     time::Instant,
@@ -48,12 +51,10 @@ use crate::{
     net::fetch,
     options::{OidcOptions, Pkce},
 };
+
 pub use claims::{Claims, GOOGLE, Groups};
-use dialects::{RawClaims, SignedIdToken};
-use http_client::OidcHttp;
 pub use rate_limit::rate_limited;
 pub use refresh::{Credentials, RefreshFailure};
-use token_endpoint::{Grant, TokenFailure};
 
 /// People at the provider at once; each holds a connection of ours for a second.
 const EXCHANGES_MAX: usize = 32;
@@ -65,11 +66,6 @@ const DISCOVER_EVERY: Duration = Duration::from_secs(3600);
 const DISCOVER_PAUSE: Duration = Duration::from_secs(10);
 const AGAIN_FIRST: Duration = Duration::from_secs(1);
 const AGAIN_LAST: Duration = Duration::from_secs(60);
-
-/// Lines of `hsraft status`. They are separate because a provider that can be discovered may still fail every sign-in.
-const DISCOVERY: &str = "the identity provider (oidc.issuer)";
-const CONFIGURATION: &str = "the oidc section";
-const SIGN_IN: &str = "sign-in through the identity provider";
 
 /// Why a sign-in failed at the provider.
 #[derive(Debug, Error)]
@@ -176,13 +172,16 @@ impl Provider {
             let began = Instant::now();
             let next = match self.fetch_metadata().await {
                 Ok(()) => {
-                    self.report(DISCOVERY, None);
+                    self.report(findings::identity_provider_failing::CODE, None);
                     pause = AGAIN_FIRST;
                     DISCOVER_EVERY
                 }
                 Err(DiscoveryFailure { why, wait }) => {
                     tracing::warn!(issuer = self.options.issuer, why, "cannot reach the identity provider");
-                    self.report(DISCOVERY, Some(&why));
+                    self.report(
+                        findings::identity_provider_failing::CODE,
+                        Some(findings::identity_provider_failing(&why)),
+                    );
                     tokio::time::sleep(wait.min(DISCOVER_EVERY)).await;
                     pause = (pause * 2).min(AGAIN_LAST);
                     pause
@@ -198,7 +197,11 @@ impl Provider {
     /// From now on failures are lines of `hsraft status`.
     pub fn report_to(&self, cluster: Cluster) {
         self.cluster.get_or_init(|| cluster);
-        self.report(CONFIGURATION, self.misspelling().as_deref());
+        let keys = &self.options.misspelled;
+        self.report(
+            findings::sign_in_disabled::CODE,
+            (!keys.is_empty()).then(|| findings::sign_in_disabled(keys.join(", "))),
+        );
     }
 
     /// The cluster's rules, or this member's until the cluster has some.
@@ -219,20 +222,20 @@ impl Provider {
         })
     }
 
-    fn report(&self, service: &'static str, failure: Option<&str>) {
+    fn report(&self, source: &'static str, failure: Option<Finding>) {
         if let Some(cluster) = self.cluster.get() {
-            cluster.report_service(service, failure);
+            cluster.report_findings(source, failure);
         }
     }
 
     /// Until the next sign-in: why the provider's claims did not suffice.
     pub fn report_claims(&self, problem: &str) {
-        self.report(SIGN_IN, Some(problem));
+        self.report(findings::sign_in_failing::CODE, Some(findings::sign_in_failing(problem)));
     }
 
     /// A failure of the provider, after which the person may try again.
     fn failed(&self, why: String) -> ProviderError {
-        self.report(SIGN_IN, Some(&why));
+        self.report(findings::sign_in_failing::CODE, Some(findings::sign_in_failing(&why)));
         ProviderError::Unreachable(why)
     }
 
@@ -352,7 +355,7 @@ impl Provider {
         let tokens = self.tokens(&*self.metadata().await?, Grant::Code(question, code)).await;
         let tokens = tokens.map_err(|failure| match failure {
             TokenFailure::Client(_) => {
-                self.report(SIGN_IN, Some(&failure.to_string()));
+                self.report(findings::sign_in_failing::CODE, Some(findings::sign_in_failing(&failure)));
                 ProviderError::NotProved(failure.to_string())
             }
             TokenFailure::Grant { why, .. } => {
@@ -367,7 +370,7 @@ impl Provider {
             ProviderError::Unreachable(why) => self.failed(why),
             other => other,
         })?;
-        self.report(SIGN_IN, None);
+        self.report(findings::sign_in_failing::CODE, None);
         let credentials = tokens
             .refresh_token()
             .map(|token| self.credentials(&claims.subject, token.secret(), &tokens, user_info_suffices));

@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use raft::Cluster;
-use state_machine::{Command, DerpRegion, State};
+use state_machine::{Command, DerpRegion, State, findings};
 use tokio::time::Instant;
 use world::World;
 
@@ -20,9 +20,6 @@ use crate::{
 const MAP_BYTES_MAX: usize = 1 << 20;
 /// After a map that did not come.
 const AGAIN: Duration = Duration::from_secs(60);
-
-/// In `hsraft status`.
-const SERVICE: &str = "fetching derp.urls";
 
 /// Why the regions stay as they are.
 #[derive(Debug)]
@@ -47,7 +44,7 @@ pub async fn run(cluster: Cluster, maps: DerpMapOptions, world: World, by: Strin
         let settings = cluster.latest().settings().clone();
         let leads = cluster.is_leader();
         if leads != led {
-            cluster.report_service(SERVICE, None);
+            cluster.report_findings(findings::derp_map_failing::CODE, None);
             due = Instant::now();
         }
         led = leads;
@@ -58,7 +55,7 @@ pub async fn run(cluster: Cluster, maps: DerpMapOptions, world: World, by: Strin
             if let Some(why) = &why {
                 tracing::warn!(why, "cannot fetch a DERP map");
             }
-            cluster.report_service(SERVICE, why.as_deref());
+            cluster.report_findings(findings::derp_map_failing::CODE, why.as_deref().map(findings::derp_map_failing));
         }
         let has_other_overrides =
             |state: &std::sync::Arc<State>| state.settings().derp_overrides != settings.derp_overrides;

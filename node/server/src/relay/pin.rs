@@ -3,7 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use raft::Cluster;
-use state_machine::{Feature, State};
+use state_machine::{Feature, State, findings};
 use tokio::time::timeout;
 use world::World;
 
@@ -22,7 +22,10 @@ pub async fn run(cluster: Cluster, relay: derp::Relay, mut store: SelfSignedStor
             None => Err(io::Error::other("it requires feature level 8; run: hsraft upgrade finalize")),
         };
         cluster.set_relay_pin(store.served(None).pin);
-        cluster.report_service("the self-signed certificate", result.err().map(|error| error.to_string()).as_deref());
+        cluster.report_findings(
+            findings::self_signed_certificate_failing::CODE,
+            result.err().map(|error| error.to_string()).as_deref().map(findings::self_signed_certificate_failing),
+        );
         let has_changed =
             |new: &Arc<State>| !new.members().ptr_eq(state.members()) || new.feature_level() != state.feature_level();
         if let Ok(false) = timeout(LOOK_EVERY, async { states.wait_for(has_changed).await.is_ok() }).await {

@@ -109,6 +109,7 @@ impl ServerParts {
             noise_private,
             cut: self.closing.cut.clone(),
         }));
+        cluster.report_findings("server URL", crate::control::redial::finding(&self.options));
         self.run("first maps", crate::control::first_maps::follow_uplink(control.clone()));
         self.run("draining", draining::watch(cluster.clone(), control.clone()));
         self.run("isolation", crate::control::isolation::run(control.clone()));
@@ -117,7 +118,7 @@ impl ServerParts {
         self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
         crate::control::live_questions::serve(&control);
         self.run("map delivery", crate::control::delivery::run(control.clone()));
-        self.run("login URLs", crate::control::login_url::report_unserved(control.clone()));
+        self.run("login URLs", crate::control::login_url::report_unserved(cluster.clone(), self.options.urls()));
         if has_probes {
             self.run("router probes", router_probes::run(control.clone(), self.options.router_probes));
         }
@@ -194,7 +195,7 @@ impl ServerParts {
         certificate: Option<&Arc<ServedCertificate>>,
     ) -> Result<Addresses, StartError> {
         let ServerParts { options, world, cluster, metrics, closing, .. } = self;
-        let api = admin::limits::body::metered(services.api, control.callers.clone());
+        let api = admin::metered(services.api, control.callers.clone());
         let api = forwarded::with_client_address(api, control.proxies.clone());
         let services = ClientServices { api, ..services };
         let grpc = self.open_grpc(&services, certificate).await?;

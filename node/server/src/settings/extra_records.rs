@@ -10,6 +10,7 @@ use std::{
 };
 
 use raft::Cluster;
+use state_machine::findings;
 use tokio::sync::watch;
 use world::Disk;
 
@@ -19,9 +20,6 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// In `hsraft status`.
-const SERVICE: &str = "reading dns.extra_records_path";
 
 /// The bytes of the file, or why there are none.
 type Content = Result<Vec<u8>, String>;
@@ -39,7 +37,7 @@ impl RecordsWatcher {
         let mut reloads = self.path.clone();
         loop {
             let path = reloads.borrow_and_update().clone();
-            self.cluster.report_service(SERVICE, None);
+            self.cluster.report_findings(findings::extra_records_failing::CODE, None);
             let watching = async {
                 match &path {
                     Some(path) => self.watch(path).await,
@@ -87,7 +85,10 @@ impl RecordsWatcher {
         if let Some(why) = &failure {
             tracing::warn!(why, "cannot apply the extra records file");
         }
-        self.cluster.report_service(SERVICE, failure.as_deref());
+        self.cluster.report_findings(
+            findings::extra_records_failing::CODE,
+            failure.as_deref().map(findings::extra_records_failing),
+        );
     }
 
     /// None: an empty file, and no records that it could be mistaken to remove.

@@ -54,7 +54,7 @@ impl WebhookBatch {
                     "webhook events lost: their audit log entries were already deleted"
                 );
             }
-            let (index, events) = WebhookEvent::of_audit_row(state, row);
+            let (index, events) = WebhookEvent::of_audit_row(state, row, webhook.language);
             while let Some(event) = node_events.next_if(|event| event.index.0 < index) {
                 if !batch.add_node_event(state, webhook, event) {
                     return batch;
@@ -75,6 +75,7 @@ impl WebhookBatch {
     /// Whether there was room. A row is never split.
     fn add_audit_row(&mut self, webhook: &Webhook, number: u64, mut events: Vec<WebhookEvent>) -> bool {
         events.retain(|event| webhook.wants(event.kind) && (webhook.format.is_json() || !event.is_routine));
+        events.retain(|event| event.node_tags.as_ref().is_none_or(|tags| webhook.covers(tags)));
         if !self.has_room(webhook, events.len()) {
             return false;
         }
@@ -89,7 +90,7 @@ impl WebhookBatch {
             if !self.has_room(webhook, 1) {
                 return false;
             }
-            self.add(webhook, event.kind.name(), || WebhookEvent::of_node(state, event));
+            self.add(webhook, event.kind.name(), || WebhookEvent::of_queue(state, event, webhook.language));
         }
         self.through.node_event = event.number;
         true
@@ -263,6 +264,17 @@ mod tests {
         let batch = first_batch(&after(vec![nodes(10_000, false), hook, connect(1..=10_000), user("bob")]));
         assert_eq!((batch.through.node_event, &batch.unnamed), (10_000, &BTreeMap::from([("nodeOnline", 9_990)])));
         assert_eq!(kinds(&batch)[9..], ["nodeOnline", "userCreated"], "the flood hides no other event");
+    }
+
+    #[test]
+    fn a_filter_by_tags_applies_to_the_audit_log_too() {
+        let Command::CreateWebhook { webhook, secret } = hook(&["nodeDeleted"]) else { unreachable!() };
+        let webhook = Webhook { tags: ["tag:prod".to_owned()].into(), language: MessageLanguage::Chinese, ..webhook };
+        let tag = Command::SetNodeTags { node: NodeId(2), tags: webhook.tags.clone() };
+        let [first, second] = [1, 2].map(|id| Command::DeleteNode { node: NodeId(id) });
+        let batch =
+            first_batch(&after(vec![nodes(2, false), tag, Command::CreateWebhook { webhook, secret }, first, second]));
+        assert_eq!(Vec::from_iter(batch.events.iter().map(|event| &event.message)), ["节点 web-2 已删除"]);
     }
 
     #[test]

@@ -1,19 +1,25 @@
 //! The text of a chat message: one line an event, bounded, and without anything that a service reads as markup.
 
+use state_machine::MessageLanguage;
+
 use super::{batch::WebhookBatch, event::WebhookEvent};
 
 /// WeCom, the strictest, takes 2,048 bytes (developer.work.weixin.qq.com/document/path/91770).
 const TEXT_BYTES_MAX: usize = 2_000;
 const LINE_BYTES_MAX: usize = 240;
+/// A finding comes with its advice.
+const FINDING_BYTES_MAX: usize = 700;
 
 /// The message. It begins with `hsraft`, which robots that demand a keyword can be given.
-pub fn text(tailnet: &str, batch: &WebhookBatch) -> String {
+pub fn text(tailnet: &str, batch: &WebhookBatch, language: MessageLanguage) -> String {
     let mut lines = vec![plain(&format!("hsraft {tailnet}"))];
     lines.extend(batch.events.iter().map(line));
     let mut unnamed = batch.unnamed.clone();
     let mut named: Vec<&str> = batch.events.iter().map(|event| event.kind).collect();
     loop {
-        let counts = unnamed.iter().map(|(kind, count)| format!("\n… and {count} more {kind}"));
+        let counts = unnamed.iter().map(|(kind, count)| {
+            language.pick(format!("\n… and {count} more {kind}"), format!("\n… 另有 {count} 条 {kind}"))
+        });
         let text = lines.join("\n") + &counts.collect::<String>();
         // The type with the most lines gives up its last one, so that a rare event stays visible.
         let lines_like = |at: &usize| named.iter().filter(|kind| **kind == named[*at]).count();
@@ -35,15 +41,20 @@ fn line(event: &WebhookEvent) -> String {
     let owner = tags.map_or(std::slice::from_ref(&data["managedBy"]), Vec::as_slice);
     let details: Vec<&str> = owner.iter().chain([&data["addresses"][0]]).filter_map(|value| value.as_str()).collect();
     let details = if details.is_empty() { String::new() } else { format!(" ({})", details.join(", ")) };
-    plain(&format!("{time} UTC {}{details}", event.message))
+    let limit = if data["code"].is_string() { FINDING_BYTES_MAX } else { LINE_BYTES_MAX };
+    cut(&format!("{time} UTC {}{details}", event.message), limit)
 }
 
 /// One bounded line. Not every service has a way to escape, so the characters of mentions, tags and links become their
 /// full-width forms.
 pub fn plain(text: &str) -> String {
+    cut(text, LINE_BYTES_MAX)
+}
+
+fn cut(text: &str, bytes_max: usize) -> String {
     let mut line = String::new();
     for c in text.replace("://", "：//").chars() {
-        if line.len() >= LINE_BYTES_MAX {
+        if line.len() >= bytes_max {
             line.push('…');
             break;
         }
@@ -64,6 +75,10 @@ mod tests {
     use state_machine::Webhook;
 
     use super::*;
+
+    fn text(tailnet: &str, batch: &WebhookBatch) -> String {
+        super::text(tailnet, batch, MessageLanguage::English)
+    }
 
     fn event(kind: &'static str, message: &str) -> WebhookEvent {
         let timestamp = "2026-12-26T10:00:05.25Z".to_owned();

@@ -22,7 +22,7 @@ pub fn request(
     batch: &WebhookBatch,
     at: Timestamp,
 ) -> Option<Request<Bytes>> {
-    let text = || chat::text(tailnet, batch);
+    let text = || chat::text(tailnet, batch, webhook.language);
     let mut body = match webhook.format {
         WebhookFormat::Json => batch.events.iter().map(|event| event.to_wire(tailnet)).collect(),
         WebhookFormat::Slack => json!({ "text": text(), "mrkdwn": false, "unfurl_links": false }),
@@ -135,7 +135,8 @@ mod tests {
 
     /// The URL and the body of a test event.
     fn sent(format: WebhookFormat, secret: &str) -> (String, Value) {
-        let batch = WebhookBatch { events: vec![WebhookEvent::test(AT, "cli")], ..WebhookBatch::default() };
+        let batch =
+            WebhookBatch { events: vec![WebhookEvent::test(AT, "cli", Default::default())], ..WebhookBatch::default() };
         let request = request(&webhook(format), secret.as_bytes(), "tail.example", &batch, AT).unwrap();
         assert_eq!(request.headers().contains_key("tailscale-webhook-signature"), format == Json);
         (request.uri().to_string(), serde_json::from_slice(request.body()).unwrap())

@@ -2,12 +2,11 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use admin::limits::throttle::{Activity, REFUSAL_DELAY};
 use futures::future::join_all;
 use http::StatusCode;
-use raft::ClientNotice;
+use limits::throttle::{Activity, REFUSAL_DELAY};
 use serde_json::{Value, json};
-use state_machine::{Command, UserId};
+use state_machine::{Command, Finding, UserId, findings};
 use tailcfg::NodeKey;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -16,9 +15,9 @@ use tokio::{
 
 use crate::common::{Machine, Member, within};
 
-async fn until_noticed(member: &Member, is_it: impl Fn(&ClientNotice) -> bool) {
+async fn until_noticed(member: &Member, is_it: impl Fn(&Finding) -> bool) {
     within(async {
-        while !member.server.cluster().own_report().client_notices.iter().any(&is_it) {
+        while !member.server.cluster().own_report().findings.iter().any(&is_it) {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     })
@@ -26,7 +25,11 @@ async fn until_noticed(member: &Member, is_it: impl Fn(&ClientNotice) -> bool) {
 }
 
 async fn until_throttled(member: &Member, who: &str, what: &str) {
-    let names = |notice: &ClientNotice| matches!(notice, ClientNotice::Throttled { source, activity } if source.starts_with(who) && activity.contains(what));
+    let names = |it: &Finding| {
+        it.code == findings::source_throttled::CODE
+            && it.subject.starts_with(who)
+            && it.argument("activity").contains(what)
+    };
     until_noticed(member, names).await;
 }
 
@@ -107,7 +110,7 @@ async fn a_client_that_ends_each_stream_after_its_first_map_is_named() {
             member.metric_reaches("hsraft_map_sessions_open", 0.0).await;
         }
     };
-    let noticed = until_noticed(&member, |notice| matches!(notice, ClientNotice::Reconnects { node } if node.0 == 1));
+    let noticed = until_noticed(&member, |it| it.code == findings::node_reconnects::CODE && it.argument("id") == "1");
     tokio::select! { biased;
         () = noticed => {}
         () = reconnect => {}

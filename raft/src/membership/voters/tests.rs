@@ -5,6 +5,7 @@ use state_machine::{ApplyContext, JoinToken, Revision, Settings};
 
 use super::*;
 use crate::{
+    health::{ClusterHealth, HealthReport, MemberHealth},
     interface::{
         options::{Options, StartMode},
         status::ReplicationProgress,
@@ -51,11 +52,23 @@ fn group(voters: u64, learners: u64, role: MemberRole, silent: &[u64]) -> (State
     (state, status)
 }
 
-const FRESH: Duration = Duration::from_secs(1);
+fn members(state: &State, status: &RaftStatus) -> Availability {
+    let report = Some(HealthReport::default());
+    let own = MemberHealth { last_contact: Some(Duration::ZERO), report, ..MemberHealth::default() };
+    let seen = |it: &ReplicationProgress| MemberHealth {
+        matched: it.matched,
+        lag: it.lag,
+        last_contact: it.last_contact,
+        ..own.clone()
+    };
+    let members = status.members.iter().map(|(id, progress)| (*id, seen(progress))).chain([(status.me, own.clone())]);
+    let view = ClusterHealth { by: Some(status.me), members: members.collect(), ..ClusterHealth::default() };
+    view.availability(state, &status.voters, Duration::ZERO)
+}
 
 fn promoted(voters: u64, learners: u64, silent: &[u64]) -> Vec<u64> {
     let (state, status) = group(voters, learners, MemberRole::Voter, silent);
-    match promote(&state, &status, FRESH, |_| true) {
+    match promote(&state, &status, &members(&state, &status), |_| true) {
         Some(MembershipStep::Promote(members)) => members.into_iter().collect(),
         None => vec![],
         other => panic!("{other:?}"),
@@ -72,26 +85,30 @@ fn number_of_voters_stays_odd() {
     assert_eq!(promoted(7, 2, &[]), [0; 0], "enough");
     assert_eq!(promoted(2, 1, &[2]), [3], "two of three are healthy then");
     let (state, status) = group(1, 1, MemberRole::Learner, &[]);
-    assert_eq!(promote(&state, &status, FRESH, |_| true), None, "a learner for good");
+    assert_eq!(promote(&state, &status, &members(&state, &status), |_| true), None, "a learner for good");
     let (state, status) = group(1, 1, MemberRole::Voter, &[]);
-    assert_eq!(promote(&state, &status, FRESH, |_| false), None, "not caught up");
+    assert_eq!(promote(&state, &status, &members(&state, &status), |_| false), None, "not caught up");
 }
 
 #[test]
 fn voter_is_removed_only_with_a_healthy_majority() {
     let me = MemberId(1);
     let (mut state, status) = group(3, 0, MemberRole::Voter, &[]);
-    assert_eq!(demote(me, &state, &status, FRESH), None);
+    assert_eq!(demote(me, &state, &status, &members(&state, &status)), None);
     let listen = |state: &mut State, id| {
         let command = Command::SetMemberRole { id: MemberId(id), role: MemberRole::Learner, insist: false };
         state.apply(ApplyContext { at: Timestamp(1), revision: Revision(9) }, command).unwrap();
     };
     listen(&mut state, 2);
-    assert_eq!(demote(me, &state, &status, FRESH), Some(MembershipStep::Demote(MemberId(2))));
+    assert_eq!(demote(me, &state, &status, &members(&state, &status)), Some(MembershipStep::Demote(MemberId(2))));
     let (_, silent) = group(3, 0, MemberRole::Voter, &[3]);
-    assert_eq!(demote(me, &state, &silent, FRESH), None, "one of two would be left");
+    assert_eq!(demote(me, &state, &silent, &members(&state, &silent)), None, "one of two would be left");
     listen(&mut state, 1);
-    assert_eq!(demote(me, &state, &status, FRESH), Some(MembershipStep::HandOver), "a leader does not demote itself");
+    assert_eq!(
+        demote(me, &state, &status, &members(&state, &status)),
+        Some(MembershipStep::HandOver),
+        "a leader does not demote itself"
+    );
 }
 
 #[test]
@@ -101,7 +118,7 @@ fn leadership_goes_to_a_suitable_voter() {
     let mut drain = |id, draining| {
         let command = Command::SetMemberDraining { id: MemberId(id), draining };
         state.apply(ApplyContext { at: Timestamp(1), revision: Revision(9) }, command).unwrap();
-        hand_over_when_draining(me, &state, &status, FRESH)
+        hand_over_when_draining(me, &state, &members(&state, &status))
     };
     assert_eq!(drain(1, true), Some(MembershipStep::HandOver));
     assert_eq!(drain(2, true), None, "the other one is drained too, the third is silent");
@@ -120,13 +137,13 @@ fn member_that_never_started_is_removed() {
 #[test]
 fn learner_is_promoted_after_being_stable() {
     let (mut history, fresh) = (ReconcileHistory::default(), Duration::from_secs(1));
-    let (_, mut status) = group(1, 1, MemberRole::Voter, &[]);
+    let (state, mut status) = group(1, 1, MemberRole::Voter, &[]);
     let start = Instant::now();
-    remember_ready(&mut history, &status, fresh, start);
-    remember_ready(&mut history, &status, fresh, start + fresh);
+    remember_ready(&mut history, &status, &members(&state, &status), start);
+    remember_ready(&mut history, &status, &members(&state, &status), start + fresh);
     assert_eq!(history.ready_since.get(&MemberId(2)), Some(&start));
-    status.members.get_mut(&MemberId(2)).unwrap().lag = LAG_MAX + 1;
-    remember_ready(&mut history, &status, fresh, start + fresh);
+    status.members.get_mut(&MemberId(2)).unwrap().lag = state_machine::availability::CAUGHT_UP_LAG + 1;
+    remember_ready(&mut history, &status, &members(&state, &status), start + fresh);
     assert!(history.ready_since.is_empty());
 }
 

@@ -264,7 +264,9 @@ impl AuditFields for Webhook {
     /// Webhook URLs may contain secrets, so only the host is logged.
     fn facts(&self) -> FieldList {
         let format = Some(self.format).filter(|format| !format.is_json());
-        vec![("to", text(self.origin())), ("events", list(&self.events)), ("format", shown(format))]
+        let mut facts = vec![("to", text(self.origin())), ("events", list(&self.events)), ("format", shown(format))];
+        facts.extend((!self.tags.is_empty()).then(|| ("tags", list(&self.tags))));
+        facts
     }
 }
 

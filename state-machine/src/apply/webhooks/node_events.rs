@@ -1,4 +1,4 @@
-//! The queue of [`NodeEvent`]s: nodes that go offline or return or need a signature, and keys that expire.
+//! The queue of [`NodeEvent`]s: nodes that go offline or return or need a signature, keys that expire, and findings.
 //!
 //! They are kept apart from the audit log, where they would displace the changes made by people. The entry that causes
 //! an event stores it, and only if a webhook subscribes to it; it is deleted when the last subscriber has received it.
@@ -101,11 +101,56 @@ impl State {
         if (node.ephemeral && !NodeEventKind::OF_LOCK.contains(&kind)) || !self.is_subscribed(kind) {
             return;
         }
-        let number = self.tables.cluster.last_node_event + 1;
+        self.record_event_for("", kind, node);
+        // With a minimum duration, `record_outage` decides about these.
+        let is_presence = matches!(kind, NodeEventKind::Offline | NodeEventKind::Online);
+        for webhook in self.webhooks().clone().values().filter(|it| it.filters_nodes() && it.covers(&node.tags)) {
+            if !is_presence || webhook.min_offline_secs == 0 {
+                self.record_event_for(&webhook.id, kind, node);
+            }
+        }
+    }
+
+    /// See [`NodeEvent::webhook`].
+    pub(crate) fn record_event_for(&mut self, webhook: &str, kind: NodeEventKind, node: &Node) {
+        self.enqueue(NodeEvent {
+            node: node.id,
+            name: node.given_name.clone(),
+            expiry: node.expiry,
+            sign_command: if kind == NodeEventKind::NeedsSignature { node.sign_command() } else { String::new() },
+            webhook: webhook.to_owned(),
+            ..self.next_event(kind)
+        });
+    }
+
+    /// After an incident has begun or ended.
+    pub(crate) fn record_finding_event(&mut self, incident: &Incident) {
+        let kind =
+            if incident.ended.is_some() { NodeEventKind::FindingResolved } else { NodeEventKind::FindingStarted };
+        self.enqueue(NodeEvent { incident: Some(Box::new(incident.clone())), ..self.next_event(kind) });
+    }
+
+    fn next_event(&self, kind: NodeEventKind) -> NodeEvent {
+        NodeEvent {
+            number: self.tables.cluster.last_node_event + 1,
+            index: self.revision(),
+            at: self.now(),
+            kind,
+            node: NodeId(0),
+            name: String::new(),
+            expiry: None,
+            sign_command: String::new(),
+            webhook: String::new(),
+            incident: None,
+        }
+    }
+
+    fn enqueue(&mut self, event: NodeEvent) {
+        if !self.webhooks().values().any(|webhook| webhook.awaits(&event)) {
+            return;
+        }
+        let number = event.number;
         self.cluster_mut().last_node_event = number;
-        let (index, at, name) = (self.revision(), self.now(), node.given_name.clone());
-        let sign_command = if kind == NodeEventKind::NeedsSignature { node.sign_command() } else { String::new() };
-        let event = NodeEvent { number, index, at, kind, node: node.id, name, expiry: node.expiry, sign_command };
         self.tables.node_events.insert(number, Arc::new(event));
         if self.tables.node_events.len() > NodeEvent::STORED_MAX
             && let Some((oldest, _)) = self.tables.node_events.get_min().cloned()

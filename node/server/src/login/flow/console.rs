@@ -6,10 +6,11 @@
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
-use admin::{limits::throttle::Activity, session};
+use admin::session;
 use api::key_format;
 use axum::{extract::State as Shared, response::Response};
 use http::{HeaderMap, HeaderValue, StatusCode};
+use limits::throttle::Activity;
 use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Role, State, Timestamp, codes};
 
 use super::{

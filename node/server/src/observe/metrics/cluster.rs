@@ -5,17 +5,15 @@ use std::time::Duration;
 
 use prometheus::{GaugeVec, IntGauge, Opts};
 use raft::Cluster;
-use state_machine::{CheckState, MemberId, NodeId, Timestamp};
+use state_machine::{CheckState, MemberId, NodeId, Timestamp, availability::SILENT_AFTER};
 
 use crate::observe::Register;
-
-/// Silence that counts as an outage (as in `hsraft members`).
-const SILENT: Duration = Duration::from_secs(5);
 
 pub struct ClusterMetrics {
     can_commit: IntGauge,
     healthy: IntGauge,
     failures_tolerated: IntGauge,
+    findings: GaugeVec,
     leader: IntGauge,
     is_leader: IntGauge,
     voters_silent: IntGauge,
@@ -41,7 +39,11 @@ impl ClusterMetrics {
             registry.register(Box::new(metric.clone())).map(|()| metric)
         };
         let per_member = |name: &str, help: &str| gauges(name, help, "to");
+        let help = "Number of findings that hsraft status on this member shows, by code and severity.";
+        let findings = GaugeVec::new(Opts::new("hsraft_findings", help), &["code", "severity"])?;
+        registry.register(Box::new(findings.clone()))?;
         Ok(ClusterMetrics {
+            findings,
             can_commit: gauge(
                 "hsraft_cluster_can_commit",
                 "1 if a write submitted to this member can be committed, otherwise 0.",
@@ -101,19 +103,25 @@ impl ClusterMetrics {
 
     /// Called for each scrape.
     pub fn update(&self, cluster: &Cluster, now: Timestamp) {
-        let verdict = admin::verdict(cluster);
+        let (state, view) = (cluster.latest(), health::RaftView::of(cluster));
+        let verdict = health::verdict(&state, &view);
+        self.findings.reset();
+        for finding in verdict.findings.iter().chain(&verdict.warnings).chain(&health::tailnet::all(&state, &view)) {
+            let more = finding.argument("more").parse::<f64>().unwrap_or_default();
+            self.findings.with_label_values(&[&finding.code, finding.severity.name()]).add(1.0 + more);
+        }
         self.can_commit.set(verdict.can_commit().into());
         self.healthy.set(verdict.is_healthy().into());
         self.failures_tolerated.set(verdict.can_lose.map_or(-1, |count| count as i64));
-        let (state, status, links) = (cluster.latest(), cluster.status(), cluster.links());
+        let (status, links) = (cluster.status(), &view.links);
         // Raft remembers the last leader, also when that has long been down or cut off.
         let leader = status.leader.filter(|_| verdict.can_commit());
         self.leader.set(leader.map_or(0, |leader| leader.0 as i64));
         self.is_leader.set((leader == Some(status.me)).into());
         let is_silent = |voter: &&MemberId| match leader {
             _ if **voter == status.me => false,
-            Some(leader) => leader == status.me && !status.heard_within(**voter, SILENT),
-            None => links.get(*voter).is_none_or(|link| Duration::from_millis(link.silent_ms) >= SILENT),
+            Some(leader) => leader == status.me && !status.heard_within(**voter, SILENT_AFTER),
+            None => links.get(*voter).is_none_or(|link| Duration::from_millis(link.silent_ms) >= SILENT_AFTER),
         };
         self.voters_silent.set(status.voters.iter().filter(is_silent).count() as i64);
         self.users_suspended.set(state.users().values().filter(|user| user.suspended).count() as i64);

@@ -97,7 +97,7 @@ pub fn collect(
         approved.with_label_values(&labels).set(one.approved_routes.len() as f64);
         available.with_label_values(&labels).set(one.hostinfo.routable_ips.len() as f64);
         serving.with_label_values(&labels).set(primary.get(&one.id).copied().unwrap_or_default().into());
-        warnings.with_label_values(&labels).set(admin::nodes::warnings::of(state, one).len() as f64);
+        warnings.with_label_values(&labels).set(health::nodes::of(state, one).len() as f64);
         let host = [one.given_name.as_str(), user.as_str(), stage(one)];
         up.with_label_values(&host).set(is_online);
         if let Some(count) = peer_counts.get(&one.id) {

@@ -1,0 +1,32 @@
+<script lang="ts">
+  import type { Finding } from '../api/types';
+  import { lang } from '../i18n/index.svelte';
+  import { commandOf, textOf } from '../text/findings';
+  import Command from './Command.svelte';
+
+  let { findings }: { findings: Finding[] } = $props();
+</script>
+
+<ul class="findings">
+  {#each findings as finding, index (index)}
+    {@const { summary, text } = textOf(lang.t, finding)}
+    {@const lead = text.startsWith(summary) ? summary : ''}
+    {@const command = commandOf(finding)}
+    <li data-code={finding.code}>
+      <bdi><span class="summary">{lead}</span><span class:soft={lead}>{text.slice(lead.length)}</span></bdi>
+      {#if command}<Command text={command} title="" />{/if}
+    </li>
+  {/each}
+</ul>
+
+<style>
+  ul {
+    display: grid;
+    gap: 0.5rem;
+    padding-inline-start: 1.1rem;
+  }
+
+  li {
+    overflow-wrap: anywhere;
+  }
+</style>

@@ -1,0 +1,32 @@
+import type { Finding, FindingText, Severity, TimedStatus } from '../api/types';
+import type { Messages } from '../i18n/en';
+import { command } from './commands';
+
+/** The server's texts in the language of the page. */
+export function textOf(t: Messages, finding: Finding): FindingText {
+  return finding.translations[t.code.split('-')[0]!] ?? finding;
+}
+
+/** The command of the recommended action, where there is exactly one. */
+export function commandOf({ code, subject }: Finding): string | undefined {
+  if (code === 'member_drained') return command('undrain', subject);
+  if (code === 'different_state' || code === 'old_copy') return command('token', 'create', '--name', subject);
+}
+
+/** Every finding of a status. A member of an earlier version sends only English texts. */
+export function findingsOf({ summary, reasons }: TimedStatus): Finding[] {
+  const outages = summary.outages ?? [];
+  const plain = (severity: Severity) => (text: string) =>
+    ({ code: '', subject: '', severity, summary: text, text, translations: {} }) as Finding;
+  return (
+    summary.findings ?? [
+      ...reasons.map(plain('degraded')),
+      ...outages.map(plain('outage')),
+      ...summary.warnings.filter((text) => !outages.includes(text)).map(plain('warning')),
+    ]
+  );
+}
+
+export const affectsVerdict = ({ severity }: Finding): boolean => severity === 'degraded' || severity === 'critical';
+
+export const isOutage = ({ severity }: Finding): boolean => severity === 'outage';

@@ -1,0 +1,64 @@
+//! Findings about the policy in force.
+
+use policy::{FailedTest, Policy};
+use state_machine::{Feature, Finding, NodeId, State, UpgradeLoss, findings};
+
+use crate::view::optional;
+
+pub(crate) fn all(state: &State) -> Vec<Finding> {
+    let Some(policy) = state.policy_in_force() else {
+        return Vec::from_iter(state.policy().map(|_| findings::policy_unreadable()));
+    };
+    let outdated = Vec::from_iter(policy.outdated().iter().map(ToString::to_string));
+    let outdated = (!outdated.is_empty()).then(|| findings::policy_outdated(outdated.join("; ")));
+    outdated.into_iter().chain(loss_warning(state, policy)).collect()
+}
+
+/// The tests that a change of nodes or users has made false. It can take a second, so only the leader runs it.
+pub fn failed_tests(state: &State) -> Vec<Finding> {
+    let Some(policy) = state.policy_in_force().filter(|policy| policy.has_tests()) else { return Vec::new() };
+    let names = |id| state.node(NodeId(id)).map(|node| node.given_name.clone());
+    let mut failed = policy.failed_tests(&state.inventory_for(policy), &names);
+    failed.dedup_by(|next, first| next.name == first.name);
+    let finding = |FailedTest { name, message, connection }| {
+        let Some(it) = connection else { return findings::policy_test_cannot_run(name, message) };
+        let (from, to, rule) = it.example.map(|it| (it.from, it.to, optional(it.rule))).unwrap_or_default();
+        findings::policy_test_fails(name, it.source, it.target, it.result, from, to, rule)
+    };
+    findings::first_few(failed.into_iter().map(finding))
+}
+
+/// Earlier releases accept apps in a policy, and route nothing for them.
+pub fn inactive_connectors(policy: &Policy, state: &State) -> Option<Finding> {
+    (!policy.connector_apps().is_empty() && !state.has(Feature::AppConnectors)).then(findings::connectors_need_upgrade)
+}
+
+/// Who loses which access under this policy when the upgrade is finalized, a sentence each.
+pub fn losses(state: &State, policy: &Policy) -> Vec<String> {
+    let name = |id| state.user(id).map_or("", |user| user.name.as_str());
+    let sentence = |loss| match loss {
+        UpgradeLoss::Admin { user } => format!("{} loses the rules for autogroup:admin", name(user)),
+        UpgradeLoss::Name { user, name: shared, oldest } => {
+            format!("{} loses the rules for {shared}, which will match only {}", name(user), name(oldest))
+        }
+        UpgradeLoss::KeyTags { key, tags } => format!("pre-auth key {key} can no longer assign {}", tags.join(", ")),
+        UpgradeLoss::NodeTags { node, tags } => {
+            format!(
+                "node {node} keeps {} only until its next login, because its user is not a tag owner",
+                tags.join(", ")
+            )
+        }
+    };
+    state.upgrade_losses(policy).into_iter().map(sentence).collect()
+}
+
+/// The same in one line, for the status and for checks of a policy.
+pub fn loss_warning(state: &State, policy: &Policy) -> Option<Finding> {
+    const SHOWN: usize = 3;
+    let mut losses = losses(state, policy);
+    if losses.len() > SHOWN {
+        losses[SHOWN] = format!("and {} more", losses.len() - SHOWN);
+        losses.truncate(SHOWN + 1);
+    }
+    (!losses.is_empty()).then(|| findings::upgrade_removes_access(losses.join("; ")))
+}

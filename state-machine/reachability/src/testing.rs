@@ -1,0 +1,4 @@
+//! Tailnets for tests.
+
+pub mod generator;
+pub mod tailnet;
