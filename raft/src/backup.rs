@@ -37,7 +37,7 @@ pub use crate::{
     health::BackupHealth,
     sealing::{RECOVERY_SECRET, SealingKey},
 };
-pub use agent::{run_backup_agent, update_backup_metrics};
+pub use agent::run_backup_agent;
 pub use folder::folder;
 pub use format::{
     FullBackup, FullBackupHeader, LogSegmentHeader, full_from_file as read_full, full_to_file as write_full,
@@ -48,6 +48,7 @@ pub use recovery_key::RecoveryKey;
 pub use replay::{ReplayResult, ReplayStart, contiguous_end, replay};
 pub use repository::{BackupObject, BackupRepository, NOTE_FILE, RetentionPolicy, find_repositories};
 pub use restore::{RestoredMember, RestoredState, restore_folder};
+pub(crate) use succession::Lineage;
 pub use succession::{
     Predecessors, Succession,
     exchange::{RunningMembers, find_running_members},

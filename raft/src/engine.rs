@@ -4,10 +4,12 @@ pub mod apply;
 #[cfg(test)]
 mod conformance;
 pub mod failed_entry;
+pub mod fingerprints;
 pub mod handle;
 pub mod leadership;
 pub mod log;
 pub mod network;
 pub mod publish;
+pub mod replica;
 pub mod timing;
 pub mod timing_profile;

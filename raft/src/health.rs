@@ -8,10 +8,15 @@
 
 mod conditions;
 pub mod exchange;
+pub mod forks;
+pub mod monitor;
 pub mod own_status;
+pub mod probe_stream;
+pub mod probes;
 pub mod quorum;
 mod reports;
 pub mod staleness;
+pub mod write_check;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -23,9 +28,9 @@ use state_machine::{Finding, Incident, MemberId, NodeId, findings};
 use tokio::time::Instant;
 
 use crate::{
-    integrity::fingerprints::{FINGERPRINTS_REPORTED, Fingerprint},
+    engine::fingerprints::{FINGERPRINTS_REPORTED, Fingerprint},
+    health::write_check::WriteCheck,
     interface::status::{RaftStatus, ReplicationProgress, Role},
-    storage::write_check::WriteCheck,
     transport::hello::RememberedProgress,
 };
 
@@ -80,7 +85,6 @@ pub struct Inner {
     pub relay_hosts: BTreeMap<u32, Instant>,
     pub maps_delivered: Option<(u64, u64)>,
     duplicated_nodes: Vec<NodeId>,
-    pub failed_entry: Option<crate::engine::failed_entry::FailedEntry>,
     pub staleness: staleness::Staleness,
     pub write_check: WriteCheck,
     pub detours: BTreeMap<u64, Detour>,
@@ -327,7 +331,7 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::core::durable_index;
+    use crate::health::monitor::durable_index;
 
     #[test]
     fn member_without_a_report_may_lack_entries_unless_it_is_down() {

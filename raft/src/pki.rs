@@ -571,9 +571,7 @@ impl ServerCertVerifier for PinnedCaVerifier {
 }
 
 pub mod certificate_chain;
-pub mod operations;
 pub mod renewal;
-pub mod renewal_task;
 #[cfg(test)]
 mod tests;
 pub mod unverified;

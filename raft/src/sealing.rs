@@ -5,9 +5,7 @@
 //! again while the cluster runs (`Cluster::rotate_data_key`). Data keys are secrets too, named `data-key.<id>`; they
 //! have the key id 1, the sealing key itself.
 
-pub mod completion;
 pub mod keyring;
-pub mod rotation;
 
 use chacha20poly1305::{
     ChaCha20Poly1305, KeyInit,

@@ -10,7 +10,8 @@
 //! | [`recover`] | what a start finds, and what it refuses |
 //! | [`snapshot`], [`identity`], [`restart`] | the files beside the database |
 //! | [`data_dir`] | what the directory holds; its files are set aside, replaced or deleted |
-//! | [`disk_space`], [`space_monitor`], [`slow_disk`] | a disk that is full or slow |
+//! | [`disk_space`], [`space_monitor`] | a disk that is full |
+//! | [`quarantine`] | the report that keeps a damaged member from starting |
 //!
 //! Everything is written by one queue, in order. So the write-ahead log has log entries before the rows applied from
 //! them, and a vote after the entries that came before it; any synced prefix of it is a consistent member.
@@ -20,13 +21,12 @@ pub mod database;
 pub mod disk_space;
 pub mod identity;
 mod open_db;
+pub mod quarantine;
 mod recover;
 pub mod restart;
-pub mod slow_disk;
 pub mod snapshot;
 pub mod space_monitor;
 mod sync_mark;
-pub mod write_check;
 mod writer;
 
 use std::{

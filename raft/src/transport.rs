@@ -8,10 +8,8 @@
 //! | [`link`], [`meter`] | round trip, throughput and progress of the connections to each member |
 //! | [`compress`] | compression of large frames |
 //! | [`delta`] | frames that hold only what has changed |
-//! | [`probes`], [`probe_stream`] | the task that measures the links and keeps them open, and carries health reports |
 //! | [`deadline`] | deadlines that move while a transfer makes progress |
 //! | [`listen`] | accepting connections and learning who calls |
-//! | [`server`] | the methods |
 //! | [`fault_stream`] | a stream that a drill can stall |
 //!
 //! Identities are proved by certificates: a server must present the certificate of the member that was addressed, and a
@@ -28,9 +26,6 @@ pub mod hello;
 pub mod link;
 pub mod listen;
 mod meter;
-pub mod probe_stream;
-pub mod probes;
-pub mod server;
 
 use std::{net::SocketAddr, time::Duration};
 

@@ -214,7 +214,7 @@ impl DrillTargetArgs {
 
 fn settings(args: &RunArgs, drill: &Drill, stage: Option<&DrillCluster>) -> Settings {
     let calm = match drill.act {
-        // A leader hands over because of a slow disk at most once a minute (raft/src/storage/slow_disk.rs).
+        // A leader hands over because of a slow disk at most once a minute (raft/src/membership/slow_disk.rs).
         FaultAction::SlowDisk => args.calm.max(Duration::from_secs(40)),
         _ => args.calm,
     };

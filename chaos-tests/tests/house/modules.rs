@@ -26,8 +26,7 @@ fn imported_subjects(text: &str) -> BTreeSet<String> {
     subjects
 }
 
-/// A file that imports `whole` is a task or an operation, and may import anything.
-fn assert_order(folder: &str, whole: Option<&str>) {
+fn assert_order(folder: &str) {
     let base = root().join(folder);
     let map = read(base.join("lib.rs").to_str().unwrap());
     let order: Vec<&str> = map.lines().filter_map(|line| line.strip_prefix("//! | [`")?.split('`').next()).collect();
@@ -45,18 +44,16 @@ fn assert_order(folder: &str, whole: Option<&str>) {
         let place = order.iter().position(|known| *known == subject);
         let place = place.unwrap_or_else(|| panic!("the table in {folder}/lib.rs lacks {subject}"));
         let imported = imported_subjects(&read(file.to_str().unwrap()));
-        if whole.is_none_or(|whole| !imported.contains(whole)) {
-            let later: Vec<_> = imported.iter().filter(|other| !order[..=place].contains(&other.as_str())).collect();
-            assert!(later.is_empty(), "{folder}/{name} imports {later:?}, which lib.rs does not list before {subject}");
-        }
+        let later: Vec<_> = imported.iter().filter(|other| !order[..=place].contains(&other.as_str())).collect();
+        assert!(later.is_empty(), "{folder}/{name} imports {later:?}, which lib.rs does not list before {subject}");
     }
 }
 
 #[test]
 fn imports_run_one_way() {
-    assert_order("raft/src", Some("member"));
-    assert_order("node/server/src", None);
-    assert_order("admin/src", None);
+    assert_order("raft/src");
+    assert_order("node/server/src");
+    assert_order("admin/src");
 }
 
 #[test]

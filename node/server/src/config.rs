@@ -79,6 +79,8 @@ pub struct Config {
     /// A bucket for backups, to be opened by whoever runs a real member.
     pub backup: Option<bucket::BucketConfig>,
     pub warnings: Vec<ConfigProblem>,
+    /// The warning about a prefix that clients cannot use.
+    pub replaced_prefix: Option<ConfigProblem>,
     /// Those of the warnings that fail `configtest`: unknown keys below `oidc`. A member starts, and refuses sign-in.
     pub misspelled: Vec<ConfigProblem>,
     /// Why no cluster can be created with this file; members of an existing cluster do not need it.
@@ -248,7 +250,7 @@ fn read_text(
         }
         refused => noise_key.err().filter(|_| founds).or(refused),
     };
-    let Document { warnings, misspelled, values, places, errors: shared_errors, .. } = document;
+    let Document { warnings, replaced_prefix, misspelled, values, places, errors: shared_errors, .. } = document;
     let options = Options {
         places: places.by_key(),
         shared_errors: shared_errors.iter().map(ToString::to_string).collect(),
@@ -256,7 +258,19 @@ fn read_text(
     };
     let misspelled = misspelled.into_iter().map(|(_, problem)| problem).collect();
     let shared = shared::shared_part(text);
-    Ok(Config { options, log, backup, warnings, misspelled, not_for_founding, shared, values, places, shared_errors })
+    Ok(Config {
+        options,
+        log,
+        backup,
+        warnings,
+        replaced_prefix,
+        misspelled,
+        not_for_founding,
+        shared,
+        values,
+        places,
+        shared_errors,
+    })
 }
 
 fn member_options(

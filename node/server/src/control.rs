@@ -68,10 +68,7 @@ pub mod streams;
 pub mod ts2021;
 pub mod wire;
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use body::{ControlResponse, error_response};
 use bytes::Bytes;
@@ -110,8 +107,8 @@ pub struct Control {
     /// What open streams follow.
     pub rounds: Rounds,
     pub first_maps: FirstMaps,
-    pub streams: streams::OpenStreams,
-    pub isolation: isolation::Isolation,
+    pub streams: Arc<streams::OpenStreams>,
+    pub isolation: Arc<isolation::Isolation>,
     pub presence: Presence,
     pub reports: Reports,
     pub clock: Arc<dyn Clock>,
@@ -128,11 +125,10 @@ pub struct Control {
     open_questions: live_questions::OpenQuestions,
     pub(crate) proxies: Arc<TrustedProxies>,
     refused_keys: refused_keys::RefusedPreAuthKeys,
-    refused_clients: client_notices::RefusedClients,
+    pub refused_clients: Arc<client_notices::RefusedClients>,
     /// Cancelled when the member shuts down.
     pub drain: CancellationToken,
-    /// Cancelled, and replaced, when the current connections move to other members.
-    away: Mutex<CancellationToken>,
+    pub departure: Arc<draining::Departure>,
     /// Cancelled at the end of the shutdown; ends what still runs.
     pub cut: CancellationToken,
     /// Every listener, connection and session of clients and of the API, so that drain can wait for them.
@@ -202,17 +198,6 @@ impl NoisePeer {
 }
 
 impl Control {
-    /// Moves the current clients to other members, spread over some seconds.
-    pub fn send_away(&self) {
-        let mut away = self.away.lock().expect("no panic while locked");
-        std::mem::take(&mut *away).cancel();
-    }
-
-    /// Cancelled when a connection that begins now has to move.
-    pub fn sent_away(&self) -> CancellationToken {
-        self.away.lock().expect("no panic while locked").clone()
-    }
-
     /// A control server that accepts nothing by itself: `listen` hands it requests.
     pub fn new(parts: ControlDependencies) -> Control {
         // Clients do not need to answer the challenge yet, so one for each start is enough; its private half is dropped
@@ -222,9 +207,9 @@ impl Control {
             noise_public: noise::public_key(&parts.noise_private),
             token_key: crate::process::keys::derived(&parts.noise_private, "hsraft access tokens 1"),
             drain: CancellationToken::new(),
-            away: Mutex::default(),
-            streams: streams::OpenStreams::default(),
-            isolation: isolation::Isolation::default(),
+            departure: Arc::default(),
+            streams: Arc::default(),
+            isolation: Arc::default(),
             cut: parts.cut,
             tasks: TaskTracker::new(),
             cluster: parts.cluster,
@@ -244,26 +229,16 @@ impl Control {
             net: parts.net,
             proxies: Arc::new(TrustedProxies::new(parts.trusted_proxies)),
             refused_keys: refused_keys::RefusedPreAuthKeys::default(),
-            refused_clients: client_notices::RefusedClients::default(),
+            refused_clients: Arc::default(),
             name: parts.name,
             noise_private: parts.noise_private,
             challenge,
         }
     }
 
-    /// Whether clients are answered with this key.
-    pub fn is_private_key(&self, key: &[u8]) -> bool {
-        self.noise_private.as_slice() == key
-    }
-
-    /// The time over which the current clients are disconnected: two milliseconds each, so that the other members can
-    /// compute maps for them (500 a second), and at most so long that all are gone in time.
+    /// The time over which the current clients are disconnected.
     fn spread(&self) -> Duration {
-        self.spread_of(u64::try_from(self.metrics.sessions.get()).unwrap_or_default())
-    }
-
-    fn spread_of(&self, sessions: u64) -> Duration {
-        Duration::from_millis(2 * sessions).min(self.limits.drain.saturating_sub(2 * connection::CLOSE_TIMEOUT))
+        connection::spread(u64::try_from(self.metrics.sessions.get()).unwrap_or_default(), &self.limits)
     }
 
     /// Our Noise key, the same at every member.

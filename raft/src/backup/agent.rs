@@ -15,15 +15,14 @@ use world::ObjectStorage;
 use super::audit_copy::AuditCopy;
 use crate::{
     backup::{
-        BackupError,
+        BackupError, Lineage,
         format::{FullBackupHeader, LogSegmentHeader},
         replay::{ReplayResult, ReplayStart, contiguous_end, replay},
         repository::{BackupObject, BackupRepository, RetentionPolicy},
     },
     encoding::{decode, encode, types::Entry},
     engine::log::Log,
-    health::BackupHealth,
-    member::core::MemberCore,
+    health::{BackupHealth, monitor::HealthMonitor},
     runtime::cluster_clock::age_ms,
     transport::link::PROBE_EVERY,
 };
@@ -77,7 +76,8 @@ fn is_within(span_ms: u64, at_ms: u64, now_ms: u64) -> bool {
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(3600);
 
 struct BackupAgent {
-    core: Arc<MemberCore>,
+    lineage: Arc<Lineage>,
+    health: Arc<HealthMonitor>,
     repository: BackupRepository,
     audit_copy: AuditCopy,
     log: Log,
@@ -127,7 +127,8 @@ async fn beside_trial(
 
 /// Runs as long as the member does.
 pub async fn run_backup_agent(
-    core: Arc<MemberCore>,
+    lineage: Arc<Lineage>,
+    health: Arc<HealthMonitor>,
     place: Arc<dyn ObjectStorage>,
     log: Log,
     name: String,
@@ -135,18 +136,20 @@ pub async fn run_backup_agent(
 ) {
     // A member that no majority has answered yet knows neither the date nor whether its data is an old copy.
     let now = loop {
-        match core.stamp() {
+        match lineage.replica.stamp() {
             Some(now) => break now.0,
             None => sleep(PROBE_EVERY).await,
         }
     };
-    let repository = BackupRepository::new(place.clone(), &*core.cluster_id, core.world.disk.clone());
-    let note = core.world.disk.read(&folder.join(TRIAL_NOTE)).ok().flatten();
+    let repository =
+        BackupRepository::new(place.clone(), &*lineage.replica.cluster_id, lineage.replica.world.disk.clone());
+    let note = lineage.replica.world.disk.read(&folder.join(TRIAL_NOTE)).ok().flatten();
     let verified_at_ms = note.and_then(|bytes| decode::<u64>(&bytes).ok()).unwrap_or_default();
     let report = BackupHealth { place: place.name().to_owned(), verified_at_ms, ..BackupHealth::default() };
     let mut agent = BackupAgent {
-        audit_copy: AuditCopy::new(place, &core.cluster_id),
-        core,
+        audit_copy: AuditCopy::new(place, &lineage.replica.cluster_id),
+        lineage,
+        health,
         repository,
         log,
         name,
@@ -159,7 +162,7 @@ pub async fn run_backup_agent(
         failure_logged: None,
         pause: None,
     };
-    agent.core.health.report_backup(agent.report.clone());
+    agent.health.tracker.report_backup(agent.report.clone());
     let mut next = Instant::now();
     let mut trial = None;
     loop {
@@ -179,12 +182,12 @@ pub async fn run_backup_agent(
 impl BackupAgent {
     /// `is_trying`: a test restore reads the repository, so nothing is deleted.
     async fn turn(&mut self, is_trying: bool) {
-        let now = self.core.world.clock.now_ms();
-        let reported = self.core.health.backups();
+        let now = self.lineage.replica.world.clock.now_ms();
+        let reported = self.health.tracker.backups();
         let times = reported.values().map(|report| report.archived_at_ms).chain([self.newest_ms]);
         self.newest_ms = times.filter(|at| age_ms(*at, now).is_some()).max().unwrap_or(now);
-        let leader = self.core.leadership.borrow().leader;
-        if !is_responsible(self.core.me, leader, &reported, self.newest_ms, now) {
+        let leader = self.lineage.replica.leadership.borrow().leader;
+        if !is_responsible(self.lineage.replica.me, leader, &reported, self.newest_ms, now) {
             if self.report.acting {
                 tracing::info!("another member is now writing the backups");
             }
@@ -192,7 +195,7 @@ impl BackupAgent {
             self.report.prune_error.clear();
             self.report.dated_ahead_ms = None;
             self.report = BackupHealth { acting: false, error: String::new(), ..std::mem::take(&mut self.report) };
-            self.core.health.report_backup(self.report.clone());
+            self.health.tracker.report_backup(self.report.clone());
             return;
         }
         if self.pause.is_some_and(|(until, _)| Instant::now() < until) {
@@ -232,7 +235,7 @@ impl BackupAgent {
                 self.report.error = error.to_string();
             }
         }
-        self.core.health.report_backup(self.report.clone());
+        self.health.tracker.report_backup(self.report.clone());
     }
 
     /// Continues where another member, or an earlier start, ended.
@@ -256,7 +259,7 @@ impl BackupAgent {
     }
 
     fn refuse_other_history(&self, history: &LogHistory) -> Result<(), BackupError> {
-        let fork = self.core.latest.borrow().log_history().fork_from(history);
+        let fork = self.lineage.replica.latest.borrow().log_history().fork_from(history);
         let Some(fork) = fork.filter(|_| !mutants::is_active("archive-continued-by-index")) else { return Ok(()) };
         Err(BackupError::Unusable(format!(
             "{} contains another history of this cluster from log index {} on, so nothing is added; if members were \
@@ -268,17 +271,17 @@ impl BackupAgent {
 
     /// Before anything is added. The head also stops a copy of this cluster that shares the location.
     async fn claim_repository(&mut self, state: &State) -> Result<(), BackupError> {
-        let Some(key) = self.core.tailnet_key().filter(|_| state.log_history().has_terms()) else {
+        let Some(key) = self.lineage.tailnet_key().filter(|_| state.log_history().has_terms()) else {
             return self.refuse_other_history(&self.archived);
         };
-        let head = self.repository.head(&self.core.cluster_id, &key).await?.unwrap_or_default();
+        let head = self.repository.head(&self.lineage.replica.cluster_id, &key).await?.unwrap_or_default();
         let fork = state.log_history().fork_from(&head);
         let is_outdated = fork.map_or(head.last < state.revision().0, |fork| !fork.is_copy);
         let refused = self.refuse_other_history(&head).and(self.refuse_other_history(&self.archived));
         // A bucket with a retention lock may refuse to replace an object.
         if is_outdated
             && (refused.is_ok() || fork.is_some())
-            && let Err(error) = self.repository.put_head(state, &key, &self.core.world.entropy).await
+            && let Err(error) = self.repository.put_head(state, &key, &self.lineage.replica.world.entropy).await
         {
             tracing::debug!(%error, "cannot write the head of the backups");
         }
@@ -289,16 +292,16 @@ impl BackupAgent {
 
     fn note_future_dates(&mut self, items: &[BackupObject]) {
         let fulls = items.iter().filter(|item| matches!(item, BackupObject::Full { .. }));
-        let now = self.core.world.clock.now_ms();
+        let now = self.lineage.replica.world.clock.now_ms();
         self.report.dated_ahead_ms = fulls.map(BackupObject::taken_ms).max().filter(|at| age_ms(*at, now).is_none());
     }
 
     async fn step(&mut self, is_trying: bool) -> Result<(), BackupError> {
-        let state = self.core.latest.borrow().clone();
+        let state = self.lineage.replica.latest.borrow().clone();
         if !state.is_founded() {
             return Ok(());
         }
-        let (now, index) = (self.core.world.clock.now_ms(), state.revision().0);
+        let (now, index) = (self.lineage.replica.world.clock.now_ms(), state.revision().0);
         let mut complete = self.report.full_at_ms > 0;
         // A restore to a point in time cannot replay the entries from before a reset of the clock: they are dated later.
         let cluster_time = state.now();
@@ -314,7 +317,7 @@ impl BackupAgent {
             // While cluster time is wrong, the older backups are the better ones.
             let may_prune = !is_trying && !state.is_ahead_of(Timestamp(now));
             self.archive_full(state.clone(), now).await?;
-            if may_prune && self.core.quorum().can_commit() {
+            if may_prune && self.health.quorum().can_commit() {
                 self.prune(now).await;
             }
         }
@@ -338,7 +341,7 @@ impl BackupAgent {
                 return Ok(false);
             }
             let head = LogSegmentHeader {
-                cluster_id: self.core.cluster_id.to_string(),
+                cluster_id: self.lineage.replica.cluster_id.to_string(),
                 member: self.name.clone(),
                 first,
                 last: end.log_id.index,
@@ -350,7 +353,7 @@ impl BackupAgent {
             if mutants::is_active("backup-skips-an-entry") && entries.len() > 1 {
                 entries.pop();
             }
-            let level = self.core.latest.borrow().feature_level();
+            let level = self.lineage.replica.latest.borrow().feature_level();
             self.repository.put_segment(head, entries, level).await?;
             self.report.index = last;
         }
@@ -359,7 +362,7 @@ impl BackupAgent {
 
     async fn archive_full(&mut self, state: Arc<State>, now: u64) -> Result<(), BackupError> {
         let index = state.revision().0;
-        let head = FullBackupHeader { member: self.name.clone(), ..self.core.full_backup_header(&state, now) };
+        let head = FullBackupHeader { member: self.name.clone(), ..self.lineage.full_backup_header(&state, now) };
         let item = self.repository.put_full(head, state).await?;
         // Verify it at once: read it and compare the State.
         self.repository.full(&item).await?;
@@ -371,7 +374,7 @@ impl BackupAgent {
     /// Deletes old backups. That this fails, as with an access key that may only write, keeps no new one from being
     /// made.
     async fn prune(&mut self, now: u64) {
-        let retention_secs = self.core.latest.borrow().settings().audit_retention_secs;
+        let retention_secs = self.lineage.replica.latest.borrow().settings().audit_retention_secs;
         let result = self.repository.prune(RetentionPolicy::default(), now).await;
         let result = result.and(self.audit_copy.prune(retention_secs).await);
         let error = result.err().map(|error| error.to_string()).unwrap_or_default();
@@ -386,8 +389,8 @@ impl BackupAgent {
 
     /// Once a week, and an hour after a failure: restores the last day as a test and compares all States on the way.
     fn begin_trial(&self) -> Option<Trial> {
-        let now = self.core.world.clock.now_ms();
-        let reported = self.core.health.backups();
+        let now = self.lineage.replica.world.clock.now_ms();
+        let reported = self.health.tracker.backups();
         let mut verified = reported.values().chain([&self.report]).map(|report| report.verified_at_ms);
         let has_just_failed = is_within(FULL_EVERY_MS, self.trial_failed_ms, now);
         let ready = self.report.full_at_ms > 0 && self.report.error.is_empty() && !has_just_failed;
@@ -414,31 +417,33 @@ impl BackupAgent {
                 tracing::info!(entries, compared, revision = %state.revision(), "test restore succeeded");
                 self.report.verified_at_ms = begun_ms;
                 self.report.trial_error.clear();
-                if let Err(error) = self.core.world.disk.write(&self.folder.join(TRIAL_NOTE), &encode(&begun_ms)) {
+                if let Err(error) =
+                    self.lineage.replica.world.disk.write(&self.folder.join(TRIAL_NOTE), &encode(&begun_ms))
+                {
                     tracing::warn!(%error, "cannot record the time of the test restore");
                 }
             }
             Err(why) => {
                 tracing::error!(why, "test restore failed; writing a new full backup");
                 self.report.trial_error = why;
-                self.trial_failed_ms = self.core.world.clock.now_ms();
+                self.trial_failed_ms = self.lineage.replica.world.clock.now_ms();
                 // A new full backup makes the repository usable from here on.
                 self.report.full_at_ms = 0;
             }
         }
-        self.core.health.report_backup(self.report.clone());
+        self.health.tracker.report_backup(self.report.clone());
     }
 }
 
-impl MemberCore {
+impl Lineage {
     /// Without the hash of the State.
     pub fn full_backup_header(&self, state: &State, now_ms: u64) -> FullBackupHeader {
         let replaced = self.own_note().map(|note| &note.replaces).filter(|replaced| !replaced.is_rehearsal);
         FullBackupHeader {
-            cluster_id: self.cluster_id.to_string(),
-            member: state.member(self.me).map(|member| member.name.clone()).unwrap_or_default(),
+            cluster_id: self.replica.cluster_id.to_string(),
+            member: state.member(self.replica.me).map(|member| member.name.clone()).unwrap_or_default(),
             index: state.revision().0,
-            term: self.status().term,
+            term: self.replica.status().term,
             taken_ms: now_ms,
             state_ms: state.now().0,
             program: env!("CARGO_PKG_VERSION").into(),
@@ -447,23 +452,6 @@ impl MemberCore {
             ..FullBackupHeader::default()
         }
     }
-}
-
-/// Updates this member's metrics from the backup status of all members.
-pub fn update_backup_metrics(core: &MemberCore, own: Option<BackupHealth>) {
-    let now = core.world.clock.now_ms();
-    let mut reports: Vec<BackupHealth> = core.health.backups().into_values().collect();
-    reports.extend(own);
-    let newest =
-        |of: fn(&BackupHealth) -> u64| reports.iter().map(of).filter(|at| *at > 0 && age_ms(*at, now).is_some()).max();
-    let age = |at: Option<u64>| at.map_or(-1, |at| (now.saturating_sub(at) / 1000) as i64);
-    let metrics = &core.metrics;
-    metrics.backup_age.set(age(newest(|report| report.full_at_ms)));
-    metrics.backup_rpo.set(age(newest(|report| report.archived_at_ms)));
-    metrics.backup_verified_age.set(age(newest(|report| report.verified_at_ms)));
-    let failing = reports.iter().any(|report| !report.error.is_empty() || !report.trial_error.is_empty());
-    metrics.backup_failing.set(i64::from(failing));
-    metrics.backup_trial_failed.set(i64::from(reports.iter().any(|report| !report.trial_error.is_empty())));
 }
 
 #[cfg(test)]

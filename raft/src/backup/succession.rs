@@ -6,6 +6,8 @@
 pub mod exchange;
 pub mod watch;
 
+use std::sync::{Arc, OnceLock};
+
 use serde::{Deserialize, Serialize};
 use state_machine::{LogHistory, State, Timestamp, mutants};
 use world::Entropy;
@@ -13,8 +15,9 @@ use world::Entropy;
 use crate::{
     backup::TailnetKey,
     encoding::decode,
+    engine::replica::Replica,
     interface::fatal::{Abandoned, Fatal},
-    member::core::MemberCore,
+    keys::Keys,
     sealing::{SealingKey, unseal},
 };
 
@@ -130,20 +133,34 @@ impl Succession {
     }
 }
 
-impl MemberCore {
+/// The clusters before and after this one.
+pub struct Lineage {
+    pub(super) replica: Arc<Replica>,
+    keys: Arc<Keys>,
+    /// The note of the recovery that created this cluster, once State has this member.
+    succession: OnceLock<Option<Succession>>,
+    /// The note of a cluster that has replaced this one.
+    successor: tokio::sync::watch::Sender<Option<Succession>>,
+}
+
+impl Lineage {
+    pub fn new(keys: Arc<Keys>) -> Lineage {
+        Lineage { replica: keys.replica.clone(), keys, succession: OnceLock::new(), successor: Default::default() }
+    }
+
     /// Read once, because nothing changes it.
     fn stored_note(&self) -> Option<&Succession> {
         if self.succession.get().is_none() {
-            let state = self.latest.borrow().clone();
-            state.member(self.me)?;
-            self.succession.get_or_init(|| Succession::stored_in(&state, &self.sealing.of(&state)));
+            let state = self.replica.latest.borrow().clone();
+            state.member(self.replica.me)?;
+            self.succession.get_or_init(|| Succession::stored_in(&state, &self.keys.sealing.of(&state)));
         }
         self.succession.get()?.as_ref()
     }
 
     /// The note of the recovery or restore that created this cluster.
     pub(super) fn own_note(&self) -> Option<&Succession> {
-        self.stored_note().filter(|note| *note.cluster_id == *self.cluster_id)
+        self.stored_note().filter(|note| *note.cluster_id == *self.replica.cluster_id)
     }
 
     /// Whether this cluster must leave everything outside itself alone.
@@ -153,16 +170,16 @@ impl MemberCore {
 
     /// None while this member is joining.
     pub(super) fn tailnet_key(&self) -> Option<TailnetKey> {
-        let state = self.latest.borrow().clone();
-        state.member(self.me)?;
-        TailnetKey::of(&state, &self.sealing.of(&state))
+        let state = self.replica.latest.borrow().clone();
+        state.member(self.replica.me)?;
+        TailnetKey::of(&state, &self.keys.sealing.of(&state))
     }
 
     /// Has this member stop if the bytes are the note of a successor. Returns any note of this tailnet.
     fn take_note(&self, bytes: &[u8]) -> Option<Succession> {
-        let (key, state) = (self.tailnet_key()?, self.latest.borrow().clone());
+        let (key, state) = (self.tailnet_key()?, self.replica.latest.borrow().clone());
         let note = Succession::open(bytes, &key, &state)?;
-        if note.supersedes(&self.cluster_id, self.stored_note()) && !mutants::is_active("successor-ignored") {
+        if note.supersedes(&self.replica.cluster_id, self.stored_note()) && !mutants::is_active("successor-ignored") {
             self.successor.send_replace(Some(note.clone()));
         }
         Some(note)
@@ -172,7 +189,7 @@ impl MemberCore {
     fn sealed_note(&self) -> Vec<u8> {
         let note = self.successor.borrow().clone().or_else(|| self.own_note().cloned());
         let note = note.filter(|note| !note.replaces.is_rehearsal).zip(self.tailnet_key());
-        note.map(|(note, key)| note.seal(&key, &self.world.entropy)).unwrap_or_default()
+        note.map(|(note, key)| note.seal(&key, &self.replica.world.entropy)).unwrap_or_default()
     }
 }
 

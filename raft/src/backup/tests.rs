@@ -55,7 +55,7 @@ async fn write(cluster: &Cluster, name: &str) {
 async fn archived(cluster: &Cluster) {
     let index = cluster.latest().revision().0;
     let done = async {
-        while cluster.core.health.backup().is_none_or(|backup| backup.index < index) {
+        while cluster.core.health.tracker.backup().is_none_or(|backup| backup.index < index) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
@@ -281,7 +281,7 @@ impl ObjectStorage for Moody {
 async fn report_where(cluster: &Cluster, what: &str, fits: impl Fn(&BackupHealth) -> bool) -> BackupHealth {
     let output = async {
         loop {
-            match cluster.core.health.backup() {
+            match cluster.core.health.tracker.backup() {
                 Some(report) if fits(&report) => return report,
                 _ => tokio::time::sleep(Duration::from_millis(50)).await,
             }

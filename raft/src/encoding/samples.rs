@@ -14,11 +14,11 @@ use crate::{
         types::{self, AppendError, Membership, RaftNode, StoredMembership, log_id},
         *,
     },
+    engine::fingerprints::Fingerprint,
     health::{
         BackupHealth, ClientCertificate, HealthReport, MemberCertificate, ReportResponse, WireClusterHealth,
         WireMemberHealth,
     },
-    integrity::fingerprints::Fingerprint,
     pki::renewal::RenewedCertificate,
     sealing::{
         SealingKey,

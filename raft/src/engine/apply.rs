@@ -22,10 +22,11 @@ use crate::{
         WireLogId, WireStoredMembership, encode,
         types::{ApplyResponse, Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, Types},
     },
-    engine::failed_entry::ApplyGuard,
-    engine::log,
-    engine::publish::{StatePublisher, StateReader, state_channel},
-    integrity::fingerprints,
+    engine::{
+        failed_entry::ApplyGuard,
+        fingerprints, log,
+        publish::{StatePublisher, StateReader, state_channel},
+    },
     interface::{fatal::Fatal, metrics::ApplyMetrics},
     storage::{
         RecoveredStore, Store,

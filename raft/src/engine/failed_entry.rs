@@ -13,7 +13,7 @@ use std::{
 
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
-use state_machine::codec;
+use state_machine::{Command, codec};
 use tokio::sync::{mpsc, oneshot};
 use world::Disk;
 
@@ -157,5 +157,26 @@ impl ApplyGuard {
         if let Err(error) = self.disk.note(&self.path, &[&index.to_be_bytes()[..], &[stage as u8]].concat()) {
             tracing::warn!(%error, "cannot note the entry that is being applied");
         }
+    }
+}
+
+/// The author of the decision to skip an entry, followed by the indexes and the operator. Its command is `Elapse`, which every feature
+/// level has: a cluster cannot finalize an upgrade while it waits.
+pub const SKIP_AUTHOR: &str = "skip entries ";
+
+/// The indexes that an entry decides to skip.
+pub fn skipped_by(by: &str, command: &Command) -> Option<BTreeSet<u64>> {
+    let indexes = by.strip_prefix(SKIP_AUTHOR).filter(|_| *command == Command::Elapse)?.split(' ').next()?;
+    indexes.split(',').map(|index| index.parse().ok()).collect()
+}
+
+impl FailedEntry {
+    /// What has happened and what to do, for the log, for `status` and for refused requests.
+    pub fn advice(&self, members: &str) -> String {
+        format!(
+            "{members} ended twice while applying {self}; clients get the state before it, and changes are refused; \
+             to continue without the entry, run: hsraft recover skip-entry {}",
+            self.index
+        )
     }
 }

@@ -86,7 +86,7 @@ mod tests {
         let founding = StartMode::FoundIfEmpty { settings: Box::default(), secrets: vec![] };
         let options = Options::for_tests("hs1", folder.path(), founding);
         let member = Cluster::start(options, &world::real::world()).await.unwrap();
-        let handle = &member.core.raft;
+        let handle = &member.core.replica.raft;
 
         // openraft's own shutdown is the one call that is certain to be the first to join.
         let mut joining = Box::pin(handle.call(|raft| async move { raft.shutdown().await }));

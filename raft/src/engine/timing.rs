@@ -10,9 +10,11 @@ use state_machine::mutants;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    engine::timing_profile::{ROUND_TRIP_MAX, SLOWEST},
+    engine::{
+        replica::Replica,
+        timing_profile::{ROUND_TRIP_MAX, SLOWEST},
+    },
     interface::options::Timing,
-    member::core::MemberCore,
     transport::link::{Link, PROBE_EVERY},
 };
 
@@ -51,26 +53,26 @@ fn round_trip_of(link: &Link, transfer_runs: bool) -> Option<Duration> {
 }
 
 /// `fastest`: the configured timing.
-pub async fn follow_network(core: Arc<MemberCore>, fastest: Timing) {
+pub async fn follow_network(replica: Arc<Replica>, fastest: Timing) {
     let (mut recent, mut logged) = (SlowestRecent::default(), fastest);
     let mut log_from = Instant::now();
     loop {
-        let voters = core.status().voters;
-        let transfer_runs = core.dialer.links.transferred_at().is_some_and(|at| at.elapsed() < PROBE_EVERY * 4);
+        let voters = replica.status().voters;
+        let transfer_runs = replica.dialer.links.transferred_at().is_some_and(|at| at.elapsed() < PROBE_EVERY * 4);
         let measure = |link: &Link| {
             let theirs = link.response().map(|response| Timing { election_min_ms: response.election_min_ms });
             link.answered_within(COUNTS_FOR).then_some((round_trip_of(link, transfer_runs), theirs))
         };
-        let measured: Vec<_> = voters.iter().filter_map(|voter| core.dialer.links.get(*voter, measure)?).collect();
+        let measured: Vec<_> = voters.iter().filter_map(|voter| replica.dialer.links.get(*voter, measure)?).collect();
         let round_trip = measured.iter().filter_map(|(round_trip, _)| *round_trip).max().unwrap_or_default();
-        let sync = core.metrics.store.pace.sustained();
+        let sync = replica.metrics.store.pace.sustained();
         let own = Timing::needed(round_trip, sync).max(fastest);
-        core.needed_timing.send_replace(own);
+        replica.needed_timing.send_replace(own);
 
         let needed = measured.iter().filter_map(|(_, theirs)| *theirs).fold(own, Timing::max).min(SLOWEST);
         let timing = recent.add(needed, Instant::now());
         if !mutants::is_active("fixed-timing") {
-            core.dialer.clock.set_timing(timing);
+            replica.dialer.clock.set_timing(timing);
         }
         let has_changed = timing.max(logged).election_min_ms >= timing.min(logged).election_min_ms * 3 / 2;
         if has_changed && Instant::now() >= log_from {

@@ -4,18 +4,20 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::{sync::watch, time::Instant};
 
-use crate::{interface::status::RaftStatus, member::core::MemberCore, runtime::cluster_clock::CLOCK_SKEW_LIMIT_MS};
+use crate::{
+    health::monitor::HealthMonitor, interface::status::RaftStatus, runtime::cluster_clock::CLOCK_SKEW_LIMIT_MS,
+};
 
 pub async fn publish_status(
-    core: Arc<MemberCore>,
+    health: Arc<HealthMonitor>,
     mut changed: watch::Receiver<u64>,
     statuses: watch::Sender<RaftStatus>,
 ) {
     let (mut next, mut was_wrong) = (Instant::now(), false);
     loop {
-        let status = core.status();
-        core.update_voters_of_clock();
-        if let Some(ahead_ms) = core.clock.read().host_ahead_ms {
+        let status = health.replica.status();
+        health.replica.update_voters_of_clock();
+        if let Some(ahead_ms) = health.replica.clock.read().host_ahead_ms {
             let is_wrong = ahead_ms.unsigned_abs() > CLOCK_SKEW_LIMIT_MS;
             match (std::mem::replace(&mut was_wrong, is_wrong), is_wrong) {
                 (false, true) => {
@@ -25,7 +27,7 @@ pub async fn publish_status(
                 _ => {}
             }
         }
-        core.update_metrics(&status);
+        health.update_metrics(&status);
         statuses.send_replace(status);
         next = next.max(Instant::now()) + Duration::from_secs(1);
         tokio::select! { biased;

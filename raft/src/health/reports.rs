@@ -10,7 +10,7 @@ use state_machine::{Finding, Incident, MemberId};
 
 use super::FRESH;
 use crate::{
-    integrity::fingerprints::{self, Fingerprint, StateAgreement},
+    engine::fingerprints::{self, Fingerprint, StateAgreement},
     runtime::cluster_clock::age_ms,
     storage::disk_space::DiskSpace,
     transport::{connect::DialFailure, hello::StoppedCopy, link::LinkHealth},

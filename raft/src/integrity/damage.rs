@@ -17,13 +17,13 @@ use tokio::{
 };
 
 use crate::{
-    integrity::fingerprints::{FINGERPRINT_AUTHOR, Fingerprint, StateAgreement},
+    engine::fingerprints::{FINGERPRINT_AUTHOR, Fingerprint, StateAgreement},
+    integrity::Integrity,
     interface::{
         error::{ProposeError, StartError},
         fatal::{Fatal, FatalSignal},
         status::Role,
     },
-    member::core::MemberCore,
     storage::Store,
 };
 
@@ -35,42 +35,42 @@ const FRESH: Duration = Duration::from_secs(5);
 const ASK_EVERY: Duration = Duration::from_secs(10);
 
 /// Reacts to the comparison of States for the member's lifetime.
-pub async fn watch_state_agreement(core: Arc<MemberCore>) {
+pub async fn watch_state_agreement(integrity: Arc<Integrity>) {
     let mut next = Instant::now();
     let mut asked = Instant::now();
     loop {
         next = next.max(Instant::now()) + LOOK_EVERY;
         sleep_until(next).await;
-        let cluster_health = core.cluster_health();
+        let cluster_health = integrity.health.cluster_health();
         if cluster_health.age > FRESH {
             continue;
         }
-        let status = core.status();
+        let status = integrity.replica.status();
         let agreements = cluster_health.agreements(&status.voters);
         let wrong = agreements.values().filter(|agreement| !agreement.is_good()).count();
-        core.metrics.state_differs.set(wrong as i64);
-        match agreements.get(&core.me) {
+        integrity.replica.metrics.state_differs.set(wrong as i64);
+        match agreements.get(&integrity.replica.me) {
             Some(StateAgreement::Differs) => {
                 let why = "its state differs from that of a majority of the voters at the same log index";
-                quarantine(&core, why).await;
+                quarantine(&integrity, why).await;
                 return;
             }
             Some(StateAgreement::NoMajority) => {
                 let others: Vec<String> =
                     agreements.iter().filter(|(_, found)| !found.is_good()).map(|(id, _)| id.to_string()).collect();
                 let why = format!("the states of members {} differ and no majority agrees", others.join(", "));
-                if core.halted.send_replace(Some(why.clone())).is_none() {
+                if integrity.replica.halted.send_replace(Some(why.clone())).is_none() {
                     tracing::error!(why, "writes are refused until a majority of the voters has the same state");
                 }
                 if status.role == Role::Leader && asked.elapsed() >= ASK_EVERY {
                     asked = Instant::now();
-                    if let Err(error) = core.ask_for_fingerprints().await {
+                    if let Err(error) = integrity.ask_for_fingerprints().await {
                         tracing::info!(%error, "state comparison failed; retrying");
                     }
                 }
             }
             _ => {
-                if core.halted.send_replace(None).is_some() {
+                if integrity.replica.halted.send_replace(None).is_some() {
                     tracing::info!("a majority of the voters has the same state; writes are accepted again");
                 }
             }
@@ -79,13 +79,13 @@ pub async fn watch_state_agreement(core: Arc<MemberCore>) {
 }
 
 /// Quarantines this member.
-pub async fn quarantine(core: &MemberCore, why: &str) {
+pub async fn quarantine(integrity: &Integrity, why: &str) {
     tracing::error!(why, "this member is quarantined");
-    core.metrics.quarantined.set(1);
-    core.quarantine_report.report(&StartError::Integrity(why.to_owned()).to_string());
-    core.stopping.store(true, Ordering::SeqCst);
-    core.fatal.report(Fatal::Quarantined(why.to_owned()));
-    if let Err(error) = core.raft.shutdown().await {
+    integrity.replica.metrics.quarantined.set(1);
+    integrity.replica.quarantine_report.report(&StartError::Integrity(why.to_owned()).to_string());
+    integrity.replica.stopping.store(true, Ordering::SeqCst);
+    integrity.replica.fatal.report(Fatal::Quarantined(why.to_owned()));
+    if let Err(error) = integrity.replica.raft.shutdown().await {
         tracing::warn!(%error, "Raft engine of the quarantined member did not stop cleanly");
     }
 }
@@ -102,10 +102,10 @@ pub struct StateComparison {
     pub members: Vec<(MemberId, Option<Fingerprint>, StateAgreement)>,
 }
 
-impl MemberCore {
+impl Integrity {
     /// Writes an entry at which every member takes a fingerprint; its index.
     async fn ask_for_fingerprints(self: &Arc<Self>) -> Result<u64, ProposeError> {
-        let applied = self.propose(self.new_request(), FINGERPRINT_AUTHOR, Command::Elapse).await?;
+        let applied = self.requests.propose(self.replica.new_request(), FINGERPRINT_AUTHOR, Command::Elapse).await?;
         Ok(applied.revision.0)
     }
 
@@ -113,9 +113,9 @@ impl MemberCore {
     pub async fn compare_states(self: &Arc<Self>) -> Result<StateComparison, ProposeError> {
         let revision = self.ask_for_fingerprints().await?;
         let reports = || {
-            let cluster_health = self.cluster_health();
+            let cluster_health = self.health.cluster_health();
             let mut reports = Vec::new();
-            for id in self.latest.borrow().active_members().map(|member| member.id) {
+            for id in self.replica.latest.borrow().active_members().map(|member| member.id) {
                 let report = cluster_health.members.get(&id).and_then(|seen| seen.report.as_ref());
                 let fingerprint =
                     report.and_then(|report| report.fingerprints.iter().find(|p| p.revision == revision).copied());
@@ -131,7 +131,7 @@ impl MemberCore {
         let _ = timeout(COMPARISON_TIMEOUT, all).await;
         let reports = reports();
         let fingerprints = reports.iter().filter_map(|(id, fingerprint)| Some((*id, vec![(*fingerprint)?]))).collect();
-        let agreements = crate::integrity::fingerprints::compare(&fingerprints, &self.status().voters);
+        let agreements = crate::engine::fingerprints::compare(&fingerprints, &self.replica.status().voters);
         let judged = |id: &MemberId| agreements.get(id).copied().unwrap_or_default();
         let members = reports.iter().map(|(id, fingerprint)| (*id, *fingerprint, judged(id))).collect();
         Ok(StateComparison { revision, members })
@@ -140,7 +140,7 @@ impl MemberCore {
 
 /// Takes fingerprints for the member's lifetime, outside of Raft's tasks.
 pub async fn record_fingerprints(
-    core: Arc<MemberCore>,
+    integrity: Arc<Integrity>,
     mut samples: watch::Receiver<Option<Arc<State>>>,
     store: Store,
 ) {
@@ -149,19 +149,19 @@ pub async fn record_fingerprints(
         let revision = state.revision().0;
         let Ok(hash) = store.heavy(move || state.hash()).await else { return };
         let hash = u64::from_be_bytes(*hash.first_chunk().expect("32 bytes have a first 8"));
-        core.health.report_fingerprint(Fingerprint { revision, hash });
+        integrity.health.tracker.report_fingerprint(Fingerprint { revision, hash });
     }
 }
 
 /// Ends this member when its disk failed, and quarantines it when the disk returned damaged data.
-pub async fn watch_disk(core: Arc<MemberCore>, broken: FatalSignal) {
+pub async fn watch_disk(integrity: Arc<Integrity>, broken: FatalSignal) {
     match broken.wait().await {
-        Fatal::Quarantined(why) => quarantine(&core, &why).await,
+        Fatal::Quarantined(why) => quarantine(&integrity, &why).await,
         why @ (Fatal::Forked(_) | Fatal::Superseded(_)) => {
             // Again, with what was applied while the first report was written.
-            core.quarantine_report.report_abandoned(&why, &core.latest.borrow().clone());
-            core.fatal.report(why);
+            integrity.replica.quarantine_report.report_abandoned(&why, &integrity.replica.latest.borrow().clone());
+            integrity.replica.fatal.report(why);
         }
-        why => core.fatal.report(why),
+        why => integrity.replica.fatal.report(why),
     }
 }

@@ -16,9 +16,9 @@ use tokio::time::{Instant, sleep_until};
 use world::{Disk, World};
 
 use crate::{
-    integrity::{quarantine::QuarantineReport, scrub::database::Scrubber},
+    integrity::scrub::database::Scrubber,
     interface::error::StartError,
-    storage::{database::OpenError, run_blocking, snapshot},
+    storage::{database::OpenError, quarantine::QuarantineReport, run_blocking, snapshot},
 };
 
 /// Read at once, then a pause.

@@ -69,11 +69,13 @@ impl Cluster {
         within: Duration,
     ) -> Option<A> {
         let data = encode(question);
-        if member == self.core.me {
+        if member == self.core.replica.me {
             let answer = tokio::time::timeout(within, self.core.client_questions.get()?(data.into())).await;
             return decode(&answer.ok()?.ok()?).ok();
         }
         // These calls are long, and must not use up the streams of heartbeats.
-        transport::call(self.core.dialer.shared(member, Lane::Log), PeerMethod::AskClient, data, within).await.ok()
+        transport::call(self.core.replica.dialer.shared(member, Lane::Log), PeerMethod::AskClient, data, within)
+            .await
+            .ok()
     }
 }

@@ -33,12 +33,13 @@ use crate::{
         log::Log,
         network::PeerNetwork,
         publish::StateReader,
+        replica::Replica,
         timing,
     },
-    health::{HealthTracker, exchange, own_status::publish_status},
+    health::{HealthTracker, exchange, monitor::HealthMonitor, own_status::publish_status, probes, write_check},
     integrity::{
+        Integrity,
         damage::{self, watch_disk},
-        quarantine::QuarantineReport,
         scrub::schedule,
         skip_entry,
     },
@@ -49,30 +50,30 @@ use crate::{
         options::{Options, Timing},
         status::{Leadership, RaftStatus},
     },
+    keys::{self, Keys, completion},
     member::{
         cluster::Cluster,
         core::{MemberCore, ShutdownGuard},
+        peer_service::PeerService,
     },
-    membership::{announce::announce, discovery, founding, handover, removal::watch_removal, voters},
+    membership::{
+        MembershipManager, announce::announce, discovery, founding, handover, removal::watch_removal, slow_disk, voters,
+    },
     pki::{
         MemberTls,
         renewal::{RenewalRequest, renew_if_due},
-        renewal_task,
         validity::EarliestTime,
     },
-    requests::{forward::ProposalForwarder, shared_reads::SharedReads},
+    requests::Requests,
     runtime::{clock::EngineClock, cluster_clock::ClusterClock, drills::DrillController, task_group::TaskGroup},
-    sealing::{
-        completion,
-        keyring::{KeyLocation, Keyring},
-    },
+    sealing::keyring::{KeyLocation, Keyring},
     storage::{
         DatabaseClosed, Store,
         disk_space::DiskSpace,
         identity::{self, Identity, MemberDir, MemberDirInfo},
-        slow_disk,
+        quarantine::QuarantineReport,
         snapshot::Snapshots,
-        space_monitor, write_check,
+        space_monitor,
     },
     transport::{
         self, Dialer,
@@ -80,8 +81,6 @@ use crate::{
         deadline::Deadline,
         hello::{Greeter, RememberedProgress},
         link::{Lane, Links},
-        probes,
-        server::PeerService,
     },
 };
 
@@ -168,35 +167,41 @@ async fn start_with(
     let (renewals, renewal_requests) = mpsc::channel(8);
     let OpenedMember { store, mut identity, sealing, is_new, .. } = member;
     let (core, feeds) = new_core(options, world, metrics, &identity, sealing, &engine, renewals);
-    let weak = Arc::downgrade(&core);
-    let memory = move |member| weak.upgrade().map(|core| core.remember(member)).unwrap_or_default();
-    core.dialer.greeter.memory.get_or_init(|| Box::new(memory));
-    let guard = ShutdownGuard { raft: core.raft.clone(), tasks: core.tasks.clone(), stopping: core.stopping.clone() };
+    let weak = Arc::downgrade(&core.health);
+    let memory = move |member| weak.upgrade().map(|health| health.remember(member)).unwrap_or_default();
+    core.replica.dialer.greeter.memory.get_or_init(|| Box::new(memory));
+    let guard = ShutdownGuard {
+        raft: core.replica.raft.clone(),
+        tasks: core.replica.tasks.clone(),
+        stopping: core.replica.stopping.clone(),
+    };
     let cluster = Cluster { core: core.clone(), _guard: Arc::new(guard) };
     spawn_tasks(&core, options, listener, feeds, engine.samples, store);
-    core.spawn_vital("failed entry", skip_entry::decide_holds(core.clone(), engine.holds).boxed());
+    core.replica.spawn_vital("failed entry", skip_entry::decide_holds(core.integrity.clone(), engine.holds).boxed());
 
     if identity.authority_key.is_some() {
-        founding::finish(&core, options, &own_row, &mut identity).await?;
+        founding::finish(&core.membership, options, &own_row, &mut identity).await?;
         MemberDir { disk: &*world.disk, folder: &options.data_dir }.put_identity(&identity)?;
-        *core.identity.lock().await = identity;
+        *core.keys.identity.lock().await = identity;
     } else if is_new {
         wait_for_admission(&core, options.join_within).await?;
     }
-    core.spawn_vital("succession", backup::watch_for_successor(core.clone(), options.backup.clone()).boxed());
-    if core.is_rehearsal() {
+    core.replica
+        .spawn_vital("succession", backup::watch_for_successor(core.lineage.clone(), options.backup.clone()).boxed());
+    if core.lineage.is_rehearsal() {
         tracing::warn!(
             "this cluster is a rehearsal: it writes no backups, and calls no webhook, CA or identity provider"
         );
     } else if let Some(storage) = options.backup.clone() {
         let (name, folder) = (options.name.clone(), options.data_dir.clone());
-        let agent = backup::run_backup_agent(core.clone(), storage, engine.log, name, folder);
-        core.spawn_vital("backup", agent.boxed());
+        let agent =
+            backup::run_backup_agent(core.lineage.clone(), core.health.clone(), storage, engine.log, name, folder);
+        core.replica.spawn_vital("backup", agent.boxed());
     }
-    core.spawn_vital("announcement", announce(core.clone(), own_row).boxed());
-    core.spawn_vital("discovery", discovery::follow_addresses(core.clone()).boxed());
-    let renewal = renewal_task::renew_certificates(core.clone(), options.name.clone(), renewal_requests);
-    core.spawn_vital("renewal", renewal.boxed());
+    core.replica.spawn_vital("announcement", announce(core.membership.clone(), own_row).boxed());
+    core.replica.spawn_vital("discovery", discovery::follow_addresses(core.membership.clone()).boxed());
+    let renewal = keys::renewal::renew_certificates(core.keys.clone(), options.name.clone(), renewal_requests);
+    core.replica.spawn_vital("renewal", renewal.boxed());
     Ok(cluster)
 }
 
@@ -348,45 +353,67 @@ fn new_core(
     let (leadership_sender, leadership) = watch::channel(Leadership::default());
     let (status_sender, statuses) = watch::channel(RaftStatus::default());
     let (disk_space_sender, disk_space) = watch::channel(DiskSpace::default());
-    let core = MemberCore {
+    let replica = Arc::new(Replica {
+        me: identity.member(),
+        cluster_id: engine.dialer.cluster_id.clone(),
+        feature_level: options.feature_level,
         raft: engine.raft.clone(),
         log: engine.log.weak(),
-        me: identity.member(),
-        feature_level: options.feature_level,
-        auto_remove_after: options.auto_remove_after,
-        arrival: options.arrival.clone(),
-        cluster_id: engine.dialer.cluster_id.clone(),
-        authority: identity.authority.0.to_vec(),
-        renewals,
-        sealing,
         latest: engine.published.latest.clone(),
         published: engine.published.clone(),
         leadership,
+        statuses,
+        needed_timing: watch::Sender::new(options.timing),
+        halted: watch::Sender::default(),
+        waits_at: watch::Sender::default(),
+        disk_space,
+        quarantine_report: QuarantineReport::new(options, world),
         dialer: engine.dialer.clone(),
-        forwarder: ProposalForwarder::default(),
-        reads: SharedReads::default(),
         world: world.clone(),
         clock: engine.clock.clone(),
-        identity: identity.clone().into(),
         tasks: engine.dialer.tasks.clone(),
         metrics: metrics.clone(),
-        health: HealthTracker::default(),
-        shared_config: Mutex::default(),
-        successor: watch::Sender::default(),
-        succession: OnceLock::new(),
-        halted: watch::Sender::default(),
-        scrubbing: Mutex::default(),
-        quarantine_report: QuarantineReport::new(options, world),
-        disk_space,
-        relay_pin: watch::Sender::default(),
-        relay_addresses: watch::Sender::default(),
-        needed_timing: watch::Sender::new(options.timing),
-        client_questions: Default::default(),
-        relay_packets: tokio::sync::broadcast::Sender::new(crate::transport::RELAY_PACKETS_MAX),
-        statuses,
         fatal: FatalSignal::default(),
-        closed: engine.closed.clone(),
         stopping: Arc::default(),
+    });
+    let health = Arc::new(HealthMonitor { replica: replica.clone(), tracker: HealthTracker::default() });
+    let requests = Arc::new(Requests::new(health.clone()));
+    let integrity = Integrity {
+        replica: replica.clone(),
+        health: health.clone(),
+        requests: requests.clone(),
+        scrubbing: Mutex::default(),
+    };
+    let keys = Arc::new(Keys {
+        replica: replica.clone(),
+        requests: requests.clone(),
+        sealing,
+        identity: identity.clone().into(),
+        authority: identity.authority.0.to_vec(),
+        renewals,
+    });
+    let membership = MembershipManager {
+        replica: replica.clone(),
+        health: health.clone(),
+        requests: requests.clone(),
+        keys: keys.clone(),
+        auto_remove_after: options.auto_remove_after,
+        shared_config: Mutex::default(),
+        relay_addresses: watch::Sender::default(),
+        relay_pin: watch::Sender::default(),
+    };
+    let core = MemberCore {
+        lineage: Arc::new(backup::Lineage::new(keys.clone())),
+        integrity: Arc::new(integrity),
+        membership: Arc::new(membership),
+        replica,
+        health,
+        requests,
+        keys,
+        arrival: options.arrival.clone(),
+        relay_packets: tokio::sync::broadcast::Sender::new(crate::transport::RELAY_PACKETS_MAX),
+        client_questions: Default::default(),
+        closed: engine.closed.clone(),
     };
     (Arc::new(core), Feeds { leadership: leadership_sender, statuses: status_sender, disk_space: disk_space_sender })
 }
@@ -400,39 +427,52 @@ fn spawn_tasks(
     samples: watch::Receiver<Option<Arc<State>>>,
     store: Store,
 ) {
-    let now = state_machine::Timestamp(core.world.clock.now_ms());
-    core.health.inner().write_check = write_check::WriteCheck::after_start(&*core.world.disk, &options.data_dir, now);
+    let now = state_machine::Timestamp(core.replica.world.clock.now_ms());
+    core.health.tracker.inner().write_check =
+        write_check::WriteCheck::after_start(&*core.replica.world.disk, &options.data_dir, now);
     let (changed_sender, changed) = watch::channel(0);
-    let (raft, stopping, broken) = (core.raft.clone(), core.stopping.clone(), store.broken.clone());
-    let (fatal, dialer) = (core.fatal.clone(), core.dialer.clone());
+    let (raft, stopping, broken) = (core.replica.raft.clone(), core.replica.stopping.clone(), store.broken.clone());
+    let (fatal, dialer) = (core.replica.fatal.clone(), core.replica.dialer.clone());
     let engine = watch_engine(raft, feeds.leadership, changed_sender, fatal, broken.clone(), stopping, dialer);
-    let service = PeerService(core.clone());
-    let configured_address = (!options.address_is_learned).then(|| core.dialer.greeter.address.borrow().clone());
+    let (service, lineage) = (PeerService(core.clone()), core.lineage.clone());
+    let configured_address =
+        (!options.address_is_learned).then(|| core.replica.dialer.greeter.address.borrow().clone());
     let vital: [(&'static str, BoxFuture<'static, ()>); 18] = [
         ("engine", engine.boxed()),
-        ("disk", watch_disk(core.clone(), broken).boxed()),
-        ("integrity", damage::watch_state_agreement(core.clone()).boxed()),
+        ("disk", watch_disk(core.integrity.clone(), broken).boxed()),
+        ("integrity", damage::watch_state_agreement(core.integrity.clone()).boxed()),
         (
             "disk space",
-            space_monitor::watch(core.clone(), options.data_dir.clone(), options.space, feeds.disk_space).boxed(),
+            space_monitor::watch(
+                core.replica.world.disk.clone(),
+                core.replica.dialer.drills.clone(),
+                core.replica.metrics.clone(),
+                options.data_dir.clone(),
+                options.space,
+                feeds.disk_space,
+            )
+            .boxed(),
         ),
-        ("scrub", schedule::scrub_weekly(core.clone()).boxed()),
-        ("health", exchange::exchange_reports(core.clone(), configured_address).boxed()),
-        ("probes", probes::probe_members(core.clone()).boxed()),
-        ("throughput", probes::measure_throughput(core.clone()).boxed()),
-        ("timing", timing::follow_network(core.clone(), options.timing).boxed()),
-        ("removal", watch_removal(core.clone()).boxed()),
-        ("status", publish_status(core.clone(), changed, feeds.statuses).boxed()),
-        ("peers", transport::listen::serve(listener, core.dialer.clone(), service).boxed()),
-        ("membership", voters::reconcile(core.clone()).boxed()),
-        ("handover", handover::hand_over_to_better(core.clone()).boxed()),
-        ("write check", write_check::check_writes(core.clone()).boxed()),
-        ("slow disk", slow_disk::watch(core.clone(), options.timing).boxed()),
-        ("fingerprints", damage::record_fingerprints(core.clone(), samples, store.clone()).boxed()),
-        ("sealing key", completion::activate_successors(core.clone(), store).boxed()),
+        ("scrub", schedule::scrub_weekly(core.integrity.clone()).boxed()),
+        (
+            "health",
+            exchange::exchange_reports(core.health.clone(), configured_address, move || lineage.is_rehearsal()).boxed(),
+        ),
+        ("probes", probes::probe_members(core.health.clone()).boxed()),
+        ("throughput", probes::measure_throughput(core.health.clone()).boxed()),
+        ("timing", timing::follow_network(core.replica.clone(), options.timing).boxed()),
+        ("removal", watch_removal(core.replica.clone()).boxed()),
+        ("status", publish_status(core.health.clone(), changed, feeds.statuses).boxed()),
+        ("peers", transport::listen::serve(listener, core.replica.dialer.clone(), service).boxed()),
+        ("membership", voters::reconcile(core.membership.clone()).boxed()),
+        ("handover", handover::hand_over_to_better(core.membership.clone()).boxed()),
+        ("write check", write_check::check_writes(core.health.clone()).boxed()),
+        ("slow disk", slow_disk::watch(core.membership.clone(), options.timing).boxed()),
+        ("fingerprints", damage::record_fingerprints(core.integrity.clone(), samples, store.clone()).boxed()),
+        ("sealing key", completion::activate_successors(core.keys.clone(), store).boxed()),
     ];
     for (what, task) in vital {
-        core.spawn_vital(what, task);
+        core.replica.spawn_vital(what, task);
     }
 }
 
@@ -531,9 +571,9 @@ fn engine_error(error: RaftError<Types, openraft::ConfigError>) -> StartError {
 
 /// A new member has joined once it has applied its own admission.
 async fn wait_for_admission(core: &MemberCore, within: Duration) -> Result<(), StartError> {
-    let mut latest = core.latest.clone();
-    let admitted = async { latest.wait_for(|state| state.member(core.me).is_some()).await.is_ok() };
-    match Deadline::after(within, &core.dialer.links).without_limit().run(admitted).await {
+    let mut latest = core.replica.latest.clone();
+    let admitted = async { latest.wait_for(|state| state.member(core.replica.me).is_some()).await.is_ok() };
+    match Deadline::after(within, &core.replica.dialer.links).without_limit().run(admitted).await {
         Some(true) => Ok(()),
         Some(false) => Err(StartError::Engine("Raft engine stopped".into())),
         None => Err(StartError::CatchingUp),

@@ -5,18 +5,18 @@ use std::{sync::Arc, time::Duration};
 use state_machine::{Command, Feature, Member, MemberState, RelayInfo};
 use tokio::time::sleep;
 
-use crate::{interface::status::RelayAddresses, member::core::MemberCore, requests::propose::AppliedCommand};
+use crate::{interface::status::RelayAddresses, membership::MembershipManager, requests::propose::AppliedCommand};
 
 /// Updates this member's row in State when address, version, feature level or relay changed.
-pub async fn announce(core: Arc<MemberCore>, configured: Member) {
-    let (mut latest, mut found) = (core.latest.clone(), core.relay_addresses.subscribe());
-    let mut address = core.dialer.greeter.address.subscribe();
-    let mut pins = core.relay_pin.subscribe();
+pub async fn announce(manager: Arc<MembershipManager>, configured: Member) {
+    let (mut latest, mut found) = (manager.replica.latest.clone(), manager.relay_addresses.subscribe());
+    let mut address = manager.replica.dialer.greeter.address.subscribe();
+    let mut pins = manager.relay_pin.subscribe();
     let mut pause = Duration::from_millis(100);
     loop {
         // Another process may have joined for this one: the row arrives with the State.
-        let known = latest.wait_for(|state| state.member(core.me).is_some()).await;
-        let Some(known) = known.ok().and_then(|state| state.member(core.me).cloned()) else { return };
+        let known = latest.wait_for(|state| state.member(manager.replica.me).is_some()).await;
+        let Some(known) = known.ok().and_then(|state| state.member(manager.replica.me).cloned()) else { return };
         let relay = with_addresses(configured.relay.as_ref(), found.borrow_and_update().clone(), known.relay.as_ref());
         // Clients cannot use such a relay without its pin.
         let (pin, has_pins) = (*pins.borrow_and_update(), latest.borrow().has(Feature::DomainlessServers));
@@ -24,7 +24,11 @@ pub async fn announce(core: Arc<MemberCore>, configured: Member) {
         let row = Member { relay, peer_address: address.borrow_and_update().clone(), ..configured.clone() };
         if known.state == MemberState::Active && is_news(&row, &known) {
             world::failpoint!("member.announce.before");
-            match core.propose(core.new_request(), &configured.name, Command::AnnounceMember { member: row }).await {
+            match manager
+                .requests
+                .propose(manager.replica.new_request(), &configured.name, Command::AnnounceMember { member: row })
+                .await
+            {
                 Ok(AppliedCommand { answer: Ok(_), .. }) => {}
                 Ok(AppliedCommand { answer: Err(refusal), .. }) => {
                     tracing::warn!(%refusal, "member announcement rejected");
@@ -37,7 +41,7 @@ pub async fn announce(core: Arc<MemberCore>, configured: Member) {
                 }
             }
         }
-        // All senders belong to `core`.
+        // All senders belong to `membership`.
         tokio::select! { biased;
             _ = found.changed() => {}
             _ = pins.changed() => {}

@@ -10,16 +10,10 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
-use state_machine::MemberId;
+use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    health::Detour,
-    interface::error::ProposeError,
-    member::{cluster::Cluster, core::MemberCore},
-    transport::address_book::split_address,
-};
+use crate::{health::Detour, membership::MembershipManager};
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 /// The name of a member that is connected is looked up this often, so that `status` shows when that fails.
@@ -28,34 +22,38 @@ const RESOLVE_EVERY: Duration = Duration::from_secs(15);
 const RECORDS_MAX: usize = 20;
 
 /// Runs for the member's lifetime.
-pub async fn follow_addresses(core: Arc<MemberCore>) {
+pub async fn follow_addresses(manager: Arc<MembershipManager>) {
     let mut verified = BTreeMap::new();
     loop {
         sleep(CHECK_EVERY).await;
-        futures::join!(guess_from_server_name(&core), find_detours(&core, &mut verified));
-        adopt_reported_address(&core);
-        store_addresses(&core).await;
+        futures::join!(guess_from_server_name(&manager), find_detours(&manager, &mut verified));
+        adopt_reported_address(&manager);
+        store_addresses(&manager).await;
     }
 }
 
-async fn guess_from_server_name(core: &MemberCore) {
-    let url = core.latest.borrow().settings().server_url.parse::<hyper::Uri>().ok();
+async fn guess_from_server_name(manager: &MembershipManager) {
+    let url = manager.replica.latest.borrow().settings().server_url.parse::<hyper::Uri>().ok();
     let mut hosts: Vec<IpAddr> = Vec::new();
-    if let Some(name) = url.as_ref().and_then(hyper::Uri::host).filter(|_| !core.quorum().can_commit()) {
-        let records = core.dialer.resolve(&format!("{name}:0")).await.unwrap_or_default();
+    if let Some(name) = url.as_ref().and_then(hyper::Uri::host).filter(|_| !manager.health.quorum().can_commit()) {
+        let records = manager.replica.dialer.resolve(&format!("{name}:0")).await.unwrap_or_default();
         hosts.extend(records.iter().take(RECORDS_MAX).map(SocketAddr::ip));
         // A dial may end before it has come to the last one.
-        let first = core.world.entropy.below(hosts.len() as u64);
+        let first = manager.replica.world.entropy.below(hosts.len() as u64);
         hosts.rotate_left(first as usize);
     }
-    core.others().into_iter().for_each(|member| core.dialer.book.set_guesses(member, hosts.clone()));
+    manager
+        .replica
+        .others()
+        .into_iter()
+        .for_each(|member| manager.replica.dialer.book.set_guesses(member, hosts.clone()));
 }
 
 /// `verified`: when each advertised address was last found to lead to the address in use.
-async fn find_detours(core: &MemberCore, verified: &mut BTreeMap<(String, String), Instant>) {
-    let dialer = &core.dialer;
+async fn find_detours(manager: &MembershipManager, verified: &mut BTreeMap<(String, String), Instant>) {
+    let dialer = &manager.replica.dialer;
     verified.retain(|_, at| at.elapsed() < RESOLVE_EVERY);
-    let unverified = core.others().into_iter().filter_map(|member| {
+    let unverified = manager.replica.others().into_iter().filter_map(|member| {
         let addresses = (dialer.book.advertised(member)?, dialer.book.last_working(member)?);
         let is_connected = dialer.links.get(member, |link| link.answered_within(dialer.fresh()))?;
         (is_connected && !verified.contains_key(&addresses)).then_some((member, addresses))
@@ -76,16 +74,16 @@ async fn find_detours(core: &MemberCore, verified: &mut BTreeMap<(String, String
             Err(failure) => _ = detours.insert(member.0, Detour { address: used, failure }),
         }
     }
-    core.health.inner().detours = detours;
+    manager.health.tracker.inner().detours = detours;
 }
 
 /// A host name stays: it is DNS that has to follow.
-fn adopt_reported_address(core: &MemberCore) {
-    let own = &core.dialer.greeter.address;
+fn adopt_reported_address(manager: &MembershipManager) {
+    let own = &manager.replica.dialer.greeter.address;
     let old = own.borrow().clone();
-    let reports = core.others().into_iter().filter_map(|member| core.health.report_of(member));
-    let detours = reports.filter(|report| report.reaches.contains(&core.me.0)).map(|mut report| {
-        let detour = report.detours.remove(&core.me.0).filter(|detour| detour.failure.address == old)?;
+    let reports = manager.replica.others().into_iter().filter_map(|member| manager.health.tracker.report_of(member));
+    let detours = reports.filter(|report| report.reaches.contains(&manager.replica.me.0)).map(|mut report| {
+        let detour = report.detours.remove(&manager.replica.me.0).filter(|detour| detour.failure.address == old)?;
         detour.address.parse::<SocketAddr>().ok()
     });
     let (Some(found), Ok(before)) = (detours.collect::<Option<Vec<_>>>(), old.parse::<SocketAddr>()) else { return };
@@ -97,41 +95,25 @@ fn adopt_reported_address(core: &MemberCore) {
 }
 
 /// For a start at which DNS is down, or State is outdated.
-async fn store_addresses(core: &MemberCore) {
-    if core.latest.borrow().member(core.me).is_none() {
+async fn store_addresses(manager: &MembershipManager) {
+    if manager.replica.latest.borrow().member(manager.replica.me).is_none() {
         return;
     }
-    let mut identity = core.identity.lock().await;
+    let mut identity = manager.keys.identity.lock().await;
     let mut next = identity.clone();
-    next.peers = core.others().into_iter().filter_map(|id| Some((id.0, core.dialer.book.last_working(id)?))).collect();
+    next.peers = manager
+        .replica
+        .others()
+        .into_iter()
+        .filter_map(|id| Some((id.0, manager.replica.dialer.book.last_working(id)?)))
+        .collect();
     if next.address_is_learned {
-        next.address.clone_from(&core.dialer.greeter.address.borrow());
+        next.address.clone_from(&manager.replica.dialer.greeter.address.borrow());
     }
     if (&next.peers, &next.address) != (&identity.peers, &identity.address) {
-        match core.store_identity(&next).await {
+        match manager.keys.store_identity(&next).await {
             Ok(()) => *identity = next,
             Err(error) => tracing::debug!(%error, "cannot store the members' addresses; retrying"),
         }
-    }
-}
-
-impl Cluster {
-    /// Tells this member that another one is at this `host:port`, and returns which. Needs no quorum.
-    pub async fn connect_to(&self, address: &str) -> Result<MemberId, ProposeError> {
-        if split_address(address).is_none() {
-            return Err(ProposeError::Impossible(format!("{address:?} is not host:port, such as 203.0.113.7:7443")));
-        }
-        let attempt = |member| async move { self.core.dialer.try_address(member, address).await.map(|()| member) };
-        let mut attempts: FuturesUnordered<_> = self.core.others().into_iter().map(attempt).collect();
-        let mut why = "the cluster has only this one".to_owned();
-        while let Some(result) = attempts.next().await {
-            match result {
-                Ok(member) => return Ok(member),
-                Err(failure) => why = failure.to_string(),
-            }
-        }
-        Err(ProposeError::Impossible(format!(
-            "no other member answers at {address} ({why}); check the address, and that its peer port is open"
-        )))
     }
 }

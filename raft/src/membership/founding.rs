@@ -12,7 +12,7 @@ use crate::{
         error::StartError,
         options::{Options, StartMode},
     },
-    member::core::MemberCore,
+    membership::MembershipManager,
     pki::{self, PkiError},
     sealing::{CA_SECRET, DataKey, RECOVERY_SECRET},
     storage::identity::Identity,
@@ -55,44 +55,55 @@ pub fn first_identity(member: MemberId, name: &str, world: &World) -> Result<(Id
 
 /// Proposes the first command of a new cluster; continues after an interrupted start.
 pub async fn finish(
-    core: &Arc<MemberCore>,
+    manager: &Arc<MembershipManager>,
     options: &Options,
     own_row: &Member,
     identity: &mut Identity,
 ) -> Result<(), StartError> {
     let Some(authority_key) = identity.authority_key.clone() else { return Ok(()) };
-    if !core.raft.call(|raft| async move { raft.is_initialized().await }).await.map_err(StartError::engine)? {
+    if !manager
+        .replica
+        .raft
+        .call(|raft| async move { raft.is_initialized().await })
+        .await
+        .map_err(StartError::engine)?
+    {
         world::failpoint!("founding.initialize.before", |error| Err(StartError::engine(error)));
         let node = RaftNode { address: own_row.peer_address.clone(), learner_only: false };
-        let voters = BTreeMap::from([(core.me.0, node)]);
-        core.raft.call(|raft| async move { raft.initialize(voters).await }).await.map_err(StartError::engine)?;
+        let voters = BTreeMap::from([(manager.replica.me.0, node)]);
+        manager
+            .replica
+            .raft
+            .call(|raft| async move { raft.initialize(voters).await })
+            .await
+            .map_err(StartError::engine)?;
     }
     world::failpoint!("founding.initialize.after", |error| Err(StartError::engine(error)));
-    if !core.latest.borrow().is_founded() {
+    if !manager.replica.latest.borrow().is_founded() {
         let StartMode::FoundIfEmpty { settings, secrets } = &options.start else {
             return Err(StartError::NoMember(options.data_dir.display().to_string()));
         };
-        let (entropy, data_key) = (&core.world.entropy, DataKey::after(0, &core.world.entropy));
+        let (entropy, data_key) = (&manager.replica.world.entropy, DataKey::after(0, &manager.replica.world.entropy));
         let seal = |name: &str, secret: &[u8]| (name.to_string(), data_key.seal(name, secret, entropy));
-        let mut sealed = vec![data_key.row(&core.sealing.both().0, entropy), seal(CA_SECRET, &authority_key.0)];
+        let mut sealed = vec![data_key.row(&manager.keys.sealing.both().0, entropy), seal(CA_SECRET, &authority_key.0)];
         sealed.extend(secrets.iter().filter(|(name, _)| name != CA_SECRET).map(|(name, secret)| seal(name, secret)));
         sealed.extend(identity.recovery_secret.clone().map(|secret| (RECOVERY_SECRET.to_owned(), secret)));
         let command = Command::Found {
-            cluster_id: core.cluster_id.to_string(),
-            member: Member { id: core.me, ..own_row.clone() },
+            cluster_id: manager.replica.cluster_id.to_string(),
+            member: Member { id: manager.replica.me, ..own_row.clone() },
             settings: (**settings).clone(),
             secrets: sealed,
         };
-        let hash: [u8; 32] = Sha256::digest(format!("hsraft found {}", core.cluster_id)).into();
+        let hash: [u8; 32] = Sha256::digest(format!("hsraft found {}", manager.replica.cluster_id)).into();
         let request = RequestId(u128::from_be_bytes(*hash.first_chunk().expect("32 bytes have a first 16")));
-        let applied = core.propose(request, "founder", command).await.map_err(StartError::engine)?;
+        let applied = manager.requests.propose(request, "founder", command).await.map_err(StartError::engine)?;
         world::failpoint!("founding.found.after", |error| Err(StartError::engine(error)));
         match applied.answer {
             Ok(Outcome::Member(_)) | Err(Refusal::AlreadyFounded) => {}
             Ok(other) => return Err(StartError::Engine(format!("unexpected response {other:?}"))),
             Err(refusal) => return Err(StartError::Refused { why: refusal.to_string(), code: refusal.code() }),
         }
-        tracing::info!(cluster = %core.cluster_id, "founded");
+        tracing::info!(cluster = %manager.replica.cluster_id, "founded");
     }
     (identity.authority_key, identity.recovery_secret) = (None, None);
     Ok(())

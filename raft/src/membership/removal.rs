@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use state_machine::{MemberState, State};
 
-use crate::{interface::fatal::Fatal, member::core::MemberCore};
+use crate::{engine::replica::Replica, interface::fatal::Fatal};
 
-pub async fn watch_removal(core: Arc<MemberCore>) {
-    let mut latest = core.latest.clone();
-    let removed = |state: &Arc<State>| state.member(core.me).is_some_and(|member| member.state == MemberState::Removed);
+pub async fn watch_removal(replica: Arc<Replica>) {
+    let mut latest = replica.latest.clone();
+    let removed =
+        |state: &Arc<State>| state.member(replica.me).is_some_and(|member| member.state == MemberState::Removed);
     if latest.wait_for(removed).await.is_ok() {
-        core.fatal.report(Fatal::Removed);
+        replica.fatal.report(Fatal::Removed);
     }
 }

@@ -36,7 +36,7 @@ use crate::{
         error::ProposeError,
         status::{RaftStatus, Role},
     },
-    member::core::MemberCore,
+    membership::MembershipManager,
     requests::propose::PROPOSE_TIMEOUT,
     transport,
 };
@@ -90,70 +90,79 @@ enum MembershipStep {
 }
 
 /// Runs for the member's lifetime; acts only on the leader.
-pub async fn reconcile(core: Arc<MemberCore>) {
-    let mut leadership = core.leadership.clone();
+pub async fn reconcile(manager: Arc<MembershipManager>) {
+    let mut leadership = manager.replica.leadership.clone();
     let mut history = ReconcileHistory::default();
     loop {
-        if leadership.borrow_and_update().leader != Some(core.me) {
+        if leadership.borrow_and_update().leader != Some(manager.replica.me) {
             history = ReconcileHistory::default();
             if leadership.changed().await.is_err() {
                 return;
             }
             continue;
         }
-        let status = core.status();
+        let status = manager.replica.status();
         if status.role == Role::Leader
-            && let Some(step) = next_step(&core, &status, &mut history)
+            && let Some(step) = next_step(&manager, &status, &mut history)
         {
             tracing::debug!(?step, "membership");
-            execute(&core, step).await;
+            execute(&manager, step).await;
         }
-        let period = (core.dialer.timing().heartbeat() * 2).min(Duration::from_secs(1));
+        let period = (manager.replica.dialer.timing().heartbeat() * 2).min(Duration::from_secs(1));
         if let Ok(Err(_engine_stopped)) = timeout(period, leadership.changed()).await {
             return;
         }
     }
 }
 
-fn next_step(core: &MemberCore, status: &RaftStatus, history: &mut ReconcileHistory) -> Option<MembershipStep> {
-    let membership = core.raft.metrics().borrow_watched().membership_config.membership().clone();
-    let state = core.latest.borrow().clone();
+fn next_step(
+    manager: &MembershipManager,
+    status: &RaftStatus,
+    history: &mut ReconcileHistory,
+) -> Option<MembershipStep> {
+    let membership = manager.replica.raft.metrics().borrow_watched().membership_config.membership().clone();
+    let state = manager.replica.latest.borrow().clone();
     let now = Instant::now();
     if status.joint {
         let since = *history.joint_since.get_or_insert(now);
         return (now - since > JOINT_FOR).then_some(MembershipStep::FinishChange);
     }
     history.joint_since = None;
-    let stable = (core.dialer.timing().heartbeat() * 20).min(STABLE_FOR_MAX);
-    let fresh = core.dialer.fresh();
-    let members = core.availability();
+    let stable = (manager.replica.dialer.timing().heartbeat() * 20).min(STABLE_FOR_MAX);
+    let fresh = manager.replica.dialer.fresh();
+    let members = manager.health.availability();
     remember_ready(history, status, &members, now);
     remember_silent(history, status, &members, now);
     let ready = |member: &MemberId| {
         history.ready_since.get(member).is_some_and(|since| now - *since >= stable)
-            && unreached(core, status, fresh, *member).is_empty()
+            && unreached(manager, status, fresh, *member).is_empty()
     };
-    remove_fenced(core.me, &state, &membership, status, &members)
-        .or_else(|| demote(core.me, &state, status, &members))
-        .or_else(|| hand_over_when_draining(core.me, &state, &members))
+    remove_fenced(manager.replica.me, &state, &membership, status, &members)
+        .or_else(|| demote(manager.replica.me, &state, status, &members))
+        .or_else(|| hand_over_when_draining(manager.replica.me, &state, &members))
         .or_else(|| add_missing(&state, &membership))
         .or_else(|| promote(&state, status, &members, ready))
-        .or_else(|| remove_silent_voter(&state, status, history, core.auto_remove_after, &members, now, ready))
+        .or_else(|| remove_silent_voter(&state, status, history, manager.auto_remove_after, &members, now, ready))
         .or_else(|| {
             // On a slow link it may still be receiving its first snapshot.
-            let receives = core.dialer.links.sent_at().is_some_and(|at| at.elapsed() < fresh);
-            remove_never_started(&state, core.stamp()?).filter(|_| !receives)
+            let receives = manager.replica.dialer.links.sent_at().is_some_and(|at| at.elapsed() < fresh);
+            remove_never_started(&state, manager.replica.stamp()?).filter(|_| !receives)
         })
 }
 
 /// Voters without a working connection to or from `learner`, according to recent reports. Silent voters do not count.
-pub fn unreached(core: &MemberCore, status: &RaftStatus, fresh: Duration, learner: MemberId) -> Vec<MemberId> {
-    let Some(its) = core.health.report_of(learner) else { return status.voters.clone() };
+pub fn unreached(
+    manager: &MembershipManager,
+    status: &RaftStatus,
+    fresh: Duration,
+    learner: MemberId,
+) -> Vec<MemberId> {
+    let Some(its) = manager.health.tracker.report_of(learner) else { return status.voters.clone() };
     let cut_off = |voter: &&MemberId| {
-        if **voter == core.me {
-            return !its.reaches.contains(&core.me.0);
+        if **voter == manager.replica.me {
+            return !its.reaches.contains(&manager.replica.me.0);
         }
-        let theirs = core.health.report_of(**voter);
+        let theirs = manager.health.tracker.report_of(**voter);
         status.heard_within(**voter, fresh)
             && !(its.reaches.contains(&voter.0) && theirs.is_some_and(|theirs| theirs.reaches.contains(&learner.0)))
     };
@@ -285,16 +294,16 @@ fn promote(
     Some(MembershipStep::Promote(candidates.into_iter().map(|member| member.0).collect()))
 }
 
-async fn execute(core: &Arc<MemberCore>, step: MembershipStep) {
-    let raft = &core.raft;
+async fn execute(manager: &Arc<MembershipManager>, step: MembershipStep) {
+    let raft = &manager.replica.raft;
     let change_membership =
         |change, retain| raft.call(move |raft| async move { raft.change_membership(change, retain).await });
     world::failpoint!("membership.step.before");
     let result = match step {
         // Just after an election, the only voter that has answered may be one that cannot win the next.
-        MembershipStep::HandOver if core.availability().better_leader(core.me).is_none() => return,
+        MembershipStep::HandOver if manager.health.availability().better_leader(manager.replica.me).is_none() => return,
         MembershipStep::HandOver => {
-            if let Err(error) = core.hand_over_here(None).await {
+            if let Err(error) = manager.hand_over_here(None).await {
                 tracing::warn!(error, "leadership transfer failed");
             }
             return;
@@ -302,8 +311,8 @@ async fn execute(core: &Arc<MemberCore>, step: MembershipStep) {
         MembershipStep::FinishChange => {
             timeout(CHANGE_WITHIN, change_membership(ChangeMembers::AddVoterIds(BTreeSet::new()), true)).await
         }
-        MembershipStep::RemoveNeverStarted(id) => return propose_removal(core, id, "never started").await,
-        MembershipStep::RemoveSilent(id) => return propose_removal(core, id, "auto_remove_after").await,
+        MembershipStep::RemoveNeverStarted(id) => return propose_removal(manager, id, "never started").await,
+        MembershipStep::RemoveSilent(id) => return propose_removal(manager, id, "auto_remove_after").await,
         MembershipStep::Demote(member) => {
             let change = ChangeMembers::RemoveVoters(BTreeSet::from([member.0]));
             timeout(CHANGE_WITHIN, change_membership(change, true)).await
@@ -334,54 +343,56 @@ async fn execute(core: &Arc<MemberCore>, step: MembershipStep) {
     }
 }
 
-async fn propose_removal(core: &Arc<MemberCore>, id: MemberId, why: &str) {
+async fn propose_removal(manager: &Arc<MembershipManager>, id: MemberId, why: &str) {
     tracing::warn!(member = %id, why, "removing member");
-    if let Err(error) = core.propose(core.new_request(), why, Command::RemoveMember { id }).await {
+    if let Err(error) = manager.requests.propose(manager.replica.new_request(), why, Command::RemoveMember { id }).await
+    {
         tracing::warn!(member = %id, why, %error, "removing the member failed; retrying");
     }
 }
 
-impl MemberCore {
+impl MembershipManager {
     /// Hands leadership to `to`, or to the best other voter.
     pub async fn hand_over_here(&self, to: Option<MemberId>) -> Result<(), String> {
-        let status = self.status();
+        let status = self.replica.status();
         if status.role != Role::Leader {
             return Err("this member is not the leader".into());
         }
-        if to == Some(self.me) {
+        if to == Some(self.replica.me) {
             return Ok(());
         }
-        let state = self.latest.borrow().clone();
-        let (fresh, members) = (self.dialer.fresh(), self.availability());
+        let state = self.replica.latest.borrow().clone();
+        let (fresh, members) = (self.replica.dialer.fresh(), self.health.availability());
         let name = |id: MemberId| state.member(id).map_or_else(|| format!("member {id}"), |known| known.name.clone());
 
         let successor = match to {
             Some(to) if !status.voters.contains(&to) => return Err(format!("member {to} is not a voter")),
             // The leader would refuse writes until another member is elected.
-            Some(to) if self.dialer.links.get(to, |link| link.silent_for() >= fresh) == Some(true) => {
+            Some(to) if self.replica.dialer.links.get(to, |link| link.silent_for() >= fresh) == Some(true) => {
                 return Err(format!("{} does not respond; leadership was not transferred", name(to)));
             }
             Some(to) => to,
-            None => members.successor_of(self.me).ok_or("no other voter is healthy")?,
+            None => members.successor_of(self.replica.me).ok_or("no other voter is healthy")?,
         };
         let is_full = |id| members.members.iter().any(|member| member.id == id && member.refuses_writes);
-        if is_full(successor) && !is_full(self.me) {
+        if is_full(successor) && !is_full(self.replica.me) {
             return Err(format!("the disk of {} is full; leadership was not transferred", name(successor)));
         }
-        let mut leadership = self.leadership.clone();
+        let mut leadership = self.replica.leadership.clone();
         world::failpoint!("leader.transfer.before", |error: std::io::Error| Err(error.to_string()));
-        let timing = self.dialer.timing();
-        let request = || self.raft.call(move |raft| async move { raft.trigger().transfer_leader(successor.0).await });
+        let timing = self.replica.dialer.timing();
+        let request =
+            || self.replica.raft.call(move |raft| async move { raft.trigger().transfer_leader(successor.0).await });
         // openraft sends the request once and refuses writes from then on, also when the request is lost or arrives
         // before the successor has synced its log.
         let transferred = async {
             request().await.ok()?;
             loop {
-                let changed = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != self.me));
+                let changed = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != self.replica.me));
                 if let Ok(changed) = timeout(timing.election_min(), changed).await {
                     return changed.ok()?.leader;
                 }
-                if self.status().heard_within(successor, fresh) {
+                if self.replica.status().heard_within(successor, fresh) {
                     request().await.ok()?;
                 }
             }
@@ -399,13 +410,13 @@ impl MemberCore {
 
     /// Transfers leadership from whichever member leads.
     pub async fn transfer_leader(self: &Arc<Self>, to: Option<MemberId>) -> Result<(), ProposeError> {
-        let leader = self.leadership.borrow().leader;
+        let leader = self.replica.leadership.borrow().leader;
         let result = match leader {
             None => return Err(ProposeError::Deadline("no leader is known".into())),
-            Some(leader) if leader == self.me => self.hand_over_here(to).await,
+            Some(leader) if leader == self.replica.me => self.hand_over_here(to).await,
             Some(leader) => {
                 let to = encode(&to.map(|to| to.0));
-                let client = self.dialer.control(leader);
+                let client = self.replica.dialer.control(leader);
                 let answer = transport::call(client, PeerMethod::RequestTransfer, to, PROPOSE_TIMEOUT).await;
                 answer.map_err(|status| ProposeError::Deadline(format!("leader {leader}: {}", status.message())))?
             }
@@ -416,12 +427,14 @@ impl MemberCore {
     /// A removed member stops at once, but the change of the voters still needs a majority of the old ones. Where that
     /// includes this member, as with two voters, it must give up its vote while it still runs.
     async fn demote_if_needed(self: &Arc<Self>, id: MemberId, by: Proposer) -> Result<(), ProposeError> {
-        let status = self.status();
-        if !status.voters.contains(&id) || storing(&status, &self.availability(), Some(id)) * 2 != status.voters.len() {
+        let status = self.replica.status();
+        if !status.voters.contains(&id)
+            || storing(&status, &self.health.availability(), Some(id)) * 2 != status.voters.len()
+        {
             return Ok(());
         }
         let command = Command::SetMemberRole { id, role: MemberRole::Learner, insist: false };
-        self.propose(self.new_request(), by, command).await?.answer.map_err(ProposeError::Refused)?;
+        self.requests.propose(self.replica.new_request(), by, command).await?.answer.map_err(ProposeError::Refused)?;
         match self.await_membership(|membership| membership.voter_ids().all(|voter| voter != id.0)).await {
             true => Ok(()),
             false => Err(ProposeError::Impossible(format!(
@@ -432,7 +445,7 @@ impl MemberCore {
 
     /// False if it does not come about in time.
     async fn await_membership(&self, is_wanted: impl Fn(&Membership) -> bool) -> bool {
-        let mut metrics = self.raft.server_metrics();
+        let mut metrics = self.replica.raft.server_metrics();
         let reached = async {
             while !is_wanted(metrics.borrow_watched().membership_config.membership()) {
                 if metrics.changed().await.is_err() {
@@ -448,7 +461,7 @@ impl MemberCore {
         if !force {
             let until = Instant::now() + HEALTH_SETTLE_TIME;
             // The view arrives once a second and cannot be awaited, so it is polled.
-            while let Err(obstacle) = self.availability().may_leave(id) {
+            while let Err(obstacle) = self.health.availability().may_leave(id) {
                 if Instant::now() >= until {
                     return Err(ProposeError::Impossible(format!(
                         "without it, writes would stop, because {obstacle}; repair that first (see hsraft status), or pass \
@@ -460,14 +473,14 @@ impl MemberCore {
         }
         // Before a transfer: after one, this member has no view of the others for a while.
         self.demote_if_needed(id, by.clone()).await?;
-        if self.leadership.borrow().leader == Some(id) {
+        if self.replica.leadership.borrow().leader == Some(id) {
             self.transfer_leader(None).await.or_else(|error| if force { Ok(()) } else { Err(error) })?;
         }
         world::failpoint!("member.remove.before");
-        let applied = self.propose(self.new_request(), by, Command::RemoveMember { id }).await?;
+        let applied = self.requests.propose(self.replica.new_request(), by, Command::RemoveMember { id }).await?;
         world::failpoint!("member.remove.after");
         applied.answer.map_err(ProposeError::Refused)?;
-        if id == self.me {
+        if id == self.replica.me {
             return Ok(());
         }
         match self.await_membership(|membership| membership.get_node(&id.0).is_none()).await {

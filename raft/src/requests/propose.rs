@@ -23,11 +23,12 @@ use tonic::{Status, Streaming};
 
 use crate::{
     encoding::{self, Blob, LeaderRejection, ProposeBatch, ResponseBatch, decode, encode, types::Types},
-    engine::publish::WaitError,
-    integrity::skip_entry::skipped_by,
+    engine::{failed_entry::skipped_by, publish::WaitError},
     interface::{error::ProposeError, status::Leadership},
-    member::core::MemberCore,
-    requests::forward::{BATCH_COMMANDS_MAX, IN_FLIGHT, rejection_of_forward},
+    requests::{
+        Requests,
+        forward::{BATCH_COMMANDS_MAX, IN_FLIGHT, rejection_of_forward},
+    },
     transport::{COMMAND_BYTES_MAX, deadline::Deadline, proto::Frame},
 };
 
@@ -42,7 +43,7 @@ pub struct AppliedCommand {
 /// Timeout of all attempts together, unless a large transfer makes progress meanwhile.
 pub const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl MemberCore {
+impl Requests {
     /// Gets a command into the log and waits until this member has applied it.
     ///
     /// Boxed: the task of every client connection holds this future, and rarely needs it.
@@ -52,11 +53,15 @@ impl MemberCore {
         by: impl Into<Proposer>,
         command: Command,
     ) -> BoxFuture<'a, Result<AppliedCommand, ProposeError>> {
-        let proposed =
-            self.propose_until(request, by.into(), command, Deadline::after(PROPOSE_TIMEOUT, &self.dialer.links));
+        let proposed = self.propose_until(
+            request,
+            by.into(),
+            command,
+            Deadline::after(PROPOSE_TIMEOUT, &self.replica.dialer.links),
+        );
         async move {
-            self.metrics.proposals.inc();
-            proposed.await.inspect_err(|_| self.metrics.proposal_failures.inc())
+            self.replica.metrics.proposals.inc();
+            proposed.await.inspect_err(|_| self.replica.metrics.proposal_failures.inc())
         }
         .boxed()
     }
@@ -68,25 +73,25 @@ impl MemberCore {
         command: Command,
         deadline: Deadline,
     ) -> Result<AppliedCommand, ProposeError> {
-        if let Some(failed) = self.failed_entry().filter(|_| skipped_by(&by, &command).is_none()) {
+        if let Some(failed) = self.replica.failed_entry().filter(|_| skipped_by(&by, &command).is_none()) {
             return Err(ProposeError::Closed { code: codes::ENTRY_FAILED.number, why: failed.advice("this member") });
         }
         // An older leader would drop the fields it does not know.
         if command.feature_level() > 0
             && let Err(refusal) = self.admits(&command).await
         {
-            return Ok(AppliedCommand { revision: self.latest.borrow().revision(), answer: Err(refusal) });
+            return Ok(AppliedCommand { revision: self.replica.latest.borrow().revision(), answer: Err(refusal) });
         }
         let mut entry = LogEntry { request: Some(request), at: Timestamp(0), by, command, api };
         let mut bytes = Bytes::from(codec::encode_entry(&entry));
         if bytes.len() > COMMAND_BYTES_MAX {
             return Err(ProposeError::TooLarge(bytes.len(), COMMAND_BYTES_MAX));
         }
-        let mut leadership = self.leadership.clone();
+        let mut leadership = self.replica.leadership.clone();
         let mut attempts = Attempts { why: "no leader known".into(), ..Attempts::default() };
         let mut pause = PAUSE_MIN;
         while !deadline.has_passed() {
-            if self.tasks.is_stopped() {
+            if self.replica.tasks.is_stopped() {
                 return Err(ProposeError::Stopped);
             }
             let seen = *leadership.borrow_and_update();
@@ -95,7 +100,7 @@ impl MemberCore {
                 break;
             }
             if mutants::is_active("retry-without-request-id") {
-                entry.request = Some(self.new_request());
+                entry.request = Some(self.replica.new_request());
                 bytes = Bytes::from(codec::encode_entry(&entry));
             }
             let leader = attempts.hint.take().or(seen.leader).or_else(|| self.guess(&mut attempts.guesses));
@@ -103,9 +108,9 @@ impl MemberCore {
                 None => LeaderRejection::NotLeader(None),
                 Some(leader) => {
                     let attempt = async {
-                        match leader == self.me {
+                        match leader == self.replica.me {
                             true => self.write_here(entry.clone()).await,
-                            false => self.forwarder.pass(&self.dialer, leader, bytes.clone()).await,
+                            false => self.forwarder.pass(&self.replica.dialer, leader, bytes.clone()).await,
                         }
                     };
                     match attempt_until(&deadline, leader, attempt, seen, &mut leadership).await {
@@ -131,7 +136,7 @@ impl MemberCore {
     /// nobody: usually the news is on its way.
     fn guess(&self, guesses: &mut usize) -> Option<MemberId> {
         *guesses += 1;
-        let others = self.others();
+        let others = self.replica.others();
         (*guesses > 1 && !others.is_empty()).then(|| others[*guesses % others.len()])
     }
 
@@ -145,7 +150,7 @@ impl MemberCore {
         if mutants::is_active("answer-before-applied") {
             return Ok(AppliedCommand { revision, answer });
         }
-        match self.published.at_least(revision, until).await {
+        match self.replica.published.at_least(revision, until).await {
             Ok(_) => Ok(AppliedCommand { revision, answer }),
             Err(WaitError::Stopped) => Err(ProposeError::Stopped),
             Err(WaitError::Deadline) => {
@@ -157,24 +162,24 @@ impl MemberCore {
     /// Adds the timestamp and writes the entry, if this member leads.
     async fn write_here(self: &Arc<Self>, mut entry: LogEntry) -> Result<(u64, CommandResult), LeaderRejection> {
         if let Err(refusal) = self.admits(&entry.command).await {
-            let leader = self.leadership.borrow().leader;
-            return match leader == Some(self.me) {
-                true => Ok((self.latest.borrow().revision().0, Err(refusal))),
+            let leader = self.replica.leadership.borrow().leader;
+            return match leader == Some(self.replica.me) {
+                true => Ok((self.replica.latest.borrow().revision().0, Err(refusal))),
                 false => Err(LeaderRejection::NotLeader(leader.map(|leader| leader.0))),
             };
         }
         world::failpoint!("propose.write.before", |error: std::io::Error| Err(LeaderRejection::Unknown(
             error.to_string()
         )));
-        if self.leadership.borrow().leader == Some(self.me)
-            && let Some(closed) = self.closed_to(&entry)
+        if self.replica.leadership.borrow().leader == Some(self.replica.me)
+            && let Some(closed) = self.replica.closed_to(&entry)
         {
             return Err(closed);
         }
-        entry.at = self.stamp().ok_or(LeaderRejection::NotYet)?;
+        entry.at = self.replica.stamp().ok_or(LeaderRejection::NotYet)?;
         let payload = Blob(codec::encode_entry(&entry).into());
-        let mut leadership = self.leadership.clone();
-        let write = self.raft.call(|raft| async move { raft.client_write(payload).await });
+        let mut leadership = self.replica.leadership.clone();
+        let write = self.replica.raft.call(|raft| async move { raft.client_write(payload).await });
         let response = tokio::select! { biased;
             response = write => response.map_err(rejection_of)?,
             // The entry is in this log and, as far as this member knows, in no other.
@@ -205,7 +210,7 @@ impl Attempts {
         &mut self,
         rejection: LeaderRejection,
         asked: Option<MemberId>,
-        core: &MemberCore,
+        requests: &Requests,
     ) -> Result<(), ProposeError> {
         self.why = rejection.to_string();
         match rejection {
@@ -219,7 +224,7 @@ impl Attempts {
             LeaderRejection::Closed(code, why) => {
                 // A leader with a full disk transfers its leadership if another voter can take it.
                 let until = *self.closed_until.get_or_insert(Instant::now() + HAND_OVER_WITHIN);
-                if Instant::now() >= until || core.status().voters.len() <= 1 {
+                if Instant::now() >= until || requests.replica.status().voters.len() <= 1 {
                     return Err(ProposeError::Closed { code, why });
                 }
             }
@@ -264,13 +269,13 @@ fn rejection_of(error: RaftError<Types, ClientWriteError<Types>>) -> LeaderRejec
 
 /// The leader's side of [`super::forward`]: writes commands and responds in batches. Never forwards again.
 pub fn serve_proposals(
-    core: Arc<MemberCore>,
+    requests: Arc<Requests>,
     from: MemberId,
     mut frames: Streaming<Frame>,
     leaving: CancellationToken,
 ) -> impl Stream<Item = Result<Frame, Status>> + Send {
     let (sender, receiver) = mpsc::channel(8);
-    let tasks = core.tasks.clone();
+    let tasks = requests.replica.tasks.clone();
     tasks.spawn(async move {
         let mut running = FuturesUnordered::new();
         let mut open = true;
@@ -297,10 +302,10 @@ pub fn serve_proposals(
                     };
                     match batch {
                         Ok(batch) => {
-                            core.metrics.forwarded.inc_by(batch.commands.len() as u64);
+                            requests.replica.metrics.forwarded.inc_by(batch.commands.len() as u64);
                             for (number, command) in batch.commands {
-                                let core = core.clone();
-                                running.push(async move { (number, write(&core, command.0).await) });
+                                let requests = requests.clone();
+                                running.push(async move { (number, write(&requests, command.0).await) });
                             }
                         }
                         Err(status) => {
@@ -320,10 +325,10 @@ fn decode_batch(frame: Frame) -> Result<ProposeBatch, Status> {
     decode(&frame.into_data()?).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-async fn write(core: &Arc<MemberCore>, bytes: Bytes) -> Result<encoding::WireAppliedCommand, LeaderRejection> {
+async fn write(requests: &Arc<Requests>, bytes: Bytes) -> Result<encoding::WireAppliedCommand, LeaderRejection> {
     let entry = codec::decode_entry(&bytes).map_err(|error| LeaderRejection::Malformed(error.to_string()))?;
     world::failpoint!("forward.take.before", |error: std::io::Error| Err(LeaderRejection::Unknown(error.to_string())));
-    let (revision, answer) = core.write_here(entry).await?;
+    let (revision, answer) = requests.write_here(entry).await?;
     world::failpoint!("forward.answer.before", |error: std::io::Error| Err(LeaderRejection::Unknown(
         error.to_string()
     )));

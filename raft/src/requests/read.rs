@@ -15,24 +15,24 @@ use crate::{
     encoding::{LeaderRejection, PeerMethod},
     engine::publish::WaitError,
     interface::error::ReadError,
-    member::core::MemberCore,
-    requests::forward::rejection_of_forward,
+    requests::{Requests, forward::rejection_of_forward},
     transport::{self, deadline::Deadline},
 };
 
 const PAUSE: Duration = Duration::from_millis(20);
 
-impl MemberCore {
+impl Requests {
     /// The log index that covers everything committed so far; only the leader knows it.
     pub async fn read_index_here(&self) -> Result<u64, LeaderRejection> {
         if mutants::is_active("read-without-quorum") {
-            return Ok(self.latest.borrow().revision().0);
+            return Ok(self.replica.latest.borrow().revision().0);
         }
         // A read would send heartbeats.
-        if self.raft.are_heartbeats_paused() {
+        if self.replica.raft.are_heartbeats_paused() {
             return Err(LeaderRejection::NotYet);
         }
-        match self.raft.call(|raft| async move { raft.get_read_linearizer(ReadPolicy::ReadIndex).await }).await {
+        match self.replica.raft.call(|raft| async move { raft.get_read_linearizer(ReadPolicy::ReadIndex).await }).await
+        {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 Err(rejection_of_forward(forward))
@@ -43,28 +43,29 @@ impl MemberCore {
     }
 
     async fn read_index_of(&self, leader: MemberId) -> Result<u64, LeaderRejection> {
-        let within = self.dialer.timeout(leader);
-        let answer = transport::call(self.dialer.control(leader), PeerMethod::ReadIndex, Bytes::new(), within).await;
+        let within = self.replica.dialer.timeout(leader);
+        let answer =
+            transport::call(self.replica.dialer.control(leader), PeerMethod::ReadIndex, Bytes::new(), within).await;
         answer.map_err(|status| LeaderRejection::Unknown(format!("leader {leader}: {}", status.message())))?
     }
 
     /// The same index from whichever member leads, if that answers at once.
     pub async fn read_index(&self) -> Option<u64> {
-        let leader = self.leadership.borrow().leader?;
-        if leader == self.me { self.read_index_here().await } else { self.read_index_of(leader).await }.ok()
+        let leader = self.replica.leadership.borrow().leader?;
+        if leader == self.replica.me { self.read_index_here().await } else { self.read_index_of(leader).await }.ok()
     }
 
     /// A State that includes every write acknowledged before this call.
     pub async fn confirm(&self, within: Duration) -> Result<Arc<State>, ReadError> {
-        let deadline = Deadline::after(within, &self.dialer.links);
-        let mut leadership = self.leadership.clone();
+        let deadline = Deadline::after(within, &self.replica.dialer.links);
+        let mut leadership = self.replica.leadership.clone();
         let mut why = "no leader known".to_string();
         while !deadline.has_passed() {
             // The sender ends with the engine, and nothing below would wait any more.
-            if self.tasks.is_stopped() || leadership.has_changed().is_err() {
+            if self.replica.tasks.is_stopped() || leadership.has_changed().is_err() {
                 return Err(ReadError::Stopped);
             }
-            if let Some(failed) = self.failed_entry() {
+            if let Some(failed) = self.replica.failed_entry() {
                 return Err(ReadError::EntryFailed(failed.advice("this member")));
             }
             let now = *leadership.borrow_and_update();
@@ -74,7 +75,11 @@ impl MemberCore {
             let leader = now.leader;
             if let Some(leader) = leader {
                 let attempt = self.reads.index(async {
-                    if leader == self.me { self.read_index_here().await } else { self.read_index_of(leader).await }
+                    if leader == self.replica.me {
+                        self.read_index_here().await
+                    } else {
+                        self.read_index_of(leader).await
+                    }
                 });
                 let is_new = |other| other != leader && !mutants::is_active("read-waits-for-former-leader");
                 let answer = tokio::select! { biased;
@@ -94,7 +99,7 @@ impl MemberCore {
     }
 
     pub async fn at_least(&self, revision: Revision, deadline: &Deadline) -> Result<Arc<State>, ReadError> {
-        self.published.at_least(revision, deadline).await.map_err(|missed| match missed {
+        self.replica.published.at_least(revision, deadline).await.map_err(|missed| match missed {
             WaitError::Stopped => ReadError::Stopped,
             WaitError::Deadline => ReadError::Deadline(format!("this member has not applied {revision} yet")),
         })

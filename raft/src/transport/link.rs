@@ -10,9 +10,13 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use state_machine::MemberId;
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::Instant,
+};
 
 use crate::{
     interface::{options::Timing, status::Quorum},
@@ -20,7 +24,6 @@ use crate::{
         Client,
         connect::{DialBackoff, DialFailure},
         meter::{ByteCounts, Meter},
-        probe_stream::PendingReport,
     },
 };
 
@@ -409,6 +412,13 @@ fn bits_per_second(bytes: u64, took: Duration) -> u64 {
 pub fn connection_id(exporter: &[u8; 32]) -> u64 {
     // Of constant length on the wire, so that simulations repeat.
     u64::from_be_bytes(*exporter.first_chunk().expect("32 bytes have a first 8")) | 1 << 63
+}
+
+/// A health report that waits for the next probe.
+pub struct PendingReport {
+    pub report: Bytes,
+    /// Gets the encoded response and the round trip.
+    pub reply: oneshot::Sender<(Bytes, Duration)>,
 }
 
 #[cfg(test)]

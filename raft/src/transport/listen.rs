@@ -27,8 +27,7 @@ use crate::{
         hello,
         link::connection_id,
         meter::metered,
-        proto::peers_server::PeersServer,
-        server::PeerService,
+        proto::peers_server::{Peers, PeersServer},
     },
 };
 
@@ -38,22 +37,27 @@ const UNAUTHENTICATED_MAX: usize = 32;
 /// Timeout of the handshake, and of a join request.
 const UNAUTHENTICATED_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// What answers on the peer port.
+pub trait PeerPort: Peers + Clone {
+    /// For a caller from another cluster of this tailnet.
+    fn answer_succession(&self, stream: impl world::Stream) -> impl Future<Output = std::io::Result<()>> + Send;
+}
+
 /// Serves until the tasks of the member end.
-pub async fn serve(mut listener: Box<dyn Listener>, dialer: Dialer, service: PeerService) {
+pub async fn serve(mut listener: Box<dyn Listener>, dialer: Dialer, service: impl PeerPort) {
     let strangers = UnauthenticatedConnections::default();
-    let core = service.0.clone();
-    let server = PeersServer::new(service)
+    let server = PeersServer::new(service.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     loop {
         match listener.accept().await {
             Ok((stream, from)) => {
                 let (dialer, server, stay) = (dialer.clone(), server.clone(), strangers.enter());
-                let (mut credentials, core) = (dialer.tls.changes(), core.clone());
+                let (mut credentials, service) = (dialer.tls.changes(), service.clone());
                 dialer.tasks.clone().spawn(async move {
                     match stay.bounded(handshake(stream, from, &dialer)).await {
                         Some(Ok((stream, _))) if stream.get_ref().1.alpn_protocol() == Some(SUCCESSION_PROTOCOL) => {
-                            if let Some(Err(error)) = stay.bounded(core.answer_succession(stream)).await {
+                            if let Some(Err(error)) = stay.bounded(service.answer_succession(stream)).await {
                                 tracing::debug!(%from, %error, "exchange of recovery notes failed");
                             }
                         }
@@ -191,7 +195,7 @@ async fn outdated(shown: Option<Vec<u8>>, dialer: &Dialer, credentials: &mut wat
 async fn serve_connection(
     stream: TlsStream<BoxStream>,
     caller: Caller,
-    server: PeersServer<PeerService>,
+    server: PeersServer<impl Peers>,
     dialer: &Dialer,
     credentials: &mut watch::Receiver<u64>,
 ) {

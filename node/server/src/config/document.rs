@@ -31,6 +31,8 @@ pub struct Document {
     pub places: Places,
     pub values: ReadValues,
     pub warnings: Vec<ConfigProblem>,
+    /// The warning about a prefix that clients cannot use.
+    pub replaced_prefix: Option<ConfigProblem>,
     /// Errors, which prevent the start.
     pub errors: Vec<ConfigProblem>,
     /// Whether one of them is in a setting of the member itself, for which the cluster has no value.

@@ -14,7 +14,7 @@ use yaml_serde::{Mapping, Value};
 use super::{
     keys::{self, KnownKey, Retired},
     member_address::MachineContext,
-    migrate, settings,
+    migrate,
     variables::{self, Variable},
     yaml::{self, at, put, take, text_at},
 };
@@ -110,10 +110,10 @@ pub fn plan(text: &str, file: &Path, env: &BTreeMap<String, String>, disk: &dyn 
     let around = |_: &Path| MachineContext { machine: Some(LocalHost::look(disk)), resident: None };
     let place = format!("{FOLDER}/config.yaml");
     let config = super::from_text_at(&plan.config, &place, Path::new(FOLDER), &BTreeMap::new(), &read, &around);
-    let super::Config { warnings, not_for_founding, .. } = config.map_err(|error| error.to_string())?;
+    let super::Config { warnings, replaced_prefix, not_for_founding, .. } =
+        config.map_err(|error| error.to_string())?;
     // Every node would lose its address.
-    let is_renumbering = |text: &str| text.starts_with("prefixes.") && text.contains(settings::OUTSIDE);
-    if let Some(warning) = warnings.iter().find(|warning| is_renumbering(&warning.text)) {
+    if let Some(warning) = replaced_prefix {
         return Err(format!("{}; nodes would not keep their addresses", warning.text));
     }
     if let Some(why) = not_for_founding {

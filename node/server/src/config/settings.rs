@@ -23,9 +23,6 @@ const EPHEMERAL_MIN: Duration = Duration::from_secs(65);
 
 const GLOBAL: &str = "dns.nameservers.global";
 
-/// In the warning about a prefix that is replaced.
-pub const OUTSIDE: &str = "is not within";
-
 /// Reads the shared keys; problems go into the document.
 pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
     let server_url = server_url(document);
@@ -167,8 +164,11 @@ fn prefix(document: &mut Document, key: &str) -> Option<IpNet> {
         return None;
     }
     if !range.contains(&net) {
-        document
-            .odd(key, &format!("{net} {OUTSIDE} {range}, the only range clients use, so that range is used instead"));
+        document.odd(
+            key,
+            &format!("{net} is not within {range}, the only range clients use, so that range is used instead"),
+        );
+        document.replaced_prefix = document.warnings.last().cloned();
         return Some(range);
     }
     if net != written {

@@ -6,11 +6,13 @@ use std::{
     time::Duration,
 };
 
-use limits::Source;
+use limits::{Limits, Source};
+use netmap::Atlas;
+use raft::Cluster;
 use state_machine::{Finding, FindingHistory, NodeId, findings};
-use tokio::time::Instant;
+use tokio::{sync::watch, time::Instant};
 
-use super::Control;
+use crate::control::streams::OpenStreams;
 
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 /// Of each kind. The findings travel with the member's reports to all other members.
@@ -33,29 +35,37 @@ impl RefusedClients {
     }
 }
 
-pub async fn run(control: Arc<Control>) {
+/// Where the notices come from.
+pub struct Sources {
+    pub atlas: watch::Receiver<Atlas>,
+    pub callers: Arc<Limits>,
+    pub streams: Arc<OpenStreams>,
+    pub refused_clients: Arc<RefusedClients>,
+}
+
+pub async fn run(cluster: Cluster, name: String, sources: Sources) {
     let mut reported = Vec::new();
     loop {
         tokio::time::sleep(CHECK_EVERY).await;
-        let found = notices(&control);
+        let found = notices(&sources);
         for finding in found.iter().filter(|finding| !reported.contains(&FindingHistory::key(finding))) {
-            tracing::warn!(code = finding.code, "{}", finding.clone().with("members", &control.name));
+            tracing::warn!(code = finding.code, "{}", finding.clone().with("members", &name));
         }
         reported = found.iter().map(FindingHistory::key).collect();
-        control.cluster.report_findings("clients", found);
+        cluster.report_findings("clients", found);
     }
 }
 
-fn notices(control: &Control) -> Vec<Finding> {
-    let atlas = control.atlas.borrow().clone();
+fn notices(sources: &Sources) -> Vec<Finding> {
+    let atlas = sources.atlas.borrow().clone();
     let name = |id: NodeId| atlas.state().node(id).map(|node| node.given_name.clone());
-    let mut excesses = control.callers.throttle.excesses();
+    let mut excesses = sources.callers.throttle.excesses();
     // An attacker has any number of machine keys, so the addresses come first.
     excesses.sort_by_key(|(_, source)| matches!(source, Source::Machine(_)));
     let throttled = excesses.into_iter().take(NOTICES_MAX);
     let throttled = throttled
         .map(|(activity, source)| findings::source_throttled(source.describe(atlas.state()), activity.rate().what));
-    let reconnecting = control.streams.reconnecting().into_iter().take(NOTICES_MAX);
+    let reconnecting = sources.streams.reconnecting().into_iter().take(NOTICES_MAX);
     let reconnecting = reconnecting.filter_map(|id| Some(findings::node_reconnects(name(id)?, id)));
     let mut limited = atlas.compiled_policy().nodes_with_omitted_rules();
     let omitted = limited.next().and_then(|(id, rule)| {
@@ -63,7 +73,7 @@ fn notices(control: &Control) -> Vec<Finding> {
             Some(limited.count()).filter(|count| *count > 0).map(|count| count.to_string()).unwrap_or_default();
         Some(findings::rules_omitted(name(NodeId(id))?, id, atlas.compiled_policy().rule_name(rule), others))
     });
-    let mut all = Vec::from_iter(throttled.chain(reconnecting).chain(omitted).chain(control.refused_clients.recent()));
+    let mut all = Vec::from_iter(throttled.chain(reconnecting).chain(omitted).chain(sources.refused_clients.recent()));
     all.sort();
     all
 }

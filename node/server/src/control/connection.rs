@@ -37,6 +37,12 @@ use link::Pinger;
 /// Between GOAWAY and closing the connection.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The time over which so many clients are disconnected: two milliseconds each, so that the other members can compute
+/// maps for them (500 a second), and at most so long that all are gone in time.
+pub fn spread(sessions: u64, limits: &crate::options::ServerLimits) -> Duration {
+    Duration::from_millis(2 * sessions).min(limits.drain.saturating_sub(2 * CLOSE_TIMEOUT))
+}
+
 /// Why a connection ended by itself.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {

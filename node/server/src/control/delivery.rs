@@ -2,23 +2,26 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::control::Control;
+use raft::Cluster;
+
+use crate::control::{rounds::Rounds, streams::OpenStreams};
 
 const CHECK_AFTER: Duration = Duration::from_secs(1);
 
-pub async fn run(control: Arc<Control>) {
+pub async fn run(cluster: Cluster, rounds: Rounds, streams: Arc<OpenStreams>) {
     let mut complete = None;
     loop {
-        let (revision, reported) = control.rounds.current_revisions().into_inner();
+        let (revision, reported) = rounds.current_revisions().into_inner();
         tokio::time::sleep(CHECK_AFTER).await;
         if complete == Some(reported) {
             continue;
         }
-        let streams = control.streams.with_delivery(revision).into_iter();
         let behind = streams
-            .filter(|(node, id, may_lack)| *may_lack || control.rounds.revision_of(*node, *id) < Some(revision))
+            .with_delivery(revision)
+            .into_iter()
+            .filter(|(node, id, may_lack)| *may_lack || rounds.revision_of(*node, *id) < Some(revision))
             .count();
-        control.cluster.report_maps_delivered(reported.0, behind as u64);
+        cluster.report_maps_delivered(reported.0, behind as u64);
         complete = (behind == 0).then_some(reported);
     }
 }

@@ -17,15 +17,16 @@ use std::{
     time::Duration,
 };
 
+use queue_delay::{DelayProbes, UplinkState};
 use state_machine::{NodeId, Presence};
 use tokio::{
     sync::{oneshot, watch},
     time::{Instant, sleep},
 };
-
-use super::Control;
-use queue_delay::{DelayProbes, UplinkState};
 use window::{ADJUST_EVERY, MAP_WEIGHT_MAX, Window};
+use world::Entropy;
+
+use crate::{control::streams::OpenStreams, observe::metrics::Metrics};
 
 /// A window that was not needed for so long says nothing about the next burst.
 const WINDOW_KEPT: Duration = Duration::from_secs(5);
@@ -265,19 +266,18 @@ impl Drop for Ticket {
 }
 
 /// Adjusts the window while clients wait. At other times nothing is measured, and no client is woken.
-pub async fn follow_uplink(control: Arc<Control>) {
-    let maps = &control.first_maps;
+pub async fn follow_uplink(maps: FirstMaps, streams: Arc<OpenStreams>, entropy: Entropy, metrics: Metrics) {
     let (mut is_waited_for, mut probes) = (maps.is_waited_for(), DelayProbes::default());
     loop {
         if tokio::time::timeout(WINDOW_KEPT, async { drop(is_waited_for.wait_for(|is| *is).await) }).await.is_err() {
             (maps.queue().window, probes) = (Window::new(Instant::now()), DelayProbes::default());
-            control.metrics.uplink_delay_seconds.set(0.0);
+            metrics.uplink_delay_seconds.set(0.0);
             drop(is_waited_for.wait_for(|is| *is).await);
         }
         sleep(ADJUST_EVERY).await;
         if *is_waited_for.borrow() {
-            let uplink = probes.measure(&control.streams, &control.entropy, |node| maps.is_under_way(node));
-            control.metrics.uplink_delay_seconds.set(uplink.delay.as_secs_f64());
+            let uplink = probes.measure(&streams, &entropy, |node| maps.is_under_way(node));
+            metrics.uplink_delay_seconds.set(uplink.delay.as_secs_f64());
             maps.adjust(uplink);
         }
     }

@@ -10,19 +10,24 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use http::StatusCode;
 use raft::{Cluster, Quorum};
+use schedule::Schedule;
 use state_machine::{MemberState, NodeId, codes, mutants};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
 };
+use world::Clock;
 
 use super::{
-    Control,
     body::{ControlResponse, error_response},
     connection::ClientLink,
     redial,
 };
-use schedule::Schedule;
+use crate::{
+    control::{connection, streams::OpenStreams},
+    observe::metrics::Metrics,
+    options::ServerLimits,
+};
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// Without a quorum for so long, and for some election timeouts, is not an election any more.
@@ -116,18 +121,28 @@ impl Isolation {
     }
 }
 
+/// What the task works with.
+pub struct Handles {
+    pub cluster: Cluster,
+    pub isolation: Arc<Isolation>,
+    pub streams: Arc<OpenStreams>,
+    pub clock: Arc<dyn Clock>,
+    pub limits: ServerLimits,
+    pub metrics: Metrics,
+}
+
 /// Runs as long as the member does.
-pub async fn run(control: Arc<Control>) {
-    let cluster = &control.cluster;
+pub async fn run(handles: Handles) {
+    let cluster = &handles.cluster;
     let mut had_quorum_at = Instant::now();
     loop {
         sleep(CHECK_EVERY).await;
         if !is_cut_off(cluster) {
             had_quorum_at = Instant::now();
         } else if is_stale(cluster) || had_quorum_at.elapsed() >= PATIENCE.max(cluster.timing().election_max() * 3) {
-            control.isolation.is_isolated.send_replace(true);
-            run_rounds(&control).await;
-            control.isolation.is_isolated.send_replace(false);
+            handles.isolation.is_isolated.send_replace(true);
+            run_rounds(&handles).await;
+            handles.isolation.is_isolated.send_replace(false);
             had_quorum_at = Instant::now();
         }
     }
@@ -145,8 +160,8 @@ fn is_cut_off(cluster: &Cluster) -> bool {
         && !mutants::is_active("isolated-keeps-clients")
 }
 
-async fn run_rounds(control: &Control) {
-    let Control { cluster, isolation, streams, .. } = control;
+async fn run_rounds(handles: &Handles) {
+    let Handles { cluster, isolation, streams, .. } = handles;
     let mut schedule = Schedule::new(cluster.latest().nodes().len(), Instant::now());
     let mut last_round: Option<Instant> = None;
     while is_cut_off(cluster) {
@@ -156,14 +171,14 @@ async fn run_rounds(control: &Control) {
         schedule.observe(&connected, in_company, Instant::now());
         // Members on one side of a partition close together, by the clock, or their clients would move among them.
         let every = if schedule.clients_came_back() { ROUND_EVERY_AFTER_RETURN } else { ROUND_EVERY };
-        let phase = Duration::from_millis(control.clock.now_ms() % every.as_millis() as u64);
+        let phase = Duration::from_millis(handles.clock.now_ms() % every.as_millis() as u64);
         let is_time =
             if in_company { phase < CHECK_EVERY * 2 } else { last_round.is_none_or(|at| at.elapsed() >= every) };
         let chosen = if is_time { schedule.choose(&connected, Instant::now()) } else { BTreeSet::new() };
         if is_time && (in_company || !chosen.is_empty() || isolation.rounds.receiver_count() > 0) {
             last_round = Some(Instant::now());
             let leaving: Vec<_> = movable.into_iter().filter(|(node, _)| chosen.contains(node)).collect();
-            run_round(control, leaving.into_iter().map(|(_, leaving)| leaving).collect()).await;
+            run_round(handles, leaving.into_iter().map(|(_, leaving)| leaving).collect()).await;
             // However long that took, the port stays open for a while.
             last_round = last_round.max(Instant::now().checked_sub(ROUND_EVERY / 2));
         }
@@ -180,32 +195,32 @@ fn has_company(cluster: &Cluster) -> bool {
         && cluster.links().values().any(|link| link.round_trip_us.is_some() && link.silent_ms < REACHED_WITHIN_MS)
 }
 
-async fn run_round(control: &Control, streams: Vec<tokio_util::sync::CancellationToken>) {
+async fn run_round(handles: &Handles, streams: Vec<tokio_util::sync::CancellationToken>) {
     if !streams.is_empty() {
         tracing::warn!(
             clients = streams.len(),
             "{}; sending clients to the other members, and serving those that return",
-            if is_stale(&control.cluster) { "this member is stale" } else { "no quorum" }
+            if is_stale(&handles.cluster) { "this member is stale" } else { "no quorum" }
         );
     }
-    control.metrics.clients_sent_away.inc();
-    control.isolation.port_closed.send_replace(true);
+    handles.metrics.clients_sent_away.inc();
+    handles.isolation.port_closed.send_replace(true);
     sleep(PORT_CLOSES_WITHIN).await;
-    control.isolation.rounds.send_replace(());
-    let (start, spread) = (Instant::now(), control.spread_of(streams.len() as u64));
+    handles.isolation.rounds.send_replace(());
+    let (start, spread) = (Instant::now(), connection::spread(streams.len() as u64, &handles.limits));
     for (nth, stream) in streams.iter().enumerate() {
         sleep_until(start + spread.mul_f64(nth as f64 / streams.len() as f64)).await;
-        if !is_cut_off(&control.cluster) {
+        if !is_cut_off(&handles.cluster) {
             break;
         }
         stream.cancel();
     }
     let until = Instant::now() + CLOSED_FOR;
-    while Instant::now() < until && is_cut_off(&control.cluster) {
+    while Instant::now() < until && is_cut_off(&handles.cluster) {
         if Instant::now() + REDIAL_WITHIN < until {
-            control.isolation.rounds.send_replace(());
+            handles.isolation.rounds.send_replace(());
         }
         sleep(PORT_CLOSES_WITHIN).await;
     }
-    control.isolation.port_closed.send_replace(false);
+    handles.isolation.port_closed.send_replace(false);
 }

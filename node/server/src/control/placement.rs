@@ -9,14 +9,19 @@ mod tests;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use balance::{Loads, Rebalancer};
 use derp::Relay;
 use netmap::DialPlans;
+use raft::Cluster;
 use state_machine::{MemberId, NodeId};
 use tailcfg::DiscoKey;
 use tokio::time::{Instant, sleep};
 
-use crate::control::{Control, serves_others};
-use balance::{Loads, Rebalancer};
+use crate::{
+    control::{first_maps::FirstMaps, serves_others, streams::OpenStreams},
+    observe::metrics::Metrics,
+    options::ServerLimits,
+};
 
 /// A new client may change its home a few times.
 const ROUNDS_TO_SETTLE: u32 = 3;
@@ -24,18 +29,25 @@ const ROUNDS_TO_SETTLE: u32 = 3;
 const REST_MIN: Duration = Duration::from_secs(3600);
 const REST_MAX: Duration = Duration::from_secs(24 * 3600);
 
-pub async fn run(control: Arc<Control>, relay: Option<Relay>) {
-    let (cluster, limits, me) = (&control.cluster, &control.limits, control.cluster.me());
-    let (mut placement, first_maps_wait) = (Placement::default(), control.first_maps.is_waited_for());
+pub async fn run(
+    cluster: Cluster,
+    streams: Arc<OpenStreams>,
+    first_maps: FirstMaps,
+    limits: ServerLimits,
+    metrics: Metrics,
+    relay: Option<Relay>,
+) {
+    let me = cluster.me();
+    let (mut placement, first_maps_wait) = (Placement::default(), first_maps.is_waited_for());
     loop {
         sleep(limits.rebalance_every).await;
-        let streams = control.streams.movable();
-        if streams.is_empty() || !cluster.quorum().can_commit() || *first_maps_wait.borrow() {
+        let movable = streams.movable();
+        if movable.is_empty() || !cluster.quorum().can_commit() || *first_maps_wait.borrow() {
             continue;
         }
         let state = cluster.latest();
         let plans = DialPlans::of(&state);
-        let nodes = streams.iter().filter_map(|(id, _)| state.node(*id));
+        let nodes = movable.iter().filter_map(|(id, _)| state.node(*id));
         let clients = Vec::from_iter(nodes.map(|node| Client {
             node: node.id,
             process: node.disco_key,
@@ -49,9 +61,9 @@ pub async fn run(control: Arc<Control>, relay: Option<Relay>) {
             tracing::debug!(%node, ?what, "moving a client to another member");
             match (what, &relay, state.node(node)) {
                 (Move::Relay, Some(relay), Some(node)) => relay.close_home_connections(&node.node_key),
-                _ => control.streams.send_away(node),
+                _ => streams.send_away(node),
             }
-            control.metrics.clients_rebalanced.inc();
+            metrics.clients_rebalanced.inc();
         }
     }
 }

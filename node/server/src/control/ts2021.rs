@@ -182,7 +182,7 @@ async fn serve_http2(
         link,
     };
     tracing::debug!(machine = ?peer.machine_key, version = peer.version, "Noise connection open");
-    let sent_away = control.sent_away();
+    let sent_away = control.departure.token();
     let closing = async {
         tokio::select! { biased;
             () = control.drain.cancelled() => {}

@@ -8,11 +8,12 @@ use std::{sync::Arc, time::Duration};
 
 use raft::{Cluster, Role};
 use state_machine::State;
+use tailcfg::MachineKey;
 use tokio::sync::watch;
 
 use super::{ClientServices, client};
 use crate::{
-    control::Control,
+    control::{isolation::Isolation, noise},
     net::{PortState, ShutdownSignals, accept},
     observe::Metrics,
     process::keys,
@@ -83,12 +84,17 @@ fn decide(was: ClosedReason, look: PortConditions) -> ClosedReason {
 }
 
 /// Keeps `closed_reason` up to date, as long as the member runs.
-pub async fn watch_conditions(cluster: Cluster, control: Arc<Control>, closed_reason: watch::Sender<ClosedReason>) {
-    let (mut states, mut isolated) = (cluster.watch(), control.isolation.port_closed());
+pub async fn watch_conditions(
+    cluster: Cluster,
+    isolation: Arc<Isolation>,
+    noise_key: MachineKey,
+    closed_reason: watch::Sender<ClosedReason>,
+) {
+    let (mut states, mut isolated) = (cluster.watch(), isolation.port_closed());
     let mut reason = None;
     loop {
         let state = states.borrow_and_update().clone();
-        let now = decide(reason, look(&cluster, &control, &state));
+        let now = decide(reason, look(&cluster, noise_key, &state));
         if now != std::mem::replace(&mut reason, now) {
             match now {
                 Some(why) => tracing::warn!(why, "client port closed; clients use other members"),
@@ -108,11 +114,14 @@ pub async fn watch_conditions(cluster: Cluster, control: Arc<Control>, closed_re
     }
 }
 
-fn look(cluster: &Cluster, control: &Control, state: &State) -> PortConditions {
+fn look(cluster: &Cluster, noise_key: MachineKey, state: &State) -> PortConditions {
     let (me, status) = (cluster.me(), cluster.status());
     PortConditions {
         engine_stopped: status.role == Role::Stopped,
-        key_differs: !cluster.secret(keys::NOISE).is_some_and(|key| control.is_private_key(&key)),
+        key_differs: cluster
+            .secret(keys::NOISE)
+            .and_then(|key| Some(noise::public_key(key.as_slice().try_into().ok()?)))
+            != Some(noise_key),
         vanished: cluster.drills().has_vanished(),
         draining: state.member(me).is_some_and(|member| member.draining),
         behind_for: cluster.behind_for(),

@@ -4,18 +4,19 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
+use raft::Cluster;
 use state_machine::{
     CHECK_LEASE, CHECK_SPACING, CheckResult, Command, Outcome, ProviderAnswer, State, Timestamp, TokenUse, UserId,
 };
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
+use world::World;
 
 use super::{
     provider::{Claims, Credentials, Provider, RefreshFailure, rate_limited},
     rules::{self, SignInDenied},
     sealed_tokens::{self, TokenKey},
 };
-use crate::control::Control;
 
 /// In the audit log.
 const AUTHOR: &str = "automatic offboarding";
@@ -25,8 +26,8 @@ const RUNNING_MAX: usize = 8;
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 
 /// After `stop` it finishes the checks that have begun, because their tokens would be lost.
-pub async fn run(control: Arc<Control>, provider: Arc<Provider>, stop: CancellationToken) {
-    rate_limited(check_users(&Checker { control, provider }, stop)).await;
+pub async fn run(cluster: Cluster, world: World, name: String, provider: Arc<Provider>, stop: CancellationToken) {
+    rate_limited(check_users(&Checker { cluster, world, name, provider }, stop)).await;
 }
 
 async fn check_users(checker: &Checker, stop: CancellationToken) {
@@ -51,21 +52,24 @@ async fn check_users(checker: &Checker, stop: CancellationToken) {
 }
 
 struct Checker {
-    control: Arc<Control>,
+    cluster: Cluster,
+    world: World,
+    /// Of this member.
+    name: String,
     provider: Arc<Provider>,
 }
 
 impl Checker {
     fn next_user(&self, running: &BTreeSet<UserId>) -> Option<UserId> {
-        let (cluster, now) = (&self.control.cluster, Timestamp(self.control.clock.now_ms()));
+        let (cluster, now) = (&self.cluster, Timestamp(self.world.clock.now_ms()));
         cluster.is_leader().then(|| cluster.latest().next_user_check(now, running))?
     }
 
     /// Returns the pause that the provider has asked for.
     async fn check(&self, user: UserId) -> Option<Duration> {
-        let (cluster, began) = (&self.control.cluster, Instant::now());
+        let (cluster, began) = (&self.cluster, Instant::now());
         let begin = Command::BeginUserCheck { user, version: cluster.latest().user_check(user)?.version };
-        let key = sealed_tokens::current_key(&self.control).await?;
+        let key = sealed_tokens::current_key(&self.cluster, &self.name).await?;
         let Ok(Outcome::Changed(version)) = cluster.propose(AUTHOR, begin).await.ok()?.answer else { return None };
         let state = cluster.latest();
         let (row, person) =
@@ -101,11 +105,11 @@ impl Checker {
     async fn refresh(&self, credentials: &Credentials, person: &str, key: &TokenKey) -> (CheckResult, Duration) {
         let result = match self.provider.refresh(credentials).await {
             Ok(refreshed) => {
-                let next = key.seal(&refreshed.next, &self.provider, person, &self.control.entropy);
+                let next = key.seal(&refreshed.next, &self.provider, person, &self.world.entropy);
                 let token = next
                     .map_or(TokenUse::Unknown, |next| TokenUse::Redeemed { next, is_same: refreshed.is_same_token });
                 match refreshed.claims {
-                    Ok(claims) => CheckResult { token, ..result_of(&self.control.cluster.latest(), &claims) },
+                    Ok(claims) => CheckResult { token, ..result_of(&self.cluster.latest(), &claims) },
                     Err(detail) => CheckResult { answer: None, detail, token },
                 }
             }

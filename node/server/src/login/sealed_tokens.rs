@@ -11,7 +11,6 @@ use world::Entropy;
 use zeroize::Zeroizing;
 
 use super::provider::{Credentials, Provider};
-use crate::control::Control;
 
 /// Below the limit of a sealed secret. Casdoor's tokens, the longest known, have 3 KB.
 const CREDENTIALS_BYTES_MAX: usize = 60 << 10;
@@ -22,12 +21,11 @@ pub struct TokenKey {
 }
 
 /// None without a quorum. The key is derived, so that members that store it at the same time store the same.
-pub async fn current_key(control: &Control) -> Option<TokenKey> {
-    let cluster = &control.cluster;
+pub async fn current_key(cluster: &Cluster, by: &str) -> Option<TokenKey> {
     let key = Sha256::new().chain_update("hsraft refresh tokens 1").chain_update(cluster.token_key()).finalize();
     let id = u32::from_be_bytes(*Sha256::digest(key).first_chunk()?);
     if !cluster.latest().secrets().contains_key(&secret_name(id)) {
-        cluster.put_secret(&secret_name(id), &key, &control.name).await.ok()?.answer.ok()?;
+        cluster.put_secret(&secret_name(id), &key, by).await.ok()?.answer.ok()?;
     }
     Some(TokenKey { id, cipher: cipher(&key)? })
 }

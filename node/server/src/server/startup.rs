@@ -14,8 +14,8 @@ use super::{Addresses, StartError};
 use crate::{
     certificates::{cert_dns, client_certificate, tls::ServedCertificate},
     control::{
-        Control, ControlDependencies, atlas, draining, duplicated_nodes, first_maps::FirstMaps, placement,
-        presence::Presence, reports::Reports, rounds::Rounds, router_probes,
+        Control, ControlDependencies, atlas, client_notices, draining, duplicated_nodes, first_maps::FirstMaps,
+        isolation, placement, presence::Presence, reports::Reports, rounds::Rounds, router_probes,
     },
     listen::{self, ClientServices, monitoring::MonitoringService},
     login::{self, provider::Provider},
@@ -110,14 +110,37 @@ impl ServerParts {
             cut: self.closing.cut.clone(),
         }));
         cluster.report_findings("server URL", crate::control::redial::finding(&self.options));
-        self.run("first maps", crate::control::first_maps::follow_uplink(control.clone()));
-        self.run("draining", draining::watch(cluster.clone(), control.clone()));
-        self.run("isolation", crate::control::isolation::run(control.clone()));
-        self.run("duplicated nodes", duplicated_nodes::run(control.clone()));
-        self.run("client notices", crate::control::client_notices::run(control.clone()));
+        let (streams, metrics) = (|| control.streams.clone(), || control.metrics.clone());
+        self.run(
+            "first maps",
+            crate::control::first_maps::follow_uplink(
+                control.first_maps.clone(),
+                streams(),
+                control.entropy.clone(),
+                metrics(),
+            ),
+        );
+        self.run("draining", draining::watch(cluster.clone(), control.departure.clone()));
+        let handles = isolation::Handles {
+            cluster: cluster.clone(),
+            isolation: control.isolation.clone(),
+            streams: streams(),
+            clock: control.clock.clone(),
+            limits: control.limits,
+            metrics: metrics(),
+        };
+        self.run("isolation", isolation::run(handles));
+        self.run("duplicated nodes", duplicated_nodes::run(cluster.clone(), streams(), metrics()));
+        let sources = client_notices::Sources {
+            atlas: control.atlas.clone(),
+            callers: control.callers.clone(),
+            streams: streams(),
+            refused_clients: control.refused_clients.clone(),
+        };
+        self.run("client notices", client_notices::run(cluster.clone(), control.name.clone(), sources));
         self.run("offered services", crate::control::offered_services::watch_nodes(control.clone()));
         crate::control::live_questions::serve(&control);
-        self.run("map delivery", crate::control::delivery::run(control.clone()));
+        self.run("map delivery", crate::control::delivery::run(cluster.clone(), control.rounds.clone(), streams()));
         self.run("login URLs", crate::control::login_url::report_unserved(cluster.clone(), self.options.urls()));
         if has_probes {
             self.run("router probes", router_probes::run(control.clone(), self.options.router_probes));
@@ -127,7 +150,11 @@ impl ServerParts {
 
     pub(super) fn start_placement(&self, control: &Arc<Control>, relay: Option<derp::Relay>) {
         if self.options.rebalance_clients {
-            self.run("rebalancing", placement::run(control.clone(), relay));
+            let Control { cluster, streams, first_maps, limits, metrics, .. } = &**control;
+            self.run(
+                "rebalancing",
+                placement::run(cluster.clone(), streams.clone(), first_maps.clone(), *limits, metrics.clone(), relay),
+            );
         }
     }
 
@@ -176,7 +203,13 @@ impl ServerParts {
         let handler = login::flow::SignInHandler::new(control.clone(), provider.clone(), key);
         if let Some(provider) = provider {
             provider.report_to(self.cluster.clone());
-            let checks = login::offboarding::run(control.clone(), provider.clone(), self.closing.stop.clone());
+            let checks = login::offboarding::run(
+                control.cluster.clone(),
+                self.world.clone(),
+                control.name.clone(),
+                provider.clone(),
+                self.closing.stop.clone(),
+            );
             // A rehearsal would use up production's refresh tokens.
             if !self.cluster.is_rehearsal() {
                 // A drain waits for these tasks.
@@ -210,7 +243,15 @@ impl ServerParts {
         self.open_admin_socket(control).await?;
 
         let (closed_reason, opened) = watch::channel(None);
-        self.run("door", listen::client_port::watch_conditions(cluster.clone(), control.clone(), closed_reason));
+        self.run(
+            "door",
+            listen::client_port::watch_conditions(
+                cluster.clone(),
+                control.isolation.clone(),
+                control.public_key(),
+                closed_reason,
+            ),
+        );
         let publisher =
             listen::client_port::PortStatusPublisher { cluster: cluster.clone(), metrics: metrics.clone(), port };
         for addr in options.extra_ports() {

@@ -11,9 +11,8 @@ use world::{Stream, World};
 
 use super::Succession;
 use crate::{
-    backup::TailnetKey,
+    backup::{Lineage, TailnetKey},
     encoding::Blob,
-    member::core::MemberCore,
     pki::{self, SUCCESSION_PROTOCOL},
     transport::hello::{frame, receive, send},
 };
@@ -44,7 +43,7 @@ pub(super) async fn exchange(address: &str, note: Vec<u8>, world: &World) -> Opt
     timeout(EXCHANGE_TIMEOUT, talk).await.ok()?
 }
 
-impl MemberCore {
+impl Lineage {
     pub async fn answer_succession(&self, mut stream: impl Stream) -> io::Result<()> {
         let theirs: Blob = receive(&mut stream).await?;
         self.take_note(&theirs.0);

@@ -9,8 +9,7 @@ use world::ObjectStorage;
 
 use super::exchange::exchange;
 use crate::{
-    backup::{BackupError, BackupRepository},
-    member::core::MemberCore,
+    backup::{BackupError, BackupRepository, Lineage},
     transport::{connect::DialStep, hello::forked},
 };
 
@@ -21,63 +20,67 @@ const OFFERED_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
 const NOTES_RENEWED_EVERY: Duration = Duration::from_secs(3600);
 
 /// Runs as long as the member does. `place`: where its backups are.
-pub async fn watch_for_successor(core: Arc<MemberCore>, place: Option<Arc<dyn ObjectStorage>>) {
-    let mut successor = core.successor.subscribe();
+pub async fn watch_for_successor(lineage: Arc<Lineage>, place: Option<Arc<dyn ObjectStorage>>) {
+    let mut successor = lineage.successor.subscribe();
     let found = async { successor.wait_for(Option::is_some).await.ok().and_then(|note| note.clone()) };
     let Some(note) = (tokio::select! { biased;
         note = found => note,
-        never = watch_peers(&core) => match never {},
-        never = watch_backups(&core, place) => match never {},
+        never = watch_peers(&lineage) => match never {},
+        never = watch_backups(&lineage, place) => match never {},
     }) else {
         return;
     };
     // The others may reach neither the successor nor the backups.
-    let others = core.others().into_iter().filter_map(|member| core.dialer.book.advertised(member));
-    offer(&core, others.filter(|_| !mutants::is_active("note-not-passed-on")).collect()).await;
-    let why = note.verdict_on(&core.latest.borrow().clone());
-    core.dialer.greeter.abandon(why);
+    let others =
+        lineage.replica.others().into_iter().filter_map(|member| lineage.replica.dialer.book.advertised(member));
+    offer(&lineage, others.filter(|_| !mutants::is_active("note-not-passed-on")).collect()).await;
+    let why = note.verdict_on(&lineage.replica.latest.borrow().clone());
+    lineage.replica.dialer.greeter.abandon(why);
 }
 
-async fn offer(core: &MemberCore, addresses: BTreeSet<String>) {
-    let answers = join_all(addresses.iter().map(|address| exchange(address, core.sealed_note(), &core.world))).await;
-    answers.into_iter().flatten().for_each(|answer| drop(core.take_note(&answer.note)));
+async fn offer(lineage: &Lineage, addresses: BTreeSet<String>) {
+    let answers =
+        join_all(addresses.iter().map(|address| exchange(address, lineage.sealed_note(), &lineage.replica.world)))
+            .await;
+    answers.into_iter().flatten().for_each(|answer| drop(lineage.take_note(&answer.note)));
 }
 
-fn is_leader(core: &MemberCore) -> bool {
-    core.leadership.borrow().leader == Some(core.me)
+fn is_leader(lineage: &Lineage) -> bool {
+    lineage.replica.leadership.borrow().leader == Some(lineage.replica.me)
 }
 
-async fn watch_peers(core: &MemberCore) -> std::convert::Infallible {
+async fn watch_peers(lineage: &Lineage) -> std::convert::Infallible {
     loop {
         // Something answers at a member's address, with a certificate of another cluster.
-        let failures = core.dialer.links.map(|link| link.failure.clone()).into_values().flatten();
+        let failures = lineage.replica.dialer.links.map(|link| link.failure.clone()).into_values().flatten();
         let mut addresses = BTreeSet::from_iter(failures.filter(|it| it.step == DialStep::Tls).map(|it| it.address));
-        let now = Timestamp(core.world.clock.now_ms());
-        let note = core.own_note().filter(|note| is_leader(core) && now.since(note.created_at) < OFFERED_FOR);
+        let now = Timestamp(lineage.replica.world.clock.now_ms());
+        let note = lineage.own_note().filter(|note| is_leader(lineage) && now.since(note.created_at) < OFFERED_FOR);
         if let Some(note) = note.filter(|_| !mutants::is_active("note-not-offered")) {
-            let state = core.latest.borrow().clone();
+            let state = lineage.replica.latest.borrow().clone();
             let is_own = |address: &String| state.active_members().any(|member| member.peer_address == *address);
             addresses.extend(note.replaces.addresses.iter().filter(|address| !is_own(address)).cloned());
         }
-        if !core.is_rehearsal() {
-            offer(core, addresses).await;
+        if !lineage.is_rehearsal() {
+            offer(lineage, addresses).await;
         }
         sleep(LOOK_EVERY).await;
     }
 }
 
-async fn watch_backups(core: &MemberCore, place: Option<Arc<dyn ObjectStorage>>) -> std::convert::Infallible {
-    let Some(place) = place.filter(|_| !core.is_rehearsal()) else { return std::future::pending().await };
-    let repository_of = |cluster_id: &str| BackupRepository::new(place.clone(), cluster_id, core.world.disk.clone());
-    let (own, mut renew_at) = (repository_of(&core.cluster_id), Instant::now());
+async fn watch_backups(lineage: &Lineage, place: Option<Arc<dyn ObjectStorage>>) -> std::convert::Infallible {
+    let Some(place) = place.filter(|_| !lineage.is_rehearsal()) else { return std::future::pending().await };
+    let repository_of =
+        |cluster_id: &str| BackupRepository::new(place.clone(), cluster_id, lineage.replica.world.disk.clone());
+    let (own, mut renew_at) = (repository_of(&lineage.replica.cluster_id), Instant::now());
     loop {
         // The backup agent reports a location that fails.
-        if let Err(error) = look_at(core, &own).await {
+        if let Err(error) = look_at(lineage, &own).await {
             tracing::debug!(%error, "cannot look for a successor in the backups");
         }
-        if let Some(note) = core.own_note().filter(|_| is_leader(core) && Instant::now() >= renew_at) {
+        if let Some(note) = lineage.own_note().filter(|_| is_leader(lineage) && Instant::now() >= renew_at) {
             let repositories = Vec::from_iter(note.replaces.cluster_ids.iter().map(|id| repository_of(id)));
-            let results = join_all(repositories.iter().map(|repository| leave_note(core, repository))).await;
+            let results = join_all(repositories.iter().map(|repository| leave_note(lineage, repository))).await;
             match results.into_iter().collect() {
                 Ok(()) => renew_at = Instant::now() + NOTES_RENEWED_EVERY,
                 Err::<(), BackupError>(error) => tracing::debug!(%error, "cannot leave a note in the old backups"),
@@ -87,22 +90,22 @@ async fn watch_backups(core: &MemberCore, place: Option<Arc<dyn ObjectStorage>>)
     }
 }
 
-async fn look_at(core: &MemberCore, repository: &BackupRepository) -> Result<(), BackupError> {
-    let Some(key) = core.tailnet_key().filter(|_| !mutants::is_active("backups-not-watched")) else { return Ok(()) };
+async fn look_at(lineage: &Lineage, repository: &BackupRepository) -> Result<(), BackupError> {
+    let Some(key) = lineage.tailnet_key().filter(|_| !mutants::is_active("backups-not-watched")) else { return Ok(()) };
     if let Some(note) = repository.note().await? {
-        core.take_note(&note);
+        lineage.take_note(&note);
     }
-    if let Some(history) = repository.head(&core.cluster_id, &key).await? {
-        let why = forked(&core.latest.borrow(), &repository.name(), &history);
-        why.into_iter().for_each(|why| core.dialer.greeter.abandon(why));
+    if let Some(history) = repository.head(&lineage.replica.cluster_id, &key).await? {
+        let why = forked(&lineage.replica.latest.borrow(), &repository.name(), &history);
+        why.into_iter().for_each(|why| lineage.replica.dialer.greeter.abandon(why));
     }
     Ok(())
 }
 
-async fn leave_note(core: &MemberCore, repository: &BackupRepository) -> Result<(), BackupError> {
-    let known = repository.note().await?.and_then(|bytes| core.take_note(&bytes));
-    if known.as_ref() == core.own_note() || core.successor.borrow().is_some() {
+async fn leave_note(lineage: &Lineage, repository: &BackupRepository) -> Result<(), BackupError> {
+    let known = repository.note().await?.and_then(|bytes| lineage.take_note(&bytes));
+    if known.as_ref() == lineage.own_note() || lineage.successor.borrow().is_some() {
         return Ok(());
     }
-    repository.put_note(core.sealed_note()).await
+    repository.put_note(lineage.sealed_note()).await
 }

@@ -5,15 +5,15 @@ use std::{
     time::Duration,
 };
 
+use state_machine::findings;
 use tokio::time::sleep;
 
 use crate::{
     encoding::{decode, encode},
     integrity::{
-        damage,
+        Integrity, damage,
         scrub::{ScrubReport, ScrubStatus, scrub_folder},
     },
-    member::core::MemberCore,
     runtime::cluster_clock::age_ms,
     storage::database::OpenError,
 };
@@ -27,7 +27,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(600);
 /// Result of the last scrub, in the member's folder.
 const NOTE: &str = "scrubbed";
 
-impl MemberCore {
+impl Integrity {
     fn scrubs(&self) -> MutexGuard<'_, ScrubStatus> {
         self.scrubbing.lock().expect("nobody panics while holding how reading goes")
     }
@@ -40,10 +40,15 @@ impl MemberCore {
     pub fn begin_scrub(self: &Arc<Self>) -> ScrubStatus {
         let begin = !std::mem::replace(&mut self.scrubs().running, true);
         if begin {
-            let core = self.clone();
-            self.tasks.spawn(async move {
-                let done = core.scrub().await;
-                let mut now = core.scrubs();
+            let integrity = self.clone();
+            self.replica.tasks.spawn(async move {
+                let done = integrity.scrub().await;
+                let failed = done
+                    .as_ref()
+                    .err()
+                    .map(|why| findings::integrity_check_failed(&integrity.replica.quarantine_report.name, why));
+                integrity.health.tracker.report_findings(findings::integrity_check_failed::CODE, failed);
+                let mut now = integrity.scrubs();
                 now.running = false;
                 match done {
                     Ok(done) => (now.last, now.error) = (Some(done), None),
@@ -56,14 +61,14 @@ impl MemberCore {
 
     /// Scrubs this member's disk; damage quarantines it.
     pub async fn scrub(&self) -> Result<ScrubReport, String> {
-        let folder = self.quarantine_report.folder().to_path_buf();
+        let folder = self.replica.quarantine_report.folder().to_path_buf();
         // Taken first: rows in memory reach the database at once or a moment later, never the other way round.
-        let memory = self.latest.borrow().clone();
-        match scrub_folder(&folder, &self.world.disk, Some(BYTES_A_SECOND), Some(memory)).await {
+        let memory = self.replica.latest.borrow().clone();
+        match scrub_folder(&folder, &self.replica.world.disk, Some(BYTES_A_SECOND), Some(memory)).await {
             Ok(mut done) => {
-                done.at_ms = self.world.clock.now_ms();
-                self.health.report_scrubbed(done.at_ms);
-                self.metrics.scrubbed.set((done.at_ms / 1000) as i64);
+                done.at_ms = self.replica.world.clock.now_ms();
+                self.health.tracker.report_scrubbed(done.at_ms);
+                self.replica.metrics.scrubbed.set((done.at_ms / 1000) as i64);
                 for file in &done.bad_snapshots {
                     tracing::error!(file, "damaged snapshot file; rebuilding it");
                 }
@@ -74,7 +79,7 @@ impl MemberCore {
                     seconds = done.took_ms / 1000,
                     "scrub finished and found no damage"
                 );
-                if let Err(error) = self.world.disk.write(&folder.join(NOTE), &encode(&done)) {
+                if let Err(error) = self.replica.world.disk.write(&folder.join(NOTE), &encode(&done)) {
                     tracing::warn!(%error, "cannot record the time of the scrub");
                 }
                 Ok(done)
@@ -92,19 +97,20 @@ impl MemberCore {
 }
 
 /// Scrubs once a week for the member's lifetime.
-pub async fn scrub_weekly(core: Arc<MemberCore>) {
-    let note = core.world.disk.read(&core.quarantine_report.folder().join(NOTE)).ok().flatten();
+pub async fn scrub_weekly(integrity: Arc<Integrity>) {
+    let note =
+        integrity.replica.world.disk.read(&integrity.replica.quarantine_report.folder().join(NOTE)).ok().flatten();
     let last = note.and_then(|bytes| decode::<ScrubReport>(&bytes).ok());
     if let Some(last) = &last {
-        core.health.report_scrubbed(last.at_ms);
-        core.metrics.scrubbed.set((last.at_ms / 1000) as i64);
+        integrity.health.tracker.report_scrubbed(last.at_ms);
+        integrity.replica.metrics.scrubbed.set((last.at_ms / 1000) as i64);
     }
     // A new member has just written all it has.
-    let mut since = last.map_or_else(|| core.world.clock.now_ms(), |last| last.at_ms);
+    let mut since = last.map_or_else(|| integrity.replica.world.clock.now_ms(), |last| last.at_ms);
     loop {
         sleep(LOOK_EVERY).await;
-        let now = core.world.clock.now_ms();
-        if age_ms(since, now).is_none_or(|age| age >= WEEK_MS) && core.scrub().await.is_ok() {
+        let now = integrity.replica.world.clock.now_ms();
+        if age_ms(since, now).is_none_or(|age| age >= WEEK_MS) && integrity.scrub().await.is_ok() {
             since = now;
         }
     }

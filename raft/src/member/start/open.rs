@@ -6,7 +6,6 @@ use world::World;
 
 use crate::{
     encoding::Blob,
-    integrity::quarantine::QuarantineReport,
     interface::{
         error::StartError,
         metrics::Metrics,
@@ -22,6 +21,7 @@ use crate::{
     storage::{
         DatabaseClosed, DatabaseOwner, RecoveredStore, Store, StoreOptions, data_dir, disk_space,
         identity::{Identity, MemberDir},
+        quarantine::QuarantineReport,
     },
 };
 

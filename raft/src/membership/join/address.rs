@@ -25,8 +25,8 @@ use world::{Net, World};
 use crate::{
     encoding::{Blob, PeerMethod, decode, encode},
     interface::error::StartError,
-    member::core::MemberCore,
     membership::{
+        MembershipManager,
         join::{
             JoinRefusal,
             client::{self, JoinError},
@@ -285,20 +285,20 @@ fn choose(AddressResponse { named, seen, .. }: &AddressResponse, is_guessed: boo
 }
 
 /// Answers a machine that wants to join. A spent token still counts: its joiner may be repeating an interrupted join.
-pub async fn serve(core: &Arc<MemberCore>, caller: &Caller, bytes: &[u8]) -> impl Serialize + use<> {
-    dial_from_all_members(core, caller, bytes).await
+pub async fn serve(manager: &Arc<MembershipManager>, caller: &Caller, bytes: &[u8]) -> impl Serialize + use<> {
+    dial_from_all_members(manager, caller, bytes).await
 }
 
 async fn dial_from_all_members(
-    core: &Arc<MemberCore>,
+    manager: &Arc<MembershipManager>,
     caller: &Caller,
     bytes: &[u8],
 ) -> Result<AddressResponse, JoinRefusal> {
     let AddressRequest { token_checked_with, proof, secret, address, nonce } =
         decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
-    let token = find_token(core, caller, &token_checked_with).await?;
-    verify(core, &token, &secret, &proof_input(&caller.exporter, PURPOSE, &nonce, &address), &proof)?;
-    if token.expires_at <= Timestamp(core.world.clock.now_ms()) {
+    let token = find_token(manager, caller, &token_checked_with).await?;
+    verify(manager, &token, &secret, &proof_input(&caller.exporter, PURPOSE, &nonce, &address), &proof)?;
+    if token.expires_at <= Timestamp(manager.replica.world.clock.now_ms()) {
         return Err(JoinRefusal::Token(refusal_with_code(&Refusal::TokenExpired)));
     }
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
@@ -307,15 +307,15 @@ async fn dial_from_all_members(
     let seen = SocketAddr::new(caller.from.ip().to_canonical(), port).to_string();
     let request = DialBackRequest { addresses: [address, seen], nonce };
 
-    let (state, dialer) = (core.latest.borrow().clone(), &core.dialer);
+    let (state, dialer) = (manager.replica.latest.borrow().clone(), &manager.replica.dialer);
     let fresh = dialer.fresh();
-    let runs = |id| id == core.me || dialer.links.get(id, |link| link.answered_within(fresh)) == Some(true);
+    let runs = |id| id == manager.replica.me || dialer.links.get(id, |link| link.answered_within(fresh)) == Some(true);
     let mut members: Vec<_> = state.active_members().filter(|member| runs(member.id)).collect();
-    members.sort_by_key(|member| member.id != core.me);
+    members.sort_by_key(|member| member.id != manager.replica.me);
     let request = &request;
     let results = members.iter().map(|member| async move {
-        match member.id == core.me {
-            true => Some(dial_back(core, request).await),
+        match member.id == manager.replica.me {
+            true => Some(dial_back(manager, request).await),
             // One that runs an older version, or has just stopped, has no say.
             false => {
                 let within = DIAL_WITHIN + PAUSE * 2;
@@ -335,8 +335,9 @@ async fn dial_from_all_members(
 }
 
 /// Why this member does not reach the machine at each of the addresses; none: it does.
-pub async fn dial_back(core: &MemberCore, request: &DialBackRequest) -> [Option<String>; 2] {
-    let [named, seen] = request.addresses.each_ref().map(|address| dial(&*core.world.net, address, request.nonce));
+pub async fn dial_back(manager: &MembershipManager, request: &DialBackRequest) -> [Option<String>; 2] {
+    let [named, seen] =
+        request.addresses.each_ref().map(|address| dial(&*manager.replica.world.net, address, request.nonce));
     let (named, seen) = futures::join!(named, seen);
     [named.err(), seen.err()]
 }

@@ -12,42 +12,37 @@ use state_machine::{
 use crate::{
     encoding::{Blob, decode},
     interface::error::ProposeError,
-    member::{cluster::Cluster, core::MemberCore},
-    membership::join::{
-        self, JoinRefusal, JoinRequest, JoinResponse, SHARED_CONFIG_PURPOSE, SharedConfig, SharedConfigRequest,
-        proof_input, refusal_with_code, with_code,
+    membership::{
+        MembershipManager,
+        join::{
+            self, JoinRefusal, JoinRequest, JoinResponse, SHARED_CONFIG_PURPOSE, SharedConfig, SharedConfigRequest,
+            proof_input, refusal_with_code, with_code,
+        },
     },
     pki::{self, renewal::CaTrust},
     sealing::unseal,
     transport::Caller,
 };
 
-impl Cluster {
-    /// Sets the configuration that joining members receive.
-    pub fn set_shared_config(&self, shared_config: SharedConfig) {
-        *self.core.shared_config.lock().expect("nobody panics while holding it") = shared_config;
-    }
-}
-
 /// Answers a request for the shared configuration.
 pub async fn serve_shared_config(
-    core: &Arc<MemberCore>,
+    manager: &Arc<MembershipManager>,
     caller: &Caller,
     bytes: &[u8],
 ) -> Result<SharedConfig, JoinRefusal> {
     let question: SharedConfigRequest = decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
-    let token = find_token(core, caller, &question.token_asked_with).await?;
+    let token = find_token(manager, caller, &question.token_asked_with).await?;
     let input = join::proof_input(&caller.exporter, SHARED_CONFIG_PURPOSE, &[], "");
-    verify(core, &token, &question.secret, &input, &question.proof)?;
-    compare_clocks(core, question.clock_ms)?;
+    verify(manager, &token, &question.secret, &input, &question.proof)?;
+    compare_clocks(manager, question.clock_ms)?;
     let refusal = match () {
         () if token.is_spent() => Some(Refusal::TokenUsed),
-        () if token.expires_at <= Timestamp(core.world.clock.now_ms()) => Some(Refusal::TokenExpired),
+        () if token.expires_at <= Timestamp(manager.replica.world.clock.now_ms()) => Some(Refusal::TokenExpired),
         () => None,
     };
     match refusal {
         Some(refusal) => Err(JoinRefusal::Token(join::refusal_with_code(&refusal))),
-        None => Ok(core.shared_config.lock().expect("nobody panics while holding it").clone()),
+        None => Ok(manager.shared_config.lock().expect("nobody panics while holding it").clone()),
     }
 }
 
@@ -59,8 +54,8 @@ const SKEW_WARN_MS: u64 = 500;
 const GONE_AFTER: Duration = Duration::from_secs(5);
 
 /// Answers a join request.
-pub async fn serve(core: &Arc<MemberCore>, caller: &Caller, bytes: &[u8]) -> impl Serialize + use<> {
-    let answer = admit(core, caller, bytes).await;
+pub async fn serve(manager: &Arc<MembershipManager>, caller: &Caller, bytes: &[u8]) -> impl Serialize + use<> {
+    let answer = admit(manager, caller, bytes).await;
     match &answer {
         Ok(welcome) => tracing::debug!(member = welcome.member, from = %caller.from, "a member was admitted"),
         Err(refused) => tracing::warn!(from = %caller.from, "join request refused: {}", refused.why()),
@@ -68,24 +63,25 @@ pub async fn serve(core: &Arc<MemberCore>, caller: &Caller, bytes: &[u8]) -> imp
     answer
 }
 
-async fn admit(core: &Arc<MemberCore>, caller: &Caller, bytes: &[u8]) -> Result<JoinResponse, JoinRefusal> {
+async fn admit(manager: &Arc<MembershipManager>, caller: &Caller, bytes: &[u8]) -> Result<JoinResponse, JoinRefusal> {
     let request: JoinRequest = decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
-    let token = find_token(core, caller, &request.token).await?;
+    let token = find_token(manager, caller, &request.token).await?;
     let input = proof_input(&caller.exporter, &request.public_key.0, &request.member.0, &request.replaces);
-    verify(core, &token, &request.secret, &input, &request.proof)?;
-    compare_clocks(core, request.clock_ms)?;
+    verify(manager, &token, &request.secret, &input, &request.proof)?;
+    compare_clocks(manager, request.clock_ms)?;
 
     let member: Member = decode(&request.member.0).map_err(|error| JoinRefusal::Member(error.to_string()))?;
-    check_replaced_is_silent(core, &request.replaces).await?;
+    check_replaced_is_silent(manager, &request.replaces).await?;
     world::failpoint!("token.consume.before", |error: std::io::Error| Err(JoinRefusal::Later(error.to_string())));
     let address = member.peer_address.clone();
     let command = Command::AdmitMember { token: token.id.clone(), member, replaces: request.replaces };
-    let applied = core.propose(request_id(&token.id, &request.public_key.0), "join", command).await.map_err(
-        |error| match error {
-            ProposeError::TooLarge(..) | ProposeError::Malformed(_) => JoinRefusal::Member(error.to_string()),
-            _ => JoinRefusal::Later(error.to_string()),
-        },
-    )?;
+    let applied =
+        manager.requests.propose(request_id(&token.id, &request.public_key.0), "join", command).await.map_err(
+            |error| match error {
+                ProposeError::TooLarge(..) | ProposeError::Malformed(_) => JoinRefusal::Member(error.to_string()),
+                _ => JoinRefusal::Later(error.to_string()),
+            },
+        )?;
     world::failpoint!("token.consume.after", |error: std::io::Error| Err(JoinRefusal::Later(error.to_string())));
     let id = match applied.answer {
         Ok(Outcome::Member(id)) => id,
@@ -95,18 +91,26 @@ async fn admit(core: &Arc<MemberCore>, caller: &Caller, bytes: &[u8]) -> Result<
         ) => return Err(JoinRefusal::Token(refusal_with_code(&refusal))),
         Err(refusal) => return Err(JoinRefusal::Member(refusal_with_code(&refusal))),
     };
-    update_address(core, id, address).await?;
-    issue_join_response(core, id, &request.public_key.0)
+    update_address(manager, id, address).await?;
+    issue_join_response(manager, id, &request.public_key.0)
 }
 
 /// The token with this id, if it may be used from the caller's address.
-pub async fn find_token(core: &Arc<MemberCore>, caller: &Caller, id: &str) -> Result<Arc<JoinToken>, JoinRefusal> {
-    let known = || core.latest.borrow().join_token(id).cloned();
+pub async fn find_token(
+    manager: &Arc<MembershipManager>,
+    caller: &Caller,
+    id: &str,
+) -> Result<Arc<JoinToken>, JoinRefusal> {
+    let known = || manager.replica.latest.borrow().join_token(id).cloned();
     let token = match known() {
         Some(token) => token,
         // It may have been created a moment ago at another member.
         None => {
-            core.confirm(Duration::from_secs(5)).await.map_err(|error| JoinRefusal::Later(error.to_string()))?;
+            manager
+                .requests
+                .confirm(Duration::from_secs(5))
+                .await
+                .map_err(|error| JoinRefusal::Later(error.to_string()))?;
             known().ok_or_else(unknown_token)?
         }
     };
@@ -125,13 +129,17 @@ fn unknown_token() -> JoinRefusal {
 
 /// Whether the caller knows the token's secret.
 pub fn verify(
-    core: &MemberCore,
+    manager: &MembershipManager,
     token: &JoinToken,
     secret: &str,
     input: &[u8],
     proof: &Blob,
 ) -> Result<(), JoinRefusal> {
-    check_credential(token, secret, (!core.latest.borrow().has(Feature::JoinSecrets)).then_some((input, proof)))
+    check_credential(
+        token,
+        secret,
+        (!manager.replica.latest.borrow().has(Feature::JoinSecrets)).then_some((input, proof)),
+    )
 }
 
 /// `proof`: its input and itself, while that is accepted.
@@ -151,8 +159,8 @@ fn check_credential(token: &JoinToken, secret: &str, proof: Option<(&[u8], &Blob
 }
 
 /// Refuses a joiner whose clock differs too much.
-pub fn compare_clocks(core: &MemberCore, clock_ms: u64) -> Result<(), JoinRefusal> {
-    let behind_ms = core.world.clock.now_ms() as i64 - clock_ms as i64;
+pub fn compare_clocks(manager: &MembershipManager, clock_ms: u64) -> Result<(), JoinRefusal> {
+    let behind_ms = manager.replica.world.clock.now_ms() as i64 - clock_ms as i64;
     if behind_ms.unsigned_abs() > SKEW_MAX_MS {
         return Err(JoinRefusal::Clock { behind_ms });
     }
@@ -164,15 +172,15 @@ pub fn compare_clocks(core: &MemberCore, clock_ms: u64) -> Result<(), JoinRefusa
 
 /// An admitted joiner that never started and retries from another address: the leader must connect there. The member
 /// cannot announce the address itself before it is reachable.
-async fn update_address(core: &Arc<MemberCore>, id: MemberId, address: String) -> Result<(), JoinRefusal> {
-    let known = core.latest.borrow().member(id).cloned();
+async fn update_address(manager: &Arc<MembershipManager>, id: MemberId, address: String) -> Result<(), JoinRefusal> {
+    let known = manager.replica.latest.borrow().member(id).cloned();
     let Some(known) = known
         .filter(|known| known.state == MemberState::Active && known.incarnation == 0 && known.peer_address != address)
     else {
         return Ok(());
     };
     let command = Command::AnnounceMember { member: Member { peer_address: address, ..(*known).clone() } };
-    let applied = core.propose(core.new_request(), "join", command).await;
+    let applied = manager.requests.propose(manager.replica.new_request(), "join", command).await;
     match applied.map_err(|error| JoinRefusal::Later(error.to_string()))?.answer {
         Ok(_) => Ok(()),
         Err(refusal) => Err(JoinRefusal::Member(refusal_with_code(&refusal))),
@@ -181,11 +189,11 @@ async fn update_address(core: &Arc<MemberCore>, id: MemberId, address: String) -
 
 /// A member that answers is not dead. If it answered its replacement's first request and the response was lost, the
 /// request id has settled that before this check.
-async fn check_replaced_is_silent(core: &Arc<MemberCore>, name: &str) -> Result<(), JoinRefusal> {
-    let state = core.latest.borrow().clone();
+async fn check_replaced_is_silent(manager: &Arc<MembershipManager>, name: &str) -> Result<(), JoinRefusal> {
+    let state = manager.replica.latest.borrow().clone();
     let known = state.active_members().find(|member| member.name == name);
     let Some(known) = known.filter(|known| known.incarnation > 0) else { return Ok(()) };
-    let cluster_health = core.cluster_health();
+    let cluster_health = manager.health.cluster_health();
     let silence = cluster_health.members.get(&known.id).and_then(|seen| seen.last_contact);
     let silence = silence.filter(|silence| *silence < GONE_AFTER);
     let reaching = cluster_health.reaching(known.id, GONE_AFTER);
@@ -211,17 +219,28 @@ async fn check_replaced_is_silent(core: &Arc<MemberCore>, name: &str) -> Result<
     }
 }
 
-fn issue_join_response(core: &MemberCore, id: MemberId, public_key: &[u8]) -> Result<JoinResponse, JoinRefusal> {
-    let state = core.latest.borrow().clone();
+fn issue_join_response(
+    manager: &MembershipManager,
+    id: MemberId,
+    public_key: &[u8],
+) -> Result<JoinResponse, JoinRefusal> {
+    let state = manager.replica.latest.borrow().clone();
     if state.member(id).is_none_or(|member| member.state == MemberState::Removed) {
         return Err(JoinRefusal::Token(refusal_with_code(&Refusal::TokenUsed)));
     }
-    let trust = core.trust(&state);
-    let (sealing, successor) = core.sealing.both();
-    let authority_key = unseal(&core.sealing.of(&state), &state, crate::sealing::CA_SECRET)
+    let trust = manager.keys.trust(&state);
+    let (sealing, successor) = manager.keys.sealing.both();
+    let authority_key = unseal(&manager.keys.sealing.of(&state), &state, crate::sealing::CA_SECRET)
         .ok_or_else(|| JoinRefusal::Later("this member cannot unseal the CA key".into()))?;
-    let certificate = pki::sign_member(&trust.issuer.0, &authority_key, public_key, id, &core.cluster_id, &core.world)
-        .map_err(|error| JoinRefusal::Member(error.to_string()))?;
+    let certificate = pki::sign_member(
+        &trust.issuer.0,
+        &authority_key,
+        public_key,
+        id,
+        &manager.replica.cluster_id,
+        &manager.replica.world,
+    )
+    .map_err(|error| JoinRefusal::Member(error.to_string()))?;
     let others = state.active_members().filter(|member| member.id != id);
     let peers = others.map(|member| (member.id.0, member.peer_address.clone())).collect();
     let sealing_key = Blob(sealing.bytes().to_vec().into());

@@ -182,11 +182,12 @@ async fn next_leader_completes_a_membership_change() {
     let old: BTreeSet<u64> = [&one, &two, &three].map(|member| member.me().0).into();
     let new: BTreeSet<u64> = [&two, &three, &four].map(|member| member.me().0).into();
     let raft_nodes: BTreeMap<u64, RaftNode> = {
-        let metrics = one.core.raft.metrics().borrow_watched().clone();
+        let metrics = one.core.replica.raft.metrics().borrow_watched().clone();
         metrics.membership_config.membership().nodes().map(|(id, node)| (*id, node.clone())).collect()
     };
     let joint = Membership::new(vec![old, new.clone()], raft_nodes).unwrap();
     one.core
+        .replica
         .raft
         .call(|raft| async move { raft.append_membership(joint, EntryPayload::Blank, []).await })
         .await

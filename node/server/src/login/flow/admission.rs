@@ -48,7 +48,9 @@ pub(super) async fn admit(
         return Err(SignInFailure::new(&codes::SIGN_IN_REFUSED, StatusCode::UNAUTHORIZED, denied.text()));
     }
     if let Some(credentials) = credentials.as_ref().filter(|_| state.offboarding_interval().is_some()) {
-        let key = sealed_tokens::current_key(&handler.control).await.ok_or_else(SignInFailure::no_quorum)?;
+        let key = sealed_tokens::current_key(&handler.control.cluster, &handler.control.name)
+            .await
+            .ok_or_else(SignInFailure::no_quorum)?;
         identity.refresh_token = key.seal(credentials, provider, &identity.provider_id, &handler.control.entropy);
     }
     if is_known {

@@ -14,12 +14,11 @@ use tonic::Code;
 
 use crate::{
     encoding::PeerMethod,
+    health::{monitor::HealthMonitor, probe_stream::ProbeStream},
     interface::status::Quorum,
-    member::core::MemberCore,
     transport::{
         self, Client, Dialer,
-        link::{Lane, Link, PROBE_EVERY, ProbeResponse},
-        probe_stream::{PendingReport, ProbeStream},
+        link::{Lane, Link, PROBE_EVERY, PendingReport, ProbeResponse},
     },
 };
 
@@ -34,20 +33,20 @@ const TEST_ROUND_ENOUGH: Duration = Duration::from_millis(700);
 const TEST_ROUND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs one probe loop for each link.
-pub async fn probe_members(core: Arc<MemberCore>) {
+pub async fn probe_members(health: Arc<HealthMonitor>) {
     let (mut running, mut loops) = (BTreeMap::new(), FuturesUnordered::new());
-    let links = &core.dialer.links;
+    let links = &health.replica.dialer.links;
     loop {
-        core.others().into_iter().for_each(|member| links.with(member, |_| ()));
+        health.replica.others().into_iter().for_each(|member| links.with(member, |_| ()));
         for to in links.map(|_| ()).into_keys() {
-            if has_left(&core, to) {
+            if has_left(&health, to) {
                 running.remove(&to);
                 links.remove(to);
                 continue;
             }
             running.entry(to).or_insert_with(|| {
                 let stop = CancellationToken::new();
-                loops.push(stop.clone().run_until_cancelled_owned(probe(&core, to)));
+                loops.push(stop.clone().run_until_cancelled_owned(probe(&health, to)));
                 stop.drop_guard()
             });
         }
@@ -58,16 +57,17 @@ pub async fn probe_members(core: Arc<MemberCore>) {
     }
 }
 
-fn has_left(core: &MemberCore, member: MemberId) -> bool {
-    let is_removed = core.latest.borrow().member(member).is_some_and(|known| known.state == MemberState::Removed);
+fn has_left(health: &HealthMonitor, member: MemberId) -> bool {
+    let is_removed =
+        health.replica.latest.borrow().member(member).is_some_and(|known| known.state == MemberState::Removed);
     is_removed && {
-        let status = core.status();
+        let status = health.replica.status();
         !status.voters.contains(&member) && !status.learners.contains(&member)
     }
 }
 
-async fn probe(core: &MemberCore, to: MemberId) {
-    let (dialer, links) = (&core.dialer, &core.dialer.links);
+async fn probe(health: &HealthMonitor, to: MemberId) {
+    let (dialer, links) = (&health.replica.dialer, &health.replica.dialer.links);
     let (mut stream, mut report) = (None::<ProbeStream>, None);
     loop {
         let (begun, within) = (Instant::now(), dialer.timeout(to));
@@ -79,8 +79,8 @@ async fn probe(core: &MemberCore, to: MemberId) {
         let has_stream_ended = stream.take_if(|_| answer.is_none()).is_some();
         if let Some(response) = answer {
             if let Some(facts) = response.as_ref().and_then(|response| response.member.as_ref()) {
-                core.clock.record(to, facts.clock_ms, begun.elapsed());
-                core.health.inner().staleness.note_applied_elsewhere(facts.applied);
+                health.replica.clock.record(to, facts.clock_ms, begun.elapsed());
+                health.tracker.inner().staleness.note_applied_elsewhere(facts.applied);
             }
             if stream.is_none() && response.as_ref().is_some_and(|response| response.takes_streams) {
                 let (sender, reports) = mpsc::channel(1);
@@ -93,7 +93,7 @@ async fn probe(core: &MemberCore, to: MemberId) {
         for lane in links.with(to, |link| link.close_stalled(within)) {
             tracing::debug!(member = %to, ?lane, "closed a connection that made no progress");
         }
-        let next = begun + interval(core, to);
+        let next = begun + interval(health, to);
         match &mut stream {
             // A report does not wait: the probe is sent early instead.
             Some(stream) => report = timeout_at(next, stream.reports.recv()).await.ok().flatten(),
@@ -105,9 +105,9 @@ async fn probe(core: &MemberCore, to: MemberId) {
 }
 
 /// Nothing urgent depends on the link between two followers while their leader has its quorum.
-fn interval(core: &MemberCore, to: MemberId) -> Duration {
-    let leader = core.leadership.borrow().leader;
-    let are_followers = leader != Some(core.me) && leader != Some(to) && core.quorum() == Quorum::Available;
+fn interval(health: &HealthMonitor, to: MemberId) -> Duration {
+    let leader = health.replica.leadership.borrow().leader;
+    let are_followers = leader != Some(health.replica.me) && leader != Some(to) && health.quorum() == Quorum::Available;
     if are_followers { PROBE_EVERY * 2 } else { PROBE_EVERY }
 }
 
@@ -141,8 +141,8 @@ fn open_log_lane(dialer: &Dialer, to: MemberId, within: Duration) {
 }
 
 /// Tests one link at a time, since they share the uplink.
-pub async fn measure_throughput(core: Arc<MemberCore>) {
-    let dialer = &core.dialer;
+pub async fn measure_throughput(health: Arc<HealthMonitor>) {
+    let dialer = &health.replica.dialer;
     let is_due = |link: &Link| {
         link.response().is_some()
             && link.answered_within(dialer.fresh())

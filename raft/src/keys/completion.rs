@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use crate::{
     interface::error::StartError,
-    member::core::MemberCore,
+    keys::Keys,
     sealing::keyring::{Keyring, SuccessorAction},
     storage::Store,
 };
@@ -16,11 +16,11 @@ use crate::{
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Activates the next key once State is sealed with it, or deletes it, for the member's lifetime.
-pub async fn activate_successors(core: Arc<MemberCore>, store: Store) {
-    let mut latest = core.latest.clone();
+pub async fn activate_successors(keys: Arc<Keys>, store: Store) {
+    let mut latest = keys.replica.latest.clone();
     loop {
         let state = latest.borrow_and_update().clone();
-        if let Err(error) = complete_rotation(&core.sealing, &state, &store).await {
+        if let Err(error) = complete_rotation(&keys.sealing, &state, &store).await {
             tracing::warn!(%error, "sealing key replacement failed; retrying");
             sleep(RETRY).await;
             continue;

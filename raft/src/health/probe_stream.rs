@@ -1,26 +1,21 @@
 //! Both ends of a stream of probes. Health reports travel with them, so that they cost no packets of their own.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use state_machine::MemberId;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use crate::{
     encoding::{decode, encode},
-    health::ReportResponse,
-    member::core::MemberCore,
-    transport::{Client, delta::Deltas, link::ProbeResponse, proto::ProbeFrames},
+    health::monitor::HealthMonitor,
+    transport::{
+        Client,
+        delta::Deltas,
+        link::{PendingReport, ProbeResponse},
+        proto::ProbeFrames,
+    },
 };
-
-/// A health report that waits for the next probe.
-pub struct PendingReport {
-    pub report: Bytes,
-    /// Gets the response and the round trip.
-    pub reply: oneshot::Sender<(ReportResponse, Duration)>,
-}
 
 /// What one end remembers of the stream.
 pub struct ProbeCodec {
@@ -39,11 +34,16 @@ fn read<T: serde::de::DeserializeOwned>(data: Result<Bytes, Status>) -> Result<T
 }
 
 impl ProbeCodec {
-    pub fn answer(&mut self, core: &MemberCore, from: MemberId, request: ProbeFrames) -> Result<ProbeFrames, Status> {
+    pub fn answer(
+        &mut self,
+        health: &HealthMonitor,
+        from: MemberId,
+        request: ProbeFrames,
+    ) -> Result<ProbeFrames, Status> {
         let report = request.report.map(|frame| read(self.reports.decode(frame))).transpose()?;
         Ok(ProbeFrames {
-            report: report.map(|report| self.reports.encode(0, encode(&core.answer_report(from, report)))),
-            probe: Some(self.probes.encode(0, encode(&core.answer_probe(from)))),
+            report: report.map(|report| self.reports.encode(0, encode(&health.answer_report(from, report)))),
+            probe: Some(self.probes.encode(0, encode(&health.answer_probe(from)))),
         })
     }
 }
@@ -61,7 +61,7 @@ impl ProbeStream {
         ProbeStream { client, open: None, codec: ProbeCodec::default(), reports }
     }
 
-    pub async fn probe(&mut self, report: Option<Bytes>) -> Result<(ProbeResponse, Option<ReportResponse>), Status> {
+    pub async fn probe(&mut self, report: Option<Bytes>) -> Result<(ProbeResponse, Option<Bytes>), Status> {
         let ended = || Status::unavailable("the stream of probes has ended");
         let request = ProbeFrames { probe: None, report: report.map(|report| self.codec.reports.encode(0, report)) };
         let (_, answers) = match &mut self.open {
@@ -73,7 +73,7 @@ impl ProbeStream {
             }
         };
         let ProbeFrames { probe, report } = answers.message().await?.ok_or_else(ended)?;
-        let report = report.map(|frame| read(self.codec.reports.decode(frame))).transpose()?;
+        let report = report.map(|frame| self.codec.reports.decode(frame)).transpose()?;
         Ok((read(self.codec.probes.decode(probe.unwrap_or_default()))?, report))
     }
 }

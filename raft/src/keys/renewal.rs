@@ -7,7 +7,7 @@ use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
     interface::error::StartError,
-    member::core::MemberCore,
+    keys::Keys,
     pki::{
         self, MemberTls,
         renewal::{RenewalRequest, RenewedCertificate, certificate_time_ms, renew_if_due},
@@ -27,14 +27,14 @@ const RETRY: Duration = Duration::from_secs(5);
 /// Renews the certificate for the member's lifetime: checks after every change of State or step of the clock, on
 /// request, and once an hour.
 /// New connections use the new certificate; old connections close by themselves (transport/listen.rs).
-pub async fn renew_certificates(core: Arc<MemberCore>, name: String, mut requests: mpsc::Receiver<RenewalRequest>) {
-    let mut latest = core.latest.clone();
+pub async fn renew_certificates(keys: Arc<Keys>, name: String, mut requests: mpsc::Receiver<RenewalRequest>) {
+    let mut latest = keys.replica.latest.clone();
     let mut request: Option<RenewalRequest> = None;
     loop {
         let state = latest.borrow_and_update().clone();
-        let time = core.clock.read();
-        let renewed = renew(&core, &state, time, request.is_some()).await;
-        let identity = core.identity.lock().await.clone();
+        let time = keys.replica.clock.read();
+        let renewed = renew(&keys, &state, time, request.is_some()).await;
+        let identity = keys.identity.lock().await.clone();
         if let Err(error) = &renewed {
             tracing::warn!(%error, "certificate renewal failed; retrying");
         }
@@ -45,10 +45,10 @@ pub async fn renew_certificates(core: Arc<MemberCore>, name: String, mut request
             _ = asked
                 .send(done.map(|info| RenewedCertificate { serial: info.serial, not_after_ms: info.not_after_ms }));
         }
-        core.metrics.certificate_left(core.dialer.tls.left(&identity.certificate.0));
-        let authority_left = core.dialer.tls.left(&identity.authority.0);
-        core.metrics.authority_left.set(i64::try_from(authority_left.as_secs()).unwrap_or(i64::MAX));
-        let behind = renewed.is_err() || !announce_renewal(&core, &identity, &state, &name).await;
+        keys.replica.metrics.certificate_left(keys.replica.dialer.tls.left(&identity.certificate.0));
+        let authority_left = keys.replica.dialer.tls.left(&identity.authority.0);
+        keys.replica.metrics.authority_left.set(i64::try_from(authority_left.as_secs()).unwrap_or(i64::MAX));
+        let behind = renewed.is_err() || !announce_renewal(&keys, &identity, &state, &name).await;
         let next = if behind { RETRY } else { LOOK_EVERY };
         tokio::select! { biased;
             asked = requests.recv() => match asked {
@@ -62,7 +62,7 @@ pub async fn renew_certificates(core: Arc<MemberCore>, name: String, mut request
                 sleep(GAP).await;
             }
             () = sleep(next) => {}
-            () = clock_changes(&core.clock, time) => {}
+            () = clock_changes(&keys.replica.clock, time) => {}
         }
     }
 }
@@ -80,14 +80,14 @@ async fn clock_changes(clock: &ClusterClock, mut before: ClusterTime) {
     }
 }
 
-async fn renew(core: &MemberCore, state: &State, time: ClusterTime, asked: bool) -> Result<(), StartError> {
-    let mut identity = core.identity.lock().await;
+async fn renew(keys: &Keys, state: &State, time: ClusterTime, asked: bool) -> Result<(), StartError> {
+    let mut identity = keys.identity.lock().await;
     let mut next = identity.clone();
-    if renew_if_due(&mut next, state, &core.sealing.of(state), &core.world, time, asked)? {
+    if renew_if_due(&mut next, state, &keys.sealing.of(state), &keys.replica.world, time, asked)? {
         world::failpoint!("certificate.save.before");
-        core.store_identity(&next).await?;
+        keys.store_identity(&next).await?;
         world::failpoint!("certificate.swap.before");
-        replace(&core.dialer.tls, &next).map_err(StartError::engine)?;
+        replace(&keys.replica.dialer.tls, &next).map_err(StartError::engine)?;
         *identity = next;
     }
     Ok(())
@@ -98,16 +98,16 @@ fn replace(tls: &MemberTls, identity: &Identity) -> Result<(), pki::PkiError> {
 }
 
 /// Reports that this member has a certificate of the new CA, if a rotation waits for it. False: report again.
-async fn announce_renewal(core: &Arc<MemberCore>, identity: &Identity, state: &State, by: &str) -> bool {
+async fn announce_renewal(keys: &Arc<Keys>, identity: &Identity, state: &State, by: &str) -> bool {
     let generation = state.authority_generation();
-    if !state.members_to_move().contains(&core.me) {
+    if !state.members_to_move().contains(&keys.replica.me) {
         return true;
     }
     if identity.generation != generation {
         return false;
     }
-    let command = Command::MoveCertificate { member: core.me, generation };
-    match core.propose(core.new_request(), by, command).await {
+    let command = Command::MoveCertificate { member: keys.replica.me, generation };
+    match keys.requests.propose(keys.replica.new_request(), by, command).await {
         Ok(_) => true,
         Err(error) => {
             tracing::info!(%error, "reporting the move to the new CA failed; retrying");

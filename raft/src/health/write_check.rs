@@ -8,7 +8,11 @@ use state_machine::Timestamp;
 use tokio::time::{Instant, sleep};
 use world::Disk;
 
-use crate::{encoding::encode, health::STALLED_AFTER, member::core::MemberCore, storage::run_blocking};
+use crate::{
+    encoding::encode,
+    health::{STALLED_AFTER, monitor::HealthMonitor},
+    storage::run_blocking,
+};
 
 const FILE: &str = "ready.probe";
 /// The file is overwritten in place, so it always has this length.
@@ -75,31 +79,31 @@ impl WriteCheck {
 }
 
 /// Runs for the member's lifetime. A write that hangs blocks one thread of its own.
-pub async fn check_writes(core: Arc<MemberCore>) {
+pub async fn check_writes(health: Arc<HealthMonitor>) {
     loop {
-        core.health.inner().write_check.running_since = Some(Instant::now());
-        let error = core.write_run_record().await.err().map(|error| format!("refuses writes: {error}"));
+        health.tracker.inner().write_check.running_since = Some(Instant::now());
+        let error = health.write_run_record().await.err().map(|error| format!("refuses writes: {error}"));
         {
-            let check = &mut core.health.inner().write_check;
+            let check = &mut health.tracker.inner().write_check;
             (check.running_since, check.error) = (None, error);
         }
         sleep(CHECK_EVERY).await;
     }
 }
 
-impl MemberCore {
+impl HealthMonitor {
     async fn write_run_record(&self) -> io::Result<()> {
-        let record = self.health.inner().write_check.record.clone();
-        let record = RunRecord { alive_at: Timestamp(self.world.clock.now_ms()), ..record };
+        let record = self.tracker.inner().write_check.record.clone();
+        let record = RunRecord { alive_at: Timestamp(self.replica.world.clock.now_ms()), ..record };
         let mut bytes = encode(&record);
         bytes.resize(FILE_BYTES, 0);
-        let (disk, path) = (self.world.disk.clone(), self.quarantine_report.folder.join(FILE));
-        run_blocking(&self.world.disk, move || disk.note(&path, &bytes)).await.flatten()
+        let (disk, path) = (self.replica.world.disk.clone(), self.replica.quarantine_report.folder.join(FILE));
+        run_blocking(&self.replica.world.disk, move || disk.note(&path, &bytes)).await.flatten()
     }
 
     /// The end of this process is no crash.
     pub async fn note_deliberate_stop(&self) {
-        self.health.inner().write_check.record.is_stopping = true;
+        self.tracker.inner().write_check.record.is_stopping = true;
         if let Err(error) = self.write_run_record().await {
             tracing::debug!(%error, "cannot record that the member stops deliberately");
         }
@@ -107,8 +111,8 @@ impl MemberCore {
 
     /// What is wrong with this member's disk, to follow "the disk".
     pub fn disk_failure(&self) -> Option<String> {
-        let log_write = self.metrics.store.pace.running_for();
-        let check = &self.health.inner().write_check;
+        let log_write = self.replica.metrics.store.pace.running_for();
+        let check = &self.tracker.inner().write_check;
         let waited = log_write.max(check.running_since.map(|at| at.elapsed()).unwrap_or_default());
         let hangs = (waited >= STALLED_AFTER).then(|| format!("has not completed a write for {} s", waited.as_secs()));
         hangs.or_else(|| check.error.clone())

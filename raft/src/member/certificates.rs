@@ -45,7 +45,7 @@ impl Cluster {
             Some(CaInfo { generation, fingerprint, not_before_ms, not_after_ms, signs })
         };
         match state.authorities().get_max() {
-            None => info(0, &self.core.trust(&state).issuer.0, true).into_iter().collect(),
+            None => info(0, &self.core.keys.trust(&state).issuer.0, true).into_iter().collect(),
             Some((newest, _)) => {
                 let rows = state.authorities().values();
                 rows.filter_map(|row| info(row.generation, &row.certificate.0, row.generation == *newest)).collect()
@@ -59,10 +59,11 @@ impl Cluster {
         let state = self.latest();
         let known = state.member(member).filter(|known| known.state == MemberState::Active);
         let name = known.ok_or_else(|| failed(format!("there is no member {member}")))?.name.clone();
-        if member == core.me {
-            return core.renew_here().await.map_err(failed);
+        if member == core.replica.me {
+            return core.keys.renew_here().await.map_err(failed);
         }
-        let answer = transport::call(core.dialer.control(member), PeerMethod::Renew, Bytes::new(), RENEW_WITHIN).await;
+        let answer =
+            transport::call(core.replica.dialer.control(member), PeerMethod::Renew, Bytes::new(), RENEW_WITHIN).await;
         let renewed: Result<RenewedCertificate, String> = answer.map_err(|status| {
             failed(format!("no response from {name} ({}); check it with: hsraft members", status.message()))
         })?;
@@ -72,16 +73,17 @@ impl Cluster {
     /// Starts a CA rotation and returns its generation. Members follow by themselves; when the last one has, the old CA
     /// is no longer trusted.
     pub async fn rotate_authority(&self, by: impl Into<Proposer>) -> Result<Result<u64, Refusal>, ProposeError> {
-        let (core, world) = (&self.core, &self.core.world);
+        let (core, world) = (&self.core, &self.core.replica.world);
         let state = self.confirm().await.map_err(failed)?;
-        let trust = core.trust(&state);
-        let sealing = core.sealing.of(&state);
+        let trust = core.keys.trust(&state);
+        let sealing = core.keys.sealing.of(&state);
         let unsealed = crate::sealing::unseal(&sealing, &state, CA_SECRET);
         let old_key = unsealed.ok_or_else(|| failed("this member cannot unseal the CA key; try another member"))?;
         let generation = state.authority_generation() + 1;
         let key = pki::new_key(&world.entropy);
-        let certificate = pki::new_authority(&key, &core.cluster_id, generation, world).map_err(failed)?;
-        let cross_signed = pki::cross_sign(&trust.issuer.0, &old_key, &key, &core.cluster_id, generation, world);
+        let certificate = pki::new_authority(&key, &core.replica.cluster_id, generation, world).map_err(failed)?;
+        let cross_signed =
+            pki::cross_sign(&trust.issuer.0, &old_key, &key, &core.replica.cluster_id, generation, world);
         let command = Command::RotateAuthority {
             before: DerBytes(trust.issuer.0.to_vec()),
             certificate: DerBytes(certificate),
@@ -103,7 +105,8 @@ impl Cluster {
         let (core, by) = (&self.core, by.into());
         for _ in 0..RESEAL_ATTEMPTS {
             let state = self.confirm().await.map_err(failed)?;
-            let (secrets, dropped) = core.sealing.of(&state).reseal(&state, &core.world.entropy).map_err(failed)?;
+            let (secrets, dropped) =
+                core.keys.sealing.of(&state).reseal(&state, &core.replica.world.entropy).map_err(failed)?;
             let (count, id) = (secrets.len() - 1, secrets.iter().map(|(_, sealed)| sealed.key_id).max().unwrap_or(0));
             let command = Command::ResealSecrets { seen: state.secrets_fingerprint(), secrets, dropped };
             match self.propose(by.clone(), command).await?.answer {
@@ -131,27 +134,27 @@ impl Cluster {
 
     /// The world's time of day, in milliseconds since 1970.
     pub fn now_ms(&self) -> u64 {
-        self.core.world.clock.now_ms()
+        self.core.replica.world.clock.now_ms()
     }
 
     /// Reports the certificate that this member presents to clients.
     pub fn report_client_certificate(&self, shown: Option<ClientCertificate>) {
-        self.core.health.report_client_certificate(shown);
+        self.core.health.tracker.report_client_certificate(shown);
     }
 
     /// Reports why this member's client port is closed; empty: it is open.
     pub fn report_client_port(&self, closed: String) {
-        self.core.health.report_client_port(closed);
+        self.core.health.tracker.report_client_port(closed);
     }
 
     /// Reports the nodes that run on several machines, for `hsraft status`.
     pub fn report_duplicated_nodes(&self, nodes: impl Iterator<Item = state_machine::NodeId>) {
-        self.core.health.report_duplicated_nodes(nodes);
+        self.core.health.tracker.report_duplicated_nodes(nodes);
     }
 
     /// Remaining validity of this member's certificate.
     pub fn member_certificate_left(&self) -> Duration {
-        let tls = &self.core.dialer.tls;
+        let tls = &self.core.replica.dialer.tls;
         tls.left(&tls.certificate())
     }
 

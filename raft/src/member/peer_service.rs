@@ -19,6 +19,7 @@ use crate::{
         AppendResponse, DecodeError, PeerMethod, SnapshotHeader, WireFormat, WireVote, WireVoteRequest, decode, encode,
         types::{AppendRequest, Snapshot, TransferRequest, VoteRequest},
     },
+    health::probe_stream::ProbeCodec,
     interface::status::SnapshotProgress,
     member::core::MemberCore,
     membership::join::{self, address, server},
@@ -26,7 +27,7 @@ use crate::{
     transport::{
         Caller, SNAPSHOT_BYTES_MAX,
         delta::Deltas,
-        probe_stream::ProbeCodec,
+        listen::PeerPort,
         proto::{Frame, ProbeFrames, peers_server::Peers},
     },
 };
@@ -64,8 +65,8 @@ fn address_of<T>(request: &Request<T>) -> Option<SocketAddr> {
 
 /// The engine would panic at such a request. The copy stops itself at the next health report.
 fn is_from_copy(core: &MemberCore, request: &AppendRequest, from: MemberId, address: Option<SocketAddr>) -> bool {
-    let is_copy = core.contradicts_applied(request);
-    address.filter(|_| is_copy).inspect(|address| core.dialer.greeter.note_copy(from, *address, false));
+    let is_copy = core.health.contradicts_applied(request);
+    address.filter(|_| is_copy).inspect(|address| core.replica.dialer.greeter.note_copy(from, *address, false));
     is_copy
 }
 
@@ -80,17 +81,23 @@ impl PeerService {
     }
 
     fn admit(&self, member: MemberId) -> Result<MemberId, Status> {
-        let state = self.0.latest.borrow();
+        let state = self.0.replica.latest.borrow();
         if state.member(member).is_some_and(|known| known.state == MemberState::Removed) {
             return Err(Status::permission_denied("this member was removed from the cluster"));
         }
-        self.0.health.note_call();
+        self.0.health.tracker.note_call();
         Ok(member)
     }
 
     fn vote_request(&self, data: &[u8]) -> Result<VoteRequest, Status> {
-        let own = self.0.raft.server_metrics().borrow_watched().vote;
+        let own = self.0.replica.raft.server_metrics().borrow_watched().vote;
         Ok(decode::<WireVoteRequest>(data).map_err(malformed)?.request(own))
+    }
+}
+
+impl PeerPort for PeerService {
+    async fn answer_succession(&self, stream: impl world::Stream) -> std::io::Result<()> {
+        self.0.lineage.answer_succession(stream).await
     }
 }
 
@@ -121,15 +128,15 @@ impl Peers for PeerService {
             frames.map(move |frame| frame.map(|frame| decoder.lock().expect("no panic while locked").decode(frame)));
         let requests = stream::unfold((messages, core), move |(mut messages, core)| async move {
             let data = messages.next().await?.ok()?;
-            core.health.note_append(from);
+            core.health.tracker.note_append(from);
             if are_heartbeats && mutants::is_active("heartbeat-waits-for-disk") {
-                while !core.metrics.store.pace.running_for().is_zero() {
+                while !core.replica.metrics.store.pace.running_for().is_zero() {
                     tokio::time::sleep(Duration::from_millis(1)).await;
                 }
             }
             match data.and_then(|data| AppendRequest::from_wire(&data).map_err(malformed)) {
                 // The leader sees the stream end and retries until there is space.
-                Ok(request) if !request.entries.is_empty() && core.disk_space().exhausted => {
+                Ok(request) if !request.entries.is_empty() && core.replica.disk_space().exhausted => {
                     tracing::debug!(member = %from, "disk full: refusing entries");
                     None
                 }
@@ -141,7 +148,7 @@ impl Peers for PeerService {
                 }
             }
         });
-        Ok(Response::new(Box::pin(self.0.raft.stream_append(requests).map(move |result| match result {
+        Ok(Response::new(Box::pin(self.0.replica.raft.stream_append(requests).map(move |result| match result {
             Ok(result) if are_heartbeats => {
                 Ok(deltas.lock().expect("no panic while locked").encode(0, result.to_wire()))
             }
@@ -154,13 +161,15 @@ impl Peers for PeerService {
         let (from, leaving) = (self.member(&request)?, leaving(&request));
         let (service, mut codec) = (self.clone(), ProbeCodec::default());
         let requests = request.into_inner().take_until(leaving.cancelled_owned());
-        Ok(Response::new(requests.map(move |request| codec.answer(&service.0, service.admit(from)?, request?)).boxed()))
+        Ok(Response::new(
+            requests.map(move |request| codec.answer(&service.0.health, service.admit(from)?, request?)).boxed(),
+        ))
     }
 
     async fn call(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
         let (from, address) = (self.member(&request)?, address_of(&request));
         let (kind, data) = (request.get_ref().kind, request.into_inner().into_data()?);
-        let raft = &self.0.raft;
+        let raft = &self.0.replica.raft;
         let call = PeerMethod::from_wire(kind).ok_or_else(|| Status::unimplemented(format!("call {kind}")))?;
         let answer = match call {
             PeerMethod::Vote => {
@@ -176,7 +185,7 @@ impl Peers for PeerService {
             }
             PeerMethod::Append | PeerMethod::Heartbeat => {
                 let request = AppendRequest::from_wire(&data).map_err(malformed)?;
-                if !request.entries.is_empty() && self.0.disk_space().exhausted {
+                if !request.entries.is_empty() && self.0.replica.disk_space().exhausted {
                     return Err(Status::resource_exhausted("the disk of this member is full"));
                 }
                 if is_from_copy(&self.0, &request, from, address) {
@@ -195,22 +204,24 @@ impl Peers for PeerService {
             }
             PeerMethod::RequestTransfer => {
                 let to: Option<u64> = decode(&data).map_err(malformed)?;
-                encode(&self.0.hand_over_here(to.map(MemberId)).await)
+                encode(&self.0.membership.hand_over_here(to.map(MemberId)).await)
             }
-            PeerMethod::ReadIndex => encode(&self.0.read_index_here().await),
-            PeerMethod::Report => encode(&self.0.answer_report(from, decode(&data).map_err(malformed)?)),
-            PeerMethod::Remember => encode(&self.0.remember(from)),
-            PeerMethod::Probe => encode(&self.0.answer_probe(from)),
+            PeerMethod::ReadIndex => encode(&self.0.requests.read_index_here().await),
+            PeerMethod::Report => encode(&self.0.health.answer_report(from, decode(&data).map_err(malformed)?)),
+            PeerMethod::Remember => encode(&self.0.health.remember(from)),
+            PeerMethod::Probe => encode(&self.0.health.answer_probe(from)),
             PeerMethod::Discard => encode(&()),
-            PeerMethod::DialBack => encode(&address::dial_back(&self.0, &decode(&data).map_err(malformed)?).await),
+            PeerMethod::DialBack => {
+                encode(&address::dial_back(&self.0.membership, &decode(&data).map_err(malformed)?).await)
+            }
             PeerMethod::AskClient => {
                 let handler = self.0.client_questions.get().ok_or_else(|| unavailable("this member is starting"))?;
                 handler(data).await.map_err(malformed)?
             }
-            PeerMethod::Renew => encode(&self.0.renew_here().await),
+            PeerMethod::Renew => encode(&self.0.keys.renew_here().await),
             PeerMethod::TakeSealingKey => {
                 let successor = decode(&data).map_err(malformed)?;
-                encode(&self.0.take_successor(successor).await)
+                encode(&self.0.keys.take_successor(successor).await)
             }
         };
         Ok(Response::new(frame(answer)))
@@ -241,7 +252,7 @@ impl Peers for PeerService {
                 return Err(Status::resource_exhausted("the snapshot is too large"));
             }
             data.extend_from_slice(&piece);
-            self.0.health.note_call();
+            self.0.health.tracker.note_call();
             if let Some(arrival) = &self.0.arrival {
                 arrival.send_replace(Some(SnapshotProgress { received: data.len() as u64, total }));
             }
@@ -250,6 +261,7 @@ impl Peers for PeerService {
         let snapshot = Snapshot { meta, snapshot: data.freeze() };
         let response = self
             .0
+            .replica
             .raft
             .call(|raft| async move { raft.install_full_snapshot(vote.into(), snapshot).await })
             .await
@@ -260,7 +272,12 @@ impl Peers for PeerService {
     async fn propose(&self, request: Request<Streaming<Frame>>) -> Result<Response<Frames>, Status> {
         let from = self.member(&request)?;
         let leaving = leaving(&request);
-        Ok(Response::new(Box::pin(propose::serve_proposals(self.0.clone(), from, request.into_inner(), leaving))))
+        Ok(Response::new(Box::pin(propose::serve_proposals(
+            self.0.requests.clone(),
+            from,
+            request.into_inner(),
+            leaving,
+        ))))
     }
 
     async fn join(&self, request: Request<Frame>) -> Result<Response<Frame>, Status> {
@@ -271,9 +288,11 @@ impl Peers for PeerService {
             .ok_or_else(|| Status::internal("connection without caller information"))?;
         let Frame { kind, data, .. } = request.into_inner();
         Ok(Response::new(frame(match kind {
-            join::SHARED_CONFIG_REQUEST => encode(&server::serve_shared_config(&self.0, &caller, &data).await),
-            address::ADDRESS_REQUEST => encode(&address::serve(&self.0, &caller, &data).await),
-            _ => encode(&server::serve(&self.0, &caller, &data).await),
+            join::SHARED_CONFIG_REQUEST => {
+                encode(&server::serve_shared_config(&self.0.membership, &caller, &data).await)
+            }
+            address::ADDRESS_REQUEST => encode(&address::serve(&self.0.membership, &caller, &data).await),
+            _ => encode(&server::serve(&self.0.membership, &caller, &data).await),
         })))
     }
 }

@@ -5,42 +5,20 @@
 
 use std::{sync::Arc, time::Duration};
 
-use state_machine::{Command, MemberId, Refusal};
+use state_machine::{Command, Refusal};
 
-use crate::{
-    interface::status::{RaftStatus, Role},
-    member::core::MemberCore,
-};
+use crate::requests::Requests;
 
 /// All programs must have supported the level for this long, unless the operator overrides it.
 pub const ABLE_FOR: Duration = Duration::from_secs(300);
 
-impl MemberCore {
-    /// The feature level that the programs of all active members can apply, by recent reports; none unless all of them
-    /// reported and this member leads.
-    pub fn common_level(&self, status: &RaftStatus) -> Option<u32> {
-        if status.role != Role::Leader {
-            return None;
-        }
-        let state = self.latest.borrow().clone();
-        let levels = state.active_members().map(|member| self.level_of(member.id));
-        levels.collect::<Option<Vec<u32>>>()?.into_iter().min()
-    }
-
-    /// The feature level a member's program can apply, if it reported recently.
-    fn level_of(&self, member: MemberId) -> Option<u32> {
-        match member == self.me {
-            true => Some(self.feature_level),
-            false => self.health.report_of(member).map(|report| report.feature_level),
-        }
-    }
-
+impl Requests {
     /// Whether a command may enter the log now; called on the leader.
     pub async fn admits(self: &Arc<Self>, command: &Command) -> Result<(), Refusal> {
         if let Command::RaiseFeatureLevel { level, at_once } = command {
             return self.may_raise(*level, *at_once);
         }
-        let seen = self.latest.borrow().admits(command);
+        let seen = self.replica.latest.borrow().admits(command);
         if seen.is_ok() {
             return seen;
         }
@@ -52,14 +30,14 @@ impl MemberCore {
     }
 
     fn may_raise(&self, level: u32, at_once: bool) -> Result<(), Refusal> {
-        let state = self.latest.borrow().clone();
+        let state = self.replica.latest.borrow().clone();
         if level <= state.feature_level() {
             return Ok(());
         }
         let not_now = |why: String| Refusal::UpgradeNotYet { why };
         for member in state.active_members() {
             let name = &member.name;
-            let has = self.level_of(member.id).ok_or_else(|| {
+            let has = self.health.level_of(member.id).ok_or_else(|| {
                 not_now(format!(
                     "no response from {name}, so its version is unknown; start it, or remove it: hsraft member remove \
                      {name}"
@@ -69,7 +47,7 @@ impl MemberCore {
                 return Err(Refusal::ProgramTooOld { has, needs: level });
             }
         }
-        match self.health.able() {
+        match self.health.tracker.able() {
             _ if at_once => Ok(()),
             Some((common, since)) if common >= level && since >= ABLE_FOR => Ok(()),
             able => {

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     interface::{options::Timing, status::Role},
-    member::core::MemberCore,
+    membership::MembershipManager,
 };
 
 /// Interval of the check; health reports arrive as often.
@@ -72,35 +72,37 @@ impl SlowDiskDetector {
 }
 
 /// Runs as long as the member does; acts only while it leads.
-pub async fn watch(core: Arc<MemberCore>, configured: Timing) {
+pub async fn watch(manager: Arc<MembershipManager>, configured: Timing) {
     let mut detector = SlowDiskDetector::default();
     loop {
         sleep(LOOK_EVERY).await;
-        let status = core.status();
+        let status = manager.replica.status();
         if status.role != Role::Leader {
             detector = SlowDiskDetector::default();
             continue;
         }
-        let observation = observe(&core, configured);
+        let observation = observe(&manager, configured);
         let Some(successor) = detector.slower_than_limit(&observation, Instant::now()) else { continue };
         detector = SlowDiskDetector::default();
-        core.health.note_stepping_aside();
-        core.metrics.stepped_aside.inc();
-        let append_p99_ms = core.metrics.store.pace.p99().unwrap_or_default().as_millis() as u64;
+        manager.health.tracker.note_stepping_aside();
+        manager.replica.metrics.stepped_aside.inc();
+        let append_p99_ms = manager.replica.metrics.store.pace.p99().unwrap_or_default().as_millis() as u64;
         let limit_ms = observation.limit.as_millis() as u64;
         tracing::warn!(append_p99_ms, limit_ms, %successor, "slow disk: transferring leadership");
-        if let Err(error) = core.hand_over_here(Some(successor)).await {
+        if let Err(error) = manager.hand_over_here(Some(successor)).await {
             tracing::warn!(error, %successor, "leadership transfer failed");
         }
     }
 }
 
 /// Judged by the configured timing: the current one follows the disk.
-fn observe(core: &MemberCore, configured: Timing) -> DiskObservation {
-    let (members, cluster_health) = (core.availability(), core.cluster_health());
+fn observe(manager: &MembershipManager, configured: Timing) -> DiskObservation {
+    let (members, cluster_health) = (manager.health.availability(), manager.health.cluster_health());
     // A successor that is worse in another way would hand leadership back.
     let fit = |id: &MemberId| {
-        *id != core.me && members.doubt(*id).is_none() && members.fitness(*id) >= members.fitness(core.me)
+        *id != manager.replica.me
+            && members.doubt(*id).is_none()
+            && members.fitness(*id) >= members.fitness(manager.replica.me)
     };
     let other = |id: &MemberId| {
         let seen = cluster_health.members.get(id)?;
@@ -109,8 +111,8 @@ fn observe(core: &MemberCore, configured: Timing) -> DiskObservation {
     };
     DiskObservation {
         limit: configured.election_min() / 2,
-        own_syncs: core.metrics.store.pace.current(),
-        stepped_aside_ago: core.health.stepped_aside_ago(),
+        own_syncs: manager.replica.metrics.store.pace.current(),
+        stepped_aside_ago: manager.health.tracker.stepped_aside_ago(),
         others: cluster_health.members.keys().filter(|id| fit(id)).filter_map(other).collect(),
     }
 }

@@ -16,19 +16,15 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use state_machine::{Command, Member, MemberId, Proposer, Refusal, codes};
+use state_machine::{Member, MemberId, codes};
 use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
 use crate::{
-    backup::RecoveryKey,
     encoding::{PeerMethod, encode},
     interface::error::ProposeError,
-    member::{cluster::Cluster, core::MemberCore},
-    sealing::{
-        RECOVERY_SECRET, SealingKey,
-        keyring::{SealingKeySuccessor, SuccessorRejection},
-    },
+    keys::Keys,
+    sealing::keyring::{SealingKeySuccessor, SuccessorRejection},
     transport,
 };
 
@@ -39,7 +35,7 @@ const CATCH_UP: Duration = Duration::from_secs(5);
 /// Interval between two checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Concurrent writes of secrets cause a retry; limited.
-const ATTEMPTS: usize = 5;
+pub const ATTEMPTS: usize = 5;
 
 /// Result of a rotation.
 pub struct SealingKeyRotation {
@@ -51,20 +47,20 @@ pub struct SealingKeyRotation {
     pub recovery_key: Zeroizing<String>,
 }
 
-fn failed(error: impl ToString) -> ProposeError {
+pub fn failed(error: impl ToString) -> ProposeError {
     ProposeError::Impossible(error.to_string())
 }
 
-fn rotation_blocked(why: impl Into<String>) -> ProposeError {
+pub fn rotation_blocked(why: impl Into<String>) -> ProposeError {
     ProposeError::NotReady { code: codes::SEALING_KEY_HELD_UP.number, why: why.into() }
 }
 
-impl MemberCore {
+impl Keys {
     /// Receives the new key in step 2.
     pub async fn take_successor(&self, successor: SealingKeySuccessor) -> Result<(), SuccessorRejection> {
         let until = Instant::now() + CATCH_UP;
         loop {
-            let state = self.latest.borrow().clone();
+            let state = self.replica.latest.borrow().clone();
             match self.sealing.take(successor.clone(), &state) {
                 // An earlier successor may be about to be activated.
                 Err(SuccessorRejection::Behind | SuccessorRejection::Locked) if Instant::now() < until => {
@@ -79,10 +75,10 @@ impl MemberCore {
     ///
     /// The last check follows the last answer. A member admitted after that check was admitted by one that has both
     /// keys, and received both.
-    async fn hand_to_all(self: &Arc<MemberCore>, successor: &SealingKeySuccessor) -> Result<bool, ProposeError> {
+    pub async fn hand_to_all(self: &Arc<Self>, successor: &SealingKeySuccessor) -> Result<bool, ProposeError> {
         let mut have = BTreeSet::new();
         loop {
-            let state = self.confirm(HAND_WITHIN).await.map_err(failed)?;
+            let state = self.requests.confirm(HAND_WITHIN).await.map_err(failed)?;
             if *successor.seen.0 != state.secrets_fingerprint() {
                 return Ok(false);
             }
@@ -107,10 +103,10 @@ impl MemberCore {
         successor: &SealingKeySuccessor,
     ) -> Result<Result<MemberId, SuccessorRejection>, ProposeError> {
         let name = &member.name;
-        let taken = match member.id == self.me {
+        let taken = match member.id == self.replica.me {
             true => self.take_successor(successor.clone()).await,
             false => {
-                let client = self.dialer.control(member.id);
+                let client = self.replica.dialer.control(member.id);
                 let answer = transport::call(client, PeerMethod::TakeSealingKey, encode(successor), HAND_WITHIN).await;
                 answer.map_err(|_| {
                     rotation_blocked(format!(
@@ -134,70 +130,5 @@ impl MemberCore {
                 Err(rotation_blocked(format!("{name} cannot decrypt the secrets with its sealing key; see its log")))
             }
         }
-    }
-}
-
-impl Cluster {
-    /// Replaces the sealing key of all members, and with it the data key and the recovery key. Refused with the name of
-    /// the member that cannot store the new one.
-    pub async fn rotate_sealing_key(
-        &self,
-        by: impl Into<Proposer>,
-    ) -> Result<Result<SealingKeyRotation, Refusal>, ProposeError> {
-        let by = by.into();
-        for _ in 0..ATTEMPTS {
-            match self.try_to_rotate(by.clone()).await? {
-                Err(Refusal::SecretsChanged) => {}
-                done => return Ok(done),
-            }
-        }
-        Ok(Err(Refusal::SecretsChanged))
-    }
-
-    async fn try_to_rotate(&self, by: Proposer) -> Result<Result<SealingKeyRotation, Refusal>, ProposeError> {
-        let (core, entropy) = (&self.core, &self.core.world.entropy);
-        let state = self.confirm().await.map_err(failed)?;
-        if !state.secrets().contains_key(RECOVERY_SECRET) {
-            return Err(rotation_blocked(
-                "there is no recovery key, so existing backups could no longer be decrypted; create one first: hsraft \
-                 recovery-key create",
-            ));
-        }
-        let sealing = core.sealing.of(&state);
-        let (secrets, dropped) = sealing.reseal(&state, entropy).map_err(failed)?;
-        let (name, row) = secrets.first().cloned().ok_or_else(|| failed("no data key was created"))?;
-        let command = Command::ResealSecrets { seen: state.secrets_fingerprint(), secrets, dropped };
-        if let Err(refusal) = self.propose(by.clone(), command).await?.answer {
-            return Ok(Err(refusal));
-        }
-        let state = self.confirm().await.map_err(failed)?;
-        if state.secrets().get(&name).is_none_or(|now| **now != row) {
-            return Ok(Err(Refusal::SecretsChanged));
-        }
-
-        let key = SealingKey::new(entropy);
-        world::failpoint!("sealing.hand.before", |error| Err(failed(error)));
-        match core.hand_to_all(&SealingKeySuccessor::new(&key, &state)).await {
-            Ok(true) => {}
-            Ok(false) => return Ok(Err(Refusal::SecretsChanged)),
-            Err(error) => {
-                // Members discard it when the secrets change; without such a change now, at the next one.
-                if let Err(left) = self.rotate_data_key(by).await {
-                    tracing::info!(%left, "an unused sealing key remains until the next change of secrets");
-                }
-                return Err(error);
-            }
-        }
-        let sealing = core.sealing.of(&state);
-        let (mut secrets, dropped) = sealing.reseal_under(&key, &state, entropy).map_err(failed)?;
-        let data_key = secrets.iter().map(|(_, sealed)| sealed.key_id).max().unwrap_or(0);
-        let count = secrets.len() - 1;
-        let recovery = RecoveryKey::new(entropy);
-        secrets.push((RECOVERY_SECRET.to_owned(), recovery.wrap(&key, entropy)));
-        world::failpoint!("sealing.propose.before", |error| Err(failed(error)));
-        let command = Command::ResealSecrets { seen: state.secrets_fingerprint(), secrets, dropped };
-        let answer = self.propose(by, command).await?.answer;
-        world::failpoint!("sealing.propose.after", |error| Err(failed(error)));
-        Ok(answer.map(|_| SealingKeyRotation { data_key, secrets: count, recovery_key: recovery.text() }))
     }
 }
