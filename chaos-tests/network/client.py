@@ -14,7 +14,7 @@ from typing import Any
 
 from lab import Lab
 from machine import Machine, printed_line
-from network import SERVER_NAME
+from network import SERVER_NAME, Host
 from system import ScenarioError, attempt, end, run, start, wait_until
 
 WATCHDOG = Path(__file__).resolve().parents[2] / "deploy/ansible/roles/tailscale_client/files/hsraft-watchdog.sh"
@@ -107,7 +107,10 @@ class Client:
 
         That cache skips private addresses like the lab's, and the lab's DNS rotates its answers.
         """
-        (self._folder / "etc/hosts").write_text("".join(f"{m.host.address} {SERVER_NAME}\n" for m in members))
+        self.resolve_to_hosts([member.host for member in members])
+
+    def resolve_to_hosts(self, hosts: Sequence[Host]) -> None:
+        (self._folder / "etc/hosts").write_text("".join(f"{host.address} {SERVER_NAME}\n" for host in hosts))
 
     def choose_relay_among(self, members: Sequence[Machine]) -> None:
         """Drops its STUN requests to all other members. Replaces an earlier choice."""

@@ -34,6 +34,7 @@ from scenarios import (
     drills,
     failover,
     finalize,
+    findings,
     health,
     host_failure,
     idle_cluster,
@@ -63,6 +64,7 @@ from system import ScenarioError
 # The longest come first, so that parallel jobs end at about the same time.
 SCENARIOS: dict[str, Callable[[Context], None]] = {
     "soak": soak.run,
+    **findings.SCENARIOS,
     **abuse.SCENARIOS,
     "provider-faults": offboarding.provider_faults,
     "offboarding": offboarding.departures,

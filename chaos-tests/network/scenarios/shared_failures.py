@@ -125,18 +125,23 @@ def _await_traffic(source: Client, address: str, flows: bool) -> None:
 
 
 def lose_packets(size: int, context: Context) -> None:
-    members = cluster.form(context.lab, size)
-    cluster.settle(context.lab, members, ACROSS_CLOUDS)
+    tailnet = Tailnet(context, Variant(ACROSS_CLOUDS, True), size, placement=True)
+    members = tailnet.members
+    for number, member in enumerate(members, 1):
+        tailnet.start_client(number, member).log_in(member)
+    time.sleep(cluster.ADAPTATION_SECS)
+    # Such as the lack of backups.
+    known = {finding["code"] for finding in members[0].status()["summary"]["findings"]}
     context.lab.network.shape(Links(round_trip_ms=70, uplink_mbit=10, loss_percent=5))
     term, until, alarms = members[0].status()["summary"]["term"], time.monotonic() + LOSSY_SECS, 0
     with Writer().steadily(members, interval_secs=1):
         while time.monotonic() < until:
             for status in in_parallel(Machine.status, members):
-                if status["verdict"] != "healthy":
+                if new := [it["text"] for it in status["summary"]["findings"] if it["code"] not in known]:
                     alarms += 1
-                    context.results.say(f"{status['me']}: {status['reasons']}")
+                    context.results.say(f"{status['me']}: {new}")
             time.sleep(1)
-    context.results.count("verdicts other than healthy", alarms, goal=0)
+    context.results.count("statuses with a new finding", alarms, goal=0)
     context.results.count("elections", members[0].status()["summary"]["term"] - term, goal=0)
 
 
