@@ -36,7 +36,7 @@ pub struct RouterOptions {
     pub now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
     /// `mkey:…`: the key clients know the cluster by.
     pub noise_key: String,
-    /// [`TokenKeys::fixed`].
+    /// `TokenKeys::fixed`.
     pub token_key: [u8; 32],
     /// Cancelled when the member stops: event streams end, so that clients continue at another member.
     pub leaving: CancellationToken,

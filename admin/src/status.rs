@@ -142,6 +142,11 @@ impl ApiError {
         &self.message
     }
 
+    /// The same error with a more specific message.
+    pub fn saying(self, message: String) -> ApiError {
+        ApiError { message, ..self }
+    }
+
     /// The request itself is wrong; the text says what would be right.
     pub fn invalid(message: impl Into<String>) -> ApiError {
         ApiError {

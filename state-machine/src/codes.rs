@@ -6,6 +6,8 @@
 //! A cause or advice that begins with "the message" is not appended to that message. A command follows a colon and ends
 //! at the next semicolon, so that the page can format it.
 
+mod procedures;
+
 use std::fmt;
 
 use crate::outcome::Refusal;
@@ -326,7 +328,12 @@ pub fn codes_markdown() -> String {
         let title = section(group[0]).unwrap_or("Other");
         page += &format!("\n## {title}\n\n| Code | Error | Cause | Action |\n|---|---|---|---|\n");
         for code in group {
-            page += &format!("| {code} | {} | {} | {} |\n", cell(code.what), cell(code.why), cell(code.next));
+            page += &format!(
+                "| {code} | {} | {} | {} |\n",
+                cell(code.what),
+                cell(code.why),
+                cell(&code.with_procedure(code.next))
+            );
         }
     }
     page

@@ -269,6 +269,7 @@ macro_rules! declare {
             }
         )*)*
 
+        #[allow(clippy::needless_update, reason = "a row may set every option")]
         pub(super) const KINDS: &[super::FindingKind] = &[$($(super::FindingKind {
             code: stringify!($code),
             topic: super::Topic::$topic,

@@ -91,7 +91,7 @@ impl Problem {
             let more = [self.code.why, self.code.next].into_iter().filter(|part| !part.starts_with("the message"));
             more.for_each(|part| page = format!("{page}; {part}"));
         }
-        format!("{page} [{}]", self.code)
+        format!("{} [{}]", self.code.with_procedure(&page), self.code)
     }
 }
 

@@ -41,7 +41,7 @@ impl Language {
         let code = problem.code();
         match self.translate_code(code) {
             Some(ErrorCode { what, why, next, .. }) => {
-                format!("{what}\n  详情：{problem}\n  原因：{why}\n  处理：{next} [{code}]")
+                format!("{what}\n  详情：{problem}\n  原因：{why}\n  处理：{} [{code}]", with_procedure(code, next))
             }
             None => problem.page(),
         }
@@ -66,8 +66,12 @@ impl Language {
     /// An entry of `hsraft explain`.
     pub(crate) fn explain(self, code: &ErrorCode) -> String {
         match self.translate_code(code) {
-            Some(ErrorCode { what, why, next, .. }) => format!("{code}  {what}\n  原因：{why}\n  处理：{next}\n"),
-            None => format!("{code}  {}\n  why   {}\n  next  {}\n", code.what, code.why, code.next),
+            Some(ErrorCode { what, why, next, .. }) => {
+                format!("{code}  {what}\n  原因：{why}\n  处理：{}\n", with_procedure(code, next))
+            }
+            None => {
+                format!("{code}  {}\n  why   {}\n  next  {}\n", code.what, code.why, code.with_procedure(code.next))
+            }
         }
     }
 
@@ -106,6 +110,14 @@ impl Language {
 fn flags(text: &str) -> std::collections::BTreeSet<&str> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-');
     words.filter(|word| word.starts_with("--")).collect()
+}
+
+/// The Chinese advice, followed by the section of the manual.
+fn with_procedure(code: &ErrorCode, advice: &str) -> String {
+    match code.procedure().filter(|_| !advice.contains("docs/")) {
+        Some(path) => format!("{advice}；参见 {path}"),
+        None => advice.to_owned(),
+    }
 }
 
 #[cfg(test)]

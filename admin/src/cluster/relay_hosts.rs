@@ -4,7 +4,7 @@ use api::{Empty, relays::*};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, Timestamp};
+use state_machine::{Command, Timestamp, codes};
 
 use crate::{
     caller::Caller,
@@ -46,7 +46,14 @@ pub(crate) async fn create(
         &caller,
         Command::CreateRelayHost { name: name.clone(), token_sha256: fresh.sha256(), token_expires_at },
     )
-    .await?;
+    .await
+    .map_err(|error| match error.hsr() == &codes::TAKEN {
+        true => error.saying(format!(
+            "a member or relay host is named {name:?} already; choose another name, or, to move that relay host to \
+             another machine or address, first run: hsraft relays delete {name}"
+        )),
+        false => error,
+    })?;
     let state = api.written();
     let token = state.relay_hosts().get(&name).and_then(|host| {
         [fresh, token_until(host.token_expires_at)].into_iter().find(|token| token.sha256() == host.token_sha256)

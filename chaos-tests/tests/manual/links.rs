@@ -6,6 +6,8 @@ use std::{
     process::Command,
 };
 
+use state_machine::codes;
+
 use super::page::{self, Page, root};
 
 /// Reports that commands write; they are named in the source but are no pages.
@@ -144,5 +146,21 @@ fn the_installed_manual_is_complete() {
     // Operators' configuration refers to these paths of earlier packages.
     for path in ["config.yaml", "prometheus/cluster.yml", "grafana/dashboards", "proxies/nginx.conf", "ansible/roles"] {
         assert!(installed.join(path).exists(), "{path}");
+    }
+}
+
+#[test]
+fn a_code_that_a_guide_mentions_names_a_section_of_the_manual() {
+    // These are shared by several kinds of objects or requests, so the message has the advice.
+    let shared = [&codes::TAKEN, &codes::NOT_SERVED];
+    let is_guide = |page: &Page| {
+        let folders = ["cluster", "get-started", "incidents", "tailnet"];
+        folders.iter().any(|folder| page.name().starts_with(&format!("docs/{folder}/")))
+    };
+    for page in page::pages().into_iter().filter(is_guide) {
+        for code in super::translations::error_codes(&page.text).filter_map(codes::ErrorCode::find) {
+            let advice = code.with_procedure(code.next);
+            assert!(advice.contains("docs/") || shared.contains(&code), "{code}, in {}", page.name());
+        }
     }
 }

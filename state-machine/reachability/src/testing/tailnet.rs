@@ -19,6 +19,12 @@ pub fn prefixes(words: &[&str]) -> BTreeSet<IpNet> {
     words.iter().map(|word| word.parse().unwrap()).collect()
 }
 
+impl Default for Tailnet {
+    fn default() -> Tailnet {
+        Tailnet::new()
+    }
+}
+
 impl Tailnet {
     pub fn new() -> Tailnet {
         let mut tailnet = Tailnet { state: State::default() };
