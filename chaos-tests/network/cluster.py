@@ -3,6 +3,7 @@
 import time
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 from admin_api import ApiError
 from lab import Lab
@@ -60,6 +61,12 @@ def wait_for_voters(members: Sequence[Machine], count: int) -> None:
     wait_until(f"{count} members vote", obstacle, RECOVERY_SECS)
 
 
+def verdict_of(status: Any) -> str:
+    """A member that a scenario kills again and again counts as healthy once it is back."""
+    codes = {finding.get("code") for finding in status.get("findings", [])}
+    return "healthy" if codes == {"member_crashing"} else str(status["verdict"])
+
+
 def wait_until_healthy(members: Sequence[Machine]) -> Machine:
     """Waits until all of them say "healthy" and follow one leader, and returns it."""
     return _wait_for_leader(members, ("healthy",))
@@ -87,7 +94,7 @@ def _wait_for_leader(members: Sequence[Machine], verdicts: tuple[str, ...]) -> M
                 status = member.status()
             except ApiError as error:
                 return f"{member.name} does not answer: {error}"
-            if status["verdict"] not in verdicts:
+            if verdict_of(status) not in verdicts:
                 return f"{member.name} says {status['verdict']}: {status['reasons']}"
             for other in status["members"]:
                 if other["name"] in by_name and other["state"] not in ("leader", "follower"):

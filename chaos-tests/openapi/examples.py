@@ -206,7 +206,9 @@ def settings(api: Client) -> None:
 
 
 def reports(api: Client) -> None:
-    for operation in "Health ClusterStatus ListMembers ListRelays ListAudit ListHistory DiscoverMembers ImportStatus".split():
+    for (
+        operation
+    ) in "Health ClusterStatus ListMembers ListRelays ListAudit ListHistory DiscoverMembers ImportStatus".split():
         api.call(operation)
     api.call("Import", body=api.call("Export")["rows"])
     for after, wanted in ((0, {"change", "online", "status", "waiting"}), (2**40, {"reset"})):

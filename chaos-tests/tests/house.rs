@@ -47,8 +47,8 @@ const MAY_DEPEND_ON: &[(&str, &[&str])] = &[
     ("headscale", &["api", "policy", "state-machine", "tailcfg"]),
     ("limits", &["api", "state-machine", "tailcfg"]),
     ("health", &["api", "policy", "raft", "state-machine", "tailcfg"]),
-    // All but the first three only in tests.
-    ("reachability", &["api", "policy", "state-machine", "headscale", "health", "netmap", "tailcfg"]),
+    // The last three only in tests.
+    ("reachability", &["api", "policy", "state-machine", "tailcfg", "headscale", "health", "netmap"]),
     // The command line, the console and the databases only in tests.
     (
         "admin",

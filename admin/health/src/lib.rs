@@ -9,7 +9,7 @@
 //! | [`faults`] | what has failed: the quorum, or a part of a member |
 //! | [`upkeep`] | certificates, backups, and what members report by themselves |
 //! | [`delivery`], [`lock`], [`nodes`], [`policies`], [`users`], [`tailnet`] | what keeps clients from their traffic |
-//! | [`status`] | the verdict |
+//! | [`mod@status`] | the verdict |
 //! | [`recorder`], [`history`] | when a finding begins and ends, and queries of that |
 
 pub mod delivery;

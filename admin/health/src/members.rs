@@ -60,7 +60,7 @@ fn row(state: &State, view: &RaftView, member: &Member) -> MemberInfo {
         eta_secs: contact.and_then(eta_secs),
         last_contact_ms: view.silent_for(id).filter(|_| !is_leader).map(|silence| silence.as_millis() as u64),
         clock_ahead_ms: contact.and_then(|it| it.clock_ahead_ms),
-        certificate_ends: report.map(|it| Timestamp(it.certificate_ends_ms)),
+        certificate_ends: report.map(|it| Timestamp(it.certificate_ends_ms)).filter(|at| at.0 > 0),
         append_p99_us: report.and_then(|it| it.append_p99_us),
         addresses: member.addresses.clone(),
         region_id: member.region_id,

@@ -246,7 +246,7 @@ def crash_repeatedly(context: Context) -> None:
         time.sleep(6)
     _await_finding(context, tailnet.members, "member_crashing", began)
     require(tailnet.others[0].attempt("hsraft status").stdout, "degraded", "hs1 keeps crashing")
-    cluster.wait_until_healthy(tailnet.members)
+    wait_until("the finding ends", lambda: str(tailnet.others[0].status()["reasons"] or "") or None, 90)
     require(tailnet.others[0].run("hsraft history"), "hs1 crashed or lost power", "hs1 keeps crashing")
 
 

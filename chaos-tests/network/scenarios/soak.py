@@ -106,7 +106,8 @@ class _Soak:
             self.workload.await_clients()
             alarms: set[str] = set()
             while time.monotonic() < until:
-                alarms |= {str(it["reasons"]) for it in map(Machine.status, members) if it["verdict"] != "healthy"}
+                statuses = map(Machine.status, members)
+                alarms |= {str(it["reasons"]) for it in statuses if cluster.verdict_of(it) != "healthy"}
                 time.sleep(2)
         for alarm in alarms:
             results.say(alarm)

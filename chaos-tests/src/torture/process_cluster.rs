@@ -210,6 +210,8 @@ impl ProcessCluster {
 
     /// The same, with variables.
     pub fn start_with(&mut self, member: usize, variables: &[(&str, &str)]) -> Result<()> {
+        // Otherwise the third kill of a member is the finding that it keeps crashing.
+        _ = std::fs::remove_file(self.members[member].data().join("ready.probe"));
         let mut command = self.command(member, &["serve"])?;
         command.envs(variables.iter().copied());
         self.members[member].process = Some(command.spawn()?);

@@ -10,7 +10,10 @@ use state_machine::Command;
 /// The commands that are not generated, by the reason why no map depends on them.
 const EXEMPT: &[(&str, &[&str])] = &[
     ("begins a new log, so every member draws its first atlas and has no streams", &["refound"]),
-    ("concerns the members among themselves", &["revoke_join_token", "set_member_role", "record_file_settings"]),
+    (
+        "concerns the members among themselves",
+        &["revoke_join_token", "set_member_role", "record_file_settings", "record_incidents"],
+    ),
     ("concerns secrets", &["put_secret", "reseal_secrets", "confirm_recovery_key"]),
     (
         "concerns the members' certificates",

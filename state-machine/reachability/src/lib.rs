@@ -25,7 +25,6 @@ mod service_notes;
 mod services;
 mod source_index;
 mod subject;
-#[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;

@@ -43,7 +43,15 @@
 
   async function create() {
     // Only without a format does the server refuse the URL of a chat service, which would drop JSON events silently.
-    const json = { url: url.trim(), events, ...(format === 'json' ? {} : { format }), ...(secret ? { secret } : {}), ...(isChinese ? { language } : {}), ...(tags.length > 0 ? { tags } : {}), ...(minOfflineSecs > 0 ? { minOfflineSecs } : {}) };
+    const json = {
+      url: url.trim(),
+      events,
+      ...(format === 'json' ? {} : { format }),
+      ...(secret ? { secret } : {}),
+      ...(isChinese ? { language } : {}),
+      ...(tags.length > 0 ? { tags } : {}),
+      ...(minOfflineSecs > 0 ? { minOfflineSecs } : {}),
+    };
     ondone(await changes.send<NewWebhook>({ path: WEBHOOKS, method: 'POST', json }));
     changes.tell({ text: t.webhooks.created(hostOf(json.url)) });
   }

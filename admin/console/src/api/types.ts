@@ -501,7 +501,7 @@ export interface CaStatus {
 }
 
 /**
- * The part that has failed. Later versions may add values.
+ * The part that has failed. `code` is more precise.
  */
 export type Cause =
   | 'no_quorum'
@@ -538,6 +538,10 @@ export interface CertificateStatus {
   authorities: CaStatus[];
   clients: ClientCertificateInfo[];
   fetched: ManagedCertificateInfo[];
+  /**
+   * The same with their codes and translations.
+   */
+  findings: Finding[];
   members: MemberCertificateInfo[];
   rotation: CaRotation | null;
   warnings: string[];
@@ -590,6 +594,10 @@ export interface ClusterSummary {
    */
   electionTimeoutMs: number;
   /**
+   * `advice` and `warnings` with their codes and translations. Absent up to version 0.3.0.
+   */
+  findings: Finding[];
+  /**
    * Whether that report is current.
    */
   isFresh: boolean;
@@ -606,6 +614,10 @@ export interface ClusterSummary {
    * The number of voters that a write requires.
    */
   quorum: number;
+  /**
+   * The number of outages and faults that ended in the last 24 hours.
+   */
+  recentIncidents: number;
   /**
    * The leader that reported the state of the other members. Absent if no leader has been in contact since this
    * member started.
@@ -944,24 +956,57 @@ export interface FailedPosture {
 }
 
 /**
- * One reason why the cluster is not healthy.
+ * Something that is wrong with the cluster or the tailnet.
  */
 export interface Finding {
+  /**
+   * The values in the text.
+   */
+  arguments: {
+    [k: string]: string;
+  };
   cause: Cause;
   /**
-   * The name of the member that has failed. Absent if the finding is about the whole cluster.
+   * A stable name, such as `member_unreachable`. Later versions may add others.
+   */
+  code: string;
+  /**
+   * The name of the member that has failed. Absent if the finding is not about one member.
    */
   member: string | null;
+  severity: Severity;
+  /**
+   * The member, node, service or other object that it is about. Empty for the whole cluster.
+   */
+  subject: string;
+  /**
+   * What is wrong, in a few words.
+   */
+  summary: string;
   /**
    * The description, with the last error and the recommended action.
    */
   text: string;
+  /**
+   * By language: `zh`.
+   */
+  translations: {
+    [k: string]: FindingText;
+  };
 }
 
 /**
  * How a check ended.
  */
 export type FindingStatus = 'ok' | 'warning' | 'failed' | 'notChecked';
+
+/**
+ * The texts of a finding in another language.
+ */
+export interface FindingText {
+  summary: string;
+  text: string;
+}
 
 /**
  * The lists of a grant. In an edit, null keeps a list and an empty list removes it.
@@ -972,6 +1017,47 @@ export interface GrantFields {
   src: string[] | null;
   srcPosture: string[] | null;
   via: string[] | null;
+}
+
+/**
+ * What happened in a range of time.
+ */
+export interface History {
+  /**
+   * In the order of their beginning.
+   */
+  entries: HistoryEntry[];
+  /**
+   * False below feature level 9, which keeps no history.
+   */
+  isRecorded: boolean;
+  /**
+   * The number of earlier entries that exceed the limit.
+   */
+  omitted: number;
+}
+
+/**
+ * A finding, a leader's time in office, a restart of a member, or an outage of a tagged node.
+ */
+export interface HistoryEntry {
+  began: string | null;
+  /**
+   * Absent while it lasts.
+   */
+  ended: string | null;
+  /**
+   * As it was when it began.
+   */
+  finding: Finding;
+  /**
+   * The members that led during that time, in their order.
+   */
+  leaders: string[];
+  /**
+   * How long it lasted, or has lasted so far.
+   */
+  seconds: number;
 }
 
 /**
@@ -1159,8 +1245,8 @@ export interface ManagedCertificateInfo {
   renewAt: string | null;
   retryAt: string | null;
   /**
-   * One of `valid`, `ordered`, `waiting` (after a failure), `due` or `missing` (an operator must provide the
-   * certificate).
+   * One of `valid`, `ordered`, `waiting` (after a failure), `due`, `expired` or `missing` (an operator must provide
+   * the certificate).
    */
   state: string;
   wantedBy: string[];
@@ -1263,6 +1349,10 @@ export interface MemberInfo {
    * The throughput from the responding member to this member in the last large transfer or throughput test.
    */
   bitsPerSecond: number | null;
+  /**
+   * Whether the member would commit writes as the leader.
+   */
+  canLead: boolean | null;
   certificateEnds: string | null;
   /**
    * The reason why the client port is closed. Empty if the port is open, and absent if the member does not report
@@ -1303,6 +1393,10 @@ export interface MemberInfo {
   joinedAt: string | null;
   lag: number | null;
   lastContactMs: number | null;
+  /**
+   * Whether the other members are well enough for this one to be stopped now.
+   */
+  mayBeAway: boolean | null;
   /**
    * Whether this is the responding member.
    */
@@ -1345,6 +1439,10 @@ export interface MemberInfo {
    */
   stalled: boolean;
   state: 'leader' | 'follower' | 'unreachable' | 'unknown' | 'removed';
+  /**
+   * Whether the member counts toward a quorum. This and the next two are absent without a current view.
+   */
+  storesEntries: boolean | null;
   version: string;
 }
 
@@ -1386,6 +1484,11 @@ export interface MemberVersion {
   name: string;
   version: string;
 }
+
+/**
+ * The language of messages for people.
+ */
+export type MessageLanguage = 'en' | 'zh';
 
 /**
  * The id and name of a user or node.
@@ -1540,6 +1643,10 @@ export interface NodeDetails {
   ephemeral: boolean;
   expired: boolean;
   expiry: string | null;
+  /**
+   * The same with their codes and translations.
+   */
+  findings: Finding[];
   hostname: string;
   id: string;
   lastSeen: string | null;
@@ -2410,6 +2517,13 @@ export interface SessionRights {
 }
 
 /**
+ * How serious a finding is. `info` is an event and no fault. With `warning`, nothing has failed yet. With `outage`,
+ * some clients lose traffic or logins, although the members work. `degraded` is a fault of a member or of all members.
+ * With `critical`, writes are refused.
+ */
+export type Severity = 'info' | 'warning' | 'outage' | 'degraded' | 'critical';
+
+/**
  * The response when the caller is not signed in. It is JSON, unlike the plain-text 401 response of other paths.
  */
 export interface SignedOut {
@@ -2463,7 +2577,7 @@ export interface StatusEvent {
   committed: number;
   featureLevel: number;
   /**
-   * The same reasons, each with its cause and member.
+   * The same reasons, each with its code and subject.
    */
   findings: Finding[];
   lastLog: number;
@@ -2622,7 +2736,7 @@ export interface TimedStatus {
   committed: number;
   featureLevel: number;
   /**
-   * The same reasons, each with its cause and member.
+   * The same reasons, each with its code and subject.
    */
   findings: Finding[];
   lastLog: number;
@@ -2842,6 +2956,19 @@ export interface WebhookInfo {
   events: string[];
   format: WebhookFormat;
   id: string;
+  language: MessageLanguage;
+  /**
+   * It is not told of nodes that are offline for a shorter time.
+   */
+  minOfflineSecs: number;
+  /**
+   * The lowest severity of the findings that it gets.
+   */
+  minSeverity: Severity;
+  /**
+   * It gets the events only of nodes with one of these tags. Empty means all nodes.
+   */
+  tags: string[];
   url: string;
 }
 

@@ -74,8 +74,12 @@
                 <td data-label={t.webhooks.format} class="format">{t.webhooks.formats[webhook.format ?? 'json']}</td>
                 <td data-label={t.webhooks.events}>
                   {eventsText(t, webhook.events)}
-                  {#if webhook.tags?.length}<div class="soft"><bdi>{t.webhooks.only(webhook.tags.join(', '))}</bdi></div>{/if}
-                  {#if webhook.minOfflineSecs}<div class="soft">{t.webhooks.offlineFor(span(t, webhook.minOfflineSecs * 1000))}</div>{/if}
+                  {#if webhook.tags?.length}<div class="soft">
+                      <bdi>{t.webhooks.only(webhook.tags.join(', '))}</bdi>
+                    </div>{/if}
+                  {#if webhook.minOfflineSecs}<div class="soft">
+                      {t.webhooks.offlineFor(span(t, webhook.minOfflineSecs * 1000))}
+                    </div>{/if}
                 </td>
                 <td class="does">
                   <Deed isSmall label="{t.webhooks.test} {host}" onclick={() => test(webhook)}>{t.webhooks.test}</Deed>

@@ -69,9 +69,21 @@
       <p class="soft">{t.log.intro}</p>
     </div>
     <div class="row" role="group" aria-label={t.log.range}>
-      <input type="date" value={from} max={to} aria-label={t.log.firstDay} onchange={(event) => refine({ from: event.currentTarget.value })} />
+      <input
+        type="date"
+        value={from}
+        max={to}
+        aria-label={t.log.firstDay}
+        onchange={(event) => refine({ from: event.currentTarget.value })}
+      />
       –
-      <input type="date" value={to} min={from} aria-label={t.log.lastDay} onchange={(event) => refine({ to: event.currentTarget.value })} />
+      <input
+        type="date"
+        value={to}
+        min={from}
+        aria-label={t.log.lastDay}
+        onchange={(event) => refine({ to: event.currentTarget.value })}
+      />
     </div>
     <select
       value={object}

@@ -124,6 +124,9 @@ describe('the verdict', () => {
     reachedBy: [],
     roundTripUs: null,
     stalled: false,
+    storesEntries: true,
+    canLead: true,
+    mayBeAway: true,
     ...more,
   });
   const status = (verdict: TimedStatus['verdict'], canLose: number | null, members: MemberInfo[]): TimedStatus =>

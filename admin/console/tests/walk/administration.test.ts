@@ -221,8 +221,13 @@ test('webhooks deliver in their format, and the secret that is shown signs them'
   await page.getByRole('combobox', { name: 'Events' }).selectOption('chosen');
   await page.getByLabel('User created').check();
   expect(await page.innerText(`${DIALOG} pre`)).toMatch(/--format dingtalk --secret-file FILE --events userCreated$/);
-  await inspectAll(page, 'webhook-form', 1100);
+  await page.getByRole('combobox', { name: en.webhooks.language }).selectOption('zh');
+  await page.getByLabel('Machine offline').check();
+  await page.getByLabel(en.webhooks.tags).fill('tag:server');
+  await page.getByLabel(en.webhooks.minOffline).fill('2');
+  await inspectAll(page, 'webhook-form', 1400);
   await submit(page);
+  expect((await webhooks())[0]).toMatchObject({ language: 'zh', tags: ['tag:server'], minOfflineSecs: 120 });
   await lab.api('/api/v1/user', { name: 'announced' });
   await eventually(() => expect(received.at(-1)!.body).toMatch(/announced/));
   expect(received.at(-1)!.url).toMatch(/^\/robot\?.*sign=/);

@@ -95,6 +95,8 @@ export class Lab {
   async heal(): Promise<string> {
     await Promise.all([...this.#cut].map((member) => this.#drill(member, 'DELETE', '')));
     this.#cut.clear();
+    // Otherwise the third kill of a member is the finding that it keeps crashing.
+    for (const member of this.#killed) rmSync(join(this.#dir, member, 'data', 'ready.probe'), { force: true });
     await Promise.all([...this.#killed].map((member) => this.#lab('start', member)));
     this.#killed.clear();
     return eventually(async () => {

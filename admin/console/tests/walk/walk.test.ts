@@ -340,6 +340,22 @@ describe('failures', () => {
     await page.reload();
     await see(page, 'tr', 'unreachable');
     await inspect(page, 'member-down');
+    await see(page, '.incidents [data-code=member_unreachable]', 'hs1 has been unreachable');
+    await inspectAll(page, 'history', 2400);
+  });
+
+  test('the Chinese page has its findings and their history in Chinese', async () => {
+    await lab.heal();
+    const page = await visitAs(lab.key, 'cluster', 'zh-CN');
+    lab.signal('hs3', 'SIGKILL');
+    await see(page, 'main .findings [data-code=member_unreachable]', 'hs3 无法访问');
+    await see(page, '.incidents [data-code=member_unreachable]', /已持续.*hs3 无法访问/s);
+    await page.locator('.health > button').click();
+    await see(page, '.health [data-code=no_backups]');
+    const texts = await page.locator('[data-code] bdi').allTextContents();
+    expect(texts.filter((text) => !/\p{Script=Han}/u.test(text))).toEqual([]);
+    await inspect(page, 'findings-zh');
+    await lab.heal();
   });
 
   test('a change whose answer is lost is made once, and a member that hangs is left', async () => {

@@ -31,18 +31,22 @@ fn key(api: &Api) -> hmac::Key {
 }
 
 #[cfg(test)]
-#[tokio::test]
-async fn a_drill_token_opens_only_the_routes_of_drills() {
-    let (sample, none) = (crate::access::sample::Sample::new().await, || serde_json::Value::Null);
-    let reply = sample.done("GET", "/api/v1/cluster/drill?token=true", none()).await;
-    let token = reply["token"].as_str().unwrap();
-    for (token, path, expected) in [
-        (token, "cluster/drill", 200),
-        (token, "cluster/drill?token=true", 403),
-        (token, "cluster/backup", 401),
-        (token, "user", 401),
-        (&token.replacen('-', "-9", 1), "cluster/drill", 401),
-    ] {
-        assert_eq!(sample.ask(token, "GET", &format!("/api/v1/{path}"), none()).await.0, expected, "{path}");
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_drill_token_opens_only_the_routes_of_drills() {
+        let (sample, none) = (crate::access::sample::Sample::new().await, || serde_json::Value::Null);
+        let reply = sample.done("GET", "/api/v1/cluster/drill?token=true", none()).await;
+        let token = reply["token"].as_str().unwrap();
+        for (token, path, expected) in [
+            (token, "cluster/drill", 200),
+            (token, "cluster/drill?token=true", 403),
+            (token, "cluster/backup", 401),
+            (token, "user", 401),
+            (&token.replacen('-', "-9", 1), "cluster/drill", 401),
+        ] {
+            assert_eq!(sample.ask(token, "GET", &format!("/api/v1/{path}"), none()).await.0, expected, "{path}");
+        }
     }
 }

@@ -90,20 +90,24 @@ pub async fn record(
 }
 
 #[cfg(test)]
-#[tokio::test]
-async fn test_writes_keep_their_gaps_and_leave_one_audit_entry() {
-    use serde_json::json;
+mod tests {
+    use super::*;
 
-    for (level, ranges_left, entries) in [(7, 5, 0), (8, 0, 1)] {
-        let sample = crate::access::sample::Sample::at_level(level).await;
-        let state = || crate::backend::Backend::latest(&*sample.cluster);
-        let before = state().audit_log().len();
-        for serial in [0, 2, 1, 1, 4, u32::MAX] {
-            sample.done("POST", "/api/v1/cluster/drill/d/writes", json!({ "serial": serial })).await;
+    #[tokio::test]
+    async fn test_writes_keep_their_gaps_and_leave_one_audit_entry() {
+        use serde_json::json;
+
+        for (level, ranges_left, entries) in [(7, 5, 0), (8, 0, 1)] {
+            let sample = crate::access::sample::Sample::at_level(level).await;
+            let state = || crate::backend::Backend::latest(&*sample.cluster);
+            let before = state().audit_log().len();
+            for serial in [0, 2, 1, 1, 4, u32::MAX] {
+                sample.done("POST", "/api/v1/cluster/drill/d/writes", json!({ "serial": serial })).await;
+            }
+            assert!(state().drill_writes().flat_map(|[.., first, last]| first..=last).eq([0, 1, 2, 4, u32::MAX]));
+            assert_eq!(sample.done("GET", "/api/v1/cluster/drill/e/writes", json!(null)).await["ranges"], json!([]));
+            sample.done("POST", "/api/v1/cluster/drill/d/result", json!({ "verdict": "PASS" })).await;
+            assert_eq!((state().drill_writes().count(), state().audit_log().len()), (ranges_left, before + entries));
         }
-        assert!(state().drill_writes().flat_map(|[.., first, last]| first..=last).eq([0, 1, 2, 4, u32::MAX]));
-        assert_eq!(sample.done("GET", "/api/v1/cluster/drill/e/writes", json!(null)).await["ranges"], json!([]));
-        sample.done("POST", "/api/v1/cluster/drill/d/result", json!({ "verdict": "PASS" })).await;
-        assert_eq!((state().drill_writes().count(), state().audit_log().len()), (ranges_left, before + entries));
     }
 }

@@ -1,5 +1,6 @@
 //! `derp.urls`: the leader fetches a map and puts it into the log; what cannot be used changes nothing.
 
+use state_machine::findings;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::common::{Member, within};
@@ -48,17 +49,17 @@ async fn a_map_that_does_not_come_is_reported_without_its_secret() {
     let member =
         Member::start_with(|options| options.derp.urls = vec![format!("{url}?key=hidden").parse().unwrap()]).await;
     let cluster = member.server.cluster();
-    let reported = || cluster.cluster_health().members.remove(&cluster.me())?.report?.failing_services.pop_first();
-    let (service, why) = within(async {
+    let reported = || cluster.own_report().findings.into_iter().find(|it| it.code == findings::derp_map_failing::CODE);
+    let why = within(async {
         loop {
             match reported() {
-                Some(failure) => return failure,
+                Some(failure) => return failure.to_string(),
                 None => tokio::time::sleep(std::time::Duration::from_millis(20)).await,
             }
         }
     })
     .await;
-    assert!(service.contains("derp.urls") && why.contains("a web page") && !why.contains("hidden"), "{why}");
+    assert!(why.contains("derp.urls") && why.contains("a web page") && !why.contains("hidden"), "{why}");
     member.server.drain().await;
 }
 

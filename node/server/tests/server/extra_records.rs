@@ -4,7 +4,7 @@
 use std::{fs, os::unix::fs::symlink, path::Path, time::Duration};
 
 use node::{Options, Server};
-use state_machine::{Command, Settings};
+use state_machine::{Command, Settings, findings};
 
 use crate::common::within;
 
@@ -34,9 +34,10 @@ async fn serves(server: &Server, name: &str) {
 /// Until `hsraft status` would say this; none: nothing.
 async fn reports(server: &Server, why: Option<&str>) {
     let cluster = server.cluster();
-    let failure = || cluster.cluster_health().members.remove(&cluster.me())?.report?.failing_services.pop_first();
+    let failure =
+        || cluster.own_report().findings.into_iter().find(|it| it.code == findings::extra_records_failing::CODE);
     within(async {
-        while !failure().map_or(why.is_none(), |(_, said)| why.is_some_and(|why| said.contains(why))) {
+        while !failure().map_or(why.is_none(), |found| why.is_some_and(|why| found.argument("error").contains(why))) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     })
