@@ -45,7 +45,7 @@ def fill_volume(machine: Machine) -> None:
     # The space of the reserve is free only some time after its name has gone.
     machine.run(
         f"reserve=$(du -k {DATA}/reserve | cut -f 1) && fallocate -l {rest}K {DATA}/filler1 &&"
-        f"until [ {rest} -gt $((reserve - 2048)) ]; do sleep 0.05; done && fallocate -l {rest}K {DATA}/filler2"
+        f"until [ {rest} -gt $((reserve / 2)) ]; do sleep 0.05; done && fallocate -l {rest}K {DATA}/filler2"
     )
 
 

@@ -134,7 +134,8 @@ def remember(later_secs: int, context: Context) -> None:
         context.results.seconds("error of the recorded duration", abs(entry["seconds"] - KILLED_SECS), 10)
         if not {second.name, third.name} & set(entry["leaders"]):
             raise ScenarioError(f"no survivor is named as the leader: {entry}")
-    context.results.say(victim.run("hsraft history --since 2h"))
+    context.results.say(history := victim.run("hsraft history --since 2h"))
+    require(history, "hs1 crashed or lost power", "hs2 was stopped")
 
     messages.clear()
     server.stop()
@@ -304,6 +305,7 @@ def drop_upgrade(context: Context) -> None:
 
 def configure_badly(context: Context) -> None:
     """The usual Headscale file of a server without a domain, with an alias that is named like a check."""
+    context = context.with_public_addresses()
     (member,) = context.lab.machines(1)
     member.file(CONFIG).write_text(
         f"server_url: http://{member.host.address}:8080\nlisten_addr: 0.0.0.0:8080\n"

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use world::Disk;
 
 use crate::{
-    encoding::encode,
+    encoding::{decode, encode},
     health::{STALLED_AFTER, monitor::HealthMonitor},
     storage::run_blocking,
 };
@@ -60,6 +60,12 @@ impl RunRecord {
         (self.crashes.len() >= CRASHES_MIN && !is_stable).then(|| (self.crashes.len(), last.since(self.crashes[0])))
     }
 
+    fn to_file(&self) -> Vec<u8> {
+        let mut bytes = encode(self);
+        bytes.resize(FILE_BYTES, 0);
+        bytes
+    }
+
     fn of_next_run(mut self, now: Timestamp) -> RunRecord {
         self.crashes.retain(|at| *at <= now && now.since(*at) <= CRASH_WINDOW && !self.is_stopping);
         self.crashes.extend((!self.is_stopping).then_some(now));
@@ -72,7 +78,7 @@ impl WriteCheck {
     /// Reads what the previous process has left. Earlier versions leave nothing that can be read.
     pub fn after_start(disk: &dyn Disk, folder: &Path, now: Timestamp) -> WriteCheck {
         let bytes = disk.read(&folder.join(FILE)).ok().flatten().unwrap_or_default();
-        let Ok(record) = rmp_serde::from_slice::<RunRecord>(&bytes) else { return WriteCheck::default() };
+        let Ok(record) = decode::<RunRecord>(&bytes) else { return WriteCheck::default() };
         let previous = Some(PreviousRun { alive_at: record.alive_at, has_crashed: !record.is_stopping });
         WriteCheck { record: record.of_next_run(now), previous, ..WriteCheck::default() }
     }
@@ -95,8 +101,7 @@ impl HealthMonitor {
     async fn write_run_record(&self) -> io::Result<()> {
         let record = self.tracker.inner().write_check.record.clone();
         let record = RunRecord { alive_at: Timestamp(self.replica.world.clock.now_ms()), ..record };
-        let mut bytes = encode(&record);
-        bytes.resize(FILE_BYTES, 0);
+        let bytes = record.to_file();
         let (disk, path) = (self.replica.world.disk.clone(), self.replica.quarantine_report.folder.join(FILE));
         run_blocking(&self.replica.world.disk, move || disk.note(&path, &bytes)).await.flatten()
     }
@@ -134,6 +139,18 @@ mod tests {
         assert_eq!(count(&after(&[10, 2_000, 2_005]), 2_006), None, "the first is too long ago");
         let stopped = RunRecord { is_stopping: true, ..after(&[10, 15, 20]) };
         assert_eq!(count(&stopped.of_next_run(Timestamp(25_000)), 26), None);
+    }
+
+    #[test]
+    fn the_next_process_reads_how_this_one_ended() {
+        let (folder, disk) = (tempfile::tempdir().unwrap(), world::real::world().disk);
+        let previous = || WriteCheck::after_start(&*disk, folder.path(), Timestamp(9_000)).previous;
+        assert_eq!(previous(), None);
+        for is_stopping in [false, true] {
+            let record = RunRecord { alive_at: Timestamp(5_000), is_stopping, crashes: Vec::new() };
+            disk.note(&folder.path().join(FILE), &record.to_file()).unwrap();
+            assert_eq!(previous(), Some(PreviousRun { alive_at: Timestamp(5_000), has_crashed: !is_stopping }));
+        }
     }
 
     #[test]

@@ -44,7 +44,7 @@ const PROCEDURES: &[(&str, &[&ErrorCode])] = &[
     ),
     ("docs/incidents/disaster-recovery.md#what-a-recovery-changes", &[&START_SUPERSEDED]),
     ("docs/incidents/troubleshooting.md#a-disk-is-full", &[&NO_SPACE]),
-    ("docs/incidents/troubleshooting.md#a-member-is-down", &[&CALL_UNREACHABLE]),
+    ("docs/incidents/troubleshooting.md#a-member-does-not-start", &[&CALL_UNREACHABLE]),
     ("docs/incidents/troubleshooting.md#a-member-is-quarantined", &[&START_INTEGRITY]),
     ("docs/incidents/troubleshooting.md#state-hashes-differ", &[&STATES_DIFFER]),
     ("docs/incidents/troubleshooting.md#the-cluster-has-no-quorum", &[&NO_QUORUM]),

@@ -56,8 +56,27 @@ const TERMS: &[(&str, &str)] = &[
     ("denied", "拒绝"),
 ];
 
-/// Translates the longest phrase that the text begins with, and keeps the rest.
+/// Errors of the operating system, which follow an address or a path.
+const SYSTEM_ERRORS: &[(&str, &str)] = &[
+    ("Connection refused", "连接被拒绝"),
+    ("Connection reset by peer", "连接被对端重置"),
+    ("Connection timed out", "连接超时"),
+    ("No route to host", "没有到主机的路由"),
+    ("Network is unreachable", "网络不可达"),
+    ("No space left on device", "设备上没有剩余空间"),
+    ("Read-only file system", "文件系统只读"),
+    ("Input/output error", "输入/输出错误"),
+    ("Permission denied", "权限不足"),
+    (" (os error ", " (错误号 "),
+];
+
+/// Translates the longest phrase that the text begins with, and the system's errors in the rest.
 pub fn translate_term(text: &str) -> Option<String> {
     let found = TERMS.iter().filter_map(|(english, chinese)| Some((*chinese, text.strip_prefix(english)?)));
-    found.min_by_key(|(_, rest)| rest.len()).map(|(chinese, rest)| format!("{chinese}{rest}"))
+    let (chinese, rest) = found.min_by_key(|(_, rest)| rest.len())?;
+    Some(
+        SYSTEM_ERRORS
+            .iter()
+            .fold(format!("{chinese}{rest}"), |text, (english, chinese)| text.replace(english, chinese)),
+    )
 }

@@ -32,8 +32,6 @@ fn key(api: &Api) -> hmac::Key {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
     #[tokio::test]
     async fn a_drill_token_opens_only_the_routes_of_drills() {
         let (sample, none) = (crate::access::sample::Sample::new().await, || serde_json::Value::Null);

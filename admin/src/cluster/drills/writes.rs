@@ -91,8 +91,6 @@ pub async fn record(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
     #[tokio::test]
     async fn test_writes_keep_their_gaps_and_leave_one_audit_entry() {
         use serde_json::json;
