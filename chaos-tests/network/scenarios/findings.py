@@ -173,7 +173,7 @@ def remove_beside_full_disk(context: Context) -> None:
     result = leader.attempt("hsraft member remove hs3 --force")
     context.results.say(result.stdout)
     require(result.stdout, "hs2", "--risk-quorum")
-    tailnet.add_client(1, leader)
+    tailnet.start_client(1, leader).log_in(leader)
 
 
 def lead_although_drained(context: Context) -> None:
