@@ -16,7 +16,7 @@ from socketserver import TCPServer
 import cluster
 import faults
 from client import Client, new_login_line
-from machine import CONFIG, DATA, METRICS_PORT, Machine
+from machine import CONFIG, DATA, METRICS_PORT, SOCKET, Machine
 from network import SERVER_NAME, Host
 from scenarios.context import Context
 from scenarios.tailnet import ACROSS_CLOUDS, Tailnet, Variant
@@ -126,9 +126,11 @@ def remember(later_secs: int, context: Context) -> None:
     _await_messages(messages, 2)
     time.sleep(later_secs)
 
-    context.results.count("messages about the member and the laptop", len(messages), goal=2)
-    require(messages[0], "hs1 无法访问")
-    require(messages[-1], "已恢复", "hs1 无法访问")
+    # Meanwhile the robot is also reminded of the recovery key.
+    others = [message for message in messages if "recovery-key" not in message]
+    context.results.count("messages about the member and the laptop", len(others), goal=2)
+    require(others[0], "hs1 无法访问")
+    require(others[-1], "已恢复", "hs1 无法访问")
     for member in tailnet.members:
         (entry,) = json.loads(member.run("hsraft history --since 2h --code member_unreachable -o json"))["entries"]
         context.results.seconds("error of the recorded duration", abs(entry["seconds"] - KILLED_SECS), 10)
@@ -309,7 +311,7 @@ def configure_badly(context: Context) -> None:
     (member,) = context.lab.machines(1)
     member.file(CONFIG).write_text(
         f"server_url: http://{member.host.address}:8080\nlisten_addr: 0.0.0.0:8080\n"
-        "prefixes: {v4: 100.64.0.0/10}\n"
+        f"unix_socket: {SOCKET}\nprefixes:\n  v4: 100.64.0.0/10\n"
         "dns:\n  base_domain: ts.example.com\n  override_local_dns: false\n"
         "  extra_records: [{name: backup.example.org, type: CNAME, value: missing}]\n"
     )
