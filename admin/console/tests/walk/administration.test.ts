@@ -286,6 +286,10 @@ test('the log has names for machines, users and keys, also after they are delete
   await see(page, 'summary', /Create API key\s*: night shift/);
   await page.locator('summary', { hasText: 'Approve login' }).first().click();
   await inspectAll(page, 'log-names');
+  await page.getByLabel(en.log.lastDay).fill('2020-01-01');
+  await see(page, 'main', en.log.nothing);
+  await go(page, 'log?from=2020-01-01');
+  await see(page, 'summary', /Delete machine\s*: edge/);
 });
 
 test('a deleted machine is restored with its address, and another is deleted permanently', async () => {
