@@ -34,8 +34,15 @@ from suite import BACKGROUND, ROOT, WAITING, Suite
 
 EVERYTHING = ["."]
 BUILD = ["Cargo.toml", "Cargo.lock", ".cargo", "deploy/build/r*.sh"]
-CORE = [*BUILD, "state-machine/*src/*", "raft/*src/*", "node/server/src", "derp/src", "admin/health/src",
-        "admin/limits/src"]
+CORE = [
+    *BUILD,
+    "state-machine/*src/*",
+    "raft/*src/*",
+    "node/server/src",
+    "derp/src",
+    "admin/health/src",
+    "admin/limits/src",
+]
 API = ["admin/src", "admin/api/src"]
 PROGRAM = [*CORE, *API, "node/src", "admin/cli/src", "admin/resilience/src", "admin/headscale/src"]
 SIMULATION = [*CORE, "admin/src/cluster*", "chaos-tests/src", "chaos-tests/examples/sim"]
