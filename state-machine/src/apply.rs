@@ -8,6 +8,7 @@ pub(crate) mod attributes;
 mod audit;
 mod callers;
 mod certificates;
+mod client_updates;
 mod cluster;
 mod deleted_nodes;
 mod drills;
@@ -17,6 +18,7 @@ mod feature_levels;
 mod history;
 mod identity_links;
 mod import;
+mod inherited_names;
 mod learned_routes;
 mod lock;
 mod login;
@@ -45,6 +47,7 @@ mod users;
 mod webhooks;
 
 pub use self::policy::policy_edition_at;
+pub use client_updates::UpdateState;
 pub use drills::DrillWriter;
 pub use feature_levels::{BASE_LEVEL, FEATURE_LEVEL, Feature};
 pub use identity_links::IssuerMove;
@@ -185,6 +188,10 @@ impl State {
             Command::LinkUser { user, provider_id } => self.link_user(user, provider_id),
             Command::MergeUsers { duplicate, into } => self.merge_users(duplicate, into),
             Command::ChangeIssuer { from, to } => self.change_issuer(&from, &to),
+            Command::BeginClientUpdate { node, is_automatic } => self.begin_client_update(node, is_automatic),
+            Command::FinishClientUpdate { node, requested_at, answer } => {
+                self.finish_client_update(node, requested_at, answer)
+            }
             Command::BeginUserCheck { user, version } => self.begin_user_check(user, version),
             Command::FinishUserCheck { user, version, result } => self.finish_user_check(user, version, result),
             Command::OffboardUsers { users, held_answers } => self.offboard_users(&users, held_answers),

@@ -232,6 +232,16 @@ pub enum Command {
         /// As the caller wrote it.
         destination: String,
     },
+    /// Permits one request to a client to update itself. Whoever proposed it then sends the request.
+    BeginClientUpdate {
+        node: NodeId,
+        is_automatic: bool,
+    },
+    FinishClientUpdate {
+        node: NodeId,
+        requested_at: Timestamp,
+        answer: UpdateAnswer,
+    },
     /// Reserves a name and a region for a relay host, which can then join with the token.
     CreateRelayHost {
         name: String,

@@ -3,9 +3,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
+    sync::Arc,
 };
 
-use crate::model::Settings;
+use crate::model::{Member, Settings};
 
 /// The extra records and aliases, with every name under which clients find them. Names are in lower case, without a dot
 /// at either end.
@@ -55,6 +56,44 @@ impl DnsNames {
         names.records.retain(|record| seen.insert(record.clone()));
         names
     }
+}
+
+/// The name in `server_url`. Clients must be able to resolve it while the tailnet does not work for them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerName {
+    pub host: String,
+    /// The configured name servers that answer for it: those of split DNS, or else the global ones.
+    pub resolvers: Vec<String>,
+    /// Without those: the addresses of a member in the dial plan. A client answers with one address of each family only,
+    /// which is enough where it has the plan to find the others.
+    pub addresses: Vec<IpAddr>,
+}
+
+impl ServerName {
+    /// None if the URL has an address.
+    pub fn of<'a>(settings: &Settings, mut members: impl Iterator<Item = &'a Arc<Member>>) -> Option<ServerName> {
+        let authority = settings.server_url.split_once("://")?.1.split('/').next()?;
+        let host = normalize(authority.split(':').next()?);
+        if host.starts_with('[') || host.parse::<IpAddr>().is_ok() {
+            return None;
+        }
+        let split = |domain| settings.split_dns.iter().find(|(suffix, _)| normalize(suffix) == domain);
+        let resolvers = parent_domains(&host).find_map(split).map_or(&settings.nameservers, |(_, servers)| servers);
+        let member = members.find(|member| resolvers.is_empty() && member.is_in_dial_plan(settings));
+        let addresses = member.map(|member| member.addresses.clone()).unwrap_or_default();
+        Some(ServerName { resolvers: resolvers.clone(), addresses, host })
+    }
+
+    /// Whether a route of split DNS for this domain, which may begin with `*.`, would get the queries for it.
+    pub fn is_within(&self, domain: &str) -> bool {
+        let domain = domain.strip_prefix("*.").unwrap_or(domain).trim_end_matches('.');
+        parent_domains(&self.host).any(|parent| parent.eq_ignore_ascii_case(domain))
+    }
+}
+
+/// The name itself, and then each domain above it.
+pub fn parent_domains(name: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(Some(name), |name| Some(name.split_once('.')?.1))
 }
 
 /// The labels directly below the base domain that extra records and aliases have.

@@ -26,6 +26,7 @@ impl State {
             assert!(*id == row.node.id && !tables.nodes.contains_key(id), "node {id} is deleted or not");
         }
         assert!(tables.node_outages.keys().all(|id| tables.nodes.contains_key(id)), "outages belong to nodes");
+        assert!(tables.client_updates.keys().all(|id| tables.nodes.contains_key(id)), "updates belong to nodes");
         assert!(tables.finding_history.len() <= FindingHistory::ROWS_MAX, "the history is bounded");
         for (key, row) in &tables.finding_history {
             assert!((1..=FindingHistory::INCIDENTS_MAX).contains(&row.incidents.len()), "{key} is bounded");
@@ -194,6 +195,10 @@ fn check_primaries(state: &State) {
         assert!(primaries::subnet_routes(node).contains(route), "primary {id} of {route} offers it");
         let may_serve = !state.has(Feature::ExpiredRoutersOffline) || !state.is_expired(*id);
         assert!(may_serve, "primary {id} of {route} has a key");
+    }
+    for route in tables.primaries.keys().chain(tables.regional_routers.keys()) {
+        let stored = tables.regional_routers.get(route).map(|regions| &**regions);
+        assert_eq!(stored, state.choose_in_regions(*route).as_ref(), "{route} has the healthy routers of each region");
     }
     for (id, node) in &tables.nodes {
         if !state.is_online(*id) {

@@ -76,13 +76,14 @@ mod version;
 pub mod wording;
 
 pub use apply::{
-    ApplyContext, BASE_LEVEL, DrillWriter, FEATURE_LEVEL, Feature, IssuerMove, ValidAgain, policy_edition_at,
+    ApplyContext, BASE_LEVEL, DrillWriter, FEATURE_LEVEL, Feature, IssuerMove, UpdateState, ValidAgain,
+    policy_edition_at,
 };
 pub use codec::DecodeError;
 pub use command::{
     ApiRequest, ClientRegistration, Command, ImportedRows, LogEntry, NodeReport, PresenceChange, Proposer,
 };
-pub use dns_names::DnsNames;
+pub use dns_names::{DnsNames, ServerName, parent_domains};
 pub use eviction::address_block;
 pub use findings::{Finding, MessageLanguage, Severity};
 pub use log_history::{Fork, LogHistory};

@@ -142,6 +142,11 @@ impl State {
     }
 }
 
+/// The label, and the numbered names that are tried in order.
+pub(crate) fn first_names(label: &str) -> impl Iterator<Item = String> {
+    std::iter::once(label.to_owned()).chain((1..=NUMBERS_IN_ORDER).map(|number| numbered(label, number)))
+}
+
 fn numbered(label: &str, number: u64) -> String {
     let suffix = format!("-{number}");
     let kept = &label[..label.len().min(LABEL_BYTES_MAX - suffix.len())];

@@ -74,8 +74,20 @@ impl State {
         policy::Tailnet {
             nodes: included.map(|row| (row.id.0, Arc::new(convert(self, row)))).collect(),
             primaries: self.primaries().iter().map(|(route, node)| (*route, node.0)).collect(),
+            regional_routers: self.inventory_regional_routers(),
             ..self.inventory_of_users()
         }
+    }
+
+    /// [`State::regional_routers`] for [`State::inventory`].
+    pub fn inventory_regional_routers(&self) -> OrdMap<(u32, ipnet::IpNet), Vec<u64>> {
+        let mut all = OrdMap::new();
+        for (route, regions) in self.regional_routers() {
+            for (region, routers) in regions.iter() {
+                all.insert((*region, *route), routers.iter().map(|node| node.0).collect());
+            }
+        }
+        all
     }
 
     /// As much of [`State::inventory`] as checking this policy needs.

@@ -277,6 +277,9 @@ reasons! {
     rotation_of_other_machine() => "the signature replaces a node key that does not belong to this machine";
     wrong_disablement_secret() => "the disablement secret is wrong";
 
+    update_needs_connection(node) => "{node} is offline or does not respond, so it cannot be asked to update; see: hsraft nodes list";
+    standby_is_updating(node, other) => "{other} stands in for {node}, and is being updated or has been down since; wait until it is back, or update {node} on its own machine: tailscale update";
+
     // The policy language defines these names.
     service_name_syntax(why) => "{why}";
     attribute_syntax(why) => "{why}";

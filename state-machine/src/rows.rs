@@ -58,6 +58,8 @@ macro_rules! every_table {
             38 "deleted_nodes" deleted_nodes;
             39 "finding_history" finding_history;
             40 "node_outages" node_outages;
+            41 "regional_routers" regional_routers;
+            42 "client_updates" client_updates;
         }
     };
 }
@@ -354,6 +356,8 @@ rows_without_ids! {
     Arc<DeletedNode>: NodeId;
     Arc<FindingHistory>: String;
     Arc<NodeOutages>: NodeId;
+    Arc<crate::primaries::RegionalRouters>: IpNet;
+    Arc<ClientUpdate>: NodeId;
     Arc<crate::DrillWriter>: String;
     Arc<crate::state::StoredAnswer>: RequestId;
 }

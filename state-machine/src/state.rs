@@ -79,6 +79,8 @@ pub(crate) struct Tables {
     pub deleted_nodes: OrdMap<NodeId, Arc<DeletedNode>>,
     pub finding_history: OrdMap<String, Arc<FindingHistory>>,
     pub node_outages: OrdMap<NodeId, Arc<NodeOutages>>,
+    pub regional_routers: OrdMap<IpNet, Arc<crate::primaries::RegionalRouters>>,
+    pub client_updates: OrdMap<NodeId, Arc<ClientUpdate>>,
 }
 
 /// The position in the log, and the time.

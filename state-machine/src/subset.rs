@@ -33,6 +33,11 @@ impl State {
             tables.presences.extend(self.presence(*id).map(|presence| (*id, presence.clone())));
             let served = node.enabled_routes().filter(|route| self.primaries().get(route) == Some(id));
             tables.primaries.extend(served.map(|route| (route, *id)));
+            for route in self.primary_routes(node).into_iter().filter(|route| self.primaries().get(route) != Some(id)) {
+                let regions = Arc::make_mut(tables.regional_routers.entry(route).or_default());
+                regions.insert(self.affinity(*id).region, vec![*id]);
+            }
+            tables.client_updates.extend(self.client_update(*id).map(|row| (*id, row.clone())));
         }
         let mut subset = State::of(tables);
         // Without their indexes, which only apply reads.

@@ -1,6 +1,6 @@
 //! The only code that changes rows: the table, its indexes, and what depends on them.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
     Feature, deadlines,
@@ -54,6 +54,9 @@ impl State {
         self.indexes.prefixes(&old, &self.tables);
         if self.offboarding_interval().is_none() {
             self.tables.user_checks.clear();
+        }
+        if old.route_selection != self.tables.settings.route_selection {
+            self.elect(BTreeSet::from_iter(self.subnet_routers().map(|(route, _)| route)));
         }
         if old.prefix_v4 != self.tables.settings.prefix_v4 {
             self.cluster_mut().last_ipv4 = None;
@@ -175,11 +178,16 @@ impl State {
         self.end_text_records(id);
         self.withdraw_host_approvals(id);
         self.put_node_outages(id, NodeOutages::default());
+        self.tables.client_updates.remove(&id);
         if let Some(old) = self.tables.nodes.remove(&id) {
             self.reindex_node(id, Some(&old), None);
             self.retire_name_of(&old);
         }
         self.indexes.node_deadlines(due, [None, None]);
+    }
+
+    pub(crate) fn put_client_update(&mut self, node: NodeId, row: ClientUpdate) {
+        self.tables.client_updates.insert(node, Arc::new(row));
     }
 
     pub(crate) fn put_deleted_node(&mut self, row: DeletedNode) {

@@ -22,6 +22,10 @@ pub enum ClientQuestion {
     Health,
     Refusals,
     Ping(PingKind, IpAddr),
+    /// Starts an update of the client. With `force`, also during an SSH session.
+    Update {
+        force: bool,
+    },
 }
 
 /// `tailcfg.PingType`.

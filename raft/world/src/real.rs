@@ -18,6 +18,8 @@ use crate::{BoxFuture, BoxStream, Clock, DatagramSocket, Disk, Entropy, Listener
 use permission::{Access, explain, explain_port};
 
 #[cfg(target_os = "linux")]
+mod bounded_backoff;
+#[cfg(target_os = "linux")]
 mod wildcard_udp;
 pub use permission;
 
@@ -74,12 +76,13 @@ impl KeepAlivePolicy {
     };
 
     /// For clients. Probes wake a phone's modem (`cmd/derper` uses the same interval) and are not needed: each client
-    /// receives something about once a minute, and unacknowledged data closes the connection.
+    /// receives something about once a minute, and unacknowledged data closes the connection. That takes as long as
+    /// `tailscaled` waits for a frame, because a phone without signal would miss the reset and wait that long anyway.
     pub const CLIENTS: KeepAlivePolicy = KeepAlivePolicy {
         idle: Duration::from_secs(600),
         interval: Duration::from_secs(30),
         probes: 3,
-        unanswered: KeepAlivePolicy::OURS.unanswered,
+        unanswered: Some(Duration::from_secs(120)),
     };
 
     /// Of `tailscaled` on a desktop or a server: it dials with `net.Dialer{KeepAlive: 30 s}` (`net/netknob`), and Go adds
@@ -236,6 +239,13 @@ impl Listener for RealListener {
             // A client that disconnected at once has no socket left to configure; the reader will notice.
             if let Err(error) = self.silent_peer.tune(&stream) {
                 tracing::debug!(%from, %error, "could not tune an accepted socket");
+            }
+            #[cfg(target_os = "linux")]
+            if let Some(limit) = self.silent_peer.unanswered.filter(|_| self.silent_peer == KeepAlivePolicy::CLIENTS) {
+                return Ok((
+                    Box::new(bounded_backoff::BoundedBackoff::new(stream, limit)) as BoxStream,
+                    canonical(from),
+                ));
             }
             Ok((Box::new(stream) as BoxStream, canonical(from)))
         })

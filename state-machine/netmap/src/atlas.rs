@@ -68,10 +68,19 @@ pub(crate) struct PeerTables {
 pub(crate) struct Viewer<'a> {
     pub class: u32,
     pub only_ipv6: bool,
+    /// Decides among the routers of a subnet, and nothing else.
+    pub region: u32,
     compiled: &'a CompiledPolicy,
 }
 
+pub(crate) type ViewerKey = (u32, bool, u32);
+
 impl Viewer<'_> {
+    /// Viewers with the same key get the same peers from one atlas.
+    pub fn key(&self) -> ViewerKey {
+        (self.class, self.only_ipv6, self.region)
+    }
+
     pub fn sees(&self, rendered: &RenderedNode) -> bool {
         self.sees_class(rendered.facts.class)
     }
@@ -87,7 +96,7 @@ impl Viewer<'_> {
     pub fn look(&self, rendered: &RenderedNode) -> PeerView {
         let routes = match rendered.facts.routes.is_empty() {
             true => Vec::new(),
-            false => self.compiled.routes_for_class(self.class, rendered.row.id.0),
+            false => self.compiled.routes_for_class(self.class, self.region, rendered.row.id.0),
         };
         PeerView { routes, only_ipv6: self.only_ipv6 }
     }
@@ -210,6 +219,7 @@ impl Atlas {
         Viewer {
             class: viewer.facts.viewer_class(),
             only_ipv6: viewer.facts.hides_ipv4,
+            region: self.compiled_policy().tailnet().routing_region(viewer.facts.affinity.region),
             compiled: self.compiled_policy(),
         }
     }

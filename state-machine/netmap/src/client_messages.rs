@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 
 use ipnet::IpNet;
 use serde::Serialize;
-use state_machine::{Node, Settings};
+use state_machine::{ClientVersion as Version, Node, Settings};
 use tailcfg::{ClientVersion, DisplayMessage, Omission, READS_DISPLAY_MESSAGES, Severity};
 
 use crate::{
@@ -67,8 +67,8 @@ impl Field for MessagesField {
 /// `ClientVersion`.
 #[derive(PartialEq)]
 pub(crate) struct ClientVersionField {
-    latest: Option<[u32; 3]>,
-    secure: Option<[u32; 3]>,
+    newest: Option<Version>,
+    secure: Option<Version>,
 }
 
 impl Field for ClientVersionField {
@@ -248,31 +248,22 @@ pub(crate) fn some_of(items: &[impl Display]) -> String {
 
 impl ClientVersionField {
     fn from_settings(settings: &Settings) -> ClientVersionField {
-        ClientVersionField { latest: numbers(&settings.latest_client), secure: numbers(&settings.secure_client) }
+        ClientVersionField { newest: settings.announced_client(), secure: Version::parse(&settings.secure_client) }
     }
 
     /// The version message of a client that is older than the settings ask for; `None` without settings or a known version.
     fn advice_for(&self, node: &Node) -> Option<ClientVersion> {
-        let ClientVersionField { latest, secure } = *self;
-        let newest = latest.max(secure)?;
-        let runs = numbers(&node.hostinfo.ipn_version)?;
+        let (newest, secure) = (self.newest?, self.secure);
+        let runs = Version::parse(&node.hostinfo.ipn_version)?;
         Some(match runs >= newest {
             true => ClientVersion { running_latest: true, ..ClientVersion::default() },
             false => ClientVersion {
                 running_latest: false,
-                latest_version: newest.map(|number| number.to_string()).join("."),
+                latest_version: newest.to_string(),
                 urgent_security_update: secure.is_some_and(|secure| runs < secure),
             },
         })
     }
-}
-
-/// The three numbers at the start of a version: `1.80.3-t0123abcde-g0123abcde`.
-fn numbers(version: &str) -> Option<[u32; 3]> {
-    let short = version.split(['-', '+']).next()?;
-    let mut parts = short.split('.').map(|part| part.parse().ok());
-    let numbers = [parts.next()??, parts.next()??, parts.next().unwrap_or(Some(0))?];
-    parts.next().is_none().then_some(numbers)
 }
 
 #[cfg(test)]

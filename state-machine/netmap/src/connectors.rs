@@ -10,7 +10,7 @@ use std::{
 };
 
 use ::policy::{CompiledPolicy, ConnectorApp};
-use state_machine::{Node, NodeId, State};
+use state_machine::{Node, NodeId, ServerName, State};
 use tailcfg::DnsResolver;
 
 use crate::{atlas::Viewer, field_inputs::FieldInputs, node_routes};
@@ -106,7 +106,13 @@ pub(crate) fn apps_of(inputs: &FieldInputs, class: &Viewer) -> Vec<AppRoute> {
 ///
 /// They replace configured resolvers for the same domain, which would otherwise race the connectors; a connector has
 /// those resolvers itself, so they still give the answer. Zones that clients answer themselves stay.
-pub(crate) fn add_routes(routes: &mut BTreeMap<String, Vec<DnsResolver>>, apps: &[AppRoute]) {
+///
+/// The server's name, if it is in such a domain, keeps the configured resolvers. Without any, it gets a record instead.
+pub(crate) fn add_routes(
+    routes: &mut BTreeMap<String, Vec<DnsResolver>>,
+    apps: &[AppRoute],
+    server: Option<&ServerName>,
+) {
     let mut of_apps: BTreeMap<&str, Vec<DnsResolver>> = BTreeMap::new();
     for AppRoute { app, resolvers, .. } in apps {
         for domain in app.domains.iter().map(|domain| suffix_of(domain)).filter(|domain| tailcfg::is_plain(domain)) {
@@ -121,6 +127,10 @@ pub(crate) fn add_routes(routes: &mut BTreeMap<String, Vec<DnsResolver>>, apps: 
         if routes.get(domain).is_none_or(|configured| !configured.is_empty()) {
             routes.insert(domain.to_owned(), resolvers);
         }
+    }
+    if let Some(server) = server {
+        let own = Vec::from_iter(server.resolvers.iter().filter_map(|address| DnsResolver::new(address)));
+        routes.extend((!own.is_empty()).then(|| (server.host.clone(), own)));
     }
 }
 

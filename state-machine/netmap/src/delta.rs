@@ -16,7 +16,7 @@ use tailcfg::{MachineKey, NodeKey};
 
 use crate::{
     Atlas, MapFrame, SharedChunk,
-    atlas::AtlasInner,
+    atlas::{AtlasInner, ViewerKey},
     fields::{Field, FieldChanges},
     frame::ChunkCache,
     map,
@@ -169,7 +169,8 @@ impl AtlasComparison<'_> {
         } else if !same_class && !before.classes_seen_by(class_before).eq(after.classes_seen_by(class_now)) {
             self.changes.add_unchanged(new, &viewers, &mut ids);
         }
-        if !Arc::ptr_eq(&known.inner().routing, &latest.inner().routing) || !same_class {
+        let same_routing = Arc::ptr_eq(&known.inner().routing, &latest.inner().routing);
+        if !same_routing || !same_class || viewers[0].region != viewers[1].region {
             ids.extend(old.routers.keys().chain(new.routers.keys()).copied());
         }
         let services = [&fields.before.node.services, &fields.after.node.services];
@@ -246,8 +247,8 @@ impl ClassDelta {
     }
 }
 
-/// For both atlases, the viewer's class and whether IPv4 is hidden from it.
-type ClassKey = [(u32, bool); 2];
+/// The viewer in both atlases.
+type ClassKey = [ViewerKey; 2];
 
 /// Deltas from earlier atlases to this one.
 #[derive(Default)]
@@ -284,7 +285,7 @@ impl DeltaCache {
                 made.insert(known.revision(), cached);
             }
             let cached = made.get_mut(&known.revision()).expect("found or inserted");
-            let key = [old, new].map(|viewer| (viewer.facts.viewer_class(), viewer.facts.hides_ipv4));
+            let key = [known.viewer_of(old).key(), latest.viewer_of(new).key()];
             if let Some(shared) = cached.classes.get(&key).and_then(|slot| slot.get()) {
                 return shared.clone();
             }

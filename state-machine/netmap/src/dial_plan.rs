@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use state_machine::{Member, MemberId, MemberState, Node, Settings, State};
+use state_machine::{Member, MemberId, Node, Settings, State};
 use tailcfg::{ControlDialPlan, ControlIpCandidate};
 
 use crate::{
@@ -41,7 +41,8 @@ impl DialPlans {
     }
 
     pub(crate) fn new(settings: &Settings, topology: &Topology) -> DialPlans {
-        let members = dialable(settings, topology.members.values().map(|member| &**member));
+        let members =
+            Vec::from_iter(topology.members.values().map(|member| &**member).filter(|it| it.is_in_dial_plan(settings)));
         let of_home = |home: Option<MemberId>| {
             let (last, others): (Vec<&Member>, Vec<&Member>) =
                 members.iter().partition(|member| Some(member.id) == home && members.len() > 1);
@@ -74,11 +75,6 @@ impl DialPlans {
         let plans = &self.0.get(&node.home_derp).unwrap_or(&self.0[&0]).plans;
         &plans[usize::try_from(node.id.0 % plans.len() as u64).unwrap_or_default()]
     }
-}
-
-fn dialable<'a>(settings: &Settings, members: impl Iterator<Item = &'a Member>) -> Vec<&'a Member> {
-    let serves = |member: &Member| member.state == MemberState::Active && !member.silent && !member.draining;
-    members.filter(|member| settings.dial_plan && serves(member) && !member.addresses.is_empty()).collect()
 }
 
 fn rotated<'a>(members: &[&'a Member], number: usize) -> Vec<&'a Member> {

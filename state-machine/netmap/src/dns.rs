@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ipnet::{Ipv4Net, Ipv6Net};
-use state_machine::Settings;
+use state_machine::{ServerName, Settings, parent_domains};
 use tailcfg::{DnsConfig, DnsResolver, is_plain};
 
 /// Without records, and without what `viewer_dns.rs` adds for each node.
@@ -41,6 +41,16 @@ fn routes(settings: &Settings) -> BTreeMap<String, Vec<DnsResolver>> {
         }
     }
     routes
+}
+
+/// Whether applications would not find a record of this name. The system asks Tailscale's resolver only for the domains
+/// that have a route, unless its name servers are replaced. Clients from 1.106 on add such routes themselves.
+pub(crate) fn lacks_route(config: &DnsConfig, name: &str, server: Option<&ServerName>) -> bool {
+    config.resolvers.is_empty()
+        && name.contains('.')
+        && !parent_domains(name).any(|domain| config.routes.contains_key(domain))
+        // The route would deny the names below it.
+        && server.is_none_or(|server| server.host == name || !server.is_within(name))
 }
 
 /// The zone of the nodes' names. An exit node does not answer queries for it on behalf of other nodes: it may see nodes

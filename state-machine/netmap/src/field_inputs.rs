@@ -9,7 +9,7 @@ use std::{
 
 use ::policy::Capabilities;
 use imbl::OrdMap;
-use state_machine::{Feature, NodeId, Settings, State};
+use state_machine::{Feature, NodeId, ServerName, Settings, State};
 
 use crate::{
     atlas::{PeerTables, Viewer},
@@ -53,6 +53,7 @@ pub(crate) struct SharedFields {
     pub tailnet_id: Arc<str>,
     pub derp_maps: Arc<DerpMaps>,
     pub dns: Arc<SharedDns>,
+    pub server_name: Option<ServerName>,
     /// A JSON string; absent while the tailnet has no name.
     pub domain: Option<SharedBytes>,
     pub dial_plans: Arc<dial_plan::DialPlans>,
@@ -111,6 +112,7 @@ impl SharedFields {
             tailnet_id: state.tailnet_id().into(),
             derp_maps: keep(Arc::new(DerpMaps::new(settings, &topology)), earlier.map(|earlier| &earlier.derp_maps)),
             dns: keep(Arc::new(SharedDns::of(settings)), earlier.map(|earlier| &earlier.dns)),
+            server_name: ServerName::of(settings, topology.members.values()),
             domain: domain(settings).map(|domain| to_bytes(&tailcfg::strip_escaped(domain))),
             dial_plans: Arc::new(dial_plan::DialPlans::new(settings, &topology)),
             settings: settings.clone(),

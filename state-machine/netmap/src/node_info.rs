@@ -4,8 +4,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ::policy::{Capabilities, CompiledPolicy, PolicyNode, UserRole, is_exit_route};
-use imbl::ordmap::DiffItem;
+use ::policy::{Capabilities, CompiledPolicy, PolicyNode, UserRole};
 use ipnet::IpNet;
 use state_machine::{Affinity, Feature, LockInfo, Node, NodeId, State, Timestamp};
 
@@ -55,7 +54,7 @@ node_info! { |state, policy, row|
     /// Advertised and approved routes.
     routes: Vec<IpNet>, from [Row] = row.enabled_routes().collect::<Vec<_>>();
     /// The subnet routes for which it is the primary.
-    primary_routes: Vec<IpNet>, from [Row, Primaries] = primary_routes(state, row);
+    primary_routes: Vec<IpNet>, from [Row, Primaries] = state.primary_routes(row);
     /// Whether its user is an owner or an administrator. Before users had roles, every node was told so.
     is_admin: bool, from [Row, User, FeatureLevel] = is_admin(state, row);
     /// The services of which it is a host, by name.
@@ -105,10 +104,15 @@ impl Input {
             Input::Row => nodes.extend(changed_keys(old.nodes(), new.nodes())),
             Input::Presence => nodes.extend(changed_keys(old.presences(), new.presences())),
             Input::Expiry => nodes.extend(changed_keys(old.expired(), new.expired())),
-            Input::Primaries => old.primaries().diff(new.primaries()).for_each(|item| match item {
-                DiffItem::Add(_, node) | DiffItem::Remove(_, node) => _ = nodes.insert(*node),
-                DiffItem::Update { old: (_, old), new: (_, new) } => nodes.extend([*old, *new]),
-            }),
+            Input::Primaries => {
+                for state in [old, new] {
+                    let moved = changed_keys(old.primaries(), new.primaries());
+                    nodes.extend(moved.filter_map(|route| state.primaries().get(&route)));
+                    let moved = changed_keys(old.regional_routers(), new.regional_routers());
+                    let regions = moved.filter_map(|route| state.regional_routers().get(&route));
+                    nodes.extend(regions.flat_map(|regions| regions.values()).filter_map(|routers| routers.first()));
+                }
+            }
             Input::User => changed_keys(old.users(), new.users()).for_each(|user| {
                 nodes.extend(old.nodes_of_user(user).chain(new.nodes_of_user(user)).map(|node| node.id));
             }),
@@ -159,12 +163,6 @@ impl NodeInfo {
 fn last_seen(state: &State, node: NodeId) -> Option<Timestamp> {
     let presence = state.presence(node).filter(|_| !state.is_online(node))?;
     presence.last_seen.max(state.expired().get(&node).copied().filter(|_| presence.online))
-}
-
-fn primary_routes(state: &State, row: &Node) -> Vec<IpNet> {
-    row.enabled_routes()
-        .filter(|route| !is_exit_route(route) && state.primaries().get(route) == Some(&row.id))
-        .collect()
 }
 
 fn is_admin(state: &State, row: &Node) -> bool {

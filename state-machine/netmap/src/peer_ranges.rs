@@ -12,7 +12,7 @@ use std::{
 use state_machine::NodeId;
 
 use crate::{
-    atlas::{PeerTables, Viewer},
+    atlas::{PeerTables, Viewer, ViewerKey},
     frame::SharedChunk,
     node::RenderedNode,
     wire::ListBuilder,
@@ -33,8 +33,7 @@ pub(crate) struct PeerRange(Mutex<CachedLists>);
 
 #[derive(Default)]
 struct CachedLists {
-    /// By the viewer's class, and whether IPv4 is hidden from it.
-    by_viewer: BTreeMap<(u32, bool), Arc<PeerList>>,
+    by_viewer: BTreeMap<ViewerKey, Arc<PeerList>>,
     /// By which of `classes` are seen; only lists without routers, whose routes depend on more. Most classes see the
     /// same nodes as another one.
     by_visibility: BTreeMap<(u128, bool), Arc<PeerList>>,
@@ -93,7 +92,7 @@ fn range_lists(
 impl PeerRange {
     fn joined_list(&self, peers: &PeerTables, viewer: &Viewer, block: (NodeId, NodeId)) -> Arc<PeerList> {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (viewer.class, viewer.only_ipv6);
+        let key = viewer.key();
         if let Some(list) = cached.by_viewer.get(&key) {
             return list.clone();
         }
@@ -116,7 +115,7 @@ impl PeerRange {
 
     fn list(&self, peers: &PeerTables, viewer: &Viewer, ids: (NodeId, NodeId)) -> Arc<PeerList> {
         let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (viewer.class, viewer.only_ipv6);
+        let key = viewer.key();
         if let Some(list) = cached.by_viewer.get(&key) {
             return list.clone();
         }

@@ -46,6 +46,10 @@ impl PolicyInForce {
         let mut nodes: Vec<u64> = Vec::new();
         let mut same = old.primaries().ptr_eq(new.primaries());
         tailnet.primaries = if same { tailnet.primaries } else { primaries(new) };
+        if old.regional_routers() != new.regional_routers() {
+            tailnet.regional_routers = new.inventory_regional_routers();
+            same = false;
+        }
         let services = new.inventory_services();
         if services != tailnet.services {
             tailnet.services = services;

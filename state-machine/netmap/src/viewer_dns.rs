@@ -13,7 +13,7 @@ use std::{
 use ::policy::NextDns;
 use imbl::OrdMap;
 use ipnet::IpNet;
-use state_machine::{DnsNames, NodeId, Settings, State};
+use state_machine::{DnsNames, NodeId, ServerName, Settings, State};
 use tailcfg::{DnsConfig, DnsRecord};
 
 use crate::{
@@ -32,8 +32,12 @@ use crate::{
 #[derive(PartialEq, Eq)]
 pub(crate) struct SharedDns {
     servers: DnsConfig,
-    /// The fields of `servers`.
+    /// The names of records that need a route of their own, unless they are in the domain of an app.
+    unrouted: Vec<String>,
+    /// The fields of `servers`, with those routes.
     servers_json: Arc<SharedChunk>,
+    /// Without its addresses, which few viewers get.
+    server: Option<ServerName>,
     base_domain: String,
     has_next_dns: bool,
     /// Records with fixed addresses.
@@ -53,8 +57,13 @@ impl SharedDns {
         let lists = [&servers.resolvers, &servers.fallback_resolvers].into_iter().chain(servers.routes.values());
         let has_next_dns = lists.flatten().any(|resolver| NextDns::is_resolver(&resolver.addr));
         let records = names.records.iter().map(|(name, address)| to_bytes(&DnsRecord::new(name, *address)));
+        let server = ServerName::of(settings, std::iter::empty());
+        let unrouted = names.records.iter().map(|(name, _)| name.clone());
+        let unrouted = Vec::from_iter(unrouted.filter(|name| dns::lacks_route(&servers, name, server.as_ref())));
         SharedDns {
-            servers_json: fields_chunk(&servers),
+            servers_json: fields_chunk(&with_routes(servers.clone(), unrouted.iter().map(String::as_str))),
+            unrouted,
+            server,
             base_domain: settings.base_domain.trim_matches('.').to_owned(),
             servers,
             has_next_dns,
@@ -111,6 +120,8 @@ pub(crate) struct DnsField {
     is_target_seen: Vec<bool>,
     services: Arc<AccessibleServices>,
     apps: Vec<AppRoute>,
+    /// Present if it is in the domain of one of the apps.
+    server: Option<ServerName>,
     /// The shared resolvers and routes with those of the apps, rendered on demand.
     servers_json: NotCompared<OnceLock<Arc<SharedChunk>>>,
 }
@@ -119,6 +130,7 @@ pub(crate) struct DnsField {
 #[derive(PartialEq)]
 pub(crate) struct DnsView<'a> {
     apps: &'a [AppRoute],
+    server: Option<&'a ServerName>,
     service_records: &'a Arc<SharedChunk>,
     /// Both follow from the other fields.
     service_names_outside_zone: NotCompared<&'a [String]>,
@@ -137,12 +149,16 @@ impl Field for DnsField {
     type Value<'a> = DnsView<'a>;
 
     fn of(inputs: &FieldInputs, class: &Viewer) -> Self {
+        let apps = connectors::apps_of(inputs, class);
+        let is_in_app =
+            |server: &&ServerName| apps.iter().flat_map(|it| &it.app.domains).any(|it| server.is_within(it));
         DnsField {
+            server: inputs.shared.server_name.as_ref().filter(is_in_app).cloned(),
             shared: inputs.shared.dns.clone(),
             alias_targets: inputs.alias_targets.clone(),
             is_target_seen: inputs.alias_targets.iter().map(|target| class.sees_class(target.class)).collect(),
             services: inputs.services_of(class),
-            apps: connectors::apps_of(inputs, class),
+            apps,
             servers_json: NotCompared::default(),
         }
     }
@@ -165,6 +181,7 @@ impl Field for DnsField {
         }
         DnsView {
             apps: &self.apps,
+            server: self.server.as_ref(),
             service_records: &self.services.records,
             service_names_outside_zone: NotCompared(&self.services.names_outside_zone),
             servers_json: NotCompared(&self.servers_json.0),
@@ -194,6 +211,9 @@ impl DnsView<'_> {
         records.chunk(&self.shared.records);
         records.chunk(self.service_records);
         self.aliases.iter().for_each(|(name, address)| records.item(&to_bytes(&DnsRecord::new(name, *address))));
+        if let Some(ServerName { host, addresses, .. }) = self.server {
+            addresses.iter().for_each(|address| records.item(&to_bytes(&DnsRecord::new(host, *address))));
+        }
         records.finish();
         frame.text(b"}");
     }
@@ -210,18 +230,25 @@ impl DnsView<'_> {
     }
 
     fn servers_json(&self) -> Arc<SharedChunk> {
-        let with_apps = || {
-            let mut servers = self.shared.servers.clone();
-            connectors::add_routes(&mut servers.routes, self.apps);
-            servers
+        let SharedDns { servers, unrouted, server, .. } = &**self.shared;
+        let lacks_route = |servers: &DnsConfig, name: &str| dns::lacks_route(servers, name, server.as_ref());
+        let with_apps = |own_names: &[&str]| {
+            let mut servers = servers.clone();
+            connectors::add_routes(&mut servers.routes, self.apps, self.server);
+            let names = unrouted.iter().map(String::as_str).chain(own_names.iter().copied());
+            let names = Vec::from_iter(names.filter(|name| lacks_route(&servers, name)));
+            with_routes(servers, names.into_iter())
         };
-        if self.next_dns_profile.is_none() && self.next_dns_device.is_empty() {
+        let services = self.service_names_outside_zone.0.iter().map(String::as_str);
+        let own_names = services.chain(self.aliases.iter().map(|(name, _)| *name));
+        let own_names = Vec::from_iter(own_names.filter(|name| lacks_route(servers, name)));
+        if self.next_dns_profile.is_none() && self.next_dns_device.is_empty() && own_names.is_empty() {
             return match self.apps.is_empty() {
                 true => self.shared.servers_json.clone(),
-                false => self.servers_json.0.get_or_init(|| fields_chunk(&with_apps())).clone(),
+                false => self.servers_json.0.get_or_init(|| fields_chunk(&with_apps(&[]))).clone(),
             };
         }
-        let mut servers = with_apps();
+        let mut servers = with_apps(&own_names);
         let lists =
             [&mut servers.resolvers, &mut servers.fallback_resolvers].into_iter().chain(servers.routes.values_mut());
         for resolver in lists.flatten().filter(|resolver| NextDns::is_resolver(&resolver.addr)) {
@@ -229,6 +256,12 @@ impl DnsView<'_> {
         }
         fields_chunk(&servers)
     }
+}
+
+/// A route without resolvers makes the client answer from its records.
+fn with_routes<'a>(mut config: DnsConfig, names: impl Iterator<Item = &'a str>) -> DnsConfig {
+    config.routes.extend(names.map(|name| (name.to_owned(), Vec::new())));
+    config
 }
 
 fn fields_chunk(config: &DnsConfig) -> Arc<SharedChunk> {

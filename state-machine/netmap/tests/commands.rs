@@ -43,6 +43,7 @@ const EXEMPT: &[(&str, &[&str])] = &[
         &["begin_user_check", "finish_user_check", "offboard_users"],
     ),
     ("only adds to the audit log", &["diagnose_connection"]),
+    ("is sent outside the map", &["begin_client_update", "finish_client_update"]),
     ("concerns drills", &["drill_write", "record_drill"]),
     ("concerns webhooks", &["create_webhook", "delete_webhook", "webhook_told"]),
     ("is answered in a request of its own", &["begin_ssh_check", "approve_ssh_check", "reject_ssh_check"]),

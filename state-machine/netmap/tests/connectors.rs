@@ -143,3 +143,47 @@ fn a_connector_is_told_of_its_route_limit_and_of_having_no_app() {
     let capabilities = &fixture.streams.maps[&one].node().unwrap()["CapMap"];
     assert_eq!(capabilities["store-appc-routes"], json!([]), "so that it withdraws its routes");
 }
+
+#[test]
+fn the_name_of_the_server_never_depends_on_a_connector() {
+    let mut fixture = fixture();
+    let Fixture { ann, eve, .. } = fixture;
+    let id = fixture.tailnet.state.active_members().next().unwrap().id;
+    fixture.tailnet.must(Command::SetMemberAddresses { id, addresses: vec![[192, 0, 2, 1].into()] });
+    let base = Settings { server_url: "https://hs.example.com".into(), ..(**fixture.tailnet.state.settings()).clone() };
+    let global = Settings { nameservers: vec!["192.0.2.53".into()], ..base.clone() };
+    let split_dns = [("example.com".to_owned(), vec!["10.0.0.53".to_owned()])].into();
+    for (settings, resolver, records) in [
+        (global.clone(), Some("192.0.2.53"), Value::Null),
+        (Settings { split_dns, ..global }, Some("10.0.0.53"), Value::Null),
+        (Settings { dial_plan: true, ..base }, None, json!([{"Name": "hs.example.com", "Value": "192.0.2.1"}])),
+    ] {
+        fixture.tailnet.must(Command::ApplySettings { settings });
+        assert_eq!(fixture.resolvers(ann, "example.com").unwrap(), [ONE, TWO]);
+        assert_eq!(fixture.resolvers(ann, "hs.example.com"), resolver.map(|it| vec![it.to_owned()]));
+        let of = |node| fixture.streams.maps[node].page("DNSConfig").unwrap()["ExtraRecords"].clone();
+        assert_eq!([of(&ann), of(&eve)], [records, Value::Null]);
+    }
+}
+
+#[test]
+fn a_record_outside_all_routes_gets_its_own() {
+    let mut fixture = fixture();
+    let Fixture { ann, eve, .. } = fixture;
+    let record = |name: &str| DnsRecord { name: name.into(), kind: "A".into(), value: [100, 64, 0, 1].into() };
+    let extra_records = ["wiki.corp.test", "git.example.com", "server.test"].map(record).into();
+    let server_url = "https://hs.server.test".into();
+    let settings = Settings { extra_records, server_url, ..(**fixture.tailnet.state.settings()).clone() };
+    fixture.tailnet.must(Command::ApplySettings { settings: settings.clone() });
+    for (node, name, is_routed) in [
+        (ann, "wiki.corp.test", true),
+        (eve, "git.example.com", true),
+        (ann, "git.example.com", false),
+        (ann, "server.test", false),
+    ] {
+        assert_eq!(fixture.resolvers(node, name), is_routed.then(Vec::new), "{name}");
+    }
+    let settings = Settings { override_local_dns: true, nameservers: vec!["192.0.2.53".into()], ..settings };
+    fixture.tailnet.must(Command::ApplySettings { settings });
+    assert_eq!(fixture.resolvers(ann, "wiki.corp.test"), None, "all queries reach the client");
+}

@@ -5,7 +5,7 @@ mod common;
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
 
 use common::{
-    Tailnet, endpoint,
+    Tailnet, endpoint, hostinfo_with,
     streams::{Streams, fields},
 };
 use netmap::{Atlas, FramePart, SharedChunk, full_map, full_map_frame};
@@ -330,4 +330,52 @@ fn a_preview_has_services_connectors_and_postures() {
     assert_eq!(nodes["laptop"]["connector_domains"], json!({"example.com": ["host"]}));
     assert_eq!(nodes["phone"]["failed_postures"], json!({"posture:ok": ["custom:managed == true"]}));
     assert!(!nodes["phone"].to_string().contains("shop"));
+}
+
+#[test]
+fn clients_get_the_router_of_their_region_among_those_that_via_allows() {
+    let mut tailnet = Tailnet::new(2);
+    let user = tailnet.user("ann");
+    let set_via = |tailnet: &mut Tailnet, via: &[&str]| {
+        let grants = json!([{"src": ["ann@"], "dst": ["10.9.0.0/24"], "ip": ["*"], "via": via}]);
+        let text = json!({"tagOwners": {"tag:a": [], "tag:b": []}, "grants": grants}).to_string().into();
+        tailnet.must(Command::SetPolicy { text, author: "test".into() });
+    };
+    set_via(&mut tailnet, &["tag:a", "tag:b"]);
+    let routers = [("tag:a", 1), ("tag:a", 2), ("tag:b", 2), ("tag:b", 3)].map(|(tag, region)| {
+        let node = tailnet.join_tagged(&[tag], "router");
+        let hostinfo = hostinfo_with("router", &["10.9.0.0/24"], json!({}));
+        tailnet.report(node, |report| (report.hostinfo, report.home_derp) = (Some(hostinfo), Some(region)));
+        tailnet.must(Command::ApproveRoutes { node, routes: ["10.9.0.0/24".parse().unwrap()].into() });
+        node.0
+    });
+    let key = tailnet.key(Some(user), &[], false);
+    let clients = [1, 2, 3, 4].map(|region| {
+        let node = tailnet.join(&key, "laptop");
+        tailnet.report(node, |report| report.home_derp = Some(region));
+        node
+    });
+    let mut streams = Streams::open(&tailnet);
+    let mut expect = |tailnet: &Tailnet, expected: [usize; 4]| {
+        streams.update(tailnet);
+        for (client, router) in clients.iter().zip(expected) {
+            let peers = streams.maps[client].picture()["Peers"].as_object().unwrap().clone();
+            let with_route = peers.values().filter(|peer| peer["PrimaryRoutes"] == json!(["10.9.0.0/24"]));
+            assert_eq!(Vec::from_iter(with_route.map(|peer| peer["ID"].as_u64().unwrap())), [routers[router]]);
+        }
+    };
+    expect(&tailnet, [0; 4]);
+    let route_selection = RouteSelection::RegionalRoutingFailover;
+    tailnet.must(Command::ApplySettings {
+        settings: Settings { route_selection, ..(**tailnet.state.settings()).clone() },
+    });
+    expect(&tailnet, [0, 1, 3, 0]);
+    set_via(&mut tailnet, &["tag:b"]);
+    expect(&tailnet, [2, 2, 3, 2]);
+    tailnet.must(Command::RouterHealth {
+        node: NodeId(routers[3]),
+        session: Some(SessionId(routers[3])),
+        responds: false,
+    });
+    expect(&tailnet, [2; 4]);
 }

@@ -179,6 +179,7 @@ impl CompiledPolicy {
         Arc::ptr_eq(&old.table, &new.table)
             && Arc::ptr_eq(&old.services, &new.services)
             && old.tailnet.primaries.ptr_eq(&new.tailnet.primaries)
+            && old.tailnet.regional_routers == new.tailnet.regional_routers
             && old.classes.routers().eq(new.classes.routers())
             && old.classes.routers().all(|router| old.tailnet.nodes.get(&router) == new.tailnet.nodes.get(&router))
     }
@@ -381,11 +382,12 @@ impl CompiledPolicy {
         shown.filter_map(|posture| posture.failure(&inner.tailnet.nodes.get(&node)?.posture)).collect()
     }
 
-    /// The routes a class of viewers may use through a router, sorted.
-    pub fn routes_for_class(&self, viewer: u32, router: u64) -> Vec<IpNet> {
+    /// The routes a class of viewers in a region may use through a router, sorted.
+    pub fn routes_for_class(&self, viewer: u32, region: u32, router: u64) -> Vec<IpNet> {
         let inner = &*self.0;
         let router = inner.tailnet.nodes.get(&router);
-        let offered = |router| routes::offered(&inner.table, &inner.classes, &inner.tailnet, viewer as usize, router);
+        let offered =
+            |router| routes::offered(&inner.table, &inner.classes, &inner.tailnet, (viewer as usize, region), router);
         router.map_or_else(Vec::new, |router| offered(router))
     }
 
@@ -398,9 +400,9 @@ impl CompiledPolicy {
         })
     }
 
-    /// The routes a node may use through another, sorted.
+    /// The routes a node outside all regions may use through another, sorted.
     pub fn routes(&self, viewer: u64, router: u64) -> Vec<IpNet> {
-        self.class_of(viewer).map_or_else(Vec::new, |class| self.routes_for_class(class, router))
+        self.class_of(viewer).map_or_else(Vec::new, |class| self.routes_for_class(class, 0, router))
     }
 
     /// The rules whose text matches packets from one address to another, or which rules nearly do.

@@ -19,6 +19,8 @@ pub struct Tailnet {
     pub nodes: OrdMap<u64, Arc<PolicyNode>>,
     /// Route → its primary; exit routes have none.
     pub primaries: OrdMap<IpNet, u64>,
+    /// Region and route → the healthy routers there, of which its clients use the first. Empty without regional routing.
+    pub regional_routers: OrdMap<(u32, IpNet), Vec<u64>>,
     /// By name.
     pub services: OrdMap<String, Arc<PolicyService>>,
 }
@@ -131,6 +133,17 @@ impl Tailnet {
             taken_names.retain(|name| !seen.insert(name.clone()));
             self.users.insert(id, Arc::new(PolicyUser { taken_names, ..(*user).clone() }));
         }
+    }
+
+    /// The region that decides a client's routers: its own if that has any, otherwise 0. Most clients then share one.
+    pub fn routing_region(&self, region: u32) -> u32 {
+        let first = self.regional_routers.range((region, IpNet::default())..).next();
+        first.map(|((found, _), _)| *found).filter(|found| *found == region).unwrap_or(0)
+    }
+
+    /// The routers that clients of a region use for a route, the best first.
+    pub(crate) fn preferred_routers(&self, region: u32, route: &IpNet) -> impl Iterator<Item = u64> {
+        self.regional_routers.get(&(region, *route)).into_iter().flatten().chain(self.primaries.get(route)).copied()
     }
 
     /// The node with this address.

@@ -246,7 +246,7 @@ fn agree(seed: u64, compiled: &CompiledPolicy, text: Option<&Value>, tailnet: &T
             assert_eq!(compiled.sees(*id, *other), naive.sees(node, peer), "{id} sees {other}, {}", context());
             if id != other {
                 let routes = compiled.routes(*id, *other);
-                assert_eq!(routes, naive.routes(node, peer), "routes of {id} through {other}, {}", context());
+                assert_eq!(routes, naive.routes(node, 0, peer), "routes of {id} through {other}, {}", context());
             }
         }
     }

@@ -63,7 +63,9 @@ impl<'a> Connection<'a> {
             Some(address) if service_at(state, address).is_some() => (Path::Service, through().next()),
             Some(address) if policy.allowed => {
                 let routers = through().flat_map(|router| {
-                    network.compiled.routes(node.id.0, router.id.0).into_iter().map(move |route| (route, router))
+                    let (class, region) = (network.compiled.class_of(node.id.0), state.affinity(node.id).region);
+                    let routes = class.map(|class| network.compiled.routes_for_class(class, region, router.id.0));
+                    routes.into_iter().flatten().map(move |route| (route, router))
                 });
                 best_route(address, routers).unwrap_or((Path::ExitNode, None))
             }

@@ -48,7 +48,7 @@ pub(super) fn groups_by<K: Ord>(state: &State, networks: &[&Network], key: impl 
     let mut groups: BTreeMap<_, Vec<u64>> = BTreeMap::new();
     for (id, client) in networks.iter().take(1).flat_map(|network| &network.clients) {
         let versions = || networks.iter().map(|network| &network.clients[id]);
-        let classes: Vec<u32> = versions().map(|client| client.class).collect();
+        let classes: Vec<(u32, u32)> = versions().map(|client| (client.class, client.region)).collect();
         let router = versions().any(|client| client.router.is_some()).then_some(*id);
         groups
             .entry((classes, router, client.ipv4.map(position), client.ipv6.map(position), key(client)))

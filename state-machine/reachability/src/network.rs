@@ -36,6 +36,8 @@ pub(super) struct Network {
 pub(super) struct Client {
     pub id: u64,
     pub class: u32,
+    /// [`policy::Tailnet::routing_region`].
+    pub region: u32,
     pub ipv4: Option<IpAddr>,
     pub ipv6: Option<IpAddr>,
     pub hides_ipv4: bool,
@@ -92,6 +94,7 @@ impl Network {
             let client = Client {
                 id: node.id,
                 class,
+                region: compiled.tailnet().routing_region(state.affinity(NodeId(node.id)).region),
                 ipv4: node.ipv4.map(IpAddr::V4),
                 ipv6: node.ipv6.map(IpAddr::V6),
                 hides_ipv4: node.ipv6.is_some() && compiled.attributes_of_class(class).contains_key(DISABLE_IPV4),
@@ -111,7 +114,7 @@ impl Network {
     /// The routes in the map of `viewer` that lead to `router`.
     pub fn routes(&self, viewer: &Client, router: &Client) -> Vec<IpNet> {
         match router.router.is_some() && self.are_peers(viewer, router) {
-            true => self.compiled.routes_for_class(viewer.class, router.id),
+            true => self.compiled.routes_for_class(viewer.class, viewer.region, router.id),
             false => Vec::new(),
         }
     }
@@ -162,7 +165,7 @@ impl Network {
             addresses(route).without(&Ranges::of(&longer.copied().collect::<Vec<_>>()))
         };
         Routed {
-            now: union(self.compiled.routes_for_class(viewer.class, node.id).iter().map(unless_taken)),
+            now: union(self.compiled.routes_for_class(viewer.class, viewer.region, node.id).iter().map(unless_taken)),
             at_most: union(permitted.iter().map(addresses)),
         }
     }

@@ -44,7 +44,9 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         Command::PurgeNode { node } => {
             check.node_row(check.find_node(*node).or(check.deleted_node(*node)), Effect::Restricts)
         }
-        Command::SetNodeNote { node, .. } => check.node(*node, Effect::Restricts),
+        Command::SetNodeNote { node, .. } | Command::BeginClientUpdate { node, .. } => {
+            check.node(*node, Effect::Restricts)
+        }
         Command::DiagnoseConnection { source, receiver, .. } => {
             check.node(*source, Effect::Restricts).and_then(|()| match receiver {
                 Some(node) => check.node(*node, Effect::Restricts),
@@ -167,6 +169,7 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::DenyUser { .. }
         | Command::BeginUserCheck { .. }
         | Command::FinishUserCheck { .. }
+        | Command::FinishClientUpdate { .. }
         | Command::FinishSignIn { .. }
         | Command::BeginSshCheck { .. }
         | Command::SetTextRecord { .. }

@@ -45,6 +45,7 @@ impl State {
                 | Command::BeginLogin { .. }
                 | Command::BeginSshCheck { .. }
                 | Command::BeginUserCheck { .. }
+                | Command::BeginClientUpdate { is_automatic: true, .. }
                 | Command::BeginSignIn { .. }
                 | Command::ProveSignIn { .. }
                 | Command::TouchApiKey { .. }
@@ -93,6 +94,11 @@ impl State {
             let mut facts = vec![("destination", Json::Text(destination.clone()))];
             facts.extend(receiver.map(|node| ("receiver", Json::Text(name(node)))));
             push(&mut changes, "diagnosis", name(*source), None, Some(&facts));
+        }
+        if let Command::BeginClientUpdate { node, .. } = &entry.command {
+            let facts =
+                self.client_update(*node).map(|row| vec![("from_version", Json::Text(row.from_version.clone()))]);
+            push(&mut changes, "client update", node.to_string(), None, facts.as_ref());
         }
         if changes.is_empty() {
             return;
@@ -208,9 +214,9 @@ fn changes(earlier: &State, later: &State, learns_routes: &dyn Fn(&Node) -> bool
         lock_updates: _, disabled_locks: _,
         // They follow from the tables above, or their keys are secrets.
         primaries: _, placements: _, freed_addresses: _, retired_names: _, deleted_nodes: _, settings_history: _,
-        authorities: _, certificates: _,
+        authorities: _, certificates: _, regional_routers: _,
         // What nodes and members do by themselves.
-        finding_history: _, node_outages: _,
+        finding_history: _, node_outages: _, client_updates: _,
         presences: _, requests: _, sign_ins: _, audit: _, node_events: _, text_records: _, drill_writers: _,
         user_checks: _, terms: _,
     } = after;

@@ -28,6 +28,7 @@ impl State {
         if self.has(Feature::DeletedNodes) && !node.ephemeral {
             self.keep_deleted(node);
         }
+        self.bequeath_name(id);
         self.drop_node(id);
         Ok(Outcome::Done)
     }

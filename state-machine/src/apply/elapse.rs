@@ -34,6 +34,7 @@ impl State {
     fn go_offline(&mut self, node: NodeId) {
         if let Some(presence) = self.presence(node).cloned() {
             self.put_presence(node, Presence { online: false, offline_at: None, ..(*presence).clone() });
+            self.bequeath_name(node);
         }
     }
 }

@@ -191,6 +191,14 @@ pub enum Feature {
     HealthHistory,
     /// A policy is not refused for a test that the current policy fails too.
     WatchedPolicyTests,
+    /// Offboarding tells an aged token from a departure, and holds a user for whom alone the provider fails.
+    ComparedRefusals,
+    /// An ephemeral node that has gone leaves its name to its successor.
+    InheritedNames,
+    /// Clients are asked to update themselves.
+    ClientUpdates,
+    /// A subnet can have a router in each region.
+    RegionalRouting,
 }
 
 impl Feature {
@@ -277,6 +285,10 @@ impl Feature {
             | Feature::DeletedNodes
             | Feature::ExpiryCompletesLogin
             | Feature::HealthHistory
+            | Feature::ComparedRefusals
+            | Feature::InheritedNames
+            | Feature::ClientUpdates
+            | Feature::RegionalRouting
             | Feature::WatchedPolicyTests => 9,
         }
     }
@@ -294,6 +306,10 @@ impl Command {
             Command::UndeleteNode { .. } | Command::PurgeNode { .. } => Feature::DeletedNodes.level(),
             Command::LinkUser { .. } | Command::MergeUsers { .. } | Command::ChangeIssuer { .. } => {
                 Feature::IdentityLinks.level()
+            }
+            Command::BeginClientUpdate { .. } | Command::FinishClientUpdate { .. } => Feature::ClientUpdates.level(),
+            Command::FinishUserCheck { result, .. } if result.as_of_level_8() != *result => {
+                Feature::ComparedRefusals.level()
             }
             Command::BeginUserCheck { .. } | Command::FinishUserCheck { .. } | Command::OffboardUsers { .. } => {
                 Feature::Offboarding.level()

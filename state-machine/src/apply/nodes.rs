@@ -21,6 +21,7 @@ impl State {
         let node = self.node_with_keys(machine_key, node_key)?;
         let id = node.id;
         if node.ephemeral {
+            self.bequeath_name(id);
             self.drop_node(id);
             return Ok(Outcome::LoggedOut { node: id, deleted: true });
         }

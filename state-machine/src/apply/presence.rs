@@ -89,6 +89,12 @@ impl State {
         self.put_presence(node, Presence { session: None, online: true, offline_at, last_seen: Some(now), ..known });
     }
 
+    /// The log has only the start and the end of a stream. While it is open, the node is seen now.
+    pub fn last_seen(&self, node: NodeId, now: Timestamp) -> Option<Timestamp> {
+        let presence = self.presence(node)?;
+        presence.last_seen.max(presence.session.map(|_| now))
+    }
+
     pub(super) fn known_presence(&self, node: NodeId) -> Presence {
         self.presence(node).map(|presence| (**presence).clone()).unwrap_or_default()
     }

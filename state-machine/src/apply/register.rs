@@ -255,6 +255,7 @@ impl State {
             ..Node::default()
         };
         self.put_node(self.with_approvals(node));
+        self.inherit_name(id);
         Ok(id)
     }
 

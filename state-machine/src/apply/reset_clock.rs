@@ -152,7 +152,8 @@ impl State {
         update_rows(&mut tables.user_checks, |row| {
             row.checked_at = times.past(row.checked_at);
             row.loss.iter_mut().for_each(|loss| loss.since = times.past(loss.since));
-            for at in [&mut row.begun_at, &mut row.confirmed_at, &mut row.reduced_at].into_iter().flatten() {
+            let all = [&mut row.begun_at, &mut row.confirmed_at, &mut row.reduced_at, &mut row.signed_in_at];
+            for at in all.into_iter().flatten() {
                 *at = times.past(*at);
             }
         });
@@ -173,6 +174,7 @@ impl State {
         update_rows(&mut tables.services, |row| row.created_at = row.created_at.min(now));
         update_rows(&mut tables.webhooks, |row| row.created_at = row.created_at.min(now));
         update_rows(&mut tables.settings_history, |row| row.set_at = row.set_at.min(now));
+        update_rows(&mut tables.client_updates, |row| row.requested_at = row.requested_at.min(now));
         update_rows(&mut tables.policies, |row| row.set_at = row.set_at.min(now));
         update_rows(&mut tables.finding_history, |row| {
             row.incidents.iter_mut().for_each(|it| (it.began, it.ended) = (it.began.min(now), it.ended.min(Some(now))));

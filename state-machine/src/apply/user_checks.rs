@@ -4,10 +4,11 @@
 //! only recorded. Other users are then checked ahead of their time, and the answer counts if the provider repeats it and
 //! has answered differently for nearly all of them. Otherwise it is held for an administrator.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use super::{changed, check_text, invalid, people::check_groups_and_role, secrets::check_secret};
 use crate::{
+    Feature,
     access::Rights,
     model::*,
     offboarding::COMPARE_FOR,
@@ -22,6 +23,10 @@ const TOGETHER_PERCENT_MAX: usize = 10;
 /// The same within one interval, for a fault whose share is too small to show in a sample.
 const PER_INTERVAL_MAX: usize = 10;
 const PER_INTERVAL_PERCENT_MAX: usize = 2;
+/// So many failures in a row for one user, while others are confirmed, are held as a possible departure.
+const OWN_FAILURES_MIN: u32 = 3;
+/// Providers end no session sooner because of its age.
+const SESSION_LIFE_MIN: Duration = Duration::from_secs(3_600);
 
 impl State {
     pub(super) fn record_sign_in(&mut self, user: UserId, token: Option<&SealedSecret>) {
@@ -29,7 +34,8 @@ impl State {
         let row = match (token, self.user_check(user).filter(|row| row.token.is_some())) {
             _ if self.offboarding_interval().is_none() => return,
             (Some(token), _) => {
-                UserCheck { token: Some(token.clone()), version, checked_at: now, ..UserCheck::default() }
+                let signed_in_at = self.has(Feature::ComparedRefusals).then_some(now);
+                UserCheck { token: Some(token.clone()), version, checked_at: now, signed_in_at, ..UserCheck::default() }
             }
             // Some providers send a token only at the first consent. If it was refused, that was not for the account.
             (None, Some(row)) if row.loss.as_ref().is_none_or(|loss| !loss.answer.is_refusal()) => {
@@ -67,16 +73,28 @@ impl State {
             check_groups_and_role(groups, *role)?;
             row.confirmed_at = Some(now);
         }
+        let last_check = row.checked_at;
         (row.begun_at, row.checked_at, row.detail) = (None, now, result.detail);
         row.failures = if result.answer.is_none() { row.failures.saturating_add(1) } else { 0 };
         let mut to_apply = None;
         match (result.answer, row.loss.take()) {
-            (None, earlier) => row.loss = earlier.filter(|loss| loss.is_held),
+            (None, earlier) => {
+                let fails_alone = result.provider_failed
+                    && row.failures >= OWN_FAILURES_MIN
+                    && self.confirmed_since(last_check).next().is_some();
+                let held =
+                    fails_alone.then_some(PendingLoss { answer: ProviderAnswer::Rejected, since: now, is_held: true });
+                row.loss = earlier.filter(|loss| loss.is_held).or(held);
+            }
+            // The provider may forget the token later, and then reject it without a reason.
+            (Some(ProviderAnswer::TokenAged), earlier) => {
+                (row.is_lost, row.is_in_doubt, row.loss) = (true, true, earlier.filter(|loss| loss.is_held));
+            }
             (Some(answer), _) if !self.takes_access(&user, &answer) => to_apply = Some(answer),
             (Some(answer), Some(loss)) if loss.answer == answer => {
                 if loss.is_held || now.since(loss.since) < COMPARE_FOR || !self.has_sample_for(&loss) {
                     row.loss = Some(loss);
-                } else if self.looks_like_fault(id, &loss) {
+                } else if self.looks_like_fault(id, &loss) || self.may_be_session_limit(&row, &loss) {
                     row.loss = Some(PendingLoss { is_held: true, ..loss });
                 } else {
                     (row.reduced_at, to_apply) = (Some(now), Some(answer));
@@ -153,10 +171,23 @@ impl State {
         }
         let is_recent = |at| Some(self.now().since(at)) < self.offboarding_interval();
         let recent = rows.values().filter(|row| row.reduced_at.is_some_and(is_recent)).count();
-        let concerns_everybody = different == 0 && (alike > 1 || loss.answer == ProviderAnswer::Rejected);
+        let names_no_account = matches!(loss.answer, ProviderAnswer::Rejected | ProviderAnswer::ClaimsLost);
+        let concerns_everybody = different == 0 && (alike > 1 || names_no_account);
         concerns_everybody
             || alike > TOGETHER_MAX.max((alike + different) * TOGETHER_PERCENT_MAX / 100)
             || recent >= PER_INTERVAL_MAX.max(rows.len() * PER_INTERVAL_PERCENT_MAX / 100)
+    }
+
+    /// A limit on the life of sessions looks like one departure after the other, but it always hits the oldest.
+    fn may_be_session_limit(&self, row: &UserCheck, loss: &PendingLoss) -> bool {
+        self.has(Feature::ComparedRefusals)
+            && loss.answer == ProviderAnswer::Rejected
+            && row.signed_in_at.is_none_or(|at| self.now().since(at) >= SESSION_LIFE_MIN)
+            && self.confirmed_since(loss.since).all(|other| other.signed_in_at > row.signed_in_at)
+    }
+
+    fn confirmed_since(&self, since: Timestamp) -> impl Iterator<Item = &Arc<UserCheck>> {
+        self.tables.user_checks.values().filter(move |row| row.confirmed_at > Some(since))
     }
 
     fn apply_answer(&mut self, user: &User, answer: ProviderAnswer) {
@@ -169,7 +200,10 @@ impl State {
                 }
             }
             ProviderAnswer::Claims { groups, .. } => self.end_access(&User { groups, ..user.clone() }, true),
-            ProviderAnswer::Rejected | ProviderAnswer::Disabled => self.end_access(user, true),
+            ProviderAnswer::Rejected | ProviderAnswer::Disabled | ProviderAnswer::ClaimsLost => {
+                self.end_access(user, true);
+            }
+            ProviderAnswer::TokenAged => {}
         }
     }
 }

@@ -24,6 +24,17 @@ super::declare! {
              policy check -",
             "节点 {id}（{node}）{others?及另外 {others} 个节点}的规则超出了网络映射的上限^，{rule} 及其后的规则可能被略去，它们允许的访问会被阻止。\
              查看大小：hsraft policy get | hsraft policy check -";
+        Warning policy_names_unverified_user[user](id) =>
+            "the policy names {user}, but its rules do not apply to that user^, because the identity provider has not verified \
+             the name as the user's email address; have it send email_verified (Entra ID: the optional claims email and \
+             xms_edov), or run hsraft users rename --identifier {id} --new-name NAME and use NAME@ in the policy",
+            "策略中写了 {user}，但这些规则对该用户不起作用^，因为身份提供方没有将这个名字验证为该用户的邮箱。请让它发送 email_verified\
+             （Entra ID：可选声明 email 和 xms_edov），或运行 hsraft users rename --identifier {id} --new-name NAME，并在策略中使用 NAME@";
+        Warning app_covers_server[app](domain, host) =>
+            "the domain {domain} of the app {app} includes the server's name {host}^, so its clients cannot resolve that name \
+             while the connectors are down; set dns.nameservers.global or cluster.dial_plan, or list narrower domains",
+            "应用 {app} 的域名 {domain} 包含服务器的域名 {host}^，连接器停机期间，其客户端将无法解析该域名。\
+             请设置 dns.nameservers.global 或 cluster.dial_plan，或改用范围更小的域名";
         Warning upgrade_removes_access(losses) =>
             "until you run hsraft upgrade finalize, the policy grants more access than it specifies^. After that, {losses}; \
              see: hsraft upgrade status",
@@ -50,10 +61,10 @@ super::declare! {
             "strangers can use the federated identity {id}^: {advice}; see: hsraft federated-identities update --help",
             "外人也能使用联合身份 {id}^，因为其模式也匹配其他所有者的令牌（{advice}）。请查看：hsraft federated-identities update --help";
         Warning offboarding_held(users, names, detail) =>
-            "automatic offboarding: {users#user} ({names}) would lose access^, which is held because it looks like a fault of \
-             the identity provider{detail?: {detail}}; repair the provider, or run: hsraft users offboard --held",
-            "离职回收：{users} 个用户（{names}）将失去访问权限^。这看起来像身份提供方的故障，因此已暂缓{detail?：{detail}}。\
-             请修复身份提供方，或运行：hsraft users offboard --held";
+            "automatic offboarding: {users#user} ({names}) would lose access^, which is held because the cause may be \
+             the identity provider itself{detail?: {detail}}; repair it or ask them to sign in, or if they have left, run: hsraft users offboard --held",
+            "离职回收：{users} 个用户（{names}）将失去访问权限^。原因可能在身份提供方自身，因此已暂缓{detail?：{detail}}。\
+             请修复身份提供方或让他们重新登录；如果确已离职，请运行：hsraft users offboard --held";
         Warning offboarding_failing(users, names, detail) after 300 s =>
             "automatic offboarding: {users#user} ({names}) cannot be checked with the identity provider^{detail?: {detail}}; \
              they keep their access meanwhile",
@@ -63,15 +74,21 @@ super::declare! {
              needs the oidc section in its configuration",
             "离职回收：{users} 个用户（{names}）已到期但尚未核实^{detail?：{detail}}。Leader 的配置中需要有 oidc 部分";
         Warning offboarding_token_lost(users, names, detail) =>
-            "automatic offboarding: {users#user} ({names}) cannot be checked^, because a failure or a restore has lost the \
-             refresh token{detail?: {detail}}; ask them to sign in, or force it: hsraft users offboard --unchecked",
-            "离职回收：无法核实 {users} 个用户（{names}）^，其刷新令牌因故障或恢复而丢失{detail?：{detail}}。\
+            "automatic offboarding: {users#user} ({names}) cannot be checked^, because the refresh token has expired, or \
+             was lost in a failure or a restore{detail?: {detail}}; ask them to sign in, or force it: hsraft users offboard --unchecked",
+            "离职回收：无法核实 {users} 个用户（{names}）^，其刷新令牌已过期，或因故障、恢复而丢失{detail?：{detail}}。\
              请让他们重新登录，或强制执行：hsraft users offboard --unchecked";
         Warning offboarding_no_token(users, names, detail) =>
             "automatic offboarding: {users#user} ({names}) cannot be checked^ until a sign-in yields a refresh \
-             token{detail?: {detail}}; ask them to sign in, or force it: hsraft users offboard --unchecked",
+             token{detail?: {detail}}; check that the provider allows the scope offline_access, and ask them to sign in, or \
+             force it: hsraft users offboard --unchecked",
             "离职回收：无法核实 {users} 个用户（{names}）^，需要先通过登录取得刷新令牌{detail?：{detail}}。\
-             请让他们登录，或强制执行：hsraft users offboard --unchecked";
+             请确认身份提供方允许 offline_access 权限范围，再让他们登录，或强制执行：hsraft users offboard --unchecked";
+        Warning offline_access_refused() after 0 s =>
+            "the identity provider refuses the scope offline_access on {members}^, so sign-ins go on without it and automatic \
+             offboarding cannot check these users; allow that scope and the grant refresh_token for the client at the provider",
+            "身份提供方在 {members} 上拒绝了 offline_access 权限范围^，登录已改为不请求它，离职回收因此无法核实这些用户。\
+             请在身份提供方为该客户端允许此权限范围和 refresh_token 授权类型";
         Warning duplicate_user[user](id, original, original_id) =>
             "the user {user} looks like a duplicate of {original}^; if you have verified that it is the same person, run: \
              hsraft users merge {id} --into {original_id}",

@@ -49,6 +49,14 @@ pub struct Member {
     pub file_hashes: BTreeMap<String, u64>,
 }
 
+impl Member {
+    /// Whether clients are given its addresses.
+    pub fn is_in_dial_plan(&self, settings: &super::Settings) -> bool {
+        let serves = self.state == MemberState::Active && !self.silent && !self.draining;
+        settings.dial_plan && serves && !self.addresses.is_empty()
+    }
+}
+
 /// A default is not written, so that older rows keep their bytes.
 fn is_false(value: &bool) -> bool {
     !*value

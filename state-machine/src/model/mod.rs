@@ -4,6 +4,7 @@ mod api_key;
 mod attribute;
 mod audit;
 mod certificate;
+mod client_update;
 mod deleted_node;
 mod derp;
 mod federation;
@@ -35,6 +36,7 @@ pub use certificate::{
     AcmeChallenge, AcmeChallengeKind, AcmeOrder, CertificateAuthority, CertificateRequest, DerBytes,
     ManagedCertificate, RecoveryKeyConfirmation,
 };
+pub use client_update::{ClientUpdate, ClientVersion, UpdateAnswer};
 pub use deleted_node::DeletedNode;
 pub use derp::{DerpNode, DerpRegion};
 pub use federation::Federation;
@@ -55,7 +57,7 @@ pub use service::{
     AddressOwner, HostApproval, HostStatus, OfferedService, OfferedServices, Service, ServiceHost, ServiceSpec,
 };
 pub(crate) use settings::is_default_audit_retention;
-pub use settings::{AUDIT_ROWS_DEFAULT, AddressAllocation, DnsRecord, NodeCertificateMode, Settings};
+pub use settings::{AUDIT_ROWS_DEFAULT, AddressAllocation, DnsRecord, NodeCertificateMode, RouteSelection, Settings};
 pub use sign_in::{OidcIdentity, SignIn, SignInProgress, SignInRules, SignInSubject, provider_id};
 pub use ssh_check::{SshCheck, SshCheckResult};
 pub use text_record::TextRecord;

@@ -228,6 +228,11 @@ impl Hostinfo {
         tailcfg::is_app_connector(&self.raw)
     }
 
+    /// Whether the client runs with `--auto-update`.
+    pub fn allows_update(&self) -> bool {
+        tailcfg::allows_update(&self.raw)
+    }
+
     /// The port of the peer API, at which an app connector answers DNS queries.
     pub fn peer_api_port(&self) -> Option<u16> {
         tailcfg::peer_api_port(&self.raw)

@@ -67,6 +67,9 @@ pub struct Settings {
     /// `node.approval`: nodes that join by a login provider need the approval of an administrator.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub node_approval: bool,
+    /// `node.routes.selection`.
+    #[serde(skip_serializing_if = "RouteSelection::is_default")]
+    pub route_selection: RouteSelection,
     /// `cluster.cert_dns.mode`: whether nodes can get certificates for their names, and which DNS server has the
     /// records for ACME.
     #[serde(skip_serializing_if = "NodeCertificateMode::is_off")]
@@ -118,8 +121,16 @@ impl Settings {
         if let Some(rules) = settings.oidc.as_mut().filter(|_| level < crate::Feature::Offboarding.level()) {
             (rules.offboarding, rules.offboarding_interval) = Default::default();
         }
+        if level < crate::Feature::RegionalRouting.level() {
+            settings.route_selection = RouteSelection::default();
+        }
         settings.derp_last_resort &= level >= crate::Feature::RelayHosts.level();
         settings
+    }
+
+    /// Clients older than this are told that an update is available.
+    pub fn announced_client(&self) -> Option<super::ClientVersion> {
+        super::ClientVersion::parse(&self.latest_client).max(super::ClientVersion::parse(&self.secure_client))
     }
 
     /// Whether a name server is also used while a node has an exit node. `suffix` is empty for the global ones.
@@ -170,6 +181,7 @@ impl Default for Settings {
             audit_rows: AUDIT_ROWS_DEFAULT,
             audit_retention_secs: AUDIT_RETENTION_DEFAULT_SECS,
             node_approval: false,
+            route_selection: RouteSelection::default(),
             node_certificates: NodeCertificateMode::Off,
             auto_update: None,
             latest_client: String::new(),
@@ -178,6 +190,24 @@ impl Default for Settings {
             oidc: None,
             derp_overrides: None,
         }
+    }
+}
+
+/// Which of the routers of a subnet a client uses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+pub enum RouteSelection {
+    /// All clients use the same router.
+    #[default]
+    ActivePassiveFailover,
+    /// A client uses a router in its home region, if one is healthy.
+    RegionalRoutingFailover,
+}
+
+impl RouteSelection {
+    pub fn is_default(&self) -> bool {
+        *self == RouteSelection::default()
     }
 }
 

@@ -23,13 +23,16 @@ pub struct UserCheck {
     pub confirmed_at: Option<Timestamp>,
     /// Consecutive checks without a usable answer.
     pub failures: u32,
-    /// The provider has rejected a token that was in doubt.
+    /// The provider has rejected a token that was in doubt, or too old.
     pub is_lost: bool,
     /// Why the last check did not confirm the user.
     pub detail: String,
     pub loss: Option<PendingLoss>,
     /// When a check last took access away.
     pub reduced_at: Option<Timestamp>,
+    /// When the first token of this series was issued; absent if that was below feature level 9.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signed_in_at: Option<Timestamp>,
 }
 
 /// An answer that would take access away, and has not been applied.
@@ -55,6 +58,10 @@ pub enum ProviderAnswer {
     Rejected,
     /// The same, with the account as the stated reason.
     Disabled,
+    /// The same, with the age of the token or of the sign-in as the stated reason.
+    TokenAged,
+    /// The token is valid, but the claims that described the user are gone.
+    ClaimsLost,
 }
 
 /// The result of one check.
@@ -65,6 +72,21 @@ pub struct CheckResult {
     pub answer: Option<ProviderAnswer>,
     pub detail: String,
     pub token: TokenUse,
+    /// The check failed at the provider, and not in the cluster.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub provider_failed: bool,
+}
+
+impl CheckResult {
+    /// The nearest result that a cluster below [`Feature::ComparedRefusals`](crate::Feature::ComparedRefusals) knows.
+    pub fn as_of_level_8(&self) -> CheckResult {
+        let (answer, token) = match self.answer.clone() {
+            Some(ProviderAnswer::TokenAged) => (None, TokenUse::Unknown),
+            Some(ProviderAnswer::ClaimsLost) => (Some(ProviderAnswer::Rejected), self.token.clone()),
+            answer => (answer, self.token.clone()),
+        };
+        CheckResult { answer, token, detail: self.detail.clone(), provider_failed: false }
+    }
 }
 
 /// What a check did to the refresh token.

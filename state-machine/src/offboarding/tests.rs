@@ -69,13 +69,13 @@ impl Tailnet {
             let (version, answer) = (self.begin(user), provider(user.0));
             let token = match &answer {
                 None => TokenUse::Unknown,
-                Some(answer) if answer.is_refusal() => TokenUse::NotRedeemed,
+                Some(answer) if answer.is_refusal() && *answer != ProviderAnswer::ClaimsLost => TokenUse::NotRedeemed,
                 Some(_) => TokenUse::Redeemed { next: token(), is_same: false },
             };
             self.apply(Command::FinishUserCheck {
                 user,
                 version,
-                result: CheckResult { answer, token, detail: "".into() },
+                result: CheckResult { provider_failed: answer.is_none(), answer, token, detail: "".into() },
             });
         }
     }
@@ -109,7 +109,8 @@ fn single_departures_take_effect_soon_after_the_interval() {
 
 #[test]
 fn a_fault_of_the_provider_takes_nothing_away_whenever_it_ends() {
-    let faults = [None, Some(ProviderAnswer::Rejected), Some(ProviderAnswer::Disabled), in_groups(&[])];
+    let refusals = [ProviderAnswer::Rejected, ProviderAnswer::Disabled, ProviderAnswer::ClaimsLost].map(Some);
+    let faults = [&refusals[..], &[None, in_groups(&[])]].concat();
     for (size, secs) in [2, 3, 5, 40].into_iter().flat_map(|size| (1..30).chain([3_600]).map(move |secs| (size, secs)))
     {
         for fault in &faults {
@@ -191,4 +192,48 @@ fn five_thousand_users_are_checked_once_an_hour_without_audit_entries() {
     tailnet.run(3_600, |_| unchanged());
     assert_eq!((tailnet.checks, tailnet.users_in(Confirmed).len()), (5_000, 5_000));
     assert!(tailnet.state.audit_log() == before.audit_log() && tailnet.state.users().ptr_eq(before.users()));
+}
+
+#[test]
+fn a_user_whose_claims_are_gone_is_offboarded_unless_nobody_else_is_confirmed() {
+    for (size, offboarded, held) in [(3, vec![1], vec![]), (1, vec![], vec![1])] {
+        let mut tailnet = Tailnet::new(size, MINUTE);
+        tailnet.run(90, |user| if user == 1 { Some(ProviderAnswer::ClaimsLost) } else { unchanged() });
+        assert_eq!((tailnet.without_access(), tailnet.users_in(Held)), (offboarded, held));
+    }
+}
+
+#[test]
+fn a_user_for_whom_alone_the_provider_fails_is_held_until_confirmed() {
+    let mut tailnet = Tailnet::new(3, MINUTE);
+    tailnet.run(240, |user| if user == 2 { None } else { unchanged() });
+    assert_eq!((tailnet.without_access(), tailnet.users_in(Held)), (vec![], vec![2]));
+    let mut decided = Tailnet { state: tailnet.state.clone(), ..tailnet };
+    decided.apply(Command::OffboardUsers { users: [UserId(2)].into(), held_answers: true });
+    assert_eq!(decided.without_access(), [2]);
+    tailnet.run(75, |_| unchanged());
+    assert_eq!(tailnet.users_in(Confirmed), [1, 2, 3]);
+}
+
+#[test]
+fn an_aged_token_takes_nothing_away_also_after_the_provider_has_forgotten_it() {
+    let mut tailnet = Tailnet::new(3, MINUTE);
+    for answer in [ProviderAnswer::TokenAged, ProviderAnswer::Rejected] {
+        tailnet.run(300, |user| if user == 2 { Some(answer.clone()) } else { unchanged() });
+        assert_eq!((tailnet.without_access(), tailnet.users_in(TokenLost)), (vec![], vec![2]));
+    }
+    tailnet.run(90, |user| if user == 2 { Some(ProviderAnswer::Disabled) } else { unchanged() });
+    assert_eq!(tailnet.without_access(), [2]);
+}
+
+#[test]
+fn a_refusal_without_a_reason_counts_only_if_an_older_session_is_still_valid() {
+    let mut tailnet = Tailnet::new(4, CheckInterval::default());
+    tailnet.run(3_600, |_| unchanged());
+    for (refused, offboarded, held) in
+        [(&[1][..], vec![], vec![1]), (&[1, 2], vec![], vec![1, 2]), (&[1, 2, 4], vec![4], vec![1, 2])]
+    {
+        tailnet.run(3_700, |user| if refused.contains(&user) { Some(ProviderAnswer::Rejected) } else { unchanged() });
+        assert_eq!((tailnet.without_access(), tailnet.users_in(Held)), (offboarded, held));
+    }
 }

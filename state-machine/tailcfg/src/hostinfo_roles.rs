@@ -1,6 +1,6 @@
-//! What a stored Hostinfo says about a node's work as a service host or an app connector.
+//! What a stored Hostinfo says about a node's work as a service host or an app connector, and about its updates.
 //!
-//! Most nodes are neither, so each function looks for the name of its field before it parses the text.
+//! Most nodes set none of these, so each function looks for the name of its field before it parses the text.
 
 use serde::Deserialize;
 
@@ -9,6 +9,7 @@ use serde::Deserialize;
 struct RoleFields {
     services_hash: String,
     app_connector: bool,
+    allows_update: bool,
     services: Vec<ListeningPort>,
 }
 
@@ -27,6 +28,11 @@ fn read_if(is_mentioned: bool, raw: &str) -> RoleFields {
 /// `ServicesHash`; empty if the node offers no service.
 pub fn services_hash(raw: &str) -> String {
     read_if(raw.contains("\"ServicesHash\""), raw).services_hash
+}
+
+/// `AllowsUpdate`.
+pub fn allows_update(raw: &str) -> bool {
+    read_if(raw.contains("\"AllowsUpdate\""), raw).allows_update
 }
 
 /// `AppConnector`.

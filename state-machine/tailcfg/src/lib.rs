@@ -45,7 +45,7 @@ pub use hostinfo::{Hostinfo, device_model};
 pub use hostinfo_limits::{
     HOSTINFO_BYTES_MAX, Omission, ROUTES_MAX, TAGS_MAX, TEXT_BYTES_MAX, only_omits_slightly_more,
 };
-pub use hostinfo_roles::{is_app_connector, peer_api_port, peer_api_ports, services_hash};
+pub use hostinfo_roles::{allows_update, is_app_connector, peer_api_port, peer_api_ports, services_hash};
 pub use keys::{ChallengeKey, DiscoKey, KeyError, MachineKey, NlKey, NodeKey};
 pub use lenient::{ClientMessage, DecodeError, FieldKind, MESSAGE_BYTES_MAX, MessageFields, from_client_json};
 pub use lock::LockRequest;

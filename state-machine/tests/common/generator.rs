@@ -113,6 +113,15 @@ impl Generator {
                 }
                 5 => Command::RollBackPolicy { to: self.rng.below(3), over: None, author: "law".into() },
                 6 => Command::PruneSpentKeys,
+                7 | 8 => {
+                    let node = self.node(state);
+                    match state.client_update(node).filter(|row| row.answer.is_none()).map(|row| row.requested_at) {
+                        Some(requested_at) => {
+                            Command::FinishClientUpdate { node, requested_at, answer: UpdateAnswer::Started }
+                        }
+                        None => Command::BeginClientUpdate { node, is_automatic: self.rng.often(50) },
+                    }
+                }
                 _ => self.command(state),
             };
             let request = self.rng.often(60).then(|| RequestId(u128::from(self.revision) << 71 | 7));
@@ -409,6 +418,7 @@ impl Generator {
             ephemeral_inactivity_secs: 120,
             node_certificates: self.rng.pick(&[NodeCertificateMode::Answered, NodeCertificateMode::Updated]),
             base_domain: "law.example".into(),
+            route_selection: RouteSelection::RegionalRoutingFailover,
             oidc: Some(SignInRules { offboarding: true, ..SignInRules::default() }),
             ..Settings::default()
         };
@@ -430,6 +440,8 @@ impl Generator {
                 ephemeral_inactivity_secs: rng.pick(&[30, 120, 600]),
                 presence_grace_secs: rng.pick(&[0, 10]),
                 node_approval: rng.often(30),
+                route_selection: rng
+                    .pick(&[RouteSelection::ActivePassiveFailover, RouteSelection::RegionalRoutingFailover]),
                 base_domain: "law.example".into(),
                 node_certificates: rng.pick(&[
                     NodeCertificateMode::Off,

@@ -69,8 +69,9 @@ impl Generator {
                 Command::BeginUserCheck { user, version: row.version }
             }
             (5.., Some((user, row))) => {
+                let answers = [ProviderAnswer::Disabled, ProviderAnswer::TokenAged, ProviderAnswer::ClaimsLost];
                 let result = CheckResult {
-                    answer: self.rng.often(80).then_some(ProviderAnswer::Disabled),
+                    answer: self.rng.often(80).then_some(answers[row.version as usize % answers.len()].clone()),
                     ..CheckResult::default()
                 };
                 Command::FinishUserCheck { user, version: row.version, result }

@@ -330,7 +330,9 @@ impl Tailnet {
             26 => _ = self.apply(Command::MoveNode { node, user }),
             27 => {
                 let mut settings = (**self.state.settings()).clone();
-                match self.roll(9) {
+                match self.roll(12) {
+                    9 | 10 => settings.route_selection = RouteSelection::RegionalRoutingFailover,
+                    11 => settings.route_selection = RouteSelection::ActivePassiveFailover,
                     0 => settings.base_domain = ["tail.example.net", "other.example"][self.roll(2) as usize].into(),
                     1 => settings.taildrop = !settings.taildrop,
                     2 => settings.nameservers = vec!["1.1.1.1".into(), "https://dns.example.com/q".into()],

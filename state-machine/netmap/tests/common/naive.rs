@@ -102,7 +102,7 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
     let others = state.nodes().values().filter(sees);
     let mut peers = Map::new();
     for peer in others {
-        let mut routes = naive.routes(eye.unwrap(), &tailnet.nodes[&peer.id.0]);
+        let mut routes = naive.routes(eye.unwrap(), state.affinity(viewer).region, &tailnet.nodes[&peer.id.0]);
         let only_ipv6 = only_ipv6 || hides_ipv4(&tailnet.nodes[&peer.id.0]);
         let served = accessible.iter().filter(|service| state.host_for(&service.name, viewer) == Some(peer.id));
         routes.extend(served.flat_map(|service| addresses(service, only_ipv6)).map(IpNet::from));
@@ -321,11 +321,15 @@ fn tailnet(state: &State) -> policy::Tailnet {
         tailnet.services.insert(name.clone(), policy::PolicyService { name, tags, ipv4, ipv6 }.into());
     }
     tailnet.primaries = state.primaries().iter().map(|(route, node)| (*route, node.0)).collect();
+    tailnet.regional_routers = state.inventory_regional_routers();
     tailnet
 }
 
 fn primaries(state: &State, node: NodeId) -> Vec<IpNet> {
-    state.primaries().iter().filter(|(_, primary)| **primary == node).map(|(route, _)| *route).collect()
+    let regional = state.inventory_regional_routers();
+    let is_first_in_region = |route: &IpNet| regional.iter().any(|(key, all)| key.1 == *route && all[0] == node.0);
+    let served = state.primaries().iter().filter(|(route, primary)| **primary == node || is_first_in_region(route));
+    served.map(|(route, _)| *route).collect()
 }
 
 fn node(state: &State, row: &Node, only_ipv6: bool, routes: &[IpNet], primary: &[IpNet]) -> Value {
@@ -484,11 +488,24 @@ fn resolver(address: &str, row: &Node, attributes: &[&String]) -> String {
     format!("https://dns.nextdns.io/{profile}?device_ip={}&device_model=linux&device_name={name}", row.ipv4.unwrap())
 }
 
+fn with_routes_of_records(mut dns: Value) -> Value {
+    let routed: Vec<String> =
+        dns["Routes"].as_object().into_iter().flat_map(Map::keys).map(|it| format!(".{it}")).collect();
+    let records = dns["ExtraRecords"].as_array().cloned().unwrap_or_default();
+    for name in records.iter().map(|record| record["Name"].as_str().unwrap()).filter(|name| name.contains('.')) {
+        if !routed.iter().any(|suffix| format!(".{name}").ends_with(suffix)) {
+            dns["Routes"][name] = json!([]);
+        }
+    }
+    dns
+}
+
 fn pages(state: &State, viewer: NodeId, dns: Value, ssh_policy: Vec<Value>) -> Value {
     let settings = state.settings();
     let regions = naive_cluster::derp_regions(state);
     let url = &settings.server_url;
     let domain = if url.contains("[fd7a::1]") { "fd7a::1" } else { "hs.example.com" };
+    let dns = with_routes_of_records(dns);
     let mut pages = json!({
         "CollectServices": false, "Domain": domain, "DNSConfig": dns,
         "DERPMap": {"HomeParams": {"RegionScore": {}}, "Regions": regions, "omitDefaultRegions": true}, "SSHPolicy": ssh_policy,

@@ -9,18 +9,18 @@ use crate::{
     tailnet::{PolicyNode, Tailnet, is_exit_route},
 };
 
-/// The routes of `router` that nodes of class `viewer` may use through it, sorted.
+/// The routes of `router` that nodes of class `viewer` in `region` may use through it, sorted.
 pub(crate) fn offered(
     table: &ClassRelations,
     classes: &NodeClasses,
     tailnet: &Tailnet,
-    viewer: usize,
+    (viewer, region): (usize, u32),
     router: &PolicyNode,
 ) -> Vec<IpNet> {
     permitted_where(table, classes, tailnet, viewer, router, |route, steered| match steered {
         _ if is_exit_route(route) => true,
-        None => tailnet.primaries.get(route) == Some(&router.id),
-        Some(steered) => steered_primary(classes, tailnet, steered, route) == Some(router.id),
+        None => tailnet.preferred_routers(region, route).next() == Some(router.id),
+        Some(steered) => steered_primary(classes, tailnet, steered, region, route) == Some(router.id),
     })
 }
 
@@ -70,13 +70,19 @@ fn permitted_where(
     router.routes.iter().filter(is_kept).copied().collect()
 }
 
-/// The router for nodes that must use certain routers: the primary if it is one of them, otherwise the lowest online
-/// id, otherwise the lowest id.
-fn steered_primary(classes: &NodeClasses, tailnet: &Tailnet, steered: Steered, route: &IpNet) -> Option<u64> {
-    let primary = tailnet.primaries.get(route).copied();
+/// The router for nodes that must use certain routers: the best of them in the region, or the primary if it is one of
+/// them, otherwise the lowest online id, otherwise the lowest id.
+fn steered_primary(
+    classes: &NodeClasses,
+    tailnet: &Tailnet,
+    steered: Steered,
+    region: u32,
+    route: &IpNet,
+) -> Option<u64> {
+    let rank = |id: u64| tailnet.preferred_routers(region, route).position(|it| it == id).unwrap_or(usize::MAX);
     let through = steered.classes.iter().map(|class| &classes.list[class]);
     let through = through.filter(|class| steered.is_app_route || class.role.routes.contains(route));
     let nodes = through.flat_map(|class| class.members.iter()).filter_map(|id| tailnet.nodes.get(id));
     let serving = nodes.filter(|node| !steered.is_app_route || node.routes.binary_search(route).is_ok());
-    serving.min_by_key(|node| (Some(node.id) != primary, !node.online, node.id)).map(|node| node.id)
+    serving.min_by_key(|node| (rank(node.id), !node.online, node.id)).map(|node| node.id)
 }

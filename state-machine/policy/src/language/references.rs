@@ -46,6 +46,8 @@ pub enum UnmatchedKind {
     Role,
     /// A name that several users have. It matches only the oldest.
     SharedName,
+    /// A user name from the identity provider that looks like an email address, but is no verified one.
+    UnverifiedAddress,
 }
 
 impl Reference {
@@ -111,6 +113,7 @@ struct KnownNames<'a> {
     /// In lower case, as users are compared.
     users: BTreeSet<String>,
     shared: BTreeSet<&'a String>,
+    unverified: BTreeSet<String>,
     roles: BTreeSet<UserRole>,
     domains: BTreeSet<String>,
     directories: BTreeSet<&'a str>,
@@ -128,6 +131,7 @@ impl KnownNames<'_> {
         KnownNames {
             users: users().flat_map(|user| user.called()).collect(),
             shared: users().flat_map(|user| &user.taken_names).collect(),
+            unverified: users().filter(|user| user.name.contains('@')).map(|user| name_key(&user.name)).collect(),
             roles: users().map(|user| user.role).collect(),
             domains: users().filter_map(|user| user.domain()).map(str::to_lowercase).collect(),
             directories: users().flat_map(|user| &user.groups).map(String::as_str).collect(),
@@ -140,7 +144,9 @@ impl KnownNames<'_> {
     fn unmatched_kind(&self, alias: &Alias) -> Option<UnmatchedKind> {
         let (kind, is_known) = match alias {
             Alias::User(name) if self.shared.contains(&name_key(name)) => (UnmatchedKind::SharedName, false),
-            Alias::User(name) => (UnmatchedKind::User, self.users.contains(&name_key(name))),
+            Alias::User(name) if self.users.contains(&name_key(name)) => return None,
+            Alias::User(name) if self.unverified.contains(&name_key(name)) => (UnmatchedKind::UnverifiedAddress, false),
+            Alias::User(_) => (UnmatchedKind::User, false),
             Alias::Role(role) => (UnmatchedKind::Role, self.roles.iter().any(|held| held.is_in(*role))),
             Alias::Domain(domain) => (UnmatchedKind::Domain, self.domains.contains(&domain.to_lowercase())),
             Alias::OidcGroup(group) => (UnmatchedKind::Directory, self.directories.contains(group.as_str())),
@@ -173,6 +179,11 @@ impl fmt::Display for UnmatchedName {
             }
             UnmatchedKind::Role => "no user has this role (hsraft users set-role)",
             UnmatchedKind::User => "no user has this name or email address",
+            UnmatchedKind::UnverifiedAddress => {
+                "a user has this name, but the identity provider has not verified it as that user's email address; have \
+                 it send email_verified (Entra ID: the optional claims email and xms_edov), or give the user a name \
+                 without @ and use that: hsraft users rename"
+            }
             UnmatchedKind::Domain => "no user has an email address in this domain",
             UnmatchedKind::Directory => "no user who has signed in is in this group",
             UnmatchedKind::Tag => "no node has this tag",

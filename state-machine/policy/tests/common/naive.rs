@@ -226,7 +226,7 @@ impl<'a> Naive<'a> {
         viewer.id != peer.id && (reaches(viewer, peer) || reaches(peer, viewer))
     }
 
-    pub fn routes(&self, viewer: &PolicyNode, router: &PolicyNode) -> Vec<IpNet> {
+    pub fn routes(&self, viewer: &PolicyNode, region: u32, router: &PolicyNode) -> Vec<IpNet> {
         let rules = self.rules();
         let offered = router.routes.iter().filter(|route| {
             let is_app_route = self.is_app_route(router, route);
@@ -248,14 +248,16 @@ impl<'a> Naive<'a> {
                 return plain || steered(router);
             }
             let primary = self.tailnet.primaries.get(*route).copied();
+            let near = self.tailnet.regional_routers.get(&(region, **route)).cloned().unwrap_or_default();
             if plain {
-                return primary == Some(router.id);
+                return near.first().copied().or(primary) == Some(router.id);
             }
             let candidates: Vec<&PolicyNode> =
                 self.tailnet.nodes.values().map(|node| &**node).filter(|node| steered(node)).collect();
             let lasting = candidates.iter().find(|node| Some(node.id) == primary);
             let online = candidates.iter().find(|node| node.online);
-            lasting.or(online).or(candidates.first()).is_some_and(|node| node.id == router.id)
+            let near = near.iter().find_map(|id| candidates.iter().find(|node| node.id == *id));
+            near.or(lasting).or(online).or(candidates.first()).is_some_and(|node| node.id == router.id)
         });
         offered.filter(|route| !self.takes_an_address(router, route)).copied().collect()
     }

@@ -344,6 +344,7 @@ impl AuditFields for Settings {
                 shown(Some(self.audit_retention_secs).filter(|secs| !is_default_audit_retention(secs))),
             ),
             ("node_approval", flag(self.node_approval)),
+            ("route_selection", shown((!self.route_selection.is_default()).then_some("regional-routing-failover"))),
             ("node_certificates", text(certificates)),
             ("auto_update", shown(self.auto_update)),
             ("latest_client", text(&self.latest_client)),

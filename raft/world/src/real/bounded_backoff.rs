@@ -1,0 +1,193 @@
+//! A TCP stream that retransmits every few seconds, so that a client gets its data soon after a gap in its signal.
+//!
+//! The kernel doubles the pause after each attempt: after a gap of 40 s, the next one comes at about 70 s. Only Linux
+//! 6.15 has an option that limits the pause. But since 4.19, no pause reaches beyond `TCP_USER_TIMEOUT`. So while data is
+//! unacknowledged, that timeout is kept a few seconds ahead, until it has reached the real limit.
+
+use std::{
+    io::{self, IoSlice},
+    os::fd::AsRawFd,
+    pin::Pin,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use nix::libc;
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+    time::{Instant, Sleep, sleep},
+};
+
+/// Until then, the kernel's own pauses are short enough.
+const FIRST_CHECK: Duration = Duration::from_secs(4);
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The longest pause. If no check runs for this long while the client is silent, the kernel ends the connection.
+const AHEAD: Duration = Duration::from_secs(5);
+
+pub(super) struct BoundedBackoff {
+    stream: TcpStream,
+    limit: Duration,
+    /// Absent while all is acknowledged, so that an idle connection has no timer.
+    unacknowledged: Option<Unacknowledged>,
+}
+
+struct Unacknowledged {
+    /// No unacknowledged data is older. The kernel counts from its first retransmission, which is later.
+    since: Instant,
+    /// What is queued if nothing was acknowledged since the last check.
+    written: usize,
+    /// When that check was, and how much of `written` came after it.
+    last_check: (Instant, usize),
+    is_shortened: bool,
+    check: Pin<Box<Sleep>>,
+}
+
+impl BoundedBackoff {
+    /// `limit` is the timeout that the socket has.
+    pub(super) fn new(stream: TcpStream, limit: Duration) -> BoundedBackoff {
+        BoundedBackoff { stream, limit, unacknowledged: None }
+    }
+
+    fn note_write(&mut self, result: &Poll<io::Result<usize>>, context: &mut Context<'_>) {
+        if let Poll::Ready(Ok(bytes @ 1..)) = result {
+            let begin = || Unacknowledged {
+                since: Instant::now(),
+                written: 0,
+                last_check: (Instant::now(), 0),
+                is_shortened: false,
+                check: Box::pin(sleep(FIRST_CHECK)),
+            };
+            let pending = self.unacknowledged.get_or_insert_with(begin);
+            pending.written = pending.written.saturating_add(*bytes);
+            pending.last_check.1 = pending.last_check.1.saturating_add(*bytes);
+        }
+        self.poll_check(context);
+    }
+
+    fn poll_check(&mut self, context: &mut Context<'_>) {
+        while let Some(pending) = &mut self.unacknowledged
+            && pending.check.as_mut().poll(context).is_ready()
+        {
+            let queued = queued_bytes(&self.stream);
+            if queued <= pending.last_check.1 {
+                pending.since = pending.last_check.0;
+            }
+            let timeout = pending.since.elapsed() + AHEAD;
+            let is_stuck = queued >= pending.written && timeout < self.limit;
+            if is_stuck || pending.is_shortened {
+                // This fails only for a socket that has ended, which its reader notices.
+                let timeout = if is_stuck { timeout } else { self.limit };
+                let _ = socket2::SockRef::from(&self.stream).set_tcp_user_timeout(Some(timeout));
+            }
+            (pending.is_shortened, pending.written, pending.last_check) = (is_stuck, queued, (Instant::now(), 0));
+            pending.check.as_mut().reset(Instant::now() + CHECK_EVERY);
+            if queued == 0 {
+                self.unacknowledged = None;
+            }
+        }
+    }
+}
+
+/// What the socket has taken and its peer has not acknowledged; 0 if that cannot be told.
+#[allow(unsafe_code, reason = "the request writes one integer, and the descriptor is borrowed")]
+fn queued_bytes(stream: &TcpStream) -> usize {
+    let mut bytes: libc::c_int = 0;
+    unsafe { libc::ioctl(stream.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
+    usize::try_from(bytes).unwrap_or(0)
+}
+
+impl AsyncRead for BoundedBackoff {
+    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.poll_check(context);
+        Pin::new(&mut self.stream).poll_read(context, into)
+    }
+}
+
+impl AsyncWrite for BoundedBackoff {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let result = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.note_write(&result, context);
+        result
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let result = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
+        self.note_write(&result, context);
+        result
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+impl Drop for BoundedBackoff {
+    /// The kernel goes on sending what is left.
+    fn drop(&mut self) {
+        if self.unacknowledged.as_ref().is_some_and(|pending| pending.is_shortened) {
+            let _ = socket2::SockRef::from(&self.stream).set_tcp_user_timeout(Some(self.limit));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        time::timeout,
+    };
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(120);
+
+    /// The socket's timeout after the next check.
+    async fn next_timeout(stream: &mut BoundedBackoff) -> Duration {
+        assert!(timeout(CHECK_EVERY, stream.read_u8()).await.is_err());
+        socket2::SockRef::from(&stream.stream).tcp_user_timeout().unwrap().unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_timeout_stays_just_ahead_while_the_peer_takes_nothing() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut peer = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (accepted, _) = listener.accept().unwrap();
+        accepted.set_nonblocking(true).unwrap();
+        socket2::SockRef::from(&accepted).set_tcp_user_timeout(Some(LIMIT)).unwrap();
+        let mut stream = BoundedBackoff::new(TcpStream::from_std(accepted).unwrap(), LIMIT);
+        let mut written = stream.write(&[0; 65_536]).await.unwrap();
+        let began = Instant::now();
+        while let Ok(bytes) = timeout(Duration::from_millis(1), stream.write(&[0; 65_536])).await {
+            written += bytes.unwrap();
+        }
+
+        let mut shortened = 0;
+        while began.elapsed() < LIMIT {
+            let current = next_timeout(&mut stream).await;
+            assert!(current == LIMIT || current.abs_diff(began.elapsed() + AHEAD) <= 2 * CHECK_EVERY, "{current:?}");
+            shortened += usize::from(current < LIMIT);
+        }
+        assert!(shortened > 90, "{shortened}");
+        assert_eq!(next_timeout(&mut stream).await, LIMIT);
+
+        peer.read_exact(&mut vec![0; written]).unwrap();
+        while stream.unacknowledged.is_some() {
+            assert_eq!(next_timeout(&mut stream).await, LIMIT);
+        }
+    }
+}
