@@ -101,7 +101,7 @@ fn renamed(Reply(reply): Reply<types::OneNode>) -> Reply<MachineReply> {
 }
 
 async fn machines(Shared(api): Shared<Api>, query: Query<NodeListQuery>) -> Result<Response, ApiError> {
-    Ok(pages::asked(api.read(&query).await?, &query)?.written_as("machines", machine_from))
+    Ok(pages::asked(api.read(&query).await?, &query, api.now())?.written_as("machines", machine_from))
 }
 
 async fn machine(shared: Shared<Api>, id: Path<String>, query: Query) -> OneMachine {
@@ -185,7 +185,7 @@ pub(crate) fn route_id(node: NodeId, prefix: &IpNet) -> u64 {
 }
 
 fn of_node(state: &State, node: &state_machine::Node) -> Vec<LegacyRoute> {
-    let shown = nodes::view(state, node);
+    let shown = nodes::view(state, node, state.now());
     let known: BTreeSet<IpNet> = node.hostinfo.routable_ips.union(&node.approved_routes).copied().collect();
     let row = |prefix: IpNet| {
         let served = shown.subnet_routes.contains(&prefix.to_string());

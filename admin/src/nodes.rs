@@ -8,6 +8,7 @@
 //! | [`change`] | one change to many nodes, and its undo |
 //! | [`addresses`] | addresses and approval |
 //! | [`deleted`] | deleted nodes that can be brought back |
+//! | [`updates`] | the update of a client |
 //! | [`attributes`] | posture attributes |
 
 mod addresses;
@@ -18,6 +19,7 @@ mod details;
 pub(crate) mod pages;
 mod routes;
 mod search;
+mod updates;
 pub(crate) mod v1;
 mod v2;
 
@@ -63,6 +65,8 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v2/device/{deviceId}/tags" => v2::set_tags, write(Devices).delegated(), "V2TagDevice", "Set the tags of a device";
     POST "/api/v2/device/{deviceId}/key" => v2::set_key, write(Devices).delegated(), "V2SetDeviceKey", "Set whether the key of a device expires";
     POST "/api/v2/device/{deviceId}/expire" => v2::expire, write(Devices).delegated(), "V2ExpireDevice", "Expire the key of a device now";
+    POST "/api/v2/device/{deviceId}/update-client" => updates::start, write(Devices).delegated(), "V2UpdateDeviceClient", "Ask the client of a device to update itself";
+    GET "/api/v2/device/{deviceId}/update-status" => updates::status, read(Devices).delegated(), "V2GetDeviceUpdateStatus", "Show the last request to update the client of a device";
     GET "/api/v2/device/{deviceId}/routes" => v2::routes, read(Routes).delegated(), "V2GetDeviceRoutes", "List the advertised and enabled routes of a device";
     POST "/api/v2/device/{deviceId}/routes" => v2::set_routes, write(Routes), "V2SetDeviceRoutes", "Set the enabled routes of a device";
     GET "/api/v2/device/{deviceId}/attributes" => attributes::list, read(DeviceAttributes).or(Devices).delegated(), "V2GetDeviceAttributes", "List the posture attributes of a device";

@@ -151,9 +151,10 @@ taildrop:
 #   # Whether new clients update themselves automatically. If unset, each user decides. A client keeps the first
 #   # value that it receives. (shared)
 #   enabled: true
-#   # Clients older than this version report that an update is available. (shared)
+#   # Clients older than this version report that an update is available, and are updated if they allow it. (shared)
 #   latest_version: 1.102.1
-#   # Clients older than this version report that an urgent update is available. (shared)
+#   # Clients older than this version report that an urgent update is available, and are updated if they allow it.
+#   # (shared)
 #   secure_version: 1.98.2
 
 # Make clients use a random WireGuard port. (shared)

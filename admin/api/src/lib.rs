@@ -9,6 +9,7 @@
 //! | [`relays`], [`urls`] | relay hosts and their tokens; the URLs that nodes use |
 //! | [`identities`], [`issuers`] | users at the identity provider; issuers of workload tokens that have many customers |
 //! | [`diagnosis`] | the findings about one connection |
+//! | [`updates`] | the update of a client |
 //! | [`formats`] | how ids and times are written |
 //! | [`client`] | HTTP over the local member's socket, or to a remote member |
 //! | [`problem`] | why a command failed, and its exit code |
@@ -40,6 +41,7 @@ pub mod systemd;
 pub mod terminal;
 pub mod transfer;
 pub mod types;
+pub mod updates;
 pub mod urls;
 pub mod version;
 pub mod yaml;

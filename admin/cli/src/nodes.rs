@@ -5,6 +5,7 @@ use api::{
     client::escape,
     problem::Problem,
     types::{Changes, DeletedNode, DeletedNodes, Node, Nodes as NodeList, OneNode, WithWarnings, parse_moment},
+    updates::UpdateStatus,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::{Args, Subcommand};
@@ -83,6 +84,21 @@ pub enum NodeCommand {
         node: NodeSelector,
         /// Text of the note
         text: String,
+    },
+    /// Ask the client of a node to update itself
+    #[command(after_help = "Example:\n  hsraft nodes update --identifier 4")]
+    Update {
+        #[command(flatten)]
+        node: NodeSelector,
+        /// Also interrupt Tailscale SSH sessions on the node
+        #[arg(long)]
+        interrupt_ssh: bool,
+    },
+    /// Show the client version of a node, and the last request to update it
+    #[command(after_help = "Example:\n  hsraft nodes update-status --identifier 4")]
+    UpdateStatus {
+        #[command(flatten)]
+        node: NodeSelector,
     },
     /// Delete a node
     #[command(alias = "del", after_help = "Example:\n  hsraft nodes delete --identifier 4 --force")]
@@ -275,6 +291,17 @@ pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem>
             ctx.output.warn(&response.warnings);
             ctx.output.done("Node deleted")
         }
+        NodeCommand::Update { node, interrupt_ssh } => {
+            let path = format!("/api/v2/device/{}/update-client?force={interrupt_ssh}", escape(&node.identifier));
+            ctx.output.hint("Asking the client; this can take 10 s");
+            let status: UpdateStatus = ctx.client.post(&path, json!({})).await?;
+            ctx.output.show_native(&status, || "Update started\n".to_owned())
+        }
+        NodeCommand::UpdateStatus { node } => {
+            let path = format!("/api/v2/device/{}/update-status", escape(&node.identifier));
+            let status: UpdateStatus = ctx.client.get(&path).await?;
+            ctx.output.show_native(&status, || update_table(&status).render())
+        }
         NodeCommand::Deleted => {
             let reply: DeletedNodes = ctx.client.get("/api/v1/cluster/deleted-nodes").await?;
             ctx.output.show_native(&reply.nodes, || deleted_table(&reply.nodes).render())
@@ -425,6 +452,15 @@ fn table(nodes: &[Node], now: Timestamp) -> Table {
             node.note.clone(),
         ]);
     }
+    table
+}
+
+fn update_table(status: &UpdateStatus) -> Table {
+    let mut table = Table::new(["Version", "Update available", "Updates allowed", "State", "Requested", "Error"]);
+    let [available, allowed] = [status.update_available, status.enabled].map(|is| if is { "yes" } else { "no" }.into());
+    let state = json!(status.state).as_str().unwrap_or_default().to_owned();
+    let requested = moment(status.requested_at).unwrap_or_default();
+    table.row([status.client_version.clone(), available, allowed, state, requested, status.error.clone()]);
     table
 }
 

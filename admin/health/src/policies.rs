@@ -1,7 +1,9 @@
 //! Findings about the policy in force.
 
-use policy::{FailedTest, Policy};
-use state_machine::{Feature, Finding, NodeId, State, UpgradeLoss, findings};
+use std::collections::BTreeSet;
+
+use policy::{FailedTest, Policy, name_key};
+use state_machine::{Feature, Finding, NodeId, ServerName, State, UpgradeLoss, findings};
 
 use crate::view::optional;
 
@@ -11,7 +13,29 @@ pub(crate) fn all(state: &State) -> Vec<Finding> {
     };
     let outdated = Vec::from_iter(policy.outdated().iter().map(ToString::to_string));
     let outdated = (!outdated.is_empty()).then(|| findings::policy_outdated(outdated.join("; ")));
-    outdated.into_iter().chain(loss_warning(state, policy)).collect()
+    let found = outdated.into_iter().chain(loss_warning(state, policy));
+    found.chain(unverified_users(state, policy)).chain(apps_around_server(state, policy)).collect()
+}
+
+fn unverified_users(state: &State, policy: &Policy) -> Vec<Finding> {
+    let unmatched = policy.user_names().filter(|name| name.contains('@') && state.users_called(name).next().is_none());
+    let unmatched = BTreeSet::from_iter(unmatched);
+    let users =
+        state.users().values().filter(|user| !unmatched.is_empty() && unmatched.contains(&name_key(&user.name)));
+    users.map(|user| findings::policy_names_unverified_user(&user.name, user.id)).collect()
+}
+
+/// The apps whose connectors get the queries for the server's name, because maps have no way to exempt it.
+pub fn apps_around_server(state: &State, policy: &Policy) -> Vec<Finding> {
+    let server = ServerName::of(state.settings(), state.members().values());
+    let Some(server) = server.filter(|server| server.resolvers.is_empty() && server.addresses.is_empty()) else {
+        return Vec::new();
+    };
+    let found = policy.connector_apps().iter().filter_map(|app| {
+        let domain = app.domains.iter().find(|domain| server.is_within(domain))?;
+        Some(findings::app_covers_server(&app.name, domain, &server.host))
+    });
+    found.collect()
 }
 
 /// The tests that a change of nodes or users has made false. It can take a second, so only the leader runs it.

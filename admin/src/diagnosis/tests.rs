@@ -26,7 +26,7 @@ fn healthy(question: ClientQuestion) -> Option<&'static str> {
         Preferences => r#"{"RouteAll": true, "ShieldsUp": false, "CorpDNS": true}"#,
         Health => r#"{"Warnings": {"ip-forwarding-off": {}}}"#,
         Ping(..) => r#"{"Endpoint": "192.0.2.1:41641\u001b[2J", "LatencySeconds": 0.07}"#,
-        HasMap(_) | Refusals => "",
+        HasMap(_) | Refusals | ClientQuestion::Update { .. } => "",
     })
 }
 

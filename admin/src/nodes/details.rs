@@ -4,7 +4,7 @@ use axum::Json as Reply;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
-use state_machine::{Node, RegisterMethod, State};
+use state_machine::{Node, RegisterMethod, State, Timestamp};
 
 use super::search::NodeRow;
 use crate::{
@@ -45,6 +45,7 @@ struct NodeDetails {
     /// The same with their codes and translations.
     findings: Vec<api::cluster::Finding>,
     lock: Option<api::lock::LockedNode>,
+    update: api::updates::UpdateStatus,
 }
 
 /// A node's home DERP region.
@@ -74,11 +75,11 @@ pub(crate) async fn one(
 ) -> Result<Reply<NodeDetailsReply>, ApiError> {
     let state = api.read(&query).await?;
     let node = nodes::find(&state, &id)?;
-    let row = NodeRow::of(&state, node, &api.backend.raft_view().duplicated_nodes());
-    Ok(Reply(NodeDetailsReply { node: details(&state, node, row) }))
+    let row = NodeRow::of(&state, node, &api.backend.raft_view().duplicated_nodes(), api.now());
+    Ok(Reply(NodeDetailsReply { node: details(&state, node, row, api.now()) }))
 }
 
-fn details(state: &State, node: &Node, row: NodeRow) -> NodeDetails {
+fn details(state: &State, node: &Node, row: NodeRow, now: Timestamp) -> NodeDetails {
     let hostinfo: Value = serde_json::from_str(&node.hostinfo.raw).unwrap_or_default();
     let reported = |name: &str| hostinfo[name].as_str().unwrap_or_default().to_owned();
     let domain = &state.settings().base_domain;
@@ -108,5 +109,6 @@ fn details(state: &State, node: &Node, row: NodeRow) -> NodeDetails {
         warning_texts: findings.iter().map(|finding| finding.text.clone()).collect(),
         findings,
         lock: health::lock::problem_of(state, node),
+        update: api::updates::UpdateStatus::of(state, node, now),
     }
 }

@@ -3,7 +3,7 @@
 //! Ten thousand nodes are ten megabytes of JSON. They are written a few at a time, as fast as the caller reads them, so
 //! that the first bytes leave at once, the whole list is never in memory, and other requests are served in between.
 
-use std::{collections::BTreeMap, convert::Infallible, ops::Bound, sync::Arc};
+use std::{convert::Infallible, ops::Bound, sync::Arc};
 
 use api::types::Node;
 use axum::{
@@ -12,15 +12,17 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use futures::StreamExt;
-use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{NodeId, State, UserId};
+use state_machine::{NodeId, State, Timestamp, UserId};
 
 use crate::{status::ApiError, users};
 
 /// Nodes that are written at a time: some sixty kilobytes.
 const AT_A_TIME: usize = 64;
+
+/// `lastSeen` of connected nodes moves in such steps, so that consoles that poll the list mostly get 304.
+const LAST_SEEN_STEP_MS: u64 = 30_000;
 
 /// The requested nodes of one state, in the order of their ids.
 pub struct NodePages {
@@ -31,8 +33,8 @@ pub struct NodePages {
     after: NodeId,
     /// How many may still come; none: all.
     left: Option<u64>,
-    /// Which routes each node is primary for.
-    primary: BTreeMap<NodeId, Vec<IpNet>>,
+    /// When connected nodes were last seen.
+    now: Timestamp,
 }
 
 /// Filters and paging options for listing nodes.
@@ -51,18 +53,15 @@ pub(crate) struct NodeListQuery {
 }
 
 /// The nodes that a query asks for.
-pub fn asked(state: Arc<State>, query: &NodeListQuery) -> Result<NodePages, ApiError> {
+pub fn asked(state: Arc<State>, query: &NodeListQuery, now: Timestamp) -> Result<NodePages, ApiError> {
     let owner = query.user.as_ref().map(|text| users::find(&state, text)).transpose()?.map(|user| user.id);
     if query.limit == Some(0) {
         return Err(ApiError::invalid(
             "limit is 0; set it to the number of nodes per page, or omit it to list all nodes",
         ));
     }
-    let mut primary = BTreeMap::<NodeId, Vec<IpNet>>::new();
-    for (route, node) in state.primaries() {
-        primary.entry(*node).or_default().push(*route);
-    }
-    Ok(NodePages { state, owner, search: query.search.clone(), after: NodeId(query.after), left: query.limit, primary })
+    let now = Timestamp(now.0 - now.0 % LAST_SEEN_STEP_MS).max(state.now());
+    Ok(NodePages { state, owner, search: query.search.clone(), after: NodeId(query.after), left: query.limit, now })
 }
 
 impl NodePages {
@@ -80,14 +79,9 @@ impl NodePages {
 
     /// Everything that the list depends on.
     pub fn version(&self) -> String {
-        let NodePages { state, owner, search, after, left, .. } = self;
+        let NodePages { state, owner, search, after, left, now } = self;
         let program = env!("CARGO_PKG_VERSION");
-        format!(
-            "{program} {} {} {} {owner:?} {search:?} {after} {left:?}",
-            state.cluster_id(),
-            state.revision(),
-            state.now()
-        )
+        format!("{program} {} {} {now} {owner:?} {search:?} {after} {left:?}", state.cluster_id(), state.revision())
     }
 
     /// `{"nodes": […]}`; with `next`, the id to go on after, when a page ends before the list does.
@@ -147,8 +141,7 @@ impl Iterator for NodePages {
         let node = self.peek()?.clone();
         self.after = node.id;
         self.left = self.left.map(|left| left - 1);
-        let primary = self.primary.get(&node.id).into_iter().flatten().copied();
-        Some(super::v1::view_with(&self.state, &node, primary))
+        Some(super::v1::view(&self.state, &node, self.now))
     }
 }
 
@@ -197,7 +190,7 @@ mod tests {
     }
 
     async fn read(state: &Arc<State>, query: &str) -> (Vec<u64>, Option<u64>) {
-        let response = asked(state.clone(), &from_pairs(&pairs(query)).unwrap()).unwrap().written("nodes");
+        let response = asked(state.clone(), &from_pairs(&pairs(query)).unwrap(), state.now()).unwrap().written("nodes");
         let body = response.into_body().collect().await.unwrap().to_bytes();
         let nodes: Nodes = serde_json::from_slice(&body).unwrap();
         let next = serde_json::from_slice::<serde_json::Value>(&body).unwrap().get("next").cloned();
@@ -236,7 +229,7 @@ mod tests {
     fn a_page_of_nothing_is_not_asked_for() {
         for (name, value) in [("limit", "0"), ("limit", "-1"), ("limit", "many"), ("after", "x"), ("user", "nobody")] {
             let query = from_pairs(&pairs(&format!("{name}={value}")));
-            assert!(query.and_then(|query| asked(tailnet(1), &query)).is_err(), "{name}={value}");
+            assert!(query.and_then(|query| asked(tailnet(1), &query, Timestamp(0))).is_err(), "{name}={value}");
         }
     }
 }

@@ -63,7 +63,7 @@ fn route(state: &State, prefix: IpNet, nodes: &[&Node]) -> RouteInfo {
     let is_enabled = |node: &Node| node.enabled_routes().any(|route| route == prefix) && !state.is_expired(node.id);
     let serves = |node: &Node| match exit {
         true => is_enabled(node),
-        false => state.primaries().get(&prefix) == Some(&node.id) && !state.is_expired(node.id),
+        false => state.is_primary(node.id, &prefix) && !state.is_expired(node.id),
     };
     let could_follow = |node: &&&Node| !exit && state.is_online(node.id) && is_enabled(node) && !serves(node);
     let next = nodes.iter().find(could_follow).map(|node| node.id);

@@ -72,10 +72,7 @@ pub(crate) struct NodeRow {
 }
 
 impl NodeRow {
-    pub(super) fn of(state: &State, node: &Node, duplicated: &BTreeSet<NodeId>) -> NodeRow {
-        let expired = state.is_expired(node.id);
-        let primary = state.primaries().iter().filter(|(_, by)| **by == node.id).map(|(route, _)| *route);
-        let exit = node.enabled_routes().filter(|route| route.prefix_len() == 0);
+    pub(super) fn of(state: &State, node: &Node, duplicated: &BTreeSet<NodeId>, now: Timestamp) -> NodeRow {
         let (v4, v6) = (node.ipv4.map(|address| address.to_string()), node.ipv6.map(|address| address.to_string()));
         NodeRow {
             id: node.id.to_string(),
@@ -87,10 +84,10 @@ impl NodeRow {
             os: node.hostinfo.os.clone(),
             client_version: node.hostinfo.ipn_version.clone(),
             online: state.is_online(node.id),
-            last_seen: state.presence(node.id).and_then(|presence| presence.last_seen),
+            last_seen: state.last_seen(node.id, now),
             created_at: Some(node.created_at),
             expiry: node.expiry,
-            expired,
+            expired: state.is_expired(node.id),
             ephemeral: node.ephemeral,
             unapproved: node.unapproved,
             suspended: node.suspended,
@@ -98,7 +95,7 @@ impl NodeRow {
             signing: crate::lock::is_signing(state, node),
             offered_routes: node.hostinfo.routable_ips.clone(),
             approved_routes: node.approved_routes.clone(),
-            served_routes: if expired { BTreeSet::new() } else { primary.chain(exit).collect() },
+            served_routes: super::v1::served(state, node),
             unresponsive: state.is_online(node.id) && state.presence(node.id).is_some_and(|it| it.unresponsive),
             duplicated: duplicated.contains(&node.id),
             warnings: health::nodes::of(state, node).len(),
@@ -401,7 +398,7 @@ fn page(
         revision: state.revision().to_string(),
         total,
         counts,
-        nodes: found.iter().skip(offset).map(|(_, node)| NodeRow::of(state, node, duplicated)).collect(),
+        nodes: found.iter().skip(offset).map(|(_, node)| NodeRow::of(state, node, duplicated, now)).collect(),
         facets: query.facets.then(|| facets(state, seen().map(|node| &**node))),
     })
 }

@@ -25,14 +25,7 @@ use crate::{
 };
 
 /// A node as the wire shows it.
-pub(crate) fn view(state: &State, node: &state_machine::Node) -> Node {
-    let primary = state.primaries().iter().filter(|(_, by)| **by == node.id).map(|(route, _)| *route);
-    view_with(state, node, primary)
-}
-
-/// Converts a node; a list determines the primary routes once for all its nodes.
-pub(super) fn view_with(state: &State, node: &state_machine::Node, primary: impl Iterator<Item = IpNet>) -> Node {
-    let presence = state.presence(node.id);
+pub(crate) fn view(state: &State, node: &state_machine::Node, now: Timestamp) -> Node {
     let user = match node.is_tagged() {
         true => Some(users::tagged_devices()),
         false => node.user.and_then(|id| state.user(id)).map(|user| users::view(user)),
@@ -47,7 +40,7 @@ pub(super) fn view_with(state: &State, node: &state_machine::Node, primary: impl
         name: node.hostname.clone(),
         user,
         // Consoles show null as 1970; Headscale answers the time of registration.
-        last_seen: presence.and_then(|presence| presence.last_seen).or(Some(node.created_at)),
+        last_seen: state.last_seen(node.id, now).or(Some(node.created_at)),
         expiry: node.expiry,
         pre_auth_key: node
             .pre_auth_key
@@ -63,7 +56,7 @@ pub(super) fn view_with(state: &State, node: &state_machine::Node, primary: impl
         online: state.is_online(node.id),
         approved_routes: texts(&node.approved_routes),
         available_routes: texts(&node.hostinfo.routable_ips),
-        subnet_routes: texts(&if state.is_expired(node.id) { BTreeSet::new() } else { served(node, primary) }),
+        subnet_routes: texts(&served(state, node)),
         forced_tags: tags.clone(),
         tags,
         valid_tags: Vec::new(),
@@ -84,8 +77,9 @@ fn texts(routes: &BTreeSet<IpNet>) -> Vec<String> {
 }
 
 /// What the node serves when it is there: subnet routes it is primary for, and its approved exit routes.
-fn served(node: &state_machine::Node, primary: impl Iterator<Item = IpNet>) -> BTreeSet<IpNet> {
-    primary.chain(node.enabled_routes().filter(|route| route.prefix_len() == 0)).collect()
+pub(super) fn served(state: &State, node: &state_machine::Node) -> BTreeSet<IpNet> {
+    let routes = node.enabled_routes().filter(|_| !state.is_expired(node.id));
+    routes.filter(|route| route.prefix_len() == 0 || state.is_primary(node.id, route)).collect()
 }
 
 /// Finds a node by id or given name.
@@ -99,7 +93,7 @@ pub(crate) fn find<'a>(state: &'a State, text: &str) -> Result<&'a Arc<state_mac
 /// One node, as every change answers.
 pub(crate) fn reply(state: &State, id: NodeId) -> Result<Reply<OneNode>, ApiError> {
     let node = state.node(id).ok_or_else(|| ApiError::not_found("node not found"))?;
-    Ok(Reply(OneNode { node: view(state, node) }))
+    Ok(Reply(OneNode { node: view(state, node, state.now()) }))
 }
 
 /// `GET /node`.
@@ -108,13 +102,13 @@ pub(crate) async fn list(
     headers: HeaderMap,
     query: Query<NodeListQuery>,
 ) -> Result<Polled<Nodes>, ApiError> {
-    let pages = pages::asked(api.read(&query).await?, &query)?;
+    let pages = pages::asked(api.read(&query).await?, &query, api.now())?;
     Ok(polled::answer(&headers, &pages.version(), || pages.written("nodes")))
 }
 
 /// The whole list that [`list`] streams.
 pub(crate) async fn list_all(api: &Api, query: &Query<NodeListQuery>) -> Result<Vec<Node>, ApiError> {
-    Ok(pages::asked(api.read(query).await?, query)?.collect())
+    Ok(pages::asked(api.read(query).await?, query, api.now())?.collect())
 }
 
 /// `GET /node/{id}`.
@@ -125,7 +119,8 @@ pub(crate) async fn one(
 ) -> Result<Reply<OneNode>, ApiError> {
     let state = api.read(&query).await?;
     let id = find(&state, &id)?.id;
-    reply(&state, id)
+    let node = state.node(id).ok_or_else(|| ApiError::not_found("node not found"))?;
+    Ok(Reply(OneNode { node: view(&state, node, api.now()) }))
 }
 
 /// `DELETE /node/{id}`.

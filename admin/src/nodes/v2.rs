@@ -58,6 +58,7 @@ pub struct Device {
     os: String,
     tailnet_lock_error: &'static str,
     tailnet_lock_key: String,
+    /// Whether the settings announce a newer version of the client.
     update_available: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     ssh_enabled: Option<bool>,
@@ -108,7 +109,7 @@ fn view(state: &State, node: &Node, all: bool) -> Device {
         os: node.hostinfo.os.clone(),
         tailnet_lock_error: if node.locked_out { "no trusted key has signed the node key" } else { "" },
         tailnet_lock_key: if node.nl_key.is_zero() { String::new() } else { node.nl_key.for_people() },
-        update_available: false,
+        update_available: state.is_outdated(node),
         ssh_enabled: all.then_some(node.hostinfo.ssh_server),
         advertised_routes: all.then(|| node.hostinfo.routable_ips.iter().map(ToString::to_string).collect()),
         enabled_routes: all.then(|| node.approved_routes.iter().map(ToString::to_string).collect()),

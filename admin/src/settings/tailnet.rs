@@ -6,7 +6,7 @@ use axum::{Extension, Json as Reply};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use state_machine::Settings;
+use state_machine::{RouteSelection, Settings};
 
 use super::dns::change as change_settings;
 use crate::{
@@ -25,6 +25,8 @@ const DAYS_MAX: u64 = 36_500;
 const KEY_DAYS: &str = "devicesKeyDurationDays";
 const APPROVAL: &str = "devicesApprovalOn";
 const AUTO_UPDATES: &str = "devicesAutoUpdatesOn";
+const ROUTE_SELECTION: &str = "routeSelection";
+const REGIONAL_ROUTING: &str = "regionalRoutingOn";
 
 /// The tailnet settings. Settings that hsraft does not support are always off.
 #[derive(Default, Serialize, JsonSchema)]
@@ -39,7 +41,9 @@ pub struct TailnetSettings {
     users_approval_on: bool,
     users_role_allowed_to_join_external_tailnets: &'static str,
     network_flow_logging_on: bool,
+    /// The older form of `routeSelection`. A request in which they contradict each other is refused.
     regional_routing_on: bool,
+    route_selection: RouteSelection,
     posture_identity_collection_on: bool,
     /// Whether HTTPS certificates are enabled, as determined by `cert_dns` in the configuration.
     https_enabled: bool,
@@ -51,6 +55,8 @@ fn view(settings: &Settings) -> TailnetSettings {
         devices_auto_updates_on: settings.auto_update.unwrap_or(false),
         devices_key_duration_days: settings.node_expiry_secs / DAY_SECS,
         users_role_allowed_to_join_external_tailnets: "none",
+        regional_routing_on: !settings.route_selection.is_default(),
+        route_selection: settings.route_selection,
         https_enabled: !settings.node_certificates.is_off(),
         ..TailnetSettings::default()
     }
@@ -68,7 +74,10 @@ impl JsonSchema for SettingsChange {
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let mut properties = TailnetSettings::json_schema(generator).to_value()["properties"].take();
         for property in properties.as_object_mut().into_iter().flat_map(Map::values_mut) {
-            property["type"] = json!([property["type"], "null"]);
+            match property.get("type").cloned() {
+                Some(kind) => property["type"] = json!([kind, "null"]),
+                None => *property = json!({ "anyOf": [property, { "type": "null" }] }),
+            }
         }
         json_schema!({ "type": "object", "properties": properties, "additionalProperties": false })
     }
@@ -95,6 +104,12 @@ pub async fn change(
 }
 
 fn edit(settings: &mut Settings, request: &Map<String, Value>) -> Result<(), ApiError> {
+    // A script that sends back what it has read has both.
+    let selection = request.get(ROUTE_SELECTION).and_then(|value| RouteSelection::deserialize(value).ok());
+    let is_regional = request.get(REGIONAL_ROUTING).and_then(Value::as_bool);
+    if selection.zip(is_regional).is_some_and(|(selection, is_regional)| selection.is_default() == is_regional) {
+        return Err(ApiError::invalid(format!("{ROUTE_SELECTION} contradicts {REGIONAL_ROUTING}; send only one")));
+    }
     let now = json!(view(settings));
     for (name, value) in request.iter().filter(|(_, value)| !value.is_null()) {
         let flag = || value.as_bool().ok_or_else(|| ApiError::invalid(format!("{name} must be true or false")));
@@ -112,6 +127,14 @@ fn edit(settings: &mut Settings, request: &Map<String, Value>) -> Result<(), Api
             }
             Some(_) if name == APPROVAL => settings.node_approval = flag()?,
             Some(_) if name == AUTO_UPDATES => settings.auto_update = Some(flag()?),
+            Some(_) if name == REGIONAL_ROUTING && flag()? => {
+                settings.route_selection = RouteSelection::RegionalRoutingFailover;
+            }
+            Some(_) if name == REGIONAL_ROUTING => settings.route_selection = RouteSelection::ActivePassiveFailover,
+            Some(_) if name == ROUTE_SELECTION => {
+                let why = format!("{name} must be active-passive-failover or regional-routing-failover");
+                settings.route_selection = RouteSelection::deserialize(value).map_err(|_| ApiError::invalid(why))?;
+            }
             Some(is) => {
                 return Err(ApiError::not_implemented(format!("{name} is {is} on this server and cannot be changed")));
             }

@@ -63,6 +63,7 @@ pub const SETTINGS: &[Setting] = &[
     setting!("prefixes.v6", prefix_v6),
     setting!("prefixes.allocation", allocation),
     setting!("node.approval", node_approval),
+    setting!("node.routes.selection", route_selection),
     setting!("node.expiry", node_expiry_secs, duration),
     setting!("node.ephemeral.inactivity_timeout", ephemeral_inactivity_secs, duration),
     setting!("dns.magic_dns", magic_dns),

@@ -43,11 +43,11 @@ pub fn login_name(user: &state_machine::User) -> String {
     if user.email.is_empty() { users::view(user).name } else { user.email.clone() }
 }
 
-fn view(state: &State, user: &state_machine::User) -> User {
+fn view(state: &State, user: &state_machine::User, now: state_machine::Timestamp) -> User {
     let (mut count, mut last_seen, mut online) = (0, None, false);
     for node in state.nodes_of_user(user.id).filter(|node| !node.is_tagged()) {
         count += 1;
-        last_seen = last_seen.max(state.presence(node.id).and_then(|presence| presence.last_seen));
+        last_seen = last_seen.max(state.last_seen(node.id, now));
         online |= state.is_online(node.id);
     }
     let login_name = login_name(user);
@@ -93,14 +93,14 @@ pub async fn list(Shared(api): Shared<Api>, query: Query<UserFilter>) -> Result<
         |wanted: &Option<String>, has: &str| wanted.as_ref().is_none_or(|wanted| wanted == has || wanted == "all");
     let users =
         state.users().values().filter(|user| fits(&query.r#type, "member") && fits(&query.role, user.role.name()));
-    Ok(Reply(Users { users: users.map(|user| view(&state, user)).collect() }))
+    Ok(Reply(Users { users: users.map(|user| view(&state, user, api.now())).collect() }))
 }
 
 /// `GET users/{id}`.
 pub async fn one(Shared(api): Shared<Api>, Path(id): Path<String>, query: Query) -> Result<Reply<User>, ApiError> {
     let state = api.read(&query).await?;
     let user = users::find(&state, &id)?;
-    Ok(Reply(view(&state, user)))
+    Ok(Reply(view(&state, user, api.now())))
 }
 
 /// `POST users/{id}/role`.

@@ -461,6 +461,15 @@ async fn dns_and_settings_are_shared() {
     );
     let reply = ok(&cluster, by, "PATCH", settings, json!({ "devicesAutoUpdatesOn": true })).await;
     assert_eq!(reply["devicesAutoUpdatesOn"], true);
+    let regional = json!({ "routeSelection": "regional-routing-failover" });
+    let mut reply = ok(&cluster, by, "PATCH", settings, regional).await;
+    assert_eq!(reply["regionalRoutingOn"], true);
+    assert_eq!(ok(&cluster, by, "PATCH", settings, reply.clone()).await, reply);
+    reply["regionalRoutingOn"] = json!(false);
+    no(&cluster, by, "PATCH", settings, reply, 400).await;
+    no(&cluster, by, "PATCH", settings, json!({ "routeSelection": "nearest" }), 400).await;
+    let reply = ok(&cluster, by, "PATCH", settings, json!({ "regionalRoutingOn": false })).await;
+    assert_eq!(reply["routeSelection"], "active-passive-failover");
     no(&cluster, by, "PATCH", settings, json!({ "networkFlowLoggingOn": true }), 501).await;
     no(&cluster, by, "PATCH", settings, json!({ "devicesKeyDurationDays": -1 }), 400).await;
     no(&cluster, by, "PATCH", settings, json!({ "colour": "red" }), 400).await;

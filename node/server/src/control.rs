@@ -34,6 +34,7 @@ pub mod atlas;
 pub mod body;
 mod c2n;
 pub(crate) mod client_notices;
+pub(crate) mod client_updates;
 pub mod connection;
 pub(crate) mod delivery;
 pub(crate) mod draining;
@@ -119,6 +120,7 @@ pub struct Control {
     has_probes: bool,
     /// The URLs that this member was started for.
     urls: Vec<String>,
+    is_self_signed: bool,
     net: Arc<dyn world::Net>,
     /// What each address, node and key may take from this member.
     pub callers: Arc<Limits>,
@@ -157,6 +159,7 @@ pub struct ControlDependencies {
     pub metrics: Metrics,
     pub has_probes: bool,
     pub urls: Vec<String>,
+    pub is_self_signed: bool,
     pub net: Arc<dyn world::Net>,
     pub trusted_proxies: Vec<ipnet::IpNet>,
     pub name: String,
@@ -224,6 +227,7 @@ impl Control {
             metrics: parts.metrics,
             has_probes: parts.has_probes,
             urls: parts.urls,
+            is_self_signed: parts.is_self_signed,
             callers: Arc::default(),
             open_questions: live_questions::OpenQuestions::default(),
             net: parts.net,

@@ -4,9 +4,11 @@
 //! |---|---|
 //! | [`flow`] | the browser's way: login provider, confirmation, and the commands they propose |
 //! | `flow/console.rs` | the same way for a session of the console |
+//! | `flow/answer.rs` | reads what the provider sends back, and repeats a sign-in whose added scope it refuses |
 //! | `flow/admission.rs` | what a complete answer of the provider changes, and who is let in |
 //! | [`provider`] | requests to the provider, and verification of its tokens |
 //! | [`rules`] | allowed domains, groups and users, and which claims are stored |
+//! | [`user_names`] | a user name from the names that directories send |
 //! | [`offboarding`], [`sealed_tokens`] | regular checks of users with their refresh tokens |
 //! | [`pages`] | the HTML pages |
 //! | [`setup_pages`], [`apple_profile`] | how to connect Windows and Apple devices |
@@ -23,3 +25,4 @@ pub mod provider;
 pub mod rules;
 mod sealed_tokens;
 pub mod setup_pages;
+mod user_names;

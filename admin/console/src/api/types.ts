@@ -1688,6 +1688,7 @@ export interface NodeDetails {
    * routes, if there is one.
    */
   unresponsive: boolean;
+  update: UpdateStatus;
   /**
    * The owner. Null for a tagged node.
    */
@@ -2661,7 +2662,14 @@ export interface TailnetSettings {
   httpsEnabled: boolean;
   networkFlowLoggingOn: boolean;
   postureIdentityCollectionOn: boolean;
+  /**
+   * The older form of `routeSelection`. A request in which they contradict each other is refused.
+   */
   regionalRoutingOn: boolean;
+  /**
+   * Which of the routers of a subnet a client uses.
+   */
+  routeSelection: 'active-passive-failover' | 'regional-routing-failover';
   usersApprovalOn: boolean;
   usersRoleAllowedToJoinExternalTailnets: string;
 }
@@ -2780,6 +2788,35 @@ export interface Tried {
    * The HTTP status of the response.
    */
   status: number;
+}
+
+/**
+ * How the last request to update a client stands.
+ */
+export type UpdateState = 'not-requested' | 'updating' | 'updated' | 'refused' | 'failed';
+
+/**
+ * The version of a device's client, and the last request to update it.
+ */
+export interface UpdateStatus {
+  clientVersion: string;
+  /**
+   * Whether the client accepts requests to update (`tailscale set --auto-update`).
+   */
+  enabled: boolean;
+  /**
+   * Why the client has refused, in its own words, or that it has not answered.
+   */
+  error: string;
+  requestedAt: string | null;
+  /**
+   * `updating` lasts until the client reports another version, or becomes `failed` after 15 minutes.
+   */
+  state: UpdateState;
+  /**
+   * Whether the settings announce a newer version.
+   */
+  updateAvailable: boolean;
 }
 
 /**

@@ -224,6 +224,15 @@ export const en = {
     addressDone: (name: string, address: string) => `${name} now has ${address}`,
   },
 
+  update: {
+    title: 'Updates',
+    available: 'A newer version is available',
+    allowed: 'Allowed by the client',
+    notAllowed: 'Not allowed by the client. To allow them, run on it: tailscale set --auto-update',
+    start: 'Update now',
+    started: (name: string) => `${name} has started its update.`,
+    states: { updating: 'Updating', updated: 'Updated', refused: 'Refused', failed: 'Still on its old version' },
+  },
   machine: {
     back: 'Machines',
     gone: 'This machine no longer exists',

@@ -253,6 +253,15 @@ export const zh: Messages = {
     addressDone: (name, address) => `${name} 的地址已改为 ${address}`,
   },
 
+  update: {
+    title: '升级',
+    available: '有新版本',
+    allowed: '客户端允许升级',
+    notAllowed: '客户端不允许远程升级。如需允许，请在其上运行：tailscale set --auto-update',
+    start: '立即升级',
+    started: (name: string) => `${name} 已开始升级。`,
+    states: { updating: '正在升级', updated: '已升级', refused: '已拒绝', failed: '仍是旧版本' },
+  },
   machine: {
     back: '设备',
     gone: '该设备已不存在',

@@ -1,5 +1,6 @@
 <script lang="ts">
   import type { AuditPage, NodeDetails, NodeDetailsReply, NodeReach } from '../api/types';
+  import ClientUpdate from '../actions/ClientUpdate.svelte';
   import NodeActions from '../actions/NodeActions.svelte';
   import NodeAddresses from '../actions/NodeAddresses.svelte';
   import NodeNote from '../actions/NodeNote.svelte';
@@ -180,6 +181,9 @@
                 <dd><bdi>{[node.os, node.osVersion].filter(Boolean).join(' ') || t.machine.noEndpoints}</bdi></dd>
                 <dt>{t.machine.version}</dt>
                 <dd>{node.clientVersion || t.machine.noEndpoints}</dd>
+                <!-- Older members send no update. -->
+                {#if node.update}<dt>{t.update.title}</dt>
+                  <dd><ClientUpdate {node} onchange={() => found.read()} /></dd>{/if}
                 {#if node.model}<dt>{t.machine.model}</dt>
                   <dd><bdi>{node.model}</bdi></dd>{/if}
                 <dt>{t.machine.hostname}</dt>

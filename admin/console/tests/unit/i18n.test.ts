@@ -52,7 +52,7 @@ test('every message is used', () => {
   const text = sources('src').replace(/\s+\./g, '.');
   // Read by the editor, or by names of the server.
   const computed =
-    /^(code|codes|editor\.|log\.(verbs|kinds|fields)|oauth\.scopeNames|webhooks\.(formats|eventNames)|services\.(approvals|statuses)|settings\.fields|cluster\.sources|relayHosts\.states|lock\.problems|frame\.(machines|users|keys|routes|policy|settings|cluster|log)$|machines\.(all|online|offline|expired|expiring|unapproved|routes|warnings)$|drill\.|diagnosis\.(checks|statuses)|roles\.|users\.(keyKinds|checks)|machine\.by)/;
+    /^(code|codes|editor\.|log\.(verbs|kinds|fields)|oauth\.scopeNames|webhooks\.(formats|eventNames)|services\.(approvals|statuses)|settings\.fields|cluster\.sources|relayHosts\.states|update\.states|lock\.problems|frame\.(machines|users|keys|routes|policy|settings|cluster|log)$|machines\.(all|online|offline|expired|expiring|unapproved|routes|warnings)$|drill\.|diagnosis\.(checks|statuses)|roles\.|users\.(keyKinds|checks)|machine\.by)/;
   const unused = [...shape(en).keys()].filter((key) => !computed.test(key) && !text.includes(`t.${key}`));
   expect(unused).toEqual([]);
 });

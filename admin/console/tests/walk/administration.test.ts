@@ -5,7 +5,14 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { ExtraRecords, PreAuthKeys, TailscaleKeys, WaitingLogins, WebhookList } from '../../src/api/types';
+import type {
+  ExtraRecords,
+  NodeDetailsReply,
+  PreAuthKeys,
+  TailscaleKeys,
+  WaitingLogins,
+  WebhookList,
+} from '../../src/api/types';
 import { en } from '../../src/i18n/en';
 import { zh } from '../../src/i18n/zh';
 import { go, signIn } from './browser';
@@ -312,4 +319,21 @@ test('a deleted machine is restored with its address, and another is deleted per
   await press(chinese, `${zh.deletedNodes.purge} stolen`);
   await submit(chinese);
   await eventually(async () => expect(await lab.shell('hsraft nodes deleted')).not.toContain('stolen'));
+});
+
+test('a machine offers an update only if its client allows one, and shows the refusal', async () => {
+  const page = await visit('machines/laptop');
+  await see(page, 'dd', en.update.notAllowed);
+  // The lab's machines have no client.
+  await page.route('**/cluster/nodes/laptop', async (route) => {
+    const reply = (await (await route.fetch()).json()) as NodeDetailsReply;
+    const earlier = { state: 'refused', requestedAt: new Date().toISOString(), error: ODD };
+    const update = { ...reply.node.update, ...earlier, enabled: true, updateAvailable: true };
+    await route.fulfill({ json: { ...reply, node: { ...reply.node, online: true, update } } });
+  });
+  await page.reload();
+  await see(page, 'dd', en.update.available);
+  await inspectAll(page, 'machine-update');
+  await press(page, en.update.start);
+  await see(page, '.notice', 'cannot be asked to update');
 });

@@ -6,7 +6,7 @@ use std::{
 };
 
 use ipnet::IpNet;
-use state_machine::{AddressAllocation, Settings};
+use state_machine::{AddressAllocation, RouteSelection, Settings};
 use url::{Host, Url};
 
 use super::{
@@ -62,6 +62,10 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         audit_rows: audit_rows(document),
         audit_retention_secs: document.duration("cluster.audit_retention").as_secs(),
         node_approval: document.flag("node.approval"),
+        route_selection: document.choice(
+            "node.routes.selection",
+            [RouteSelection::ActivePassiveFailover, RouteSelection::RegionalRoutingFailover],
+        ),
         node_certificates,
         auto_update: document.flag_if_set("auto_update.enabled"),
         latest_client: client_version(document, "auto_update.latest_version"),

@@ -8,7 +8,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use http::{Request, StatusCode};
+use http::{Method, Request, StatusCode};
 use serde::{Deserialize, de::DeserializeOwned};
 use state_machine::{Feature, Node, NodeId, NodeReport, State, codes};
 use tailcfg::PingRequest;
@@ -49,11 +49,15 @@ impl HealthPolls {
 
 /// Asks a node for `path`. The URL of the answer contains `topic`.
 pub fn question(control: &Control, node: NodeId, topic: &str, path: &str) -> PingRequest {
+    request(control, node, topic, Method::GET, path)
+}
+
+pub fn request(control: &Control, node: NodeId, topic: &str, method: Method, path: &str) -> PingRequest {
     PingRequest {
         // A URL that was seen before is not answered.
         url: format!("https://unused/machine/c2n/{node}/{topic}/{:016x}", control.entropy.u64()),
         types: "c2n".to_owned(),
-        payload: format!("GET {path} HTTP/1.1\r\nHost: c2n\r\n\r\n").into_bytes(),
+        payload: format!("{method} {path} HTTP/1.1\r\nHost: c2n\r\n\r\n").into_bytes(),
         ..PingRequest::default()
     }
 }

@@ -1,4 +1,4 @@
-//! Puts the questions of a live diagnosis to clients.
+//! Puts the questions of a live diagnosis, and requests to update, to clients.
 //!
 //! A client may answer at another member than the one that has its stream. So every member gets the question and waits
 //! for the answer, and the one with the stream sends it.
@@ -101,6 +101,9 @@ async fn send(control: &Control, Request { id, node, question }: Request) -> Opt
         ClientQuestion::Preferences => get("/debug/prefs"),
         ClientQuestion::Health => get("/debug/health"),
         ClientQuestion::Refusals => get("/debug/rejects"),
+        ClientQuestion::Update { force } => {
+            c2n::request(control, node, &format!("{TOPIC}/{id}"), http::Method::POST, &format!("/update?force={force}"))
+        }
         ClientQuestion::Ping(kind, to) => {
             PingRequest { url_is_noise: true, types: kind.name().into(), ip: Some(to), payload: Vec::new(), ..get("") }
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use state_machine::{Feature, Node, findings};
+use state_machine::{Feature, LoginId, Node, findings};
 use url::Url;
 
 use super::Control;
@@ -17,6 +17,15 @@ pub fn changed(control: &Control, node: &Node, authority: &str) -> Option<String
         return None;
     }
     [&state.settings().server_url].into_iter().chain(&control.urls).find(is_meant).cloned()
+}
+
+/// The link that a client shows for a login. One that uses an `https` URL drops a link with `http` in silence
+/// (`validPopBrowserURL`), so it gets one below its own URL. Where both URLs have the same authority, the `https` one
+/// serves both kinds of client, unless browsers would reject its certificate.
+pub fn link(server_url: &str, (urls, is_self_signed): (&[String], bool), authority: &str, login: &LoginId) -> String {
+    let is_needed = server_url.starts_with("http://") && !(is_self_signed && has_authority(server_url, authority));
+    let own = urls.iter().find(|url| is_needed && url.starts_with("https://") && has_authority(url, authority));
+    own.map_or_else(|| format!("{server_url}/register/{login}"), |url| format!("{url}/to/register/{login}"))
 }
 
 fn has_authority(url: &str, authority: &str) -> bool {
@@ -35,5 +44,27 @@ pub async fn report_unserved(cluster: raft::Cluster, urls: Vec<String>) {
         let found = counts.unserved(&served).map(|it| findings::login_url_not_served(&it.url, it.nodes));
         cluster.report_findings(findings::login_url_not_served::CODE, found);
         tokio::time::sleep(CHECK_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_of_an_https_url_gets_an_https_link() {
+        let urls = ["https://hs.example.com", "http://old.example.com"].map(String::from);
+        for (server_url, authority, expected) in [
+            ("http://203.0.113.1:8080", "hs.example.com", "https://hs.example.com/to/register/a"),
+            ("http://203.0.113.1:8080", "203.0.113.1:8080", "http://203.0.113.1:8080/register/a"),
+            ("http://203.0.113.1:8080", "old.example.com", "http://203.0.113.1:8080/register/a"),
+            ("http://hs.example.com", "hs.example.com", "https://hs.example.com/to/register/a"),
+            ("https://new.example.com", "hs.example.com", "https://new.example.com/register/a"),
+        ] {
+            assert_eq!(link(server_url, (&urls, false), authority, &LoginId("a".into())), expected);
+        }
+        let with_generated_certificate =
+            link("http://hs.example.com", (&urls, true), "hs.example.com", &LoginId("a".into()));
+        assert_eq!(with_generated_certificate, "http://hs.example.com/register/a");
     }
 }

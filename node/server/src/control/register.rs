@@ -39,9 +39,19 @@ const LOGIN_ID_LENGTH: usize = 24;
 #[derive(Clone)]
 struct ResultLabel(&'static str);
 
+/// Marks a response that stands for the link to this login, which depends on the client's URL.
+#[derive(Clone)]
+struct OpenLogin(LoginId);
+
 /// Answers a registration, and counts it.
 pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> ControlResponse {
+    let authority = request.uri().authority().map(ToString::to_string).unwrap_or_default();
     let mut response = register(control, peer, request).await;
+    if let Some(OpenLogin(login)) = response.extensions_mut().remove() {
+        let (state, urls) = (control.cluster.latest(), (&control.urls[..], control.is_self_signed));
+        let auth_url = super::login_url::link(&state.settings().server_url, urls, &authority, &login);
+        response = respond(&RegisterResponse { auth_url, ..RegisterResponse::default() });
+    }
     let result = response.extensions_mut().remove::<ResultLabel>().map_or("error", |label| label.0);
     control.metrics.registrations.with_label_values(&[result]).inc();
     response
@@ -213,7 +223,7 @@ async fn propose(
     Ok(match applied.answer {
         Ok(Outcome::Registered(node) | Outcome::Node(node)) => registered(&state, node),
         Ok(Outcome::KeyExpired(_) | Outcome::LoggedOut { .. }) => respond(&key_expired()),
-        Ok(Outcome::Login(id)) => respond(&open_url(&state, &id)),
+        Ok(Outcome::Login(id)) => open_login(id),
         _ => respond(&RegisterResponse { machine_authorized: true, ..RegisterResponse::default() }),
     })
 }
@@ -277,7 +287,7 @@ async fn wait(
                 return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member has stopped");
             },
             // The same URL again: the client backs off and follows up once more.
-            () = time_limit.as_mut() => return respond(&open_url(&state, &login)),
+            () = time_limit.as_mut() => return open_login(login),
         }
     }
 }
@@ -325,9 +335,10 @@ fn key_expired() -> RegisterResponse {
     RegisterResponse { node_key_expired: true, ..RegisterResponse::default() }
 }
 
-fn open_url(state: &State, login: &LoginId) -> RegisterResponse {
-    let auth_url = format!("{}/register/{login}", state.settings().server_url);
-    RegisterResponse { auth_url, ..RegisterResponse::default() }
+fn open_login(login: LoginId) -> ControlResponse {
+    let mut response = super::body::empty(StatusCode::OK);
+    response.extensions_mut().insert(OpenLogin(login));
+    response
 }
 
 fn refused(refusal: &Refusal) -> ControlResponse {

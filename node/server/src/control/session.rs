@@ -93,6 +93,8 @@ enum PresenceState {
     Contested(BoxFuture<'static, bool>),
     /// It does: the stream is served beside the newer one.
     Duplicated,
+    /// The client does not answer, and the stream is reported as closed. It is reported again if the client returns.
+    Silent,
 }
 
 impl Session {
@@ -164,6 +166,9 @@ impl Session {
             let wake = tokio::select! { biased;
                 () = &mut leaving => return SessionEnd::Drained,
                 () = &mut closed => return SessionEnd::HungUp,
+                () = self.link.until_silent(true), if !matches!(presence_state, PresenceState::Silent) => {
+                    WakeReason::Silence
+                }
                 goes_on = self.until_settled(&mut presence_state) => match goes_on {
                     true => WakeReason::Presence,
                     false => return SessionEnd::Superseded,
@@ -176,11 +181,15 @@ impl Session {
                 info = lock.due() => WakeReason::Lock(info),
                 () = &mut keep_alive_at => WakeReason::KeepAlive,
             };
+            if wake == WakeReason::Silence {
+                self.control.presence.closed(self.node, self.id);
+                presence_state = PresenceState::Silent;
+            }
             if let Some(ended) = self.check_presence(&mut presence_state, wake, &rounds) {
                 return ended;
             }
             let sent = match wake {
-                WakeReason::Presence => Ok(false),
+                WakeReason::Presence | WakeReason::Silence => Ok(false),
                 WakeReason::KeepAlive => self.keep_alive(&mut questions).await,
                 WakeReason::Services => {
                     let sent = self.ask_for_services(&mut service_polls).await;
@@ -208,6 +217,7 @@ impl Session {
         let turn = tokio::select! { biased;
             () = self.leaving.cancelled() => Err(SessionEnd::Drained),
             () = self.frames.closed() => Err(SessionEnd::HungUp),
+            () = self.link.until_silent(true) => Err(SessionEnd::Stalled),
             turn = turn => turn,
         };
         self.control.metrics.first_maps_waiting.dec();
@@ -327,6 +337,8 @@ impl Session {
                 Ok(Err(_)) => Err(SessionEnd::HungUp),
                 Err(_) => Err(SessionEnd::Stalled),
             },
+            // Its node must not stay online while this waits.
+            () = self.link.until_silent(true), if !self.link.is_silent() => Err(SessionEnd::Stalled),
         }
     }
 
@@ -367,7 +379,10 @@ impl Session {
             return Some(SessionEnd::Superseded);
         }
         match state.presence(self.node).and_then(|presence| presence.session) {
-            Some(session) if session.id == self.id || !is_known => None,
+            Some(session) if session.id == self.id => None,
+            Some(_) if matches!(presence_state, PresenceState::Silent) => Some(SessionEnd::Superseded),
+            None if matches!(presence_state, PresenceState::Silent) => None,
+            Some(_) if !is_known => None,
             Some(_) if !self.entry.is_replaced_again() => Some(SessionEnd::Superseded),
             Some(_) => {
                 let (link, wait) = (self.link.clone(), self.control.limits.replaced_stream);
@@ -407,6 +422,16 @@ impl Session {
                 self.entry.mark_duplicated();
                 PresenceState::Duplicated
             }
+            PresenceState::Silent => {
+                self.link.until_silent(false).await;
+                let state = self.control.cluster.latest();
+                let session = state.presence(self.node).and_then(|presence| presence.session);
+                let has_other_key = state.node(self.node).is_some_and(|node| node.node_key != self.node_key);
+                if has_other_key || session.is_some_and(|session| session.id != self.id) {
+                    return false;
+                }
+                PresenceState::Proposed(self.control.presence.opened(self.node, self.id))
+            }
             PresenceState::Known | PresenceState::Duplicated => std::future::pending().await,
         };
         true
@@ -422,6 +447,7 @@ pub fn serves_others(state: &State, node: NodeId) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum WakeReason {
     Presence,
+    Silence,
     Services,
     Atlas,
     Lock(LockInfo),

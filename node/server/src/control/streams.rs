@@ -95,7 +95,11 @@ impl OpenStreams {
         let table = self.table();
         let (first, last) = (table.streams.first_key_value()?.0.0, table.streams.last_key_value()?.0.0);
         let from = (NodeId(first.0 + entropy.below(last.0 - first.0 + 1)), SessionId(0));
-        table.streams.range(from..).next().map(|((node, id), stream)| (*node, *id, stream.link.clone()))
+        table
+            .streams
+            .range(from..)
+            .find(|(_, stream)| !stream.link.is_silent())
+            .map(|((node, id), stream)| (*node, *id, stream.link.clone()))
     }
 
     pub fn notify_node_changed(&self, node: NodeId) {
@@ -109,7 +113,8 @@ impl OpenStreams {
     /// The streams whose clients can be sent to another member, the newest first.
     pub fn movable(&self) -> Vec<(NodeId, CancellationToken)> {
         let table = self.table();
-        let mut movable: Vec<_> = table.streams.iter().filter(|(_, stream)| stream.link.can_move()).collect();
+        let can_move = |link: &ClientLink| link.can_move() && !link.is_silent();
+        let mut movable: Vec<_> = table.streams.iter().filter(|(_, stream)| can_move(&stream.link)).collect();
         movable.sort_by_key(|(_, stream)| std::cmp::Reverse(stream.link.opened_at()));
         movable.into_iter().map(|((node, _), stream)| (*node, stream.leaving.clone())).collect()
     }
@@ -122,9 +127,11 @@ impl OpenStreams {
         }
     }
 
-    /// All streams, and whether their clients may lack a frame that was sent to them.
+    /// The streams of clients that are not silent, and whether these may lack a frame that was sent to them.
     pub fn with_delivery(&self, revision: state_machine::Revision) -> Vec<(NodeId, SessionId, bool)> {
-        self.table().streams.iter().map(|((node, id), stream)| (*node, *id, stream.link.may_lack(revision))).collect()
+        let table = self.table();
+        let heard = table.streams.iter().filter(|(_, stream)| !stream.link.is_silent());
+        heard.map(|((node, id), stream)| (*node, *id, stream.link.may_lack(revision))).collect()
     }
 
     /// The nodes that run on several machines.

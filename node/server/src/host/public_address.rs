@@ -53,10 +53,15 @@ pub async fn learn_from_dns(options: Options, world: &World) -> Options {
     let host = host_of(&options.settings.server_url).filter(|_| options.address_source == AddressSource::Guessed);
     let Some(host) = host else { return options };
     let (records, interfaces) = (resolve(&host, world).await.unwrap_or_default(), machine::all_addresses());
-    if records.iter().any(|ip| interfaces.contains(ip) || ip.is_loopback()) {
+    let guess = options.peer_advertise.parse::<SocketAddr>().ok().map(|address| address.ip());
+    // A machine behind NAT has its IPv6 address on an interface, which says nothing about the guess for IPv4.
+    let (own, foreign): (Vec<IpAddr>, Vec<IpAddr>) = records.iter().partition(|ip| interfaces.contains(ip));
+    let confirms_guess = |ip: &IpAddr| guess.is_none_or(|guess| guess.is_ipv4() == ip.is_ipv4() || !is_private(guess));
+    if records.iter().any(IpAddr::is_loopback) || own.iter().any(confirms_guess) {
         return options;
     }
-    match raft::find_own_address(options.peer_listen, &records, world).await {
+    let direct = own.iter().find(|ip| !is_private(**ip)).map(|ip| SocketAddr::new(*ip, options.peer_listen.port()));
+    match raft::find_own_address(options.peer_listen, &foreign, world).await.or(direct) {
         Some(address) => learned(options, address.to_string()),
         // Many NAT gateways do not let a machine reach itself. A dial plan means that there is no proxy.
         None if options.settings.dial_plan && host.parse().is_ok_and(|ip| !is_private(ip)) => {

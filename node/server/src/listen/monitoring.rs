@@ -119,7 +119,8 @@ impl MonitoringService {
             Some(_) => return text(StatusCode::BAD_REQUEST, "invalid value for only; use only=leader\n"),
         }
         let atlas = self.atlas.borrow().clone();
-        match nodes::render(&self.cluster.latest(), &atlas, quorum) {
+        match nodes::render(&self.cluster.latest(), &atlas, quorum, state_machine::Timestamp(self.world.clock.now_ms()))
+        {
             Ok(page) => with_type(StatusCode::OK, METRICS_TYPE, page.into()),
             Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
         }

@@ -15,7 +15,8 @@ pub struct AppleApp {
     pub bundle_id: &'static str,
 }
 
-pub const IOS: AppleApp = AppleApp { name: "ios", bundle_id: "io.tailscale.ipn.ios" };
+/// Only a device management system can apply it, so no page links to it.
+const IOS: AppleApp = AppleApp { name: "ios", bundle_id: "io.tailscale.ipn.ios" };
 pub const MACOS_APP_STORE: AppleApp = AppleApp { name: "macos-app-store", bundle_id: "io.tailscale.ipn.macos" };
 pub const MACOS_STANDALONE: AppleApp = AppleApp { name: "macos-standalone", bundle_id: "io.tailscale.ipn.macsys" };
 pub const APPS: [AppleApp; 3] = [IOS, MACOS_APP_STORE, MACOS_STANDALONE];
@@ -31,7 +32,9 @@ impl AppleApp {
                 + &text("PayloadUUID", &uuid(&format!("{identifier} {server_url}")))
                 + "<key>PayloadVersion</key><integer>1</integer>\n"
         };
-        let settings = payload(self.bundle_id, &format!("{identifier}.server")) + &text("ControlURL", &url);
+        // The client's policy key is `LoginURL`; older apps for macOS read the other.
+        let keys = text("LoginURL", &url) + &text("ControlURL", &url);
+        let settings = payload(self.bundle_id, &format!("{identifier}.server")) + &keys;
         let profile = payload("Configuration", &identifier)
             + &text("PayloadDisplayName", "Tailscale server (hsraft)")
             + &text("PayloadDescription", &format!("Sets the Tailscale login server to {url}"));
@@ -67,7 +70,11 @@ mod tests {
     #[test]
     fn each_payload_has_its_own_uuid_and_the_url_is_escaped() {
         let profiles = APPS.map(|app| app.profile("https://hs.example.com/a&<b>")).concat();
-        assert!(profiles.contains("<key>ControlURL</key><string>https://hs.example.com/a&amp;&lt;b&gt;</string>"));
+        for key in ["LoginURL", "ControlURL"] {
+            assert!(
+                profiles.contains(&format!("<key>{key}</key><string>https://hs.example.com/a&amp;&lt;b&gt;</string>"))
+            );
+        }
         assert!(!profiles.contains("<b>"));
         let uuids: BTreeSet<_> = profiles.lines().filter(|line| line.contains("PayloadUUID")).collect();
         assert_eq!(uuids.len(), 2 * APPS.len());

@@ -5,6 +5,7 @@
 //! and the row is found by its hash. So the log alone is of no use to anybody, and a forged text finds nothing.
 
 mod admission;
+mod answer;
 mod console;
 mod cookies;
 
@@ -14,11 +15,12 @@ use std::{
     time::Duration,
 };
 
+use answer::Answer;
 use axum::{
     Router,
     body::Body,
     extract::{ConnectInfo, Path, Request, State as Shared},
-    response::Response,
+    response::{IntoResponse, Redirect, Response},
     routing::{get, post},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -36,7 +38,7 @@ use subtle::ConstantTimeEq;
 
 use super::{
     pages::{self, Language},
-    provider::{AuthRequest, Claims, Credentials, Provider, ProviderError},
+    provider::{AuthRequest, Provider, ProviderError},
 };
 use crate::{
     control::{
@@ -193,6 +195,7 @@ impl SignInFailure {
 pub fn router(handler: Arc<SignInHandler>) -> Router {
     Router::new()
         .route("/register/{id}", get(register))
+        .route("/to/register/{id}", get(to_register))
         .route("/auth/{id}", get(check))
         .route("/oidc/console", get(console::begin))
         .route("/oidc/callback", get(callback))
@@ -222,6 +225,19 @@ async fn admin(request: Request) -> Response {
         language.choose("The first command lists the devices that are waiting.", "第一条命令列出等待批准的设备。"),
     );
     pages::page(StatusCode::OK, language, heading, &inner)
+}
+
+/// For a client that accepts no link to `server_url`. The sign-in's cookie must be set there, where the provider returns.
+async fn to_register(
+    Shared(handler): Shared<Arc<SignInHandler>>,
+    Path(id): Path<String>,
+    request: Request,
+) -> Response {
+    if handler.provider.is_none() || !is_id(&id) {
+        return register(Shared(handler), Path(id), request).await;
+    }
+    let url = format!("{}/register/{id}", handler.control.cluster.latest().settings().server_url);
+    Redirect::to(&url).into_response()
 }
 
 async fn register(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<String>, request: Request) -> Response {
@@ -288,7 +304,7 @@ async fn begin(
     }
     let state = keys::random_text(&handler.control.entropy, TEXT_LENGTH);
     let texts = SignInSecrets::of(handler, &state);
-    let address = match provider.address(&texts.question()).await {
+    let address = match provider.address(&texts.question(), false).await {
         Ok(address) => address,
         Err(trouble) => return SignInFailure::unavailable(&trouble).page(&subject, language),
     };
@@ -397,8 +413,12 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
     if let Err(failure) = handler.count(Activity::SignInCallback, from) {
         return message(failure.code, failure.status, "");
     }
-    let admitted = async { admission::admit(&handler, provider, &claims(provider, &texts, query).await?).await };
-    let identity = match admitted.await {
+    let admitted = match answer::read(&handler, provider, &texts, headers, query, language).await {
+        Ok(Answer::Person(person)) => admission::admit(&handler, provider, &person).await,
+        Ok(Answer::Again(redirect)) => return redirect,
+        Err(failure) => Err(failure),
+    };
+    let identity = match admitted {
         Ok(admitted) => admitted.identity,
         Err(failure) => return failure.page(&row.subject, language),
     };
@@ -409,38 +429,6 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
         return failure.page(language);
     }
     ask_page(&handler.control.cluster.latest(), row, &identity, &word, texts.secure, language)
-}
-
-/// Who the provider says has come back.
-async fn claims(
-    provider: &Arc<Provider>,
-    texts: &SignInSecrets<'_>,
-    query: &str,
-) -> Result<(Claims, Option<Credentials>), SignInFailure> {
-    if let Some(error) = param(query, "error") {
-        let more = param(query, "error_description").unwrap_or_default();
-        tracing::info!(error, more, "the identity provider denied the sign-in");
-        let detail = format!("the identity provider returned: {error} {more}");
-        return Err(SignInFailure::new(&codes::SIGN_IN_NOT_PROVED, StatusCode::FORBIDDEN, detail.trim()));
-    }
-    let Some(code) = param(query, "code").filter(|code| !code.is_empty()) else {
-        return Err(SignInFailure::new(
-            &codes::SIGN_IN_NOT_PROVED,
-            StatusCode::BAD_REQUEST,
-            "the identity provider did not return a valid authorization code",
-        ));
-    };
-    let claims = match provider.ask(&texts.question(), &code).await {
-        Ok(claims) => claims,
-        Err(trouble @ (ProviderError::Unreachable(_) | ProviderError::Busy)) => {
-            return Err(SignInFailure::unavailable(&trouble));
-        }
-        Err(ProviderError::NotProved(why)) => {
-            tracing::warn!(why, "the identity provider's response was rejected");
-            return Err(SignInFailure::new(&codes::SIGN_IN_NOT_PROVED, StatusCode::FORBIDDEN, &why));
-        }
-    };
-    Ok(claims)
 }
 
 /// The confirmation page. Its form can only be sent from this page: the token is in a cookie that no other site can

@@ -73,6 +73,8 @@ pub struct MockBehaviour {
     /// Refuses the client secret in the header `Authorization`, although the metadata offers that.
     pub refuses_basic_auth: bool,
     pub secret_has_expired: bool,
+    /// Refuses the scope, although the metadata offers it.
+    pub refuses_offline_access: bool,
     pub user_info: MockUserInfo,
     /// The status and body for every refresh; `TOKEN` stands for the refresh token.
     pub refresh_error: Option<(u16, &'static str)>,
@@ -259,6 +261,10 @@ async fn authorize(State(mock): State<Arc<MockProvider>>, Query(asked): Query<BT
     let Ok(mut back) = url::Url::parse(&get("redirect_uri")) else {
         return (StatusCode::BAD_REQUEST, "redirect_uri is not a URL").into_response();
     };
+    if mock.behaviour().refuses_offline_access && get("scope").contains("offline_access") {
+        back.query_pairs_mut().append_pair("error", "invalid_scope").append_pair("state", &get("state"));
+        return (StatusCode::FOUND, [(header::LOCATION, back.to_string())]).into_response();
+    }
     let user = {
         let mut users = mock.users.lock().expect("no panic while locked");
         users.pop_front().or_else(|| mock.options.users.first().cloned()).unwrap_or_default()

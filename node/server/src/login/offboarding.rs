@@ -6,7 +6,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use futures::{StreamExt, stream::FuturesUnordered};
 use raft::Cluster;
 use state_machine::{
-    CHECK_LEASE, CHECK_SPACING, CheckResult, Command, Outcome, ProviderAnswer, State, Timestamp, TokenUse, UserId,
+    CHECK_LEASE, CHECK_SPACING, CheckResult, Command, Feature, Outcome, ProviderAnswer, State, Timestamp, TokenUse,
+    User, UserId,
 };
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -72,28 +73,29 @@ impl Checker {
         let key = sealed_tokens::current_key(&self.cluster, &self.name).await?;
         let Ok(Outcome::Changed(version)) = cluster.propose(AUTHOR, begin).await.ok()?.answer else { return None };
         let state = cluster.latest();
-        let (row, person) =
-            (state.user_check(user).filter(|row| row.version == version)?, &state.user(user)?.provider_id);
+        let (row, person) = (state.user_check(user).filter(|row| row.version == version)?, state.user(user)?);
         let failed = |why: &str| (CheckResult { detail: why.into(), ..CheckResult::default() }, Duration::ZERO);
-        let (result, pause) = match sealed_tokens::open(cluster, row.token.as_ref()?, &self.provider, person) {
-            None => failed("the token is for another oidc.issuer or oidc.client_id than the leader's"),
-            Some(credentials) => {
-                if row.lacks_only_a_result()
-                    && let Some(claims) = self.provider.ask_with_access_token(&credentials).await
-                {
-                    (result_of(&state, &claims), Duration::ZERO)
-                } else if began.elapsed() > CHECK_LEASE / 2 {
-                    // Another leader may use the token before this request arrives.
-                    failed("the cluster or the provider was too slow")
-                } else {
-                    self.refresh(&credentials, person, &key).await
+        let (result, pause) =
+            match sealed_tokens::open(cluster, row.token.as_ref()?, &self.provider, &person.provider_id) {
+                None => failed("the token is for another oidc.issuer or oidc.client_id than the leader's"),
+                Some(credentials) => {
+                    if row.lacks_only_a_result()
+                        && let Some(claims) = self.provider.ask_with_access_token(&credentials).await
+                    {
+                        (result_of(&state, person, &credentials, &claims), Duration::ZERO)
+                    } else if began.elapsed() > CHECK_LEASE / 2 {
+                        // Another leader may use the token before this request arrives.
+                        failed("the cluster or the provider was too slow")
+                    } else {
+                        self.refresh(&credentials, person, &key).await
+                    }
                 }
-            }
-        };
+            };
         let detail: String = api::terminal::clean_line(&result.detail).chars().take(400).collect();
         if !detail.is_empty() && detail != row.detail {
             tracing::info!(%user, why = detail, "the identity provider has not confirmed a user");
         }
+        let result = if state.has(Feature::ComparedRefusals) { result } else { result.as_of_level_8() };
         // Only this member has the new token, so it keeps trying. A repetition changes nothing.
         let finish = Command::FinishUserCheck { user, version, result: CheckResult { detail, ..result } };
         while cluster.propose(AUTHOR, finish.clone()).await.is_err() {
@@ -102,31 +104,36 @@ impl Checker {
         Some(pause)
     }
 
-    async fn refresh(&self, credentials: &Credentials, person: &str, key: &TokenKey) -> (CheckResult, Duration) {
+    async fn refresh(&self, credentials: &Credentials, person: &User, key: &TokenKey) -> (CheckResult, Duration) {
         let result = match self.provider.refresh(credentials).await {
             Ok(refreshed) => {
-                let next = key.seal(&refreshed.next, &self.provider, person, &self.world.entropy);
+                let next = key.seal(&refreshed.next, &self.provider, &person.provider_id, &self.world.entropy);
                 let token = next
                     .map_or(TokenUse::Unknown, |next| TokenUse::Redeemed { next, is_same: refreshed.is_same_token });
                 match refreshed.claims {
-                    Ok(claims) => CheckResult { token, ..result_of(&self.cluster.latest(), &claims) },
-                    Err(detail) => CheckResult { answer: None, detail, token },
+                    Ok(claims) => {
+                        CheckResult { token, ..result_of(&self.cluster.latest(), person, credentials, &claims) }
+                    }
+                    Err(detail) => CheckResult { answer: None, detail, token, provider_failed: true },
                 }
             }
-            Err(RefreshFailure::Refused { why, names_account }) => {
-                let answer = if names_account { ProviderAnswer::Disabled } else { ProviderAnswer::Rejected };
-                CheckResult { answer: Some(answer), detail: why, token: TokenUse::NotRedeemed }
+            Err(RefreshFailure::Refused { why, answer }) => {
+                CheckResult { answer: Some(answer), detail: why, ..CheckResult::default() }
             }
             Err(RefreshFailure::Failed { why, may_have_acted, wait }) => {
                 let token = if may_have_acted { TokenUse::Unknown } else { TokenUse::NotRedeemed };
-                return (CheckResult { answer: None, detail: why, token }, wait);
+                return (CheckResult { answer: None, detail: why, token, provider_failed: true }, wait);
             }
         };
         (result, Duration::ZERO)
     }
 }
 
-fn result_of(state: &State, claims: &Claims) -> CheckResult {
+fn result_of(state: &State, user: &User, credentials: &Credentials, claims: &Claims) -> CheckResult {
+    if credentials.has_lost_claims(user, claims) {
+        let detail = "the provider no longer sends the user's name, email address or groups".into();
+        return CheckResult { answer: Some(ProviderAnswer::ClaimsLost), detail, ..CheckResult::default() };
+    }
     let Some(in_force) = &state.settings().oidc else { return CheckResult::default() };
     let rules::Decision { denied, identity, .. } = rules::decide(state, in_force, claims);
     // Unlike at a sign-in, the answers for other users will show whether the provider still sends groups.
@@ -136,6 +143,6 @@ fn result_of(state: &State, claims: &Claims) -> CheckResult {
     CheckResult {
         answer: knows_groups.then_some(answer),
         detail: denied.filter(|_| !qualifies || !knows_groups).map_or("", SignInDenied::text).into(),
-        token: TokenUse::NotRedeemed,
+        ..CheckResult::default()
     }
 }

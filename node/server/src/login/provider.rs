@@ -76,6 +76,8 @@ pub enum ProviderError {
     /// Access was denied, or the response is invalid.
     #[error("{0}")]
     NotProved(String),
+    #[error("the provider rejected the authorization code: {0}")]
+    CodeRejected(String),
     /// Too many at once.
     #[error("too many sign-ins are in progress")]
     Busy,
@@ -303,14 +305,14 @@ impl Provider {
         self.metadata().await
     }
 
-    /// Where to send a browser.
-    pub async fn address(&self, question: &AuthRequest<'_>) -> Result<url::Url, ProviderError> {
+    /// Where to send a browser. `is_repeated`: the provider has refused the first request, perhaps for its added scope.
+    pub async fn address(&self, question: &AuthRequest<'_>, is_repeated: bool) -> Result<url::Url, ProviderError> {
         use sha2::{Digest, Sha256};
         let metadata = self.metadata().await?;
         let mut url = metadata.authorization_endpoint().url().clone();
         let (rules, mut params) = (self.rules(), self.options.extra_params.clone());
         let mut scope = rules.scope.clone();
-        if rules.offboarding {
+        if rules.offboarding && !is_repeated {
             self.request_refresh_token(&metadata, &mut scope, &mut params);
         }
         {
@@ -358,9 +360,7 @@ impl Provider {
                 self.report(findings::sign_in_failing::CODE, Some(findings::sign_in_failing(&failure)));
                 ProviderError::NotProved(failure.to_string())
             }
-            TokenFailure::Grant { why, .. } => {
-                ProviderError::NotProved(format!("the provider rejected the authorization code: {why}"))
-            }
+            TokenFailure::Grant { why } => ProviderError::CodeRejected(why),
             TokenFailure::Service { .. } => self.failed(failure.to_string()),
         })?;
         let signed = tokens.extra_fields().extra_fields().signed_id_token.as_deref();
@@ -371,9 +371,9 @@ impl Provider {
             other => other,
         })?;
         self.report(findings::sign_in_failing::CODE, None);
-        let credentials = tokens
-            .refresh_token()
-            .map(|token| self.credentials(&claims.subject, token.secret(), &tokens, user_info_suffices));
+        let credentials = tokens.refresh_token().map(|token| {
+            self.credentials(&claims.subject, token.secret(), &tokens, user_info_suffices, claims.is_in_user_info)
+        });
         Ok((claims, credentials))
     }
 

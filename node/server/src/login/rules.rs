@@ -6,7 +6,10 @@ use std::collections::BTreeSet;
 
 use state_machine::{OidcIdentity, Role, SignInRules, State, User, provider_id};
 
-use super::provider::{Claims, GOOGLE, Groups};
+use super::{
+    provider::{Claims, GOOGLE, Groups},
+    user_names,
+};
 
 /// Why a user is not allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,6 +79,13 @@ pub fn decide(state: &State, rules: &SignInRules, claims: &Claims) -> Decision {
         Groups::TooMany => (!named.is_empty()).then_some(SignInDenied::TooManyGroups),
         _ => denial_by_groups(&rules.allowed_groups, claims, &groups),
     };
+    let has_name = user_names::is_valid(&claims.username);
+    let name = match has_name {
+        true => claims.username.clone(),
+        // The state machine then keeps the name, or takes the address.
+        false if known.is_some() || (is_believed && user_names::is_valid(&claims.email)) => String::new(),
+        false => user_names::derive(state, claims),
+    };
     let picture = url::Url::parse(&claims.picture).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     Decision {
         denied: by_groups
@@ -85,8 +95,8 @@ pub fn decide(state: &State, rules: &SignInRules, claims: &Claims) -> Decision {
         // Texts are cut where the state machine would refuse them: a long name is nobody's fault.
         identity: OidcIdentity {
             provider_id,
-            name: if good_name(&claims.username) { claims.username.clone() } else { String::new() },
-            display_name: clean(&claims.name, 255),
+            name,
+            display_name: clean(if claims.name.is_empty() && !has_name { &claims.username } else { &claims.name }, 255),
             email: match is_believed && (1..=255).contains(&claims.email.len()) {
                 true => claims.email.clone(),
                 false => same_address.map(|user| user.email.clone()).unwrap_or_default(),
@@ -185,14 +195,6 @@ fn clean(text: &str, bytes_max: usize) -> String {
         kept.push(c);
     }
     kept
-}
-
-/// At least two characters, a letter first, then letters, digits and `-._`, at most one `@`.
-fn good_name(name: &str) -> bool {
-    (2..=63).contains(&name.len())
-        && name.starts_with(|c: char| c.is_ascii_alphabetic())
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._@".contains(&byte))
-        && name.bytes().filter(|byte| *byte == b'@').count() <= 1
 }
 
 #[cfg(test)]

@@ -88,15 +88,14 @@ async fn apple(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Response
         format!("<li><a href=\"/apple/{}\">{}</a></li>", app.name, language.choose(english, chinese))
     };
     let inner = format!(
-        "<h2>{}</h2>{phone}<h2>Mac</h2>{mac}<h2>Apple TV</h2>{tv}<h2>{}</h2><p>{}</p><ul>{}{}{}</ul>",
+        "<h2>{}</h2>{phone}<h2>Mac</h2>{mac}<h2>Apple TV</h2>{tv}<h2>{}</h2><p>{}</p><ul>{}{}</ul>",
         language.choose("iPhone and iPad", "iPhone 和 iPad"),
-        language.choose("Configuration profiles", "配置描述文件"),
+        language.choose("Configuration profiles for a Mac", "Mac 配置描述文件"),
         language.choose(
             "A profile configures the server address for you. Download it, install it in Settings, then restart \
              Tailscale and log in. The profile is not signed and changes no other settings.",
             "描述文件可以代为设置服务器地址。下载后在“设置”中安装，然后重启 Tailscale 并登录。文件未签名，不会更改其他设置。"
         ),
-        link(apple_profile::IOS, "iPhone and iPad", "iPhone 和 iPad"),
         link(apple_profile::MACOS_APP_STORE, "Mac (App Store version)", "Mac（App Store 版）"),
         link(apple_profile::MACOS_STANDALONE, "Mac (standalone version from tailscale.com)", "Mac（tailscale.com 独立版）"),
     );

@@ -102,6 +102,7 @@ impl ServerParts {
             limits: self.options.limits,
             metrics: metrics.clone(),
             has_probes,
+            is_self_signed: self.options.self_signed,
             urls: self.options.urls(),
             net: world.net.clone(),
             trusted_proxies: self.options.trusted_proxies.clone(),

@@ -13,7 +13,7 @@ use world::World;
 
 use crate::{
     certificates::{orders, text_records},
-    control::{elapse, member_loss},
+    control::{client_updates, elapse, member_loss},
     host::addresses,
     monitor,
     observe::{Metrics, activity_log},
@@ -56,7 +56,7 @@ pub fn start(
     // A rehearsal has production's webhooks, DNS zone and certificates.
     let acts_outside = !cluster.is_rehearsal();
     // The names are labels of hsraft_task_panics_total.
-    let all: [(&'static str, bool, StartTask); 17] = [
+    let all: [(&'static str, bool, StartTask); 18] = [
         ("elapse", true, |it| elapse::run(it.cluster, it.world.clock, it.name).boxed()),
         ("member loss", true, |it| member_loss::run(it.cluster, it.name).boxed()),
         ("news", true, |it| activity_log::run(it.cluster).boxed()),
@@ -66,6 +66,7 @@ pub fn start(
         ("webhooks", acts_outside, |it| {
             webhooks::run(sender(&it.cluster, &it.world, &it.options), it.metrics, it.name).boxed()
         }),
+        ("client updates", acts_outside, |it| client_updates::run(it.cluster, it.world, it.name).boxed()),
         ("history", true, |it| monitor::record_findings(it.cluster, it.name).boxed()),
         ("policy tests", true, |it| monitor::run_policy_tests(it.cluster).boxed()),
         ("outages", true, |it| monitor::outages::run(sender(&it.cluster, &it.world, &it.options), it.name).boxed()),

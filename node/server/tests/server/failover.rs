@@ -141,6 +141,22 @@ async fn a_frozen_router_loses_its_route_and_does_not_get_it_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_silent_client_is_reported_as_gone_and_resumes_its_stream() {
+    let member = Member::start_with(|options| options.limits.ping_clients = Some(Duration::from_millis(100))).await;
+    let machine = Machine::new(1, "phone");
+    machine.enter(&mut machine.dial(&member).await, &member.auth_key().await).await;
+    let (freeze, _connection, mut maps) = router(&member, &machine).await;
+    let has_stream = |state: &State| state.presence(NodeId(1)).is_some_and(|presence| presence.session.is_some());
+    until(&member, has_stream).await;
+    freeze.send_replace(true);
+    until(&member, |state| !has_stream(state)).await;
+    member.done(Command::RenameNode { node: NodeId(1), name: "renamed".into() }).await;
+    freeze.send_replace(false);
+    maps.until(|frame| frame.to_string().contains("renamed")).await;
+    until(&member, has_stream).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clones_keep_their_streams_and_are_reported() {
     let member = Member::start_with(|options| options.limits.replaced_stream = Duration::from_millis(100)).await;
     let key = member.auth_key().await;

@@ -14,11 +14,12 @@ async fn pages_and_profiles_name_the_server() {
     }
     let page = member.get("/apple").await;
     for (name, app) in [("ios", "ios"), ("macos-app-store", "macos"), ("macos-standalone", "macsys")] {
-        assert!(page.contains(&format!("href=\"/apple/{name}\"")), "{name}");
+        assert_eq!(page.contains(&format!("href=\"/apple/{name}\"")), name != "ios", "{name}");
         let profile = member.get(&format!("/apple/{name}")).await;
         for part in [
             "content-type: application/x-apple-aspen-config".to_owned(),
             format!("<key>PayloadType</key><string>io.tailscale.ipn.{app}</string>"),
+            format!("<key>LoginURL</key><string>{url}</string>"),
             format!("<key>ControlURL</key><string>{url}</string>"),
         ] {
             assert!(profile.contains(&part), "{part}: {profile}");

@@ -425,6 +425,11 @@ async fn a_member_starts_without_its_provider_unless_told_not_to() {
 
 /// Waits until the member's lines of `hsraft status` about services are as wanted.
 async fn failures_become(member: &Member, are_wanted: impl Fn(&str) -> bool) {
+    let failures = |all: &str| String::from_iter(all.lines().filter(|text| text.contains(" is failing on ")));
+    warnings_become(member, |all| are_wanted(&failures(all))).await;
+}
+
+async fn warnings_become(member: &Member, are_wanted: impl Fn(&str) -> bool) {
     let fresh = api::key_format::generate(api::key_format::API, &|bytes| world::real::world().entropy.fill(bytes));
     let key = state_machine::ApiKey { prefix: fresh.prefix, secret_sha256: fresh.secret_sha256, ..Default::default() };
     member.done(Command::CreateApiKey { key }).await;
@@ -434,7 +439,7 @@ async fn failures_become(member: &Member, are_wanted: impl Fn(&str) -> bool) {
         let status: Value =
             serde_json::from_str(member.http(&request).await.split_once("\r\n\r\n").unwrap().1).unwrap();
         let warnings = status["summary"]["warnings"].as_array().unwrap().iter().filter_map(Value::as_str);
-        warnings.filter(|text| text.contains(" is failing on ")).collect::<String>()
+        Vec::from_iter(warnings).join("\n")
     };
     within(async {
         while !are_wanted(&reported().await) {

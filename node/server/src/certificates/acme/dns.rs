@@ -54,7 +54,23 @@ pub async fn change(dns: &AcmeDns, change: RecordChange, name: &str, value: &str
         }
     });
     let sent = tokio::time::timeout(CHANGE_TIMEOUT, sent).await.map_err(|_| "no response in time")?;
-    sent.map_err(|error| format!("{:.300}", error.to_string().replace(&*secret, "…")))
+    sent.map_err(|error| explain(dns.provider, &error).replace(&*secret, "…").chars().take(300).collect())
+}
+
+fn explain(provider: DnsProvider, error: &dns_update::Error) -> String {
+    match (provider, error) {
+        // The library drops the body, which has the reason.
+        (DnsProvider::AliDns, dns_update::Error::NotFound) => {
+            "AliDNS answered 404, as it does for an unknown AccessKey ID; check acme_dns.key_id".to_owned()
+        }
+        _ => error.to_string(),
+    }
+}
+
+#[test]
+fn a_wrong_key_id_of_alidns_is_named() {
+    assert!(explain(DnsProvider::AliDns, &dns_update::Error::NotFound).contains("acme_dns.key_id"));
+    assert!(!explain(DnsProvider::Cloudflare, &dns_update::Error::NotFound).contains("acme_dns.key_id"));
 }
 
 /// The name of an extra URL may be outside the configured zone.

@@ -12,7 +12,7 @@ use std::{
 
 use futures::task::AtomicWaker;
 use http::{Request, header};
-use state_machine::Revision;
+use state_machine::{Presence, Revision};
 use tokio::{
     sync::Notify,
     time::{Instant, Sleep, sleep_until},
@@ -25,7 +25,8 @@ use crate::options::ServerLimits;
 pub(super) const HEARD: Duration = Duration::from_secs(10);
 /// A client that has not answered a ping by then has probably not received the frame either.
 const ANSWER_WITHIN: Duration = Duration::from_millis(700);
-/// For the answer; as long as the kernel waits for an acknowledgement (`world::real::KeepAlivePolicy::CLIENTS`).
+/// Without an answer by then, the client counts as silent. Its connection stays for as long as the client itself would
+/// keep it: a phone without signal would not learn of the end, and would wait for its own timeout.
 const PING_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same where clients are pinged by the clock.
 const PERIODIC_PING_TIMEOUT: Duration = Duration::from_secs(15);
@@ -48,6 +49,7 @@ struct SharedLink {
     is_sent_away: AtomicBool,
     state: Mutex<LinkState>,
     connection: AtomicWaker,
+    /// Notified when a ping is answered, and when the client falls silent.
     answered: Notify,
 }
 
@@ -58,6 +60,7 @@ struct LinkState {
     /// When the ping that is not answered yet was sent.
     pinged_at: Option<Instant>,
     pings_answered: u64,
+    is_silent: bool,
     /// The client's revision before the revocations that the unanswered ping confirms, and before those that the next will.
     unconfirmed: [Option<Revision>; 2],
     /// The last round trip, and when it ended.
@@ -79,6 +82,7 @@ impl ClientLink {
                 wants_ping: false,
                 pinged_at: None,
                 pings_answered: 0,
+                is_silent: false,
                 unconfirmed: [None; 2],
                 round_trip: None,
                 shortest_round_trip: Duration::MAX,
@@ -133,6 +137,22 @@ impl ClientLink {
                 return;
             }
             answered.await;
+        }
+    }
+
+    /// Whether the answer to a ping is overdue.
+    pub fn is_silent(&self) -> bool {
+        self.state().is_silent
+    }
+
+    /// Returns when [`ClientLink::is_silent`] has this value.
+    pub async fn until_silent(&self, is_silent: bool) {
+        loop {
+            let changed = self.0.answered.notified();
+            if self.is_silent() == is_silent {
+                return;
+            }
+            changed.await;
         }
     }
 
@@ -223,7 +243,7 @@ impl<'a> Pinger<'a> {
     pub fn answered(&self) {
         let mut state = self.link.state();
         let Some(pinged_at) = state.pinged_at.take() else { return };
-        state.heard_at = Instant::now();
+        (state.heard_at, state.is_silent) = (Instant::now(), false);
         state.pings_answered += 1;
         state.unconfirmed[0] = None;
         drop(state);
@@ -231,17 +251,22 @@ impl<'a> Pinger<'a> {
         self.link.0.answered.notify_waiters();
     }
 
-    /// Ready when the next ping is due, and with an error when the answer to the last is overdue.
+    /// Ready when the next ping is due or the client has fallen silent, and with an error when it has given up itself.
     pub fn poll_timer(&mut self, context: &mut Context<'_>) -> Poll<Result<(), ConnectionError>> {
         let state = self.link.state();
         let timeout = if self.every.is_some() { PERIODIC_PING_TIMEOUT } else { PING_TIMEOUT };
         let (due, result) = match state.pinged_at {
-            Some(at) => (Some(at + timeout), Err(ConnectionError::Silent)),
+            Some(at) if state.is_silent => (Some(at + Presence::CLIENT_TIMEOUT), Err(ConnectionError::Silent)),
+            Some(at) => (Some(at + timeout), Ok(())),
             None if state.wants_ping => return Poll::Ready(Ok(())),
             None => (self.every.map(|every| state.heard_at + every), Ok(())),
         };
         drop(state);
         ready!(self.alarm.poll(due, context));
+        if self.awaits_answer() {
+            self.link.state().is_silent = true;
+            self.link.0.answered.notify_waiters();
+        }
         Poll::Ready(result)
     }
 }

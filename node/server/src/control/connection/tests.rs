@@ -125,8 +125,11 @@ async fn a_client_is_pinged_beside_keep_alives_and_noticed_when_it_is_frozen() {
     pair.ask("/machine/update", GO).await.unwrap();
     pair.reading.abort();
     let frozen = Instant::now();
-    assert!(matches!(pair.served.await.unwrap(), Err(ConnectionError::Silent)));
+    pair.link.until_silent(true).await;
     assert!(frozen.elapsed() > KEEP_ALIVE && frozen.elapsed() < NOTICED, "{:?}", frozen.elapsed());
+    let noticed = Instant::now();
+    assert!(matches!(pair.served.await.unwrap(), Err(ConnectionError::Silent)));
+    assert_eq!(noticed.elapsed().as_secs(), 90, "the connection stays until the client has given up");
 }
 
 #[tokio::test(start_paused = true)]

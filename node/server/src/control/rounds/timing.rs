@@ -122,6 +122,7 @@ pub(super) fn is_urgent(before: &State, after: &State) -> bool {
         || !before.has_same_lock(after)
         || before.expired().diff(after.expired()).next().is_some()
         || before.primaries().diff(after.primaries()).next().is_some()
+        || before.regional_routers() != after.regional_routers()
         || before.users().diff(after.users()).any(|change| !matches!(change, DiffItem::Add(..)))
         || before.services().diff(after.services()).next().is_some()
         || before.nodes().diff(after.nodes()).any(|change| match change {

@@ -14,8 +14,10 @@ use limits::throttle::Activity;
 use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Role, State, Timestamp, codes};
 
 use super::{
-    SignInFailure, SignInHandler, SignInSecrets, TEXT_LENGTH, admission, claims, cookies::COOKIE_SECS, is_text,
-    redirect,
+    SignInFailure, SignInHandler, SignInSecrets, TEXT_LENGTH, admission,
+    answer::{self, Answer},
+    cookies::COOKIE_SECS,
+    is_text, redirect,
 };
 use crate::{
     login::{
@@ -43,7 +45,7 @@ pub(super) async fn begin(Shared(handler): Shared<Arc<SignInHandler>>, headers: 
     let end = handler.now().after(Duration::from_secs(COOKIE_SECS.into()));
     let state = format!("{}.{}", keys::random_text(&handler.control.entropy, TEXT_LENGTH), end.0);
     let texts = SignInSecrets::of(&handler, &state);
-    match provider.address(&texts.question()).await {
+    match provider.address(&texts.question(), false).await {
         Ok(address) => redirect(address.as_str(), texts.cookie(), language),
         Err(trouble) => failure_page(&SignInFailure::unavailable(&trouble), language),
     }
@@ -67,13 +69,10 @@ pub(super) struct ConsoleCallback<'a> {
 impl ConsoleCallback<'_> {
     /// Leads to the console with the cookie of a session, or says why not.
     pub async fn finish(&self, headers: &HeaderMap, query: &str) -> Response {
-        match self.open_session(headers, query).await {
-            Ok(cookie) => redirect("/console/", HeaderValue::from_str(&cookie).ok(), self.language),
-            Err(failure) => failure_page(&failure, self.language),
-        }
+        self.open_session(headers, query).await.unwrap_or_else(|failure| failure_page(&failure, self.language))
     }
 
-    async fn open_session(&self, headers: &HeaderMap, query: &str) -> Result<String, SignInFailure> {
+    async fn open_session(&self, headers: &HeaderMap, query: &str) -> Result<Response, SignInFailure> {
         let handler = self.handler;
         self.texts.check_browser(headers)?;
         if end_of(self.texts.state).is_none_or(|end| end <= handler.now()) {
@@ -81,7 +80,10 @@ impl ConsoleCallback<'_> {
             return Err(SignInFailure::new(&codes::SIGN_IN_OVER, StatusCode::GONE, detail));
         }
         handler.count(Activity::SignInCallback, self.from)?;
-        let answer = claims(self.provider, self.texts, query).await?;
+        let answer = match answer::read(handler, self.provider, self.texts, headers, query, self.language).await? {
+            Answer::Person(person) => person,
+            Answer::Again(redirect) => return Ok(redirect),
+        };
         let key = self.key_for(&answer.0, admission::admit(handler, self.provider, &answer).await?).await?;
         let by = session::caller_name(&key, self.from);
         handler.propose(&by, Command::CreateApiKey { key: key.clone() }).await?;
@@ -93,7 +95,8 @@ impl ConsoleCallback<'_> {
             }
         }
         let keys = admin::TokenKeys { rotating: handler.control.cluster.token_key(), fixed: handler.control.token_key };
-        Ok(session::cookie_for(&keys, &state, &key, handler.now()))
+        let cookie = session::cookie_for(&keys, &state, &key, handler.now());
+        Ok(redirect("/console/", HeaderValue::from_str(&cookie).ok(), self.language))
     }
 
     async fn key_for(&self, claims: &Claims, admitted: Decision) -> Result<ApiKey, SignInFailure> {

@@ -19,6 +19,8 @@ pub struct Claims {
     pub hosted_domain: Option<String>,
     pub picture: String,
     pub groups: Groups,
+    /// Whether the userinfo endpoint has said anything about the person. A refreshed ID token may only repeat the first.
+    pub is_in_user_info: bool,
     /// The end of the ID token.
     pub expires: Timestamp,
 }
@@ -70,6 +72,7 @@ impl Claims {
                 None if sources.iter().any(|source| source.leaves_out(&rules.groups_claim)) => Groups::TooMany,
                 None => Groups::Absent,
             },
+            is_in_user_info: user_info.describes_person(rules),
             email,
             email_verified,
             ..Claims::default()

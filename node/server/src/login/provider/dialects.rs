@@ -5,6 +5,7 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use openidconnect::ExtraTokenFields;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use state_machine::ProviderAnswer;
 
 /// The ID token as it was sent.
 #[derive(Clone, Serialize, Deserialize)]
@@ -42,6 +43,12 @@ impl RawClaims {
     pub fn email_verified(&self) -> Option<bool> {
         let names = ["email_verified", "xms_edov"].into_iter().chain(self.is_from_casdoor().then_some("emailVerified"));
         names.filter_map(|claim| self.flag(claim)).min()
+    }
+
+    /// Whether there is any claim about the person, beyond the subject.
+    pub fn describes_person(&self, rules: &state_machine::SignInRules) -> bool {
+        ["email", "name", &rules.username_claim].into_iter().any(|claim| self.text(claim).is_some())
+            || self.groups(&rules.groups_claim).is_some_and(|groups| !groups.is_empty())
     }
 
     pub fn is_from_casdoor(&self) -> bool {
@@ -125,12 +132,41 @@ pub fn token_error(body: &[u8]) -> Option<(String, String)> {
     }
 }
 
-/// Whether the description of `invalid_grant` gives the account as the reason, as Keycloak, Casdoor and Entra do.
-pub fn names_account(description: &str) -> bool {
-    let description = description.to_ascii_lowercase();
-    ["user disabled", "unknown user", "user is forbidden", "account is disabled"]
-        .iter()
-        .any(|it| description.contains(it))
+/// What a refused refresh says about the user. Most say nothing, and are compared with the answers for other users.
+pub fn refusal(error: &str) -> ProviderAnswer {
+    const ACCOUNT: [&str; 8] = [
+        "user disabled",
+        "unknown user",
+        "user is forbidden",
+        "account is disabled",
+        "account has been deleted",
+        "user not found",
+        "does not exist in the",
+        "is blocked because",
+    ];
+    // The last three are the errors of OpenID Connect for a user who must be present.
+    const AGE: [&str; 9] = [
+        "lifetime",
+        "sign-in frequency",
+        "inactivity",
+        "not active",
+        "reauth",
+        "too old",
+        "interaction_required",
+        "login_required",
+        "consent_required",
+    ];
+    let error = error.to_ascii_lowercase();
+    let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| error.contains(phrase));
+    // "Invalid or expired" names no cause.
+    let has_expired = error.split(". ").any(|sentence| sentence.contains("expired") && !sentence.contains(" or "));
+    if has_any(&ACCOUNT) {
+        ProviderAnswer::Disabled
+    } else if has_any(&AGE) || has_expired {
+        ProviderAnswer::TokenAged
+    } else {
+        ProviderAnswer::Rejected
+    }
 }
 
 /// The response of the userinfo endpoint with standard claims.

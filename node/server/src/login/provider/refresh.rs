@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use openidconnect::{AccessToken, OAuth2TokenResponse, core::CoreProviderMetadata};
 use serde::{Deserialize, Serialize};
-use state_machine::Timestamp;
+use state_machine::{ProviderAnswer, Timestamp, User};
 
 use super::{
     Claims, GOOGLE, Groups, Provider, Tokens,
@@ -23,8 +23,22 @@ pub struct Credentials {
     refresh_token: String,
     /// The userinfo endpoint has all groups, so a check can do without an ID token.
     user_info_suffices: bool,
+    /// The userinfo endpoint has described the user at some time since the sign-in.
+    #[serde(default)]
+    was_in_user_info: bool,
     /// With its end. If the response to the next refresh is lost, it still finds out what that said.
     access_token: Option<(String, Timestamp)>,
+}
+
+impl Credentials {
+    /// Some providers go on refreshing the token of a deleted user, and only have nothing left to say about that user.
+    pub fn has_lost_claims(&self, user: &User, claims: &Claims) -> bool {
+        let was_described = !user.email.is_empty() || !user.display_name.is_empty() || !user.groups.is_empty();
+        let is_described = [&claims.email, &claims.name, &claims.username].iter().any(|text| !text.is_empty())
+            || claims.groups == Groups::TooMany
+            || !claims.groups.names().is_empty();
+        (was_described && !is_described) || (self.was_in_user_info && !claims.is_in_user_info)
+    }
 }
 
 /// A refresh that the provider has accepted. The new token counts even if the claims are missing.
@@ -35,7 +49,7 @@ pub struct Refreshed {
 }
 
 pub enum RefreshFailure {
-    Refused { why: String, names_account: bool },
+    Refused { why: String, answer: ProviderAnswer },
     Failed { why: String, may_have_acted: bool, wait: Duration },
 }
 
@@ -57,12 +71,19 @@ impl Provider {
         }
     }
 
+    /// Whether a sign-in asks for more than the configured scopes.
+    pub fn adds_offline_access(&self) -> bool {
+        let rules = self.rules();
+        rules.offboarding && self.options.issuer != GOOGLE && !rules.scope.iter().any(|it| it == OFFLINE_ACCESS)
+    }
+
     pub(super) fn credentials(
         &self,
         subject: &str,
         token: &str,
         tokens: &Tokens,
         user_info_suffices: bool,
+        was_in_user_info: bool,
     ) -> Credentials {
         let interval = self.rules().offboarding_interval.duration();
         let life = tokens.expires_in().filter(|life| user_info_suffices && *life > interval);
@@ -71,6 +92,7 @@ impl Provider {
             subject: subject.into(),
             refresh_token: token.into(),
             user_info_suffices,
+            was_in_user_info,
             access_token: end.map(|end| (tokens.access_token().secret().clone(), end)),
         }
     }
@@ -81,13 +103,11 @@ impl Provider {
         let tokens = self.tokens(&metadata, Grant::Refresh(&old.refresh_token)).await.map_err(|failure| {
             let why = failure.to_string();
             match failure {
-                TokenFailure::Grant { is_invalid: true, .. } => {
-                    RefreshFailure::Refused { names_account: dialects::names_account(&why), why }
-                }
+                TokenFailure::Grant { .. } => RefreshFailure::Refused { answer: dialects::refusal(&why), why },
                 TokenFailure::Service { may_have_acted, wait, .. } => {
                     RefreshFailure::Failed { why, may_have_acted, wait }
                 }
-                TokenFailure::Client(_) | TokenFailure::Grant { .. } => failed(why),
+                TokenFailure::Client(_) => failed(why),
             }
         })?;
         // The ID token is optional here (OpenID Connect Core, 12.2).
@@ -99,10 +119,11 @@ impl Provider {
             None => self.user_info_alone(old, tokens.access_token()).await.map(|claims| (claims, true)),
         };
         let suffices = read.as_ref().map_or(old.user_info_suffices, |(_, suffices)| *suffices);
+        let was_in_user_info = old.was_in_user_info || read.as_ref().is_ok_and(|(claims, _)| claims.is_in_user_info);
         let token =
             tokens.refresh_token().map(|it| it.secret()).filter(|it| !it.is_empty()).unwrap_or(&old.refresh_token);
         Ok(Refreshed {
-            next: self.credentials(&old.subject, token, &tokens, suffices),
+            next: self.credentials(&old.subject, token, &tokens, suffices, was_in_user_info),
             is_same_token: *token == old.refresh_token,
             claims: read.map(|(claims, _)| claims),
         })
@@ -119,7 +140,8 @@ impl Provider {
         let no_token = RawClaims::default();
         let info = self.user_info(access, &of.subject, &no_token).await.map_err(|error| error.to_string())?;
         let claims = Claims::read(&info, None, &self.rules());
-        if !of.user_info_suffices && claims.groups == Groups::Absent {
+        let has_lost_claims = of.was_in_user_info && !claims.is_in_user_info;
+        if !of.user_info_suffices && claims.groups == Groups::Absent && !has_lost_claims {
             return Err("the provider sends groups only in the ID token, and none with a refreshed token".into());
         }
         Ok(Claims { issuer: self.options.issuer.clone(), subject: of.subject.clone(), ..claims })

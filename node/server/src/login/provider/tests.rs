@@ -1,6 +1,7 @@
 //! Sign-ins at a mock provider that fails, or departs from the usual.
 
 use serde_json::{Value, json};
+use state_machine::{ProviderAnswer, User};
 
 use super::*;
 use crate::login::mockoidc::{self, MockBehaviour, MockProvider, MockUser, MockUserInfo};
@@ -45,7 +46,7 @@ impl SignIn {
         let question =
             AuthRequest { redirect: "http://hs.test/back", state: "s", nonce: "n", verifier: &"v".repeat(43) };
         let visit =
-            fetch::get(&self.provider.address(&question).await.unwrap(), 999, None, &world::real::world()).await;
+            fetch::get(&self.provider.address(&question, false).await.unwrap(), 999, None, &world::real::world()).await;
         let Err(fetch::FetchError::Redirect(back)) = visit else { panic!("{visit:?}") };
         self.provider.ask(&question, back.split(['=', '&']).nth(1).unwrap()).await
     }
@@ -142,7 +143,7 @@ async fn the_claims_for_name_and_groups_can_be_chosen() {
 }
 
 #[tokio::test]
-async fn only_invalid_grant_refuses_a_user() {
+async fn refusals_of_the_token_are_told_from_failures_of_the_client_and_the_provider() {
     assert!(SignIn::start(MockBehaviour::default(), "").await.sign_in().await.unwrap().1.is_none());
     let sign_in = SignIn::start(MockBehaviour::default(), "offboarding: {enabled: true, interval: 1m}").await;
     let credentials = sign_in.sign_in().await.unwrap().1.unwrap();
@@ -151,7 +152,10 @@ async fn only_invalid_grant_refuses_a_user() {
         (200, r#"{"status": "error", "msg": "The user: corp/ann doesn't exist"}"#, "account"),
         (400, r#"{"error": "invalid_grant", "error_description": "Invalid refresh token: TOKEN"}"#, "token"),
         (401, r#"{"error": "unauthorized_client"}"#, "unused"),
-        (400, r#"{"error": "invalid_request"}"#, "unused"),
+        (400, r#"{"error": "invalid_request"}"#, "token"),
+        (403, r#"{"error": "access_denied"}"#, "token"),
+        (401, r#"{"error": "access_denied"}"#, "token"),
+        (400, r#"{"error": "invalid_request", "error_description": "Refresh token expired."}"#, "age"),
         (403, "<html>", "unused"),
         (429, r#"{"error": "invalid_grant"}"#, "unused"),
         (503, "", "unused"),
@@ -161,7 +165,9 @@ async fn only_invalid_grant_refuses_a_user() {
     ] {
         sign_in.mock.behave(MockBehaviour { refresh_error: Some((status, body)), ..MockBehaviour::default() });
         let (why, found) = match sign_in.provider.refresh(&credentials).await.err().unwrap() {
-            RefreshFailure::Refused { why, names_account } => (why, if names_account { "account" } else { "token" }),
+            RefreshFailure::Refused { why, answer: ProviderAnswer::Disabled } => (why, "account"),
+            RefreshFailure::Refused { why, answer: ProviderAnswer::TokenAged } => (why, "age"),
+            RefreshFailure::Refused { why, .. } => (why, "token"),
             RefreshFailure::Failed { why, may_have_acted, .. } => {
                 (why, if may_have_acted { "unknown" } else { "unused" })
             }
@@ -185,4 +191,62 @@ async fn without_a_userinfo_endpoint_an_access_token_confirms_nobody() {
     sign_in.change_token(json!({ "groups": null }));
     let credentials = sign_in.sign_in().await.unwrap().1.unwrap();
     assert_eq!(sign_in.provider.ask_with_access_token(&credentials).await, None);
+}
+
+#[test]
+fn published_errors_name_the_account_the_age_or_nothing() {
+    use ProviderAnswer::{Disabled, Rejected, TokenAged};
+    let generic = "invalid_grant (The provided authorization grant or refresh token is invalid, expired, revoked, does \
+                   not match the redirection URI used in the authorization request, or was issued to another client.";
+    for (error, expected) in [
+        (
+            "invalid_grant (AADSTS70043: The refresh token has expired or is invalid due to sign-in frequency checks",
+            TokenAged,
+        ),
+        ("invalid_grant (AADSTS700082: The refresh token has expired due to inactivity.)", TokenAged),
+        ("invalid_grant (AADSTS50173: The provided grant has expired due to it being revoked, a fresh auth", TokenAged),
+        ("interaction_required (AADSTS50076: you must use multi-factor authentication)", TokenAged),
+        ("invalid_grant (AADSTS50057: The user account is disabled.)", Disabled),
+        ("invalid_grant (AADSTS50034: The user account does not exist in the 91 directory.)", Disabled),
+        (
+            "interaction_required (AADSTS50105: The signed in user is blocked because they are not a direct member",
+            Disabled,
+        ),
+        ("invalid_grant (Token is not active)", TokenAged),
+        ("invalid_grant (Offline user session not found)", Rejected),
+        ("invalid_grant (reauth related error (invalid_rapt))", TokenAged),
+        ("invalid_grant (Token has been expired or revoked.)", Rejected),
+        ("invalid_grant (Account has been deleted)", Disabled),
+        ("invalid_grant (The refresh token is invalid or expired.)", Rejected),
+        (generic, Rejected),
+        (&format!("{generic} Refresh Token expired at '2027-01-01'.)"), TokenAged),
+    ] {
+        assert_eq!(dialects::refusal(error), expected, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn an_answer_without_the_earlier_claims_confirms_nothing() {
+    let ann = User { email: "ann@example.com".into(), ..User::default() };
+    let bare = json!({ "groups": null, "email": null, "preferred_username": null });
+    // The refreshed ID token is empty too, or repeats the first one.
+    for (had_user_info, token, is_lost) in
+        [(true, bare.clone(), true), (true, json!({}), true), (false, bare, true), (false, json!({}), false)]
+    {
+        let only_subject = user_info(200, r#"{"sub": "1"}"#);
+        let first = if had_user_info { MockBehaviour::default() } else { only_subject.clone() };
+        let sign_in = SignIn::start(first, "offboarding: {enabled: true, interval: 1m}").await;
+        let mut credentials = sign_in.sign_in().await.unwrap().1.unwrap();
+        sign_in.mock.behave(only_subject);
+        sign_in.change_token(token.clone());
+        for _ in 0..2 {
+            let refreshed = sign_in.provider.refresh(&credentials).await.ok().unwrap();
+            assert_eq!(
+                credentials.has_lost_claims(&ann, &refreshed.claims.unwrap()),
+                is_lost,
+                "{had_user_info} {token}"
+            );
+            credentials = refreshed.next;
+        }
+    }
 }

@@ -27,9 +27,9 @@ pub enum Grant<'a> {
 pub enum TokenFailure {
     #[error("the provider rejected oidc.client_id or oidc.client_secret, which may have expired: {0}")]
     Client(String),
-    /// It rejects the request; with `is_invalid`, because of the code or refresh token.
+    /// It rejects the request, with an error of OAuth that does not blame the client.
     #[error("{why}")]
-    Grant { why: String, is_invalid: bool },
+    Grant { why: String },
     #[error("its token endpoint: {why}")]
     Service { why: String, may_have_acted: bool, wait: Duration },
 }
@@ -109,10 +109,12 @@ impl Provider {
         // RFC 6749, 5.2. Keycloak answers a wrong secret with `unauthorized_client`.
         Err(match name.as_str() {
             "invalid_client" | "unauthorized_client" => TokenFailure::Client(why),
-            _ if status == 401 && name != "invalid_grant" => TokenFailure::Client(why),
+            _ if status == 401 && !matches!(name.as_str(), "invalid_grant" | "access_denied") => {
+                TokenFailure::Client(why)
+            }
             "" | "server_error" | "temporarily_unavailable" => TokenFailure::Service { why, may_have_acted, wait },
-            _ if status == 429 || status >= 500 => TokenFailure::Service { why, may_have_acted, wait },
-            _ => TokenFailure::Grant { why, is_invalid: name == "invalid_grant" },
+            _ if matches!(status, 408 | 429 | 500..) => TokenFailure::Service { why, may_have_acted, wait },
+            _ => TokenFailure::Grant { why },
         })
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use netmap::Atlas;
 use prometheus::{GaugeVec, IntGauge, Opts, Registry};
 use raft::Quorum;
-use state_machine::{Node, NodeId, State};
+use state_machine::{Node, NodeId, State, Timestamp};
 
 use crate::observe::{self, Register};
 
@@ -16,9 +16,9 @@ use crate::observe::{self, Register};
 const STAGES: [&str; 8] = ["prod", "production", "staging", "stage", "test", "testing", "dev", "development"];
 
 /// All of them in Prometheus' text form. A node that the atlas does not know yet has no peer count.
-pub fn render(state: &State, atlas: &Atlas, quorum: Quorum) -> Result<String, prometheus::Error> {
+pub fn render(state: &State, atlas: &Atlas, quorum: Quorum, now: Timestamp) -> Result<String, prometheus::Error> {
     let registry = Registry::new();
-    collect(&registry, state, atlas, quorum)?;
+    collect(&registry, state, atlas, quorum, now)?;
     Ok(observe::render(&registry))
 }
 
@@ -28,6 +28,7 @@ pub fn collect(
     state: &State,
     atlas: &Atlas,
     quorum: Quorum,
+    now: Timestamp,
 ) -> Result<(), prometheus::Error> {
     let gauges = |name: &str, help: &str, labels: &[&str]| {
         let metric = GaugeVec::new(Opts::new(name, help), labels)?;
@@ -88,7 +89,7 @@ pub fn collect(
         ];
         info.with_label_values(&all).set(1.0);
         online.with_label_values(&labels).set(is_online);
-        if let Some(at) = state.presence(one.id).and_then(|presence| presence.last_seen) {
+        if let Some(at) = state.last_seen(one.id, now) {
             seen.with_label_values(&labels).set(at.0 as f64 / 1e3);
         }
         if let Some(at) = one.expiry {
@@ -185,8 +186,12 @@ mod tests {
             state.apply(stamp, command).unwrap();
         }
         let atlas = Atlas::draw(&std::sync::Arc::new(state.clone()));
-        assert!(render(&state, &atlas, Quorum::LeaderAlone).unwrap().contains("\nhsraft_node_metrics_current 0\n"));
-        let text = render(&state, &atlas, Quorum::Available).unwrap();
+        assert!(
+            render(&state, &atlas, Quorum::LeaderAlone, state.now())
+                .unwrap()
+                .contains("\nhsraft_node_metrics_current 0\n")
+        );
+        let text = render(&state, &atlas, Quorum::Available, state.now()).unwrap();
         for line in [
             "hsraft_node_metrics_current 1",
             "tailscale_up{env=\"prod\",hostname=\"web\",user=\"tagged-devices\"} 1",

@@ -62,7 +62,7 @@ fn page() -> Result<String, prometheus::Error> {
     Metrics::new(&control)?;
     derp::metrics::Metrics::new().collectors().into_iter().try_for_each(|collector| relay.register(collector))?;
     let state = Arc::default();
-    nodes::collect(&nodes, &state, &Atlas::draw(&state), Quorum::Available)?;
+    nodes::collect(&nodes, &state, &Atlas::draw(&state), Quorum::Available, state.now())?;
 
     let aliases: String = ALIASES.iter().map(|(alias, metric)| format!("| `{alias}` | `{metric}` |\n")).collect();
     Ok([
