@@ -1,10 +1,12 @@
 """A real tailscaled on a host of its own."""
 
+import ctypes
 import json
 import os
 import shlex
 import shutil
 import signal
+import socket
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
@@ -21,6 +23,7 @@ WATCHDOG = Path(__file__).resolve().parents[2] / "deploy/ansible/roles/tailscale
 LOGIN_SECS = 60
 # Numbers below are the members'.
 FIRST_HOST_NUMBER = 10
+SYS_PIDFD_GETFD = 438
 
 RELAY_ONLY = """table inet relay_only {
     chain output {
@@ -89,6 +92,24 @@ class Client:
             yield
         finally:
             self._daemon.send_signal(signal.SIGCONT)
+
+    def stop_keep_alives(self) -> None:
+        """Turns TCP keep-alives off on the daemon's open sockets. The apps for phones never send any."""
+        assert self._daemon is not None
+        process = os.pidfd_open(self._daemon.pid)
+        for entry in Path(f"/proc/{self._daemon.pid}/fd").iterdir():
+            if (
+                entry.is_socket()
+                and (copy := ctypes.CDLL(None).syscall(SYS_PIDFD_GETFD, process, int(entry.name), 0)) >= 0
+            ):
+                with socket.socket(fileno=copy) as shared:
+                    shared.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 0)
+        os.close(process)
+        if "keepalive" in self.run("ss", "--tcp", "--options", "--numeric", "state", "established"):
+            raise ScenarioError(f"{self.name} still sends keep-alives")
+
+    def log(self) -> str:
+        return self._log.read_text(errors="replace")
 
     @contextmanager
     def watchdog(self) -> Iterator[Path]:

@@ -52,6 +52,8 @@ class Keycloak(ThreadingTCPServer):
         self.admin("POST", "", {"realm": "corp", "enabled": True})
         variables = (f"KC_OPTS=-Duser.home={folder}", f"KC_CLI_PASSWORD={PASSWORD}", f"SECRET={SECRET}")
         run(*self._shell, *variables, "sh", "-ec", self.from_manual("sh"))
+        for group in ("vpn", "dev"):
+            self.admin("POST", "/corp/groups", {"name": group})
 
     def from_manual(self, language: str) -> str:
         page = (REPOSITORY / "docs/tailnet/keycloak.md").read_text()
@@ -75,6 +77,23 @@ class Keycloak(ThreadingTCPServer):
         login = {"enabled": True, "emailVerified": True, "credentials": [{"type": "password", "value": PASSWORD}]}
         self.admin("POST", "/corp/users", {**profile, **login, "groups": groups})
         return str(self.admin("GET", f"/corp/users?exact=true&username={name}")[0]["id"])
+
+    def configuration(self) -> str:
+        return self.from_manual("yaml")
+
+    def delete(self, subject: str) -> None:
+        self.admin("DELETE", f"/corp/users/{subject}")
+
+    def disable(self, subject: str) -> None:
+        self.admin("PUT", f"/corp/users/{subject}", {"enabled": False})
+
+    def ungroup(self, subject: str) -> None:
+        for group in self.admin("GET", f"/corp/users/{subject}/groups"):
+            self.admin("DELETE", f"/corp/users/{subject}/groups/{group['id']}")
+
+    def age_token(self, subject: str) -> None:
+        """Ends all sessions that are three minutes old."""
+        self.admin("PUT", "/corp", {"offlineSessionMaxLifespanEnabled": True, "offlineSessionMaxLifespan": 180})
 
     def send(
         self, method: str, path: str, body: bytes, headers: dict[str, str]

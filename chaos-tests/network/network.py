@@ -161,9 +161,10 @@ class Network:
         _translate(host)
         self.shape(self._links)
 
-    def publish(self, hosts: Iterable[Host]) -> None:
-        """Replaces the A records of the server's name."""
-        self._records.write_text("".join(f"{host.address} {SERVER_NAME}\n" for host in hosts))
+    def publish(self, hosts: Iterable[Host], ipv6: Iterable[str] = ()) -> None:
+        """Replaces the A and AAAA records of the server's name."""
+        addresses = [*(host.address for host in hosts), *ipv6]
+        self._records.write_text("".join(f"{address} {SERVER_NAME}\n" for address in addresses))
         self._dns.send_signal(signal.SIGHUP)
 
     def measure_round_trip_ms(self, source: Host, destination: Host) -> float:

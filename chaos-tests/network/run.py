@@ -24,12 +24,14 @@ from types import FrameType
 
 from admin_api import ApiError
 from lab import Lab, Options
+from mock_provider import DIALECTS
 from report import Results, render
 from scenarios import (
     abuse,
     bad_address,
     client_cost,
     create,
+    devices,
     diagnosis,
     drills,
     failover,
@@ -44,6 +46,7 @@ from scenarios import (
     lost_quorum,
     monitoring,
     offboarding,
+    other_platforms,
     recovery,
     relay_hosts,
     round_trip,
@@ -68,6 +71,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     **abuse.SCENARIOS,
     "provider-faults": offboarding.provider_faults,
     "offboarding": offboarding.departures,
+    **{f"providers:{name}": partial(offboarding.compare_provider, name) for name in ("keycloak", *DIALECTS)},
     **drills.SCENARIOS,
     **host_failure.SCENARIOS,
     "relay-hosts": relay_hosts.run,
@@ -102,6 +106,12 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "lock-failover": lock.run_with_kills,
     "lock-restore": lock.restore,
     "lock": lock.run,
+    "signal-gaps": devices.signal_gaps,
+    "regional-routers": devices.regional_routers,
+    "windows-client": other_platforms.windows,
+    "browser-client": other_platforms.browser,
+    "containers": devices.containers,
+    "client-updates": devices.updates,
     "diagnosis": diagnosis.run,
     "smoke": smoke.run,
     "bad-address": bad_address.run,
@@ -117,6 +127,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "finalize": finalize.run,
     "join-older": upgrade.join_older_cluster,
     "no-hairpin": learned_address.without_hairpin,
+    "both-families": learned_address.with_both_families,
     "hairpin": learned_address.with_hairpin,
 }
 

@@ -8,8 +8,16 @@ from typing import Any
 
 from client import Client
 
-# These succeed only with a pending SSH connection, a member that serves TLS, or an enabled tailnet lock.
-NEEDS_CLIENT = {"AuthApprove", "ApproveSshCheck", "RejectSshCheck", "GiveCertificate", "ResetLock"}
+# These succeed only with a pending SSH connection, a member that serves TLS, an enabled tailnet lock, or a
+# connected client.
+NEEDS_CLIENT = {
+    "AuthApprove",
+    "ApproveSshCheck",
+    "RejectSshCheck",
+    "GiveCertificate",
+    "ResetLock",
+    "V2UpdateDeviceClient",
+}
 
 POLICY = {
     "groups": {"group:ops": ["ann@"]},
@@ -117,6 +125,7 @@ def devices(api: Client) -> None:
     api.call("V2SetDeviceAttribute", "device", "custom:oncall", body={"value": True, "expiry": FUTURE})
     api.call("GetNodePosture", "device")
     api.call("V2ListDevices", "-", fields="all")
+    api.call("V2GetDeviceUpdateStatus", "device")
     for operation in ("V2GetDevice", "V2GetDeviceRoutes", "V2GetDeviceAttributes", "V2ExpireDevice"):
         api.call(operation, "device")
     api.call("V2DeleteDeviceAttribute", "device", "custom:oncall")

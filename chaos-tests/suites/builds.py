@@ -45,6 +45,10 @@ GO_CHECKERS = [
     Build("Porcupine", 'chaos-tests/porcupine/check.sh /dev/stdin <<<"[]"'),
 ]
 OLD_TAILSCALED = Build("oldest tailscaled", "chaos-tests/tailscale/build.sh oldest", minutes=6)
+OTHER_PLATFORMS = [
+    Build(f"client for {platform}", f"chaos-tests/tailscale/platforms.sh {platform}", minutes=6)
+    for platform in ("windows", "browser")
+]
 RUST_CLIENT = Build("Rust client", "deploy/build/program.sh rust-client", "HSRAFT_TEST_RUST_CLIENT", minutes=5)
 
 SERVERS = packages(

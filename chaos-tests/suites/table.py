@@ -21,6 +21,7 @@ from builds import (
     MACHINES,
     OLD_PACKAGE,
     OLD_TAILSCALED,
+    OTHER_PLATFORMS,
     PACKAGE,
     ROCKSDB,
     RUST_CLIENT,
@@ -58,6 +59,7 @@ PAGES_THAT_ARE_RUN = [
 CASES = 10_000
 SEEDS = '"$HSRAFT_TEST_SIM" --seeds "$SEEDS"'
 UPGRADES = ("upgrade", "upgrade-under-load", "mixed-versions", "finalize", "join-older")
+PLATFORMS = ("windows-client", "browser-client")
 
 
 def named(names: str) -> Callable[[], Sequence[str]]:
@@ -156,7 +158,10 @@ SUITES = [
     Suite("torture", "night", 40, [*PROCESSES, "chaos-tests/examples/torture.rs"], [ROCKSDB, PACKAGE], seeds=1,
           command='make torture TORTURE="$PART"', parts=named("kills failpoints goals")),
     Suite("network", "night", 480, NETWORK, [*TAILSCALED, PACKAGE, BENCH], needs_root=True,
-          command='make network NETWORK="--runs 2 $PART"', parts=scenarios("*", but=[*UPGRADES, "soak"])),
+          command='make network NETWORK="--runs 2 $PART"', parts=scenarios("*", but=[*UPGRADES, *PLATFORMS, "soak"])),
+    Suite("other-platforms", "night", 8, [*NETWORK, "chaos-tests/tailscale"],
+          [*TAILSCALED, *OTHER_PLATFORMS, PACKAGE, BENCH], needs_root=True,
+          command='make network NETWORK="$PART"', parts=scenarios(*PLATFORMS)),
     Suite("benchmarks", "night", 45, [*CORE, "chaos-tests/examples/bench"], [ROCKSDB, PACKAGE, BENCH],
           command='make bench BENCH="$PART"',
           parts=named("failover capacity load services relay product access handover ageing")),

@@ -6,7 +6,7 @@ import cluster
 from machine import Machine, printed_line
 from network import Links
 from scenarios.context import Context
-from system import require
+from system import require, run
 
 
 def with_hairpin(context: Context) -> None:
@@ -16,6 +16,20 @@ def with_hairpin(context: Context) -> None:
     require(line, f"join {members[0].host.address}")
     _join_others(context, members, line)
     _recover(members)
+
+
+def with_both_families(context: Context) -> None:
+    """The name also has AAAA records, and the first member has one of those addresses on its interface."""
+    members = _prepare(context)
+    ipv6, in_namespace = "2001:db8::1", ("ip", "-n", members[0].host.namespace, "address")
+    run(*in_namespace, "add", f"{ipv6}/64", "dev", "eth0", "nodad")
+    context.cleanup.callback(run, *in_namespace, "delete", f"{ipv6}/64", "dev", "eth0")
+    context.lab.network.publish((member.host for member in members), [ipv6])
+    line = printed_line(members[0].run(cluster.INIT), "hsraft join")
+    require(line, f"join {members[0].host.address}")
+    for member in members[1:]:
+        member.run(line)
+    cluster.wait_for_voters(members, 3)
 
 
 def without_hairpin(context: Context) -> None:

@@ -1,12 +1,14 @@
-"""docs/tailnet/offboarding.md with Keycloak: people leave, the leader dies during a refresh, and the provider fails."""
+"""docs/tailnet/offboarding.md with Keycloak and mocks: people leave, the leader dies, and the provider fails."""
 
 import base64
 import html
+import itertools
 import json
+import math
 import re
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 
@@ -14,6 +16,7 @@ import cluster
 from client import Client, new_login_line
 from keycloak import PASSWORD, SECRET, Keycloak
 from machine import CONFIG, Machine
+from mock_provider import DIALECTS, MockProvider
 from network import SERVER_NAME
 from probes import Probe, answering
 from prometheus import Prometheus
@@ -42,31 +45,26 @@ class Person:
 
 
 class Company:
-    """Three people with a node each, and a tagged server that the first has added."""
+    """People with a node each, and a tagged server that the first has added."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, provider: Keycloak | MockProvider, names: Sequence[str]) -> None:
         self.context = context
-        self.provider = provider = Keycloak(context.lab, context.logs, context.cleanup)
         tailnet = Tailnet(context, VARIANTS["70ms-leader"], placement=True)
         self.members = tailnet.members
         for member in self.members:
             member.file("/etc/hsraft/oidc-secret").write_text(SECRET)
-            member.file(CONFIG).write_text(f"{member.file(CONFIG).read_text()}\n{provider.from_manual('yaml')}")
+            member.file(CONFIG).write_text(f"{member.file(CONFIG).read_text()}\n{provider.configuration()}")
             member.run(f"sed -i 's/^metrics_listen_addr:.*/metrics_listen_addr: 0.0.0.0:9090/' {CONFIG}")
             member.run("hsraft configtest && hsraft restart")
         self.members[0].run("hsraft settings set oidc.offboarding.interval 1m")
         tailnet.set_policy(POLICY)
-        for group in ("vpn", "dev"):
-            provider.admin("POST", "/corp/groups", {"name": group})
         self.people = [
-            Person(
-                name, provider.add_user(name, ["vpn", "dev"]), tailnet.start_client(number + 1, self.members[number])
-            )
-            for number, name in enumerate(("ann", "bob", "cay"))
+            Person(name, provider.add_user(name, ["vpn", "dev"]), tailnet.start_client(number, member))
+            for number, name, member in zip(itertools.count(1), names, itertools.cycle(self.members))
         ]
         for person in self.people:
             self.sign_in(person)
-        self.server = tailnet.start_client(4, self.members[1])
+        self.server = tailnet.start_client(len(names) + 1, self.members[1])
         self.server.attempt_login(new_login_line(self.members[0], "--user ann --tags tag:server"))
         for port in (OF_ALL, OF_GROUP):
             context.cleanup.enter_context(answering(self.server, port))
@@ -97,6 +95,22 @@ class Company:
             if person is not except_for:
                 self.probe(person, OF_GROUP).expect(self.server, within_secs)
 
+    def await_checks(self, *states: str, within_secs: int = 150) -> None:
+        """One for each person; alternatives are separated by `|`."""
+
+        def obstacle() -> str | None:
+            checks = {user["name"]: user["providerCheck"] for user in self.members[0].get("/user")["users"]}
+            pairs = zip(self.people, states, strict=True)
+            return None if all(checks[it.name]["state"] in state.split("|") for it, state in pairs) else str(checks)
+
+        wait_until(f"the checks say {states}", obstacle, within_secs, 2)
+
+
+class KeycloakCompany(Company):
+    def __init__(self, context: Context) -> None:
+        self.provider = Keycloak(context.lab, context.logs, context.cleanup)
+        super().__init__(context, self.provider, ("ann", "bob", "cay"))
+
     def set_enabled(self, person: Person, is_enabled: bool) -> None:
         self.provider.admin("PUT", f"/corp/users/{person.subject}", {"enabled": is_enabled})
 
@@ -123,19 +137,12 @@ class Company:
             yield
         cluster.wait_until_healthy(self.members)
 
-    def await_checks(self, *states: str, within_secs: int = 150) -> None:
-        def obstacle() -> str | None:
-            checks = {user["name"]: user["providerCheck"] for user in self.members[0].get("/user")["users"]}
-            return None if tuple(checks[it.name]["state"] for it in self.people) == states else str(checks)
-
-        wait_until(f"the checks say {states}", obstacle, within_secs, 2)
-
     def _client_id(self) -> str:
         return str(self.provider.admin("GET", "/corp/clients?clientId=hsraft")[0]["id"])
 
 
 def departures(context: Context) -> None:
-    company = Company(context)
+    company = KeycloakCompany(context)
     ann, bob, cay = company.people
     for kills in (False, True):
         company.provider.admin("PUT", "/corp", {"revokeRefreshToken": kills})
@@ -154,7 +161,7 @@ def departures(context: Context) -> None:
 
 
 def _measure(
-    company: Company, what: str, person: Person, port: int, switch: Callable[[Person, bool], None], kills: bool
+    company: KeycloakCompany, what: str, person: Person, port: int, switch: Callable[[Person, bool], None], kills: bool
 ) -> None:
     # The worst case: the next check is a whole interval away.
     company.sign_in(person)
@@ -169,7 +176,7 @@ def _measure(
     company.sign_in(person)
 
 
-def _look_for_tokens(company: Company, member: Machine) -> None:
+def _look_for_tokens(company: KeycloakCompany, member: Machine) -> None:
     member.file("/root/tokens").write_text("".join(f"{token[-40:]}\n" for token in company.provider.refresh_tokens))
     member.run(
         "rm -rf out; mkdir out; cd out; set -e; journalctl -u hsraft > journal; hsraft users list -o json > users; "
@@ -181,7 +188,7 @@ def _look_for_tokens(company: Company, member: Machine) -> None:
 
 
 def provider_faults(context: Context) -> None:
-    company = Company(context)
+    company = KeycloakCompany(context)
     admin, network = company.members[0], context.lab.network
     key = admin.run("hsraft apikeys create").split()[0]
     prometheus, audit = Prometheus(context.lab, key, context.logs, context.cleanup), admin.run("hsraft audit export")
@@ -206,6 +213,42 @@ def provider_faults(context: Context) -> None:
     company.await_checks(*["confirmed"] * 3)
     company.expect_access()
     context.results.count("audit entries", admin.run("hsraft audit export").count("\n") - audit.count("\n"), 0)
+
+
+def compare_provider(name: str, context: Context) -> None:
+    """A row of the manual's table of providers."""
+    if name == "keycloak":
+        check_answers(context, Keycloak(context.lab, context.logs, context.cleanup))
+    else:
+        check_answers(context, MockProvider(DIALECTS[name], context.lab, context.cleanup))
+
+
+def check_answers(context: Context, provider: Keycloak | MockProvider) -> None:
+    company = Company(context, provider, ("ann", "bob", "deleted", "disabled", "ungrouped"))
+    (ann, bob, *leaving), admin = company.people, company.members[0]
+    context.lab.network.isolate(provider.host)
+    company.await_checks(*["failing"] * 5)
+    company.expect_access(within_secs=5)
+    context.lab.network.heal()
+    company.await_checks(*["confirmed"] * 5)
+
+    for person, change in zip(leaving, (provider.delete, provider.disable, provider.ungroup), strict=True):
+        change(person.subject)
+    began = time.monotonic()
+    company.await_checks("confirmed", "confirmed", *["offboarded|held"] * 3, within_secs=300)
+    context.results.seconds("until all who left are offboarded or held", time.monotonic() - began)
+    context.results.say(admin.run("hsraft users list; hsraft status"))
+    admin.run("hsraft users offboard --held --force")
+    for person in leaving:
+        blocked = company.probe(person, OF_ALL).first_blocked(company.probe(ann, OF_ALL), 30)
+        context.results.count(f"the {person.name} user keeps access", int(math.isinf(blocked)), 0)
+
+    company.sign_in(ann)
+    provider.age_token(bob.subject)
+    company.await_checks("confirmed|token-lost|held", "token-lost|held", *["offboarded"] * 3, within_secs=300)
+    context.results.say(admin.run("hsraft users list; hsraft status"))
+    for person in (ann, bob):
+        company.probe(person, OF_GROUP).expect(company.server)
 
 
 def _first(attribute: str, page: str) -> str:

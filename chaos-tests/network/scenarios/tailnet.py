@@ -48,7 +48,7 @@ class Tailnet:
         cluster.settle(context.lab, self.members, variant.links)
         self.victim, *self.others = self.members
         self._variant = variant
-        self._login_line = new_login_line(self.victim, "--user alice --reusable --expiration 24h")
+        self.login_line = new_login_line(self.victim, "--user alice --reusable --expiration 24h")
         self._cleanup = context.cleanup
 
     @contextmanager
@@ -67,18 +67,20 @@ class Tailnet:
             leader = self.victim if self._variant.victim_leads else random.choice(self.others)
             cluster.make_leader(self.members, leader)
 
-    def start_client(self, number: int, first: Machine, relay_only: bool = False) -> Client:
-        """A client at a site of its own that is not logged in, and tries that member before the others."""
-        client = Client(self.context.lab, number, None, self.context.logs, self._cleanup, relay_only)
+    def start_client(self, number: int, first: Machine, relay_only: bool = False, is_near: bool = False) -> Client:
+        """A client that is not logged in, and tries that member before the others. It is near it, or far from all."""
+        client = Client(
+            self.context.lab, number, first if is_near else None, self.context.logs, self._cleanup, relay_only
+        )
         client.resolve_to(sorted(self.members, key=lambda member: member is not first))
         return client
 
     def attempt_login(self, client: Client, within_secs: int) -> bool:
-        return client.attempt_login(self._login_line, within_secs=within_secs).returncode == 0
+        return client.attempt_login(self.login_line, within_secs=within_secs).returncode == 0
 
     def log_in(self, client: Client, at: Machine, *flags: str) -> Client:
         """Returns the client when its map stream is at that member."""
-        result = client.attempt_login(self._login_line, *flags)
+        result = client.attempt_login(self.login_line, *flags)
         if result.returncode != 0:
             raise ScenarioError(f"{client.name} cannot log in:\n{result.stdout}")
         for _ in range(LOGIN_ATTEMPTS):

@@ -56,6 +56,7 @@ fn what_clients_ask_for_passes_the_throttle() {
         "control/presence.rs",
         "control/reports.rs",
         // Tasks of the member, at their own pace.
+        "control/client_updates.rs",
         "control/elapse.rs",
         "control/member_loss.rs",
         "control/router_probes.rs",
@@ -75,6 +76,8 @@ fn what_api_callers_ask_for_passes_the_throttle() {
         "auth.rs",
         "console/session.rs",
         "federation/spent_keys.rs",
+        // Once after a command that has passed.
+        "nodes/updates.rs",
         // Only with the permission to write to the cluster, or its token for a drill.
         "cluster/drills/writes.rs",
     ];
