@@ -12,7 +12,7 @@ use std::{
 
 use raft::{
     Cluster, ProposeError, SealingKeyRotation,
-    backup::{RecoveryKey, SealingKey, read_full, restore_folder},
+    backup::{Predecessors, RecoveryKey, RestoredState, SealingKey, read_full, restore_folder},
 };
 use state_machine::{Refusal, State};
 use world::{Disk, SyncMode, World};
@@ -151,7 +151,9 @@ async fn sealing_key_rotation_under_load_and_restart() {
         assert!(RecoveryKey::parse(not).unwrap().unwrap(&full.state).is_none());
         let sealing = RecoveryKey::parse(paper).unwrap().unwrap(&full.state).unwrap();
         let home = Place::new("hs1");
-        restore_folder(&home.data_dir(), "hs1", full.state, full.head.term, &sealing, &home.world).await.unwrap();
+        // Any other restore would tell the running members that they are superseded.
+        let state = RestoredState { replaces: Predecessors::rehearsal(), ..full.state.into() };
+        restore_folder(&home.data_dir(), "hs1", state, full.head.term, &sealing, &home.world).await.unwrap();
         let restored = home.again().await;
         assert_eq!(&**restored.secret("noise").unwrap(), &[7; 32]);
         assert!(key(&home).bytes() == sealing.bytes());
