@@ -63,7 +63,8 @@ pub(super) async fn read(
             Err(error) => {
                 tracing::warn!(why = %error, "the identity provider's response was rejected");
                 let refusal = not_proved(StatusCode::FORBIDDEN, &error.to_string());
-                if !matches!(error, ProviderError::CodeRejected(_)) {
+                // Keycloak refuses the scope only here, as `not_allowed`. A used or stale code is `invalid_grant`.
+                if !matches!(error, ProviderError::CodeRejected(why) if !why.starts_with("invalid_grant")) {
                     return Err(refusal);
                 }
                 refusal
