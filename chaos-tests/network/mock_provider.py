@@ -33,7 +33,11 @@ class Dialect:
 DIALECTS = {
     "authelia": Dialect(None, None, f"{GENERIC} Refresh Token expired at '2027-01-01'."),
     "authentik": Dialect(GENERIC, GENERIC, GENERIC),
-    "casdoor": Dialect("unknown user", "the user is forbidden to sign in", "refresh token is expired"),
+    "casdoor": Dialect(
+        "refresh token is expired",
+        "refresh token is expired",
+        "parse refresh token error: token has invalid claims: token is expired",
+    ),
     "entra": Dialect(
         "AADSTS50034: The user account does not exist in the corp directory.",
         "AADSTS50057: The user account is disabled.",

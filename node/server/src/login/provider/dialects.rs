@@ -158,8 +158,9 @@ pub fn refusal(error: &str) -> ProviderAnswer {
     ];
     let error = error.to_ascii_lowercase();
     let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| error.contains(phrase));
-    // "Invalid or expired" names no cause.
-    let has_expired = error.split(". ").any(|sentence| sentence.contains("expired") && !sentence.contains(" or "));
+    // "Invalid or expired" names no cause. Casdoor has its own words for the tokens that it revokes with an account.
+    let names_age = |text: &str| text.contains("expired") && !text.contains(" or ") && !text.contains("revoked");
+    let has_expired = error.split(". ").any(names_age) && !error.ends_with("(refresh token is expired)");
     if has_any(&ACCOUNT) {
         ProviderAnswer::Disabled
     } else if has_any(&AGE) || has_expired {
