@@ -56,6 +56,7 @@ class Client:
         (self._folder / "etc/resolv.conf").write_text(f"nameserver {lab.network.gateway}\n")
         (self._folder / "etc/passwd").write_text("root:x:0:0::/:\n")
         self._daemon: subprocess.Popen[bytes] | None = None
+        self._proxy = ""
         cleanup.callback(self.kill)
         self.restart()
 
@@ -71,6 +72,7 @@ class Client:
             "TS_NO_LOGS_NO_SUPPORT=true",
             "TS_DISABLE_PORTMAPPER=true",
             "TS_DEBUG_FIREWALL_MODE=nftables",
+            *([f"HTTPS_PROXY={self._proxy}"] if self._proxy else []),
         ]
         # With an /etc and a /run of its own, it can neither use nor change this system's DNS.
         with_own_folders = 'mount --bind "$0" /etc && mount -t tmpfs none /run && exec "$@"'
@@ -82,6 +84,13 @@ class Client:
             log=self._log,
         )
         wait_until(f"{self.name} runs", lambda: None if self._socket.exists() else "no socket", 30, every_secs=0.05)
+
+    def use_only_proxy(self, address: str, port: int) -> None:
+        """Restarts the daemon behind a firewall that lets only packets to this HTTP proxy leave."""
+        rules = f"type filter hook output priority filter; oifname eth0 ip daddr != {address} drop;"
+        self.run("nft", "-f", "-", stdin=f"table ip proxy_only {{ chain output {{ {rules} }}; }}\n")
+        self._proxy = f"http://{address}:{port}"
+        self.restart()
 
     @contextmanager
     def frozen(self) -> Iterator[None]:
