@@ -97,8 +97,10 @@ def containers(context: Context) -> None:
 
     def expect_as_app(client: Client) -> None:
         def obstacle() -> str | None:
-            address = viewer.attempt("ip", "-4", "app").stdout.strip()
-            return None if address == client.tailnet_address() else f"it is {address}"
+            # `tailscale ip app` would ask the system's DNS, and wait, until the name is in the map.
+            peers = (viewer.status()["Peer"] or {}).values()
+            named = [peer["TailscaleIPs"] for peer in peers if peer["DNSName"].startswith("app.")]
+            return None if named == [client.status()["TailscaleIPs"]] else f"it is {named}"
 
         wait_until(f"app is {client.name}", obstacle, GOAL_SECS)
         Probe(viewer, client.tailnet_address(), PORT).expect(client)
