@@ -113,6 +113,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "browser-client": other_platforms.browser,
     "http-proxy": http_proxy.run,
     "containers": devices.containers,
+    "extra-records": devices.extra_records,
     "client-updates": devices.updates,
     "diagnosis": diagnosis.run,
     "smoke": smoke.run,

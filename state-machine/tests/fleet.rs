@@ -242,6 +242,23 @@ fn without_an_announced_version_clients_follow_the_newest_stable_one() {
 }
 
 #[test]
+fn one_owner_among_several_cannot_make_the_others_update() {
+    let mut tailnet = Tailnet::new(FEATURE_LEVEL, Settings { auto_update: Some(true), ..Settings::default() });
+    for letter in ["d", "e"] {
+        let (prefix, tags) = (letter.repeat(12), [format!("tag:{letter}")].into());
+        let key = PreAuthKey { prefix, tags, reusable: true, secret_sha256: [1; 32], ..PreAuthKey::default() };
+        tailnet.apply(Command::CreatePreAuthKey { key });
+    }
+    for (key, version, asked) in
+        [("c", OLD, vec![]), ("d", "1.998.0", vec![]), ("d", "1.998.0", vec![]), ("e", NEW, vec![1])]
+    {
+        let node = tailnet.join(key, "web");
+        tailnet.set_client(node, version, true, false);
+        assert_eq!(tailnet.start_updates(), asked, "{key}");
+    }
+}
+
+#[test]
 fn a_restarted_container_gets_its_name_back_and_a_stranger_does_not() {
     for (level, expected) in [(FEATURE_LEVEL, ["app-2", "app-1", "app"]), (8, ["app", "app-1", "app-2"])] {
         let mut tailnet = Tailnet::new(level, Settings::default());

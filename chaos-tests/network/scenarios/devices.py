@@ -4,6 +4,7 @@ import json
 import math
 import random
 import shlex
+import shutil
 import time
 from collections.abc import Callable
 from datetime import datetime
@@ -13,7 +14,7 @@ from probes import Probe, answering
 from scenarios.context import Context
 from scenarios.routers import IN_SUBNET, PORT, SUBNET
 from scenarios.tailnet import VARIANTS, Tailnet
-from system import require, wait_until
+from system import require, run, wait_until
 
 GAPS_SECS = (20, 40, 90)
 GOAL_SECS = 10
@@ -115,6 +116,40 @@ def containers(context: Context) -> None:
     seen = tailnet.others[1].get(f"/node/{viewer.name}")["node"]["lastSeen"]
     age = time.time() - datetime.fromisoformat(seen).timestamp()
     context.results.seconds("age of lastSeen of a connected node", age, 5)
+
+
+def extra_records(context: Context) -> None:
+    """systemd-resolved asks the client only for routed domains. Clients before 1.106 add no routes for extra records."""
+    tailnet = Tailnet(context, VARIANTS["70ms-leader"])
+    laptop = context.lab.machines(4)[3]
+    version = laptop.run("dpkg-query --show --showformat='${Version}' systemd")
+    run("env", f"--chdir={laptop.file('/root')}", "apt-get", "download", f"systemd-resolved={version}")
+    for program in ("tailscaled", "tailscale"):
+        shutil.copy(context.lab.options.tailscale_folder / program, laptop.file("/usr/local/bin"))
+    name_server = f"nameserver {tailnet.network.gateway}"
+    context.cleanup.callback(
+        laptop.run,
+        "systemctl stop tailscaled; dpkg --purge systemd-resolved; rm -rf /var/lib/tailscale /etc/resolv.conf;"
+        f"echo {name_server} > /etc/resolv.conf",
+    )
+    laptop.run(
+        "dpkg --install systemd-resolved_*.deb && systemctl unmask systemd-resolved &&"
+        f"echo DNS={tailnet.network.gateway} >> /etc/systemd/resolved.conf && systemctl restart systemd-resolved &&"
+        "ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf &&"
+        "systemd-run --unit=tailscaled --service-type=notify tailscaled --no-logs-no-support"
+    )
+    laptop.run(f"{tailnet.login_line} --netfilter-mode=off")
+    wiki = tailnet.add_client(1, tailnet.victim)
+    context.cleanup.enter_context(answering(wiki, PORT))
+    tailnet.victim.configure("dns", f"  extra_records: [{{name: wiki.corp.test, value: {wiki.tailnet_address()}}}]\n")
+    tailnet.victim.run("systemctl reload hsraft")
+
+    def obstacle() -> str | None:
+        answer = laptop.attempt(f"cat < /dev/tcp/wiki.corp.test/{PORT}", 5).stdout
+        return None if answer.strip() == wiki.name else answer
+
+    wait_until("an application connects by the name", obstacle, 30)
+    require(laptop.run("resolvectl domain tailscale0"), "wiki.corp.test")
 
 
 def regional_routers(context: Context) -> None:

@@ -3,7 +3,7 @@
 //! An update restarts `tailscaled`, so only a few run at a time, and never those of two nodes that stand in for each
 //! other. Apply decides that, so that it also holds for requests at different members.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -77,12 +77,19 @@ impl State {
         self.nodes().values().filter(is_due).min_by_key(|node| self.serves_others(node)).map(|node| node.id)
     }
 
-    /// The server does not ask Tailscale for its newest version. Unless one is announced, the tailnet shows it.
+    /// The server does not ask Tailscale for its newest version. Unless one is announced, the tailnet shows it. A node
+    /// can report any version, so it takes the nodes of two owners, if there are two.
     fn wanted_client(&self) -> Option<ClientVersion> {
         self.settings().announced_client().or_else(|| {
             self.settings().auto_update.filter(|is_on| *is_on)?;
-            let nodes = self.nodes().values().filter(|node| !node.is_excluded());
-            nodes.filter_map(|node| ClientVersion::parse(&node.hostinfo.ipn_version)).filter(|it| it.is_stable()).max()
+            let mut of_owner = BTreeMap::new();
+            for node in self.nodes().values().filter(|node| !node.is_excluded()) {
+                let newest: &mut Option<_> = of_owner.entry(node.user.ok_or(&node.tags)).or_default();
+                *newest = ClientVersion::parse(&node.hostinfo.ipn_version).filter(|it| it.is_stable()).max(*newest);
+            }
+            let mut versions = Vec::from_iter(of_owner.into_values());
+            versions.sort_unstable();
+            *versions.get(versions.len().saturating_sub(2))?
         })
     }
 
