@@ -126,7 +126,7 @@ async fn known_key(api: &Api, text: &str, from: Option<IpAddr>) -> Result<ApiKey
     match key.bcrypt.as_ref().filter(|_| key.secret_sha256 == [0; 32]) {
         // Not worth the slow hash: no secret opens it.
         Some(_) if is_expired => return Err(KeyFault::Expired),
-        Some(hash) => verify_bcrypt_key(api, (prefix, secret), hash, from).await?,
+        Some(hash) => verify_imported_key(api, (prefix, secret), hash, from).await?,
         None if !bool::from(key.secret_sha256.ct_eq(&key_format::hash(secret))) => return Err(KeyFault::Unknown),
         None if is_expired => return Err(KeyFault::Expired),
         None => {}
@@ -140,15 +140,15 @@ fn check_not_throttled(api: &Api, from: Option<IpAddr>) -> Result<(), KeyFault> 
     if is_exhausted { Err(KeyFault::Unconfirmed) } else { Ok(()) }
 }
 
-/// The first use of a key with a bcrypt hash of another server: its SHA-256 is stored, so that later uses are fast.
-async fn verify_bcrypt_key(
+/// The first use of a key with a slow hash of another server: its SHA-256 is stored, so that later uses are fast.
+async fn verify_imported_key(
     api: &Api,
     (prefix, secret): (&str, &str),
     hash: &str,
     from: Option<IpAddr>,
 ) -> Result<(), KeyFault> {
     check_not_throttled(api, from)?;
-    if !limits::offload::verify_bcrypt(secret, hash).await {
+    if !limits::slow_hash::verify(secret, hash).await {
         return Err(KeyFault::Unknown);
     }
     let command = Command::LearnApiKey { prefix: prefix.to_owned(), secret_sha256: key_format::hash(secret) };
@@ -223,8 +223,8 @@ mod tests {
     async fn a_slow_proof() {
         // Cost 4, so that the test is quick.
         let hash = bcrypt::hash("secret", 4).unwrap();
-        assert!(limits::offload::verify_bcrypt("secret", &hash).await);
-        assert!(!limits::offload::verify_bcrypt("Secret", &hash).await);
-        assert!(!limits::offload::verify_bcrypt("secret", "nonsense").await);
+        assert!(limits::slow_hash::verify("secret", &hash).await);
+        assert!(!limits::slow_hash::verify("Secret", &hash).await);
+        assert!(!limits::slow_hash::verify("secret", "nonsense").await);
     }
 }

@@ -15,7 +15,7 @@ use crate::{
 };
 
 pub(crate) const ROUTES: &[Route] = routes! {
-    GET "/api/v1/policy" => v1::latest, read(Policy), "GetPolicy", "Show the current policy, or an earlier version";
+    GET "/api/v1/policy" => v1::latest_rest, read(Policy), "GetPolicy", "Show the current policy, or an earlier version";
     PUT "/api/v1/policy" => v1::set, write(Policy), "SetPolicy", "Set the policy";
     // Read-only, but expensive.
     POST "/api/v1/policy/check" => v1::check, read(Policy), "CheckPolicy", "Validate a policy without setting it";

@@ -1,6 +1,7 @@
 //! Reading requests the way Headscale's consoles send them: JSON under any `Content-Type` or none, an empty body for
 //! `{}`, parameters in the query, the body or both.
 
+pub mod agent;
 mod fields;
 mod query;
 

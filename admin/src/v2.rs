@@ -5,6 +5,8 @@
 //! their resources.
 
 #[cfg(test)]
+mod read_back_tests;
+#[cfg(test)]
 mod tests;
 
 use api::Empty;
@@ -25,17 +27,18 @@ use crate::{
     status::ApiError,
 };
 
-/// Resources of Tailscale's that a cluster has not.
-const UNSUPPORTED: &[&str] = &[
-    "aws-external-id",
-    "contacts",
-    "device-attributes",
-    "device-invites",
-    "logging",
-    "posture",
-    "user-invites",
-    "webhooks",
+/// Resources of Tailscale's that a cluster has not, by a part of their path, and what to use instead.
+const UNSUPPORTED: &[(&str, &str)] = &[
+    ("aws-external-id", NO_LOG_STREAMS),
+    ("contacts", "it sends no mail, so it has no contacts; use a webhook for notifications"),
+    ("device-attributes", "set each attribute at device/ID/attributes/NAME"),
+    ("device-invites", "devices cannot be shared; create a user for the guest"),
+    ("logging", NO_LOG_STREAMS),
+    ("posture", "it has no posture integrations; set custom attributes at device/ID/attributes/NAME"),
+    ("user-invites", "create the user with: hsraft users create"),
 ];
+
+const NO_LOG_STREAMS: &str = "it streams no logs; read the audit log with: hsraft audit tail --follow";
 
 /// Every path below `/api/v2`.
 pub(crate) fn router(api: &Api) -> Router<Api> {
@@ -49,9 +52,9 @@ pub(crate) fn router(api: &Api) -> Router<Api> {
 
 async fn unknown_path(uri: Uri) -> ApiError {
     let path = uri.path();
-    match path.split('/').any(|part| UNSUPPORTED.contains(&part)) {
-        true => ApiError::not_implemented(format!("{path}: not supported by this server")),
-        false => ApiError::not_found(format!("no such path: {path}")),
+    match UNSUPPORTED.iter().find(|(name, _)| path.split('/').any(|part| part == *name)) {
+        Some((_, advice)) => ApiError::not_implemented(format!("{path}: not supported by this server: {advice}")),
+        None => ApiError::not_found(format!("no such path: {path}")),
     }
 }
 

@@ -75,12 +75,13 @@ pub struct SelfSigned {
 impl Certificate {
     /// Reads the contents of a certificate file (leaf first) and a key file.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<Certificate, CertificateError> {
-        let chain: Vec<CertificateDer<'static>> =
-            CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>().map_err(CertificateError::Certificate)?;
+        let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&world::pem::without_marks(chain))
+            .collect::<Result<_, _>>()
+            .map_err(CertificateError::Certificate)?;
         if chain.is_empty() {
             return Err(CertificateError::NoCertificate);
         }
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(CertificateError::Key)?;
+        let key = PrivateKeyDer::from_pem_slice(&world::pem::without_marks(key)).map_err(CertificateError::Key)?;
         let key = CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())
             .map_err(CertificateError::Mismatch)?;
         Ok(Certificate { key: Arc::new(key) })
@@ -343,5 +344,6 @@ mod tests {
         assert!(matches!(load(&one.certificate_pem, "nothing"), Err(CertificateError::Key(_))));
         assert!(matches!(load(&one.certificate_pem, &other.key_pem), Err(CertificateError::Mismatch(_))));
         assert!(load(&one.certificate_pem, &one.key_pem).is_ok());
+        assert!(load(&format!("\u{feff}{}", one.certificate_pem), &format!("\u{feff}{}", *one.key_pem)).is_ok());
     }
 }

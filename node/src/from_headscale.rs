@@ -26,7 +26,7 @@ use cli::{
     program::{AccessArgs, FromHeadscaleArgs},
 };
 use headscale::plan::{AccessReport, HeadscalePolicy, ImportPlan, first_lines};
-use node::config::from_headscale::{DATA, FOLDER, MigrationPlan, PolicySource, SOCKET};
+use node::config::from_headscale::{CREDENTIALS, DATA, DatabaseFacts, FOLDER, MigrationPlan, PolicySource, SOCKET};
 use raft::World;
 use serde::Serialize;
 use state_machine::{codes, counted};
@@ -51,6 +51,7 @@ struct MigrationPlanOutput<'a> {
     nodes: usize,
     changes: &'a [String],
     left_out: &'a [String],
+    unknown: &'a [String],
     repairs: &'a [String],
     access: &'a AccessReport,
     config: &'a str,
@@ -63,7 +64,14 @@ pub async fn environment() -> BTreeMap<String, String> {
     };
     let text = files::read(&Path::new("/proc").join(pid).join("environ")).ok().flatten().unwrap_or_default();
     let pairs = text.split('\0').filter_map(|pair| pair.split_once('='));
-    pairs.filter(|(name, _)| name.starts_with("HEADSCALE_")).map(|(name, value)| (name.into(), value.into())).collect()
+    let pairs = pairs.filter(|(name, _)| name.starts_with("HEADSCALE_") || *name == CREDENTIALS);
+    pairs.map(|(name, value)| (name.into(), value.into())).collect()
+}
+
+/// What the database tells about its configuration. If it cannot be read, the migration says so later.
+pub async fn database_facts(source: &yaml_serde::Value, folder: &Path) -> Option<DatabaseFacts> {
+    let database = import_export::database(None, source, folder).await.ok()?;
+    Some(DatabaseFacts { is_0_30: database.release >= headscale::release::Release::V30, policy: database.policy })
 }
 
 /// `config from-headscale`; the result is the exit code.
@@ -93,6 +101,7 @@ async fn migrate(
         nodes: rows.rows.nodes.len(),
         changes: &plan.changes,
         left_out: &plan.left_out,
+        unknown: &rows.unknown,
         repairs: &rows.repairs,
         access: &import.access,
         config: &plan.config,
@@ -161,7 +170,14 @@ async fn read_database(plan: &MigrationPlan, access: AccessArgs) -> Result<Impor
         PolicySource::File(text) => HeadscalePolicy::File(text.clone()),
         PolicySource::Database => HeadscalePolicy::Database,
     };
-    headscale::plan::plan(database, &import_export::options(policy, &plan.source, access))
+    let mut options = import_export::options(policy, &plan.source, access);
+    options.has_moved_derp_map = plan.has_moved_derp_map;
+    let mut import = headscale::plan::plan(database, &options)?;
+    import.converted.unknown.extend(plan.unknown.iter().cloned());
+    if !access.skip_unknown {
+        headscale::plan::check_understood(&import.converted.unknown)?;
+    }
+    Ok(import)
 }
 
 /// `--force` is not enough: it answers a question that was written before anybody had seen the report.
@@ -210,15 +226,8 @@ impl ServiceState {
 /// The summary before the confirmation.
 fn page(plan: &MigrationPlan, found: &ServiceState, import: &ImportPlan) -> String {
     let repaired = &import.converted;
-    let rows = &repaired.rows;
-    let mut page = format!(
-        "Headscale on this host will be migrated to a single-member cluster with {}, {}, {}, {}{}.\n",
-        counted(rows.users.len(), "user"),
-        counted(rows.nodes.len(), "node"),
-        counted(rows.pre_auth_keys.len(), "pre-auth key"),
-        counted(rows.api_keys.len(), "API key"),
-        if repaired.policy.is_some() { " and the policy" } else { "" },
-    );
+    let contents = import_export::contents(repaired);
+    let mut page = format!("Headscale on this host will be migrated to a single-member cluster with {contents}.\n");
     let mut part = |title: &str, lines: &[String]| {
         if !lines.is_empty() {
             page += &format!("\n{title}\n");
@@ -239,6 +248,7 @@ fn page(plan: &MigrationPlan, found: &ServiceState, import: &ImportPlan) -> Stri
     part("Steps:", &steps);
     part("Changed settings:", &plan.changes);
     part("Settings that have no effect in hsraft:", &plan.left_out);
+    part("Unknown, and left out:", &repaired.unknown);
     part("Corrected in the database:", &first_lines("", &repaired.repairs));
     part("Access:", &import.access.lines());
     page + "\nThe server will be down for a few seconds. Clients stay connected to each other and reconnect \
@@ -254,11 +264,14 @@ struct MigrationResult {
     /// For how long clients had no server; absent: they had none before.
     away_ms: Option<u64>,
     repairs: Vec<String>,
+    unknown: Vec<String>,
     access: AccessReport,
 }
 
 fn next_steps(plan: &MigrationPlan, migrated: &MigrationResult) -> String {
-    let mended: String = (first_lines("corrected: ", &migrated.repairs).into_iter().chain(migrated.access.lines()))
+    let mended: String = (migrated.unknown.iter().map(|part| format!("left out: {part}")))
+        .chain(first_lines("corrected: ", &migrated.repairs))
+        .chain(migrated.access.lines())
         .map(|line| line + "\n")
         .collect();
     let copied: String =
@@ -374,7 +387,15 @@ async fn carry_out(
         systemctl(&["disable", "--quiet", HEADSCALE_SERVICE]).await.map_err(|why| failed(&why))?;
     }
     let ClusterStatus { server_url, users, nodes, .. } = status;
-    Ok(MigrationResult { server_url, users, nodes, away_ms, repairs: import.converted.repairs, access: import.access })
+    Ok(MigrationResult {
+        server_url,
+        users,
+        nodes,
+        away_ms,
+        repairs: import.converted.repairs,
+        unknown: import.converted.unknown,
+        access: import.access,
+    })
 }
 
 /// Founds a cluster, and gives it all that Headscale holds at this moment.

@@ -20,13 +20,14 @@ use headscale::{
     plan::{self, AccessReport, HeadscalePolicy, ImportOptions, ImportPlan, first_lines},
     postgres,
     read::{self, HeadscaleDatabase},
+    repair::ConvertedDatabase,
     write,
 };
 use serde::Serialize;
 use serde_json::json;
 use yaml_serde::Value;
 
-use state_machine::{codes, counted};
+use state_machine::{ImportedRows, codes, counted};
 
 #[derive(Serialize)]
 struct ImportReport<'a> {
@@ -34,10 +35,13 @@ struct ImportReport<'a> {
     users: usize,
     nodes: usize,
     pre_auth_keys: usize,
+    /// With the OAuth clients.
     api_keys: usize,
+    oauth_clients: usize,
     policy: bool,
     changed: Option<u64>,
     repairs: &'a [String],
+    unknown: &'a [String],
     access: &'a AccessReport,
 }
 
@@ -62,6 +66,9 @@ pub async fn import(args: ImportArgs, global: &GlobalOptions, output: Output) ->
     let target = cluster.as_ref().map(|(_, target)| target.clone());
     let services = target.as_ref().map(|target| target.services.clone()).unwrap_or_default();
     let mut plan = plan::plan(database, &ImportOptions { target, ..options(policy, &file, args.access) })?;
+    if !args.access.skip_unknown {
+        plan::check_understood(&plan.converted.unknown)?;
+    }
     let verdict = if args.access.accept_wider_access { Ok(()) } else { plan.access.check_not_wider() };
     let mut changed = None;
     if let Some((ctx, _)) = cluster.filter(|_| !args.dry_run && verdict.is_ok()) {
@@ -75,12 +82,14 @@ pub async fn import(args: ImportArgs, global: &GlobalOptions, output: Output) ->
         nodes: rows.nodes.len(),
         pre_auth_keys: rows.pre_auth_keys.len(),
         api_keys: rows.api_keys.len(),
+        oauth_clients: oauth_clients(rows),
+        unknown: &plan.converted.unknown,
         policy: plan.converted.policy.is_some(),
         changed,
         repairs: &plan.converted.repairs,
         access: &plan.access,
     };
-    output.show_native(&report, || human(&report))?;
+    output.show_native(&report, || human(&report, &plan.converted))?;
     if args.dry_run
         && let Err(why) = headscale::merge::check_services(&rows.nodes, &services)
     {
@@ -112,6 +121,7 @@ pub fn options(policy: HeadscalePolicy, file: &Value, access: AccessArgs) -> Imp
         policy,
         strips_mail_domain: at(file, &["oidc", "strip_email_domain"]).and_then(Value::as_bool),
         keeps_user_access: access.keep_user_access,
+        has_moved_derp_map: false,
         target: None,
         now: files::now(),
     }
@@ -185,7 +195,11 @@ fn source(named: Option<&str>, file: &Value, folder: &Path) -> Result<Source, Pr
         config.host(of("host").unwrap_or_else(|| "localhost".into()));
         config.dbname(of("name").unwrap_or_else(|| "headscale".into()));
         config.user(of("user").unwrap_or_else(|| "headscale".into()));
-        of("pass").into_iter().for_each(|password| _ = config.password(password));
+        if let Some(password) = of("pass") {
+            let path = password.strip_prefix("file:").map(|path| folder.join(path));
+            let in_file = path.and_then(|path| files::read(&path).ok().flatten());
+            config.password(in_file.as_deref().map_or(password.as_str(), str::trim));
+        }
         let port = at(&["database", "postgres", "port"]).and_then(|port| match port.as_str() {
             Some(text) => text.parse().ok(),
             None => u16::try_from(port.as_u64()?).ok(),
@@ -201,17 +215,29 @@ fn source(named: Option<&str>, file: &Value, folder: &Path) -> Result<Source, Pr
     })
 }
 
-fn human(report: &ImportReport<'_>) -> String {
-    let lines = first_lines("corrected: ", report.repairs).into_iter().chain(report.access.lines());
-    let mut text: String = lines.map(|line| line + "\n").collect();
-    text += &format!(
-        "{}, {}, {}, {}{} ",
-        counted(report.users, "user"),
-        counted(report.nodes, "node"),
-        counted(report.pre_auth_keys, "pre-auth key"),
-        counted(report.api_keys, "API key"),
-        if report.policy { " and the policy" } else { "" },
-    );
+fn oauth_clients(rows: &ImportedRows) -> usize {
+    rows.api_keys.iter().filter(|key| !key.scopes.is_empty()).count()
+}
+
+/// Such as `2 users, 1 node, 0 pre-auth keys, 1 API key and the policy`.
+pub fn contents(ConvertedDatabase { rows, policy, .. }: &ConvertedDatabase) -> String {
+    let clients = oauth_clients(rows);
+    format!(
+        "{}, {}, {}, {}{}{}",
+        counted(rows.users.len(), "user"),
+        counted(rows.nodes.len(), "node"),
+        counted(rows.pre_auth_keys.len(), "pre-auth key"),
+        counted(rows.api_keys.len() - clients, "API key"),
+        if clients > 0 { format!(", {}", counted(clients, "OAuth client")) } else { String::new() },
+        if policy.is_some() { " and the policy" } else { "" },
+    )
+}
+
+fn human(report: &ImportReport<'_>, converted: &ConvertedDatabase) -> String {
+    let lines = report.unknown.iter().map(|part| format!("left out: {part}"));
+    let lines = lines.chain(first_lines("corrected: ", report.repairs)).chain(report.access.lines());
+    let text: String = lines.map(|line| line + "\n").collect();
+    let text = format!("{text}{} ", contents(converted));
     text + &match report.changed {
         None => "would be imported; nothing was changed\n".to_owned(),
         Some(changed) => format!("are in the cluster; {changed} of them are new\n"),

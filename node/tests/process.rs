@@ -9,6 +9,8 @@ mod check;
 mod failed_entry;
 #[path = "../../raft/tests/common/held_port.rs"]
 mod held_port;
+#[path = "process/import.rs"]
+mod import;
 #[path = "process/language.rs"]
 mod language;
 #[path = "process/logs.rs"]

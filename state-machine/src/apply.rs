@@ -107,6 +107,11 @@ impl State {
 
     /// Applies one command. It either succeeds or returns a [`Refusal`]; it never blocks, and reads only its arguments.
     pub fn apply(&mut self, stamp: ApplyContext, command: Command) -> CommandResult {
+        self.apply_as(stamp, command, false)
+    }
+
+    /// `approves_routes`: the command sets the tags of a node, and its author may approve that node's routes.
+    fn apply_as(&mut self, stamp: ApplyContext, command: Command, approves_routes: bool) -> CommandResult {
         self.advance(stamp.revision);
         self.advance_clock(stamp.at);
         if !self.is_founded() && !matches!(command, Command::Found { .. }) {
@@ -115,7 +120,7 @@ impl State {
         self.admits(&command)?;
         let before = self.may_learn_routes().then(|| self.clone());
         let outcome = self
-            .execute(stamp, command)
+            .execute(stamp, command, approves_routes)
             .map_err(|refusal| if self.has(Feature::ReasonCodes) { refusal } else { refusal.as_released() })?;
         if let Some(before) = before {
             self.review_learned_routes(&before);
@@ -129,7 +134,7 @@ impl State {
         after.apply(ApplyContext { at: self.now(), revision: self.revision() }, command).map(|_| after)
     }
 
-    fn execute(&mut self, stamp: ApplyContext, command: Command) -> CommandResult {
+    fn execute(&mut self, stamp: ApplyContext, command: Command, approves_routes: bool) -> CommandResult {
         match command {
             Command::Found { cluster_id, member, settings, secrets } => {
                 self.found(cluster_id, member, settings, secrets)
@@ -243,10 +248,10 @@ impl State {
             Command::DeleteNode { node } => self.delete_node(node),
             Command::UndeleteNode { node } => self.undelete_node(node),
             Command::PurgeNode { node } => self.purge_node(node),
-            Command::SetNodeTags { node, tags } => self.set_node_tags(node, tags),
+            Command::SetNodeTags { node, tags } => self.set_node_tags(node, tags, approves_routes),
             Command::ApproveRoutes { node, routes } => self.approve_routes(node, &routes, &routes),
             Command::EditNodeTags { node, add, remove } => {
-                self.set_node_tags(node, self.edited_tags(node, &add, &remove))
+                self.set_node_tags(node, self.edited_tags(node, &add, &remove), approves_routes)
             }
             Command::EditRoutes { node, approve, withdraw } => self.edit_routes(node, approve, withdraw),
             Command::MoveNode { node, user } => self.move_node(node, user),
@@ -277,6 +282,7 @@ impl State {
             Command::EditDnsRecords { add, remove } => self.apply_settings(self.edited_records(add, &remove)?),
 
             Command::CreateWebhook { webhook, secret } => self.create_webhook(webhook, secret),
+            Command::UpdateWebhook { id, events, secret } => self.update_webhook(&id, events, secret),
             Command::DeleteWebhook { id } => self.delete_webhook(&id),
             Command::WebhookTold { id, through, node_event } => self.record_webhook_delivery(&id, through, node_event),
 

@@ -235,6 +235,7 @@ table! {
     MOVE_FAILED 9207, "the migration from Headscale failed", "a step failed, and all changes were undone", "the message shows the step; fix the problem, then run the same command again";
     MOVE_UNPREPARED 9208, "hsraft is not installed as a service on this host", "its systemd unit or its user is missing", "install the hsraft package, then run the same command again";
     IMPORT_WIDENS 9209, "the import would widen access", "the policy allows access in hsraft that it did not allow in that Headscale release", "list the affected rules and nodes with --dry-run; fix the cause, or continue with --accept-wider-access";
+    IMPORT_UNKNOWN 9210, "Headscale's data or configuration has parts that cannot be migrated", "they belong to a newer or modified Headscale, or to a feature that hsraft lacks", "use a newer hsraft, or leave them out with --skip-unknown";
 
     POLICY_NONE 9301, "no policy has been set", "without a policy, every node can reach every other node", "set a policy: hsraft policy set --file FILE";
     POLICY_CONVERT 9302, "the policy cannot be converted automatically", "part of it is invalid, or cannot be converted without changing its meaning", "the message shows the part; change it manually";

@@ -617,6 +617,12 @@ pub enum Command {
         webhook: Webhook,
         secret: SealedSecret,
     },
+    /// Replaces what is given.
+    UpdateWebhook {
+        id: String,
+        events: Option<BTreeSet<String>>,
+        secret: Option<SealedSecret>,
+    },
     DeleteWebhook {
         id: String,
     },

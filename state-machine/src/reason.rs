@@ -125,6 +125,8 @@ reasons! {
     not_bcrypt() => "its hash is not a bcrypt hash",
         released "its hash is not one of bcrypt";
 
+    external_link_syntax() => "the link to the external policy must start with https:// or http://";
+
     login_id_length() => "a login id has 1 to 64 characters";
 
     token_id_missing() => "a token needs an id";

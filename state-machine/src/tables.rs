@@ -102,7 +102,12 @@ impl State {
         }
     }
 
-    pub(crate) fn put_node(&mut self, mut node: Node) {
+    pub(crate) fn put_node(&mut self, node: Node) {
+        self.put_node_keeping(node, false);
+    }
+
+    /// `keeps_approvals`: the routes that an administrator has approved outlast a change of owner.
+    pub(crate) fn put_node_keeping(&mut self, mut node: Node, keeps_approvals: bool) {
         node.suspended = !node.is_tagged() && node.user.and_then(|id| self.user(id)).is_some_and(|user| user.suspended);
         let id = node.id;
         if self.lock().is_none() {
@@ -113,7 +118,7 @@ impl State {
             node.offered = OfferedServices::default();
         }
         if let Some(old) = self.node(id).filter(|old| (old.user, &old.tags) != (node.user, &node.tags)).cloned() {
-            node = self.end_approvals(&old, node);
+            node = self.end_approvals(&old, node, keeps_approvals);
         }
         let due = deadlines::node_deadline(&self.tables, id);
         let node = Arc::new(node);
@@ -147,7 +152,7 @@ impl State {
 
     /// What was granted to a machine in one owner's hands does not pass to the next. A node that only loses a tag loses
     /// what the policy approved because of that tag.
-    fn end_approvals(&mut self, old: &Node, mut node: Node) -> Node {
+    fn end_approvals(&mut self, old: &Node, mut node: Node, keeps_approvals: bool) -> Node {
         let has_other_owner = node.has_other_owner_than(old);
         if has_other_owner {
             node.attributes.clear();
@@ -161,6 +166,7 @@ impl State {
             return node;
         }
         let ended = match has_other_owner {
+            true if keeps_approvals => node.auto_approved.keys().copied().collect(),
             true => node.approved_routes.clone(),
             false => &self.routes_without_rule(&node) - &self.routes_without_rule(old),
         };

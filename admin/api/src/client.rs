@@ -439,7 +439,9 @@ pub async fn unverified_tls<S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Un
     stream: S,
 ) -> std::io::Result<tokio_rustls::client::TlsStream<S>> {
     let config = tls(&Trust::AnyCertificate).map_err(|problem| std::io::Error::other(problem.to_string()))?;
-    let name = host.trim_matches(['[', ']']).to_owned().try_into().map_err(std::io::Error::other)?;
+    // A relay may have only an address. No name is sent for an address, and this one is not verified.
+    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+    let name = name.unwrap_or(std::net::IpAddr::from([0; 4]).into());
     tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, stream).await
 }
 
@@ -458,10 +460,13 @@ fn tls(trust: &Trust) -> Result<rustls::ClientConfig, Problem> {
 fn roots(trust: &Trust) -> Result<rustls::RootCertStore, Problem> {
     let mut roots = rustls::RootCertStore::empty();
     if let Trust::File(file) = trust {
-        let certificates = CertificateDer::pem_file_iter(file).map_err(|error| {
+        let text = crate::files::read(file).and_then(|text| text.ok_or(std::io::ErrorKind::NotFound.into()));
+        let text = text.map_err(|error| {
             Problem::of(&codes::FILE_UNREADABLE, format!("cannot read certificates from {}: {error}", file.display()))
         })?;
-        roots.add_parsable_certificates(certificates.flatten());
+        roots.add_parsable_certificates(
+            CertificateDer::pem_slice_iter(text.replace('\u{feff}', "").as_bytes()).flatten(),
+        );
     } else {
         roots.add_parsable_certificates(system_certificates());
     }

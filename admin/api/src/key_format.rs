@@ -22,6 +22,8 @@ pub const PREFIX_LEN: usize = 12;
 const OLD_PREFIX_LENS: [usize; 2] = [7, 10];
 /// Characters of a pre-auth key before Headscale 0.28.
 const OLD_AUTH_LEN: usize = 48;
+/// See [`legacy_prefix`].
+const LEGACY: &str = "legacy-";
 /// Characters of a secret.
 pub const SECRET_LEN: usize = 64;
 
@@ -76,6 +78,12 @@ fn split_old<'a>(kind: &str, text: &'a str) -> Option<(&'a str, &'a str)> {
     }
 }
 
+/// Headscale 0.30 stores a pre-auth key from before 0.28 under this prefix, with all of it as the secret.
+pub fn legacy_prefix(key: &str) -> String {
+    let digits = hash(key).into_iter().take(PREFIX_LEN / 2).map(|byte| format!("{byte:02x}"));
+    LEGACY.to_owned() + &digits.collect::<String>()
+}
+
 fn is_word(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
@@ -91,6 +99,9 @@ pub fn public_prefix<'a>(kind: &str, text: &'a str) -> &'a str {
         return prefix;
     }
     let rest = text.trim().strip_prefix(kind).unwrap_or(text.trim());
+    if let Some(prefix) = rest.get(..LEGACY.len() + PREFIX_LEN).filter(|_| kind == AUTH && rest.starts_with(LEGACY)) {
+        return prefix;
+    }
     let prefix = match rest.split_at_checked(PREFIX_LEN) {
         Some((prefix, more)) if more.starts_with('-') => prefix,
         // `<7>.<secret>` and the masked `<7>***`.

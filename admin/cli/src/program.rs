@@ -132,6 +132,9 @@ pub struct AccessArgs {
     /// Let nodes with advertised tags keep the access of their users, as in Headscale 0.26 and 0.27
     #[arg(long)]
     pub keep_user_access: bool,
+    /// Leave out tables, columns and settings that hsraft does not know, instead of stopping
+    #[arg(long)]
+    pub skip_unknown: bool,
 }
 
 /// `export`.

@@ -142,7 +142,7 @@ pub async fn run(command: ServiceCommand, ctx: &CommandContext) -> Result<(), Pr
             report(ctx, &host.service.details(ctx).await?, |_| "Host approved\n".into())
         }
         ServiceCommand::Unapprove(host) => {
-            if host.set_approval(ctx, false).await?.approved {
+            if host.withdraw_approval(ctx).await?.approved {
                 let why =
                     "autoApprovers.services in the policy still approves this node; change the policy or its tags";
                 ctx.output.warn(&[why.into()]);
@@ -194,9 +194,23 @@ impl ServiceName {
 }
 
 impl HostArgs {
+    fn approval_path(&self) -> String {
+        format!("{}/device/{}/approved", self.service.definition_path(), escape(&self.node))
+    }
+
     async fn set_approval(&self, ctx: &CommandContext, approved: bool) -> Result<ServiceApproval, Problem> {
-        let path = format!("{}/device/{}/approved", self.service.definition_path(), escape(&self.node));
-        ctx.client.post(&path, json!({ "approved": approved })).await
+        ctx.client.post(&self.approval_path(), json!({ "approved": approved })).await
+    }
+
+    /// The command is about the manual approval, so it succeeds if only that of the policy remains.
+    async fn withdraw_approval(&self, ctx: &CommandContext) -> Result<ServiceApproval, Problem> {
+        match self.set_approval(ctx, false).await {
+            Err(problem) if problem.code().number == state_machine::codes::INVALID.number => {
+                let approval: ServiceApproval = ctx.client.get(&self.approval_path()).await?;
+                if approval.auto_approved { Ok(approval) } else { Err(problem) }
+            }
+            answer => answer,
+        }
     }
 }
 

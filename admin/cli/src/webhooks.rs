@@ -31,7 +31,7 @@ pub enum WebhookCommand {
         url: String,
         /// Events to send: all, default (nodeCreated, nodeNeedsApproval, nodeApproved, nodeDeleted, policyUpdate,
         /// userCreated, userDeleted), nodeOffline, nodeOnline, nodeKeyExpiringInSevenDays, nodeKeyExpiringInOneDay,
-        /// nodeKeyExpired, nodeNeedsSignature, nodeSigned, userSuspended, userRestored, findingStarted, findingResolved
+        /// nodeKeyExpired, nodeNeedsSignature, nodeSigned, userSuspended, userRestored, userRoleUpdated, findingStarted, findingResolved
         #[arg(long, value_delimiter = ',')]
         events: Vec<String>,
         /// Send text messages to a chat service instead of signed JSON

@@ -7,7 +7,7 @@ use std::{
 
 use ipnet::IpNet;
 use serde::Serialize;
-use state_machine::{ImportedRows, Node, RegisterMethod};
+use state_machine::{ImportedRows, Node, RegisterMethod, Timestamp};
 
 use crate::{
     access::{
@@ -26,6 +26,9 @@ pub struct Cause {
     /// The users of these nodes in Headscale.
     pub users: Vec<String>,
     pub rules: Vec<String>,
+    /// Pre-auth keys that can still be used.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
 }
 
 /// A reason and its remedy.
@@ -72,9 +75,19 @@ const EXIT_NODES: Explanation = (
     "use autogroup:internet, or advertise the prefix as a subnet route",
 );
 
+const KEY_CLAIMS_TAGS: Explanation = (
+    "a key without tags used to refuse --advertise-tags, and now gives a node the tags that the key's user owns",
+    "expire the key if whoever has it must not use these tags",
+);
+const KEY_TAGS_NODE: Explanation = (
+    "a key with tags used to add a second node on a user's machine, and now turns the user's node into a tagged one",
+    "to keep both, run tailscale login instead of tailscale up with the key",
+);
+
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&some_of(if self.nodes.is_empty() { &self.rules } else { &self.nodes }))?;
+        let subjects = [&self.nodes, &self.keys].into_iter().find(|names| !names.is_empty());
+        f.write_str(&some_of(subjects.unwrap_or(&self.rules)))?;
         if !self.users.is_empty() {
             write!(f, " (of {})", some_of(&self.users))?;
         }
@@ -88,6 +101,7 @@ pub(crate) fn find(
     rows: &ImportedRows,
     changes: &[AccessChange],
     has_policy: bool,
+    now: Timestamp,
 ) -> Vec<Cause> {
     let imported: BTreeMap<u64, &Node> = rows.nodes.iter().map(|node| (node.id.0, node)).collect();
     let [wider, narrower] = [Direction::Wider, Direction::Narrower].map(|direction| {
@@ -122,9 +136,26 @@ pub(crate) fn find(
         users.sort();
         users.dedup();
         rules.dedup();
-        Cause { reason, remedy, nodes, users, rules }
+        Cause { reason, remedy, nodes, users, rules, keys: Vec::new() }
     };
-    found.into_iter().map(cause).collect()
+    found.into_iter().map(cause).chain(of_keys(source, rows, now)).collect()
+}
+
+/// What keys will do at a later login. In 0.28 and 0.29 a key alone decided about the tags.
+fn of_keys(source: &SourceTailnet, rows: &ImportedRows, now: Timestamp) -> Vec<Cause> {
+    let owners = source.tag_owners();
+    let usable = rows
+        .pre_auth_keys
+        .iter()
+        .filter(|key| key.is_usable(now) && matches!(source.release, Release::V28 | Release::V29));
+    let (untagged, tagged): (Vec<_>, Vec<_>) = usable.partition(|key| key.tags.is_empty());
+    let claiming = untagged.into_iter().filter(|key| key.user.is_some_and(|user| owners.contains(&user.0))).collect();
+    let tagging = if rows.nodes.iter().all(Node::is_tagged) { Vec::new() } else { tagged };
+    let cause = |((reason, remedy), keys): (Explanation, Vec<&state_machine::PreAuthKey>)| {
+        let keys = Vec::from_iter(keys.iter().map(|key| format!("pre-auth key {}", key.id)));
+        (!keys.is_empty()).then_some(Cause { reason, remedy, keys, nodes: vec![], users: vec![], rules: vec![] })
+    };
+    [(KEY_CLAIMS_TAGS, claiming), (KEY_TAGS_NODE, tagging)].into_iter().filter_map(cause).collect()
 }
 
 fn of_tags(source: &SourceTailnet, old: &SourceNode, new: &Node, gains: bool, loses: bool) -> Option<Explanation> {

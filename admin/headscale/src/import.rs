@@ -60,6 +60,13 @@ pub async fn import_rows(
         let others = counted(others, "other node");
         outcome.warnings.push(format!("the cluster has {others}, whose access was not compared"));
     }
+    if target.feature_level < Feature::Origins.level() {
+        rows.pre_auth_keys.iter_mut().for_each(|key| key.origin = Default::default());
+        rows.api_keys.iter_mut().for_each(|key| key.origin = Default::default());
+        for node in &mut rows.nodes {
+            (node.origin, node.auto_approved, node.expiry_disabled) = Default::default();
+        }
+    }
     for node in &mut rows.nodes {
         if target.feature_level < Feature::TagsFromOneSource.level() {
             // Raising the level records them.

@@ -35,7 +35,8 @@ pub(crate) fn tags(made: &mut ConvertedDatabase, source: &SourceTailnet, now: Ti
         }
         node.claimed_tags = node.tags.iter().filter(|tag| !old.assigned_tags.contains(*tag)).cloned().collect();
         // A tagged node does not expire, but one that has expired must not come back.
-        if node.is_tagged() && !node.is_expired(now) && node.expiry.take().is_some() {
+        // From 0.30 on, it has an expiry only if an administrator has turned that on.
+        if source.release < Release::V30 && node.is_tagged() && !node.is_expired(now) && node.expiry.take().is_some() {
             unlimited.push(node.given_name.clone());
         }
     }

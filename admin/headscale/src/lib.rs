@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`read`] | reads the SQLite database of Headscale 0.23 to 0.30 unchanged |
 //! | [`postgres`] | the same from Postgres |
+//! | [`schema`] | the migrations, tables and columns that are known |
 //! | [`repair`] | converts it to our rows, and lists the corrections |
 //! | [`release`] | the releases between which the meaning of a policy changed |
 //! | [`plan`] | what an import will send and what that means; start reading there |
@@ -26,4 +27,6 @@ pub mod postgres;
 pub mod read;
 pub mod release;
 pub mod repair;
+mod schema;
+mod tables;
 pub mod write;

@@ -42,6 +42,8 @@ pub struct ImportOptions {
     pub strips_mail_domain: Option<bool>,
     /// Nodes with advertised tags keep what they were allowed as nodes of their users.
     pub keeps_user_access: bool,
+    /// The caller has taken the policy's `derpMap` into the configuration.
+    pub has_moved_derp_map: bool,
     /// The cluster, if there is one yet.
     pub target: Option<ImportTarget>,
     pub now: Timestamp,
@@ -102,6 +104,11 @@ pub fn plan(database: HeadscaleDatabase, options: &ImportOptions) -> Result<Impo
             Some(Policy::parse_stored(in_force).map_err(invalid)?)
         }
         (None, Some(text)) => {
+            if source.release >= Release::V30 && document.as_ref().and_then(derp_map_of).is_some() {
+                let why = || "hsraft reads DERP maps from derp.paths in the configuration".to_owned();
+                text.comment_out(|section, _| is_key(section, "derpMap").then(why)).map_err(invalid)?;
+                converted.unknown.extend((!options.has_moved_derp_map).then(|| "derpMap in the policy".to_owned()));
+            }
             let mut rewriter = PolicyRewriter::new(&source, &converted.rows.nodes, &tailnet, options.keeps_user_access);
             rewriter.rewrite(text).map_err(invalid)?;
             report.warnings.extend(rewriter.warnings);
@@ -144,8 +151,26 @@ pub fn plan(database: HeadscaleDatabase, options: &ImportOptions) -> Result<Impo
         }
     }
     report.wider = report.first_gain().is_some();
-    report.causes = causes::find(&source, &converted.rows, &report.changes, document.is_some());
+    report.causes = causes::find(&source, &converted.rows, &report.changes, document.is_some(), options.now);
     Ok(ImportPlan { converted, access: report })
+}
+
+/// The section of a policy with which Headscale 0.30 changes the DERP map.
+fn derp_map_of(policy: &serde_json::Value) -> Option<&serde_json::Value> {
+    policy.as_object()?.iter().find(|(name, _)| is_key(name, "derpMap")).map(|(_, map)| map)
+}
+
+/// Refuses a source that has more than this program understands.
+pub fn check_understood(unknown: &[String]) -> Result<(), Problem> {
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "nothing was changed, because this version of hsraft cannot migrate: {}; use a newer hsraft, or pass \
+         --skip-unknown to leave these out",
+        unknown.join(", ")
+    );
+    Err(Problem::of(&codes::IMPORT_UNKNOWN, message))
 }
 
 fn headscale_policy(

@@ -2,7 +2,10 @@
 
 use tokio_postgres::{Config, NoTls, SimpleQueryMessage};
 
-use super::read::{self, HeadscaleDatabase, TABLES, Table, Tables};
+use crate::{
+    read::{self, HeadscaleDatabase},
+    tables::{self, Table, Tables},
+};
 
 /// Reads a database in one transaction that can change nothing. Without TLS: from the database's own machine, through
 /// its socket, or through a tunnel.
@@ -14,19 +17,19 @@ pub async fn database(config: &Config) -> Result<HeadscaleDatabase, String> {
     let connection = tokio::spawn(connection);
     let begin = "SET TIME ZONE 'UTC'; SET bytea_output = 'hex'; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
     client.batch_execute(begin).await.map_err(wrong)?;
-    let listed = "SELECT tablename FROM pg_tables WHERE schemaname = ANY (current_schemas(false))";
-    let names: Vec<String> =
-        table(&client, listed).await.map_err(wrong)?.rows.into_iter().flatten().flatten().collect();
-    read::check(&names, &called)?;
+    let listed = "SELECT tablename, has_table_privilege(format('%I.%I', schemaname, tablename), 'SELECT') FROM pg_tables \
+                  WHERE schemaname = ANY (current_schemas(false))";
     let mut tables = Tables::default();
-    for name in TABLES.into_iter().filter(|name| names.iter().any(|known| known == name)) {
-        // The names come from this program, not from outside.
-        let found = table(&client, &format!("SELECT * FROM {name} ORDER BY 1")).await.map_err(wrong)?;
-        tables.0.insert(name.to_owned(), found);
+    for row in table(&client, listed).await.map_err(wrong)?.rows {
+        let [Some(name), Some(is_readable)] = &row[..] else { continue };
+        // Another program's table counts as one that has rows.
+        let is_foreign = is_readable == "f" && !crate::schema::is_imported(name);
+        let query = if is_foreign { "SELECT 1".to_owned() } else { tables::query(name) };
+        tables.0.insert(name.clone(), table(&client, &query).await.map_err(wrong)?);
     }
     drop(client);
     let _ = connection.await;
-    Ok(read::database(&tables, &names))
+    read::database(&tables, &called)
 }
 
 /// The error with its cause, which the library's own text lacks.
@@ -52,7 +55,7 @@ async fn table(client: &tokio_postgres::Client, query: &str) -> Result<Table, to
                 let value = |at: usize| {
                     let text = row.get(at)?;
                     Some(match table.columns.get(at).map(String::as_str) {
-                        Some("hash") => bytes_as_text(text),
+                        Some("hash" | "secret_hash") => bytes_as_text(text),
                         _ => text.to_owned(),
                     })
                 };

@@ -15,9 +15,11 @@ pub enum Release {
     V27,
     /// A node has only its stored tags.
     V28,
-    /// 0.29 and later: grants and SSH checks. An address does not stand for the other address of its node.
+    /// Grants and SSH checks. An address does not stand for the other address of its node.
     #[default]
     V29,
+    /// An email address comes before a name, and `user:*@DOMAIN` matches users.
+    V30,
 }
 
 impl fmt::Display for Release {
@@ -29,6 +31,7 @@ impl fmt::Display for Release {
             Release::V27 => "0.27",
             Release::V28 => "0.28",
             Release::V29 => "0.29",
+            Release::V30 => "0.30",
         })
     }
 }

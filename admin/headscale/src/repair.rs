@@ -1,17 +1,17 @@
 //! Converts Headscale's rows to ours. Databases that have lived through many releases contain errors; each correction
 //! and each skipped row is listed as a sentence.
 
+mod keys;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     str::FromStr,
 };
 
-use api::key_format;
 use ipnet::IpNet;
 use state_machine::{
-    ApiKey, ApiKeyId, Endpoint, Hostinfo, ImportedRows, Node, NodeId, PreAuthKey, PreAuthKeyId, RegisterMethod,
-    Timestamp, User, UserId,
+    Endpoint, Hostinfo, ImportedRows, Node, NodeId, Origin, PreAuthKeyId, RegisterMethod, Timestamp, User, UserId,
 };
 use tailcfg::{DiscoKey, MachineKey, NodeKey, from_client_json};
 
@@ -26,6 +26,8 @@ pub struct ConvertedDatabase {
     pub policy: Option<String>,
     /// A sentence for every correction.
     pub repairs: Vec<String>,
+    /// What was not understood, and is left out.
+    pub unknown: Vec<String>,
 }
 
 /// Makes rows of ours, each for itself; what depends on the policy is left to [`crate::plan`].
@@ -34,36 +36,22 @@ pub fn repaired(mut database: HeadscaleDatabase) -> ConvertedDatabase {
     database.users.sort_by_key(|user| user.id);
     database.pre_auth_keys.sort_by_key(|key| key.id);
     let policy = database.policy.filter(|text| !text.trim().is_empty());
-    let mut made = ConvertedDatabase { version: database.version, policy, ..ConvertedDatabase::default() };
+    let mut made = ConvertedDatabase {
+        version: database.version,
+        policy,
+        unknown: database.unknown,
+        ..ConvertedDatabase::default()
+    };
     users(&mut made, database.users);
-    pre_auth_keys(&mut made, database.pre_auth_keys, &database.nodes);
-    api_keys(&mut made, database.api_keys);
+    keys::pre_auth_keys(&mut made, database.pre_auth_keys, &database.nodes);
+    keys::api_keys(&mut made, database.api_keys);
+    keys::oauth_clients(&mut made, database.oauth_clients);
     let mut enabled: BTreeMap<i64, BTreeSet<String>> = BTreeMap::new();
     for (node, prefix) in database.routes {
         enabled.entry(node).or_default().insert(prefix);
     }
     nodes(&mut made, database.nodes, &enabled);
-    made.repairs.extend(database.oauth_clients.iter().map(skipped_client));
-    for name in database.unknown {
-        made.record(format!("{name:?} in the database is not known to this version of hsraft and is skipped"));
-    }
     made
-}
-
-/// Its secret is stored as an Argon2id hash, which members do not verify.
-fn skipped_client(client: &read::OauthClient) -> String {
-    let flags = |flag: &str, json: &str| {
-        let words: Vec<String> = serde_json::from_str(json).unwrap_or_default();
-        words.iter().map(|word| format!(" --{flag} {}", plain(word, 255))).collect::<String>()
-    };
-    format!(
-        "OAuth client {} ({}) is skipped because its secret cannot be imported; create a new one: hsraft oauth-clients \
-         create{}{}",
-        plain(&client.client_id, 64),
-        plain(&client.description, 255),
-        flags("scope", &client.scopes),
-        flags("tag", &client.tags)
-    )
 }
 
 impl ConvertedDatabase {
@@ -73,6 +61,15 @@ impl ConvertedDatabase {
 
     fn has_user(&self, id: UserId) -> bool {
         self.rows.users.binary_search_by_key(&id, |user| user.id).is_ok()
+    }
+
+    fn known_user(&self, id: Option<i64>) -> Option<UserId> {
+        id.and_then(|id| u64::try_from(id).ok()).map(UserId).filter(|id| self.has_user(*id))
+    }
+
+    /// So that offboarding lists what a person has created.
+    fn origin(&self, creator: Option<i64>) -> Origin {
+        Origin { users: self.known_user(creator).into_iter().collect(), ..Origin::default() }
     }
 }
 
@@ -111,98 +108,6 @@ fn users(made: &mut ConvertedDatabase, users: Vec<read::User>) {
             profile_pic_url: if is_url { plain(&user.profile_pic_url, 2_048) } else { String::new() },
             created_at: moment(&user.created_at).unwrap_or_default(),
             ..User::default()
-        });
-    }
-}
-
-fn pre_auth_keys(made: &mut ConvertedDatabase, keys: Vec<read::PreAuthKey>, nodes: &[read::Node]) {
-    let mut prefixes = BTreeSet::new();
-    let in_use: BTreeSet<i64> =
-        nodes.iter().filter(|node| node.deleted_at.is_empty()).filter_map(|node| node.auth_key_id).collect();
-    for key in keys {
-        let id = key.id;
-        let Ok(number) = u64::try_from(id) else { continue };
-        let user = key.user_id.and_then(|id| u64::try_from(id).ok()).map(UserId).filter(|id| made.has_user(*id));
-        let Some((tags, wrong)) = tags(&key.tags) else {
-            // Without its tags it would register nodes for a user.
-            made.record(format!(
-                "pre-auth key {id} has tags that cannot be read ({}) and is skipped",
-                shown(&key.tags)
-            ));
-            continue;
-        };
-        if !wrong.is_empty() && tags.is_empty() {
-            made.record(format!("pre-auth key {id} has no valid tag ({}) and is skipped", wrong.join(", ")));
-            continue;
-        }
-        if !wrong.is_empty() {
-            made.record(format!("pre-auth key {id} loses invalid tags: {}", wrong.join(", ")));
-        }
-        if user.is_none() && tags.is_empty() {
-            made.record(format!("pre-auth key {id} has no owner and is skipped"));
-            continue;
-        }
-        let bcrypt = Some(key.hash.clone()).filter(|hash| is_bcrypt(hash));
-        let old = key_format::split(key_format::AUTH, &key.key);
-        let (prefix, secret_sha256, bcrypt) = match (old, bcrypt) {
-            (_, Some(hash)) if !key.prefix.is_empty() => (key.prefix.clone(), [0; 32], Some(hash)),
-            (Some((prefix, secret)), _) => (prefix.to_owned(), key_format::hash(secret), None),
-            _ => {
-                made.record(format!("pre-auth key {id} has neither a secret nor a hash and is skipped"));
-                continue;
-            }
-        };
-        if !prefixes.insert(prefix.clone()) {
-            made.record(format!("pre-auth key {id} has the same prefix as another key and is skipped"));
-            continue;
-        }
-        let let_in = in_use.contains(&id);
-        // Headscale does not mark reusable keys.
-        if let_in && !key.used && !key.reusable {
-            made.record(format!("pre-auth key {id} registered a node and is marked used"));
-        }
-        let mut expiration = moment(&key.expiration);
-        if is_revoked(&key.revoked) {
-            made.record(format!("pre-auth key {id} was revoked and is imported as expired"));
-            expiration = Some(moment(&key.revoked).unwrap_or(Timestamp(1)));
-        }
-        made.rows.pre_auth_keys.push(PreAuthKey {
-            id: PreAuthKeyId(number),
-            prefix,
-            secret_sha256,
-            bcrypt,
-            user,
-            reusable: key.reusable,
-            ephemeral: key.ephemeral,
-            used: key.used || let_in,
-            tags,
-            description: plain(&key.description, 255),
-            expiration,
-            created_at: moment(&key.created_at).unwrap_or_default(),
-            ..PreAuthKey::default()
-        });
-    }
-}
-
-fn api_keys(made: &mut ConvertedDatabase, keys: Vec<read::ApiKey>) {
-    for key in keys {
-        let id = key.id;
-        let Ok(number) = u64::try_from(id) else { continue };
-        if !is_bcrypt(&key.hash) || key.prefix.is_empty() {
-            made.record(format!("API key {id} has no usable hash and is skipped"));
-            continue;
-        }
-        if let Some(user) = key.user_id {
-            made.record(format!("API key {id} keeps its access and no longer belongs to user {user}"));
-        }
-        made.rows.api_keys.push(ApiKey {
-            id: ApiKeyId(number),
-            prefix: key.prefix,
-            bcrypt: Some(key.hash),
-            expiration: moment(&key.expiration),
-            created_at: moment(&key.created_at).unwrap_or_default(),
-            last_seen: moment(&key.last_seen),
-            ..ApiKey::default()
         });
     }
 }
@@ -248,10 +153,11 @@ fn nodes(made: &mut ConvertedDatabase, nodes: Vec<read::Node>, enabled: &BTreeMa
             made.record(format!("the host information of {label} is too large: {omission}"));
         }
         let approved_routes = routes_of(made, &label, &node, enabled);
+        let automatic = both_exits(routes(&node.auto_approved_routes).0);
         if let Some(seen) = moment(&node.last_seen) {
             made.rows.last_seen.insert(NodeId(number), seen);
         }
-        made.rows.nodes.push(Node {
+        let row = Node {
             id: NodeId(number),
             machine_key,
             node_key,
@@ -266,6 +172,7 @@ fn nodes(made: &mut ConvertedDatabase, nodes: Vec<read::Node>, enabled: &BTreeMa
             given_name,
             user,
             expiry: moment(&node.expiry),
+            expiry_disabled: node.expiry_disabled && tags.is_empty(),
             tags,
             register_method: match node.register_method.as_str() {
                 "authkey" => RegisterMethod::AuthKey,
@@ -273,14 +180,18 @@ fn nodes(made: &mut ConvertedDatabase, nodes: Vec<read::Node>, enabled: &BTreeMa
                 _ => RegisterMethod::Cli,
             },
             pre_auth_key,
-            ephemeral,
+            ephemeral: node.ephemeral.unwrap_or(ephemeral),
+            origin: made.origin(node.created_by),
             created_at: moment(&node.created_at).unwrap_or_default(),
             endpoints: endpoints(&node.endpoints),
             home_derp: hostinfo.preferred_derp.unwrap_or(0),
             hostinfo: stored_hostinfo(hostinfo),
+            // No policy of the cluster has approved them, so no rollback ends them.
+            auto_approved: automatic.intersection(&approved_routes).map(|route| (*route, 0)).collect(),
             approved_routes,
             ..Node::default()
-        });
+        };
+        made.rows.nodes.push(row);
     }
 }
 
@@ -412,15 +323,6 @@ pub fn moment(text: &str) -> Option<Timestamp> {
     read(&text).or_else(|| read(&format!("{text}Z"))).or_else(|| read(&format!("{text}T00:00:00Z")))
 }
 
-/// A time, or a flag. What cannot be read counts: a key too few can be made again.
-fn is_revoked(text: &str) -> bool {
-    !matches!(text.trim(), "" | "0" | "f" | "false") && !text.starts_with("0001-01-01")
-}
-
-fn is_bcrypt(hash: &str) -> bool {
-    hash.len() == 60 && hash.starts_with("$2")
-}
-
 /// Free text without control characters, cut to a length.
 fn plain(text: &str, bytes_max: usize) -> String {
     let mut text: String = text.trim().chars().filter(|c| !c.is_control()).collect();
@@ -508,44 +410,6 @@ fn free(wanted: &str, is_free: impl Fn(&str) -> bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn revoked_keys_let_nobody_in() {
-        let key = |id, revoked: &str| read::PreAuthKey {
-            id,
-            key: id.to_string().repeat(48),
-            user_id: Some(1),
-            expiration: "2030-01-01 00:00:00".into(),
-            revoked: revoked.into(),
-            ..read::PreAuthKey::default()
-        };
-        let user = read::User { id: 1, name: "alice".into(), ..read::User::default() };
-        let database = HeadscaleDatabase {
-            users: vec![user],
-            pre_auth_keys: vec![key(1, ""), key(2, "2026-01-02 03:04:05.678+00:00"), key(3, "1"), key(4, "0")],
-            oauth_clients: vec![read::OauthClient {
-                client_id: "k1".into(),
-                description: "ci".into(),
-                scopes: r#"["dns"]"#.into(),
-                tags: r#"["tag:ci"]"#.into(),
-            }],
-            ..HeadscaleDatabase::default()
-        };
-        let made = repaired(database);
-        let ends: Vec<_> = made.rows.pre_auth_keys.iter().map(|key| key.expiration.unwrap().to_string()).collect();
-        assert_eq!(ends[0], ends[3]);
-        assert!(
-            ends[0].starts_with("2030") && ends[1].starts_with("2026-01-02") && ends[2].starts_with("1970"),
-            "{ends:?}"
-        );
-        assert!(made.repairs.iter().any(|line| line == "pre-auth key 2 was revoked and is imported as expired"));
-        assert!(
-            made.repairs.iter().any(|line| line.starts_with("OAuth client k1 (ci) is skipped")
-                && line.ends_with("create --scope dns --tag tag:ci")),
-            "{:?}",
-            made.repairs
-        );
-    }
 
     #[test]
     fn what_cannot_be_read_is_told_and_never_taken_for_empty() {

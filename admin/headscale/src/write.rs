@@ -48,27 +48,6 @@ CREATE INDEX idx_policies_deleted_at ON policies(deleted_at);
 CREATE TABLE database_versions(id integer PRIMARY KEY, version text NOT NULL, updated_at datetime);
 ";
 
-/// What release 0.29 has done to a database before it calls it up to date.
-const MIGRATIONS: &[&str] = &[
-    "202501221827",
-    "202501311657",
-    "202502070949",
-    "202502131714",
-    "202502171819",
-    "202505091439",
-    "202505141324",
-    "202507021200",
-    "202510311551",
-    "202511101554-drop-old-idx",
-    "202511011637-preauthkey-bcrypt",
-    "202511122344-remove-newline-index",
-    "202511131445-node-forced-tags-to-tags",
-    "202601121700-migrate-hostinfo-request-tags",
-    "202602201200-clear-tagged-node-user-id",
-    "202605221435-clear-zero-time-node-expiry",
-    "202606181200-recover-null-tags-node-user-id",
-];
-
 /// Writes a new file, and says what could not go along.
 pub fn file(path: &Path, holdings: &ExportedTailnet, now: Timestamp) -> Result<Vec<String>, String> {
     if path.exists() {
@@ -98,7 +77,7 @@ fn fill(
 ) -> rusqlite::Result<Vec<String>> {
     let mut left = Vec::new();
     to.execute_batch(SCHEMA)?;
-    for migration in MIGRATIONS.iter().chain(&["SCHEMA_INIT"]) {
+    for migration in crate::schema::MIGRATIONS_OF_0_29 {
         to.execute("INSERT INTO migrations(id) VALUES (?1)", [migration])?;
     }
     to.execute("INSERT INTO database_versions VALUES (1, 'v0.29.2', ?1)", [now.to_string()])?;
@@ -153,6 +132,11 @@ fn insert_users(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>) ->
     Ok(())
 }
 
+/// Only keys that were imported with such a hash have one.
+fn bcrypt_of(hash: &Option<String>) -> Option<&String> {
+    hash.as_ref().filter(|hash| !state_machine::is_argon2id(hash))
+}
+
 fn insert_pre_auth_keys(
     to: &Connection,
     rows: &ImportedRows,
@@ -161,14 +145,15 @@ fn insert_pre_auth_keys(
 ) -> rusqlite::Result<()> {
     let suspended: BTreeSet<_> = rows.users.iter().filter(|user| user.suspended).map(|user| user.id).collect();
     for key in &rows.pre_auth_keys {
-        if key.bcrypt.is_none() {
+        let hash = bcrypt_of(&key.bcrypt);
+        if hash.is_none() {
             left.push(format!(
-                "pre-auth key {} was created here and its secret is unknown, so it is exported as expired; create a new one in Headscale",
+                "pre-auth key {} has no bcrypt hash, which Headscale 0.29 needs, so it is exported as expired; create a new one there",
                 key.id
             ));
         }
         // Nodes refer to their key, so it stays, but as one that opens nothing.
-        let expiration = match &key.bcrypt {
+        let expiration = match hash {
             Some(_) if !key.user.is_some_and(|user| suspended.contains(&user)) => key.expiration,
             _ => Some(key.expiration.map_or(now, |expiration| expiration.min(now))),
         };
@@ -178,7 +163,7 @@ fn insert_pre_auth_keys(
             params![
                 key.id.0 as i64,
                 key.prefix,
-                key.bcrypt.as_ref().map(|hash| hash.as_bytes()),
+                hash.map(|hash| hash.as_bytes()),
                 key.user.map(|user| user.0 as i64),
                 key.reusable,
                 key.ephemeral,
@@ -203,17 +188,16 @@ fn insert_api_keys(to: &Connection, rows: &ImportedRows, left: &mut Vec<String>)
             continue;
         }
         if !key.scopes.is_empty() {
-            left.push(format!("OAuth client {} is not exported: Headscale has no OAuth clients", key.prefix));
+            left.push(format!("OAuth client {} is not exported: Headscale 0.29 has no OAuth clients", key.prefix));
             continue;
         }
         if key.bcrypt.is_some() && key.role != ApiKeyRole::Admin {
             left.push(format!("API key {} is not exported: Headscale would make it an administrator's key", key.id));
             continue;
         }
-        let Some(hash) = &key.bcrypt else {
+        let Some(hash) = bcrypt_of(&key.bcrypt) else {
             left.push(format!(
-                "API key {} was created here and its secret is unknown, so it is not exported; create a new one in \
-                 Headscale",
+                "API key {} has no bcrypt hash, which Headscale 0.29 needs, so it is not exported; create a new one there",
                 key.id
             ));
             continue;

@@ -13,6 +13,7 @@ pub mod body;
 pub mod memory;
 pub mod offload;
 pub mod refused_keys;
+pub mod slow_hash;
 pub mod throttle;
 
 use std::{

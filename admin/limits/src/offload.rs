@@ -28,9 +28,3 @@ impl Queue {
         tokio::task::block_in_place(work)
     }
 }
-
-/// Whether a secret is the one of a bcrypt hash, as keys of other servers are kept. Takes a tenth of a second.
-pub async fn verify_bcrypt(secret: &str, hash: &str) -> bool {
-    static HASHES: Queue = Queue::new();
-    HASHES.run(|| bcrypt::verify(secret, hash).unwrap_or(false)).await
-}

@@ -140,7 +140,8 @@ async fn approvals_end_with_the_owner() {
         (10, "tags", json!({ "tags": ["tag:prod"] }), "10.2.0.0/24"),
     ] {
         let sample = base.fork();
-        let reply = sample.done("POST", &format!("/api/v1/node/{node}/{path}"), body).await;
+        // An IT admin may not approve routes.
+        let reply = sample.done_by("ivan", "POST", &format!("/api/v1/node/{node}/{path}"), body).await;
         assert!(reply["warnings"].to_string().contains("is no longer approved for"), "{reply}");
         assert_eq!(approved(&sample, node), expected);
     }

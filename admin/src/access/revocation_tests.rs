@@ -35,10 +35,12 @@ async fn revocations() -> Vec<(Sample, Arc<State>, u16, &'static str)> {
 }
 
 /// Every route accepts one of these, so that it is the credential that is refused.
-fn bodies() -> [Value; 12] {
+fn bodies() -> [Value; 14] {
     [
         json!({}),
-        json!({ "note": "a", "user": "mia", "authId": "a", "approved": true, "ipv4": "100.64.9.9" }),
+        json!({ "note": "a", "user": "mia", "authId": "a", "approved": true }),
+        json!({ "ipv4": "100.64.9.9" }),
+        json!({ "endpointUrl": "https://hooks.example.com", "subscriptions": ["nodeCreated"] }),
         json!({ "role": "auditor" }),
         json!({ "approved": true }),
         json!({ "value": true }),

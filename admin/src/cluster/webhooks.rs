@@ -1,5 +1,7 @@
 //! `/api/v1/cluster/webhooks`: URLs that are notified of changes.
 
+pub(super) mod v2;
+
 use std::collections::BTreeSet;
 
 use api::{
@@ -75,18 +77,12 @@ pub(crate) async fn create(
     Extension(caller): Extension<Caller>,
     Json(request): StrictJson<CreateWebhookRequest>,
 ) -> Result<Reply<NewWebhook>, ApiError> {
-    let url = url::Url::parse(&request.url)
-        .map_err(|why| ApiError::invalid(format!("{:?} is not a URL: {why}", without_credentials(&request.url))))?;
-    let format = choose_format(&url, request.format)?;
+    let format = choose_format(&parse_url(&request.url)?, request.format)?;
     let events = expand_events(request.events, &*api.current().await?)?;
-    let mut id = [0; 4];
-    api.random(&caller, "webhook")(&mut id);
-    let id = hex::encode(id);
+    let id = new_id(&api, &caller);
     let secret = match request.secret {
         Some(secret) => check_chat_secret(format, secret)?,
-        None if format.is_json() => {
-            format!("{SECRET}{}", key_format::letters(key_format::SECRET_LEN, &*api.options.random))
-        }
+        None if format.is_json() => new_secret(&api),
         None => String::new(),
     };
     let sealed = api.backend.seal(&Webhook::secret(&id), secret.as_bytes())?;
@@ -105,11 +101,35 @@ pub(crate) async fn create(
     };
     check_filters(&webhook, &*api.current().await?)?;
     api.propose(&caller, Command::CreateWebhook { webhook, secret: sealed }).await?;
-    // A repeated request shows what its first try stored.
-    let stored = api.backend.secret(&Webhook::secret(&id));
+    let secret = stored_secret(&api, &id)?;
+    Ok(Reply(NewWebhook { id, secret: if format.is_json() { secret } else { String::new() } }))
+}
+
+fn parse_url(text: &str) -> Result<url::Url, ApiError> {
+    url::Url::parse(text)
+        .map_err(|why| ApiError::invalid(format!("{:?} is not a URL: {why}", without_credentials(text))))
+}
+
+fn new_id(api: &Api, caller: &Caller) -> String {
+    let mut id = [0; 4];
+    api.random(caller, "webhook")(&mut id);
+    hex::encode(id)
+}
+
+fn new_secret(api: &Api) -> String {
+    format!("{SECRET}{}", key_format::letters(key_format::SECRET_LEN, &*api.options.random))
+}
+
+/// A repeated request shows what its first try stored.
+fn stored_secret(api: &Api, id: &str) -> Result<String, ApiError> {
+    let stored = api.backend.secret(&Webhook::secret(id));
     let stored = stored.ok_or_else(|| ApiError::not_found("the webhook was deleted in the meantime"))?;
-    let secret = if format.is_json() { String::from_utf8_lossy(&stored).into_owned() } else { String::new() };
-    Ok(Reply(NewWebhook { id, secret }))
+    Ok(String::from_utf8_lossy(&stored).into_owned())
+}
+
+fn find<'a>(state: &'a State, id: &str) -> Result<&'a std::sync::Arc<Webhook>, ApiError> {
+    let missing = || ApiError::not_found(format!("there is no webhook {id:?}; see: hsraft webhooks list"));
+    state.webhooks().get(id).ok_or_else(missing)
 }
 
 /// `POST /cluster/webhooks/{id}/test`: sent by this member, whether it leads or not; not retried and not recorded.
@@ -118,10 +138,7 @@ pub(crate) async fn test(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Result<Reply<Tried>, ApiError> {
-    let state = api.current().await?;
-    let webhook = state.webhooks().get(&id).cloned();
-    let webhook =
-        webhook.ok_or_else(|| ApiError::not_found(format!("there is no webhook {id:?}; see: hsraft webhooks list")))?;
+    let webhook = find(&*api.current().await?, &id)?.clone();
     match (api.options.send_test_event)(webhook, caller.by).await {
         Ok(status) => Ok(Reply(Tried { status: status.as_u16() })),
         Err(why) => Err(ApiError::unfit(&codes::WEBHOOK_DEAF, format!("the receiver rejected the test event: {why}"))),
@@ -165,11 +182,15 @@ fn expand_events(mut events: BTreeSet<String>, state: &State) -> Result<BTreeSet
     if events.remove("default") && !events.is_empty() {
         events.extend(Webhook::DEFAULT_EVENTS.map(str::to_owned));
     }
-    let needs = all.iter().filter(|event| events.contains(**event)).map(|event| Webhook::level_of(event)).max();
-    if let Some(needs) = needs.filter(|needs| *needs > state.feature_level()) {
-        return Err(Refusal::LevelTooLow { needs, at: state.feature_level() }.into());
+    check_level(&events, state).map(|()| events)
+}
+
+fn check_level(events: &BTreeSet<String>, state: &State) -> Result<(), ApiError> {
+    let needs = Webhook::subscriptions().filter(|event| events.contains(*event)).map(Webhook::level_of).max();
+    match needs.filter(|needs| *needs > state.feature_level()) {
+        Some(needs) => Err(Refusal::LevelTooLow { needs, at: state.feature_level() }.into()),
+        None => Ok(()),
     }
-    Ok(events)
 }
 
 /// A filter that cannot take effect would leave somebody waiting for an alert.

@@ -7,7 +7,7 @@ use api::{
     key_format::{self, API},
     types::{self, ApiKey, ApiKeys, OneApiKey, WithWarnings},
 };
-use axum::{Extension, Json as Reply};
+use axum::{Extension, Json as Reply, http::HeaderMap};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use state_machine::{ApiKeyId, ApiKeyRole, Command, Feature, State, Timestamp};
@@ -17,7 +17,7 @@ use crate::{
     caller::Caller,
     context::Api,
     remaining_keys,
-    request::{Json, Path, Query, Shared, StrictJson, number},
+    request::{Json, Path, Query, Shared, StrictJson, agent, number},
     status::ApiError,
     users,
 };
@@ -60,6 +60,19 @@ pub(crate) async fn list(Shared(api): Shared<Api>, query: Query<ApiKeyListQuery>
     let (keys, next) =
         crate::paging::page(state.api_keys().values().map(|key| (key.id.0, key)), query.after, query.limit)?;
     Ok(Reply(ApiKeys { api_keys: keys.into_iter().map(|key| view(&state, key)).collect(), next }))
+}
+
+/// The same for REST.
+pub(crate) async fn list_rest(
+    api: Shared<Api>,
+    headers: HeaderMap,
+    query: Query<ApiKeyListQuery>,
+) -> Result<Reply<ApiKeys>, ApiError> {
+    let mut reply = list(api, query).await?;
+    if agent::is_headscale_console(&headers) {
+        reply.api_keys.iter_mut().for_each(|key| _ = key.expiration.get_or_insert(agent::NEVER));
+    }
+    Ok(reply)
 }
 
 /// The permissions and lifetime of a new API key.

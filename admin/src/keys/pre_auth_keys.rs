@@ -19,7 +19,7 @@ use crate::{
     caller::Caller,
     context::Api,
     remaining_keys,
-    request::{Json, Query, Shared, StrictJson, either, number},
+    request::{Json, Query, Shared, StrictJson, agent, either, number},
     signature::Written,
     status::ApiError,
     users,
@@ -122,8 +122,8 @@ pub(crate) async fn create(
     if request.preauthorized == Some(false) && !state.has(Feature::KeyCreators) {
         return Err(ApiError::invalid("preauthorized: false is supported only after hsraft upgrade finalize"));
     }
-    if request.preauthorized == Some(true) && user == caller.rights.own && !caller.rights.write.has(Scope::AuthKeys) {
-        return Err(ApiError::forbidden("preauthorized: only an administrator's key can approve nodes"));
+    if request.preauthorized == Some(true) {
+        check_may_preauthorize(&caller, user)?;
     }
     let key = state_machine::PreAuthKey {
         user,
@@ -164,6 +164,14 @@ fn tag_warnings(state: &State, key: &state_machine::PreAuthKey) -> Vec<String> {
     undefined.chain(bypassed).collect()
 }
 
+/// A key that users create for themselves would not be what was requested.
+pub(super) fn check_may_preauthorize(caller: &Caller, user: Option<state_machine::UserId>) -> Result<(), ApiError> {
+    match user == caller.rights.own && !caller.rights.write.has(Scope::AuthKeys) {
+        true => Err(ApiError::forbidden("preauthorized: only an administrator's key can approve nodes")),
+        false => Ok(()),
+    }
+}
+
 /// The same answer whether the user exists or not.
 fn hide_user(caller: &Caller, error: ApiError) -> ApiError {
     match caller.rights.is_limited() {
@@ -181,7 +189,10 @@ pub(crate) async fn list_rest(
     query: Query<PreAuthKeyFilter>,
 ) -> Result<Written<Reply<PreAuthKeys>>, ApiError> {
     let is_old = is_old_console(&headers, query.user.as_deref().unwrap_or_default());
-    let reply = list(api, query).await?;
+    let mut reply = list(api, query).await?;
+    if agent::is_headscale_console(&headers) {
+        reply.pre_auth_keys.iter_mut().for_each(|key| _ = key.expiration.get_or_insert(agent::NEVER));
+    }
     if !is_old || reply.next.is_some() {
         return Ok(Written::by(reply));
     }

@@ -23,7 +23,7 @@ use crate::{
     federation::{rules, spent_keys},
     oauth::{CLIENT, CLIENTS_OWN},
     permission::{scope_name, write},
-    request::{Json, Path, Query, Shared, StrictJson},
+    request::{Json, Path, Query, Shared, StrictJson, agent},
     status::ApiError,
 };
 
@@ -65,6 +65,7 @@ pub struct Key {
     scopes: BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     tags: BTreeSet<String>,
+    /// The user whom the key belongs to, or who created the client.
     #[serde(skip_serializing_if = "String::is_empty")]
     user_id: String,
     /// The issuer whose ID tokens a federated identity accepts.
@@ -115,12 +116,12 @@ struct Create {
     tags: BTreeSet<String>,
 }
 
-/// The requested lifetime of a key. The log stamps the creation a little after the expiry was computed, so the
+/// The requested lifetime of a key. Below feature level 9, the creation is stamped after the expiry was computed, so the
 /// difference is slightly shorter; programs that compare it with their request would create the key again.
 fn life_secs(span: Duration) -> u64 {
     let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX - MOMENT_MS);
     let minutes = (millis + MOMENT_MS) / 60_000 * 60;
-    if minutes * 1000 >= millis { minutes } else { millis.div_ceil(1000) }
+    if minutes * 1000 >= millis && !millis.is_multiple_of(1000) { minutes } else { millis.div_ceil(1000) }
 }
 
 /// Longer than a change takes.
@@ -150,6 +151,7 @@ fn of_auth(state: &State, key: &PreAuthKey, now: Timestamp) -> Key {
 }
 
 fn of_api(state: &State, key: &ApiKey, now: Timestamp) -> Key {
+    let creator = key.creator.as_ref().filter(|_| !key.scopes.is_empty()).and_then(|creator| creator.user);
     let of_type = match key.federation.clone() {
         Some(Federation { issuer, subject, audience, claims, keys }) => {
             let custom_claim_rules = Some(claims);
@@ -165,7 +167,7 @@ fn of_api(state: &State, key: &ApiKey, now: Timestamp) -> Key {
         invalid: is_over(key.expiration, now),
         scopes: key.scopes.clone(),
         tags: key.tags.clone(),
-        user_id: key.user.map(|user| user.to_string()).unwrap_or_default(),
+        user_id: key.user.or(creator).map(|user| user.to_string()).unwrap_or_default(),
         created_by: new_keys::creator(state, &key.creator),
         ..of_type
     }
@@ -228,10 +230,15 @@ pub async fn one(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path((_, id)): Path<(String, String)>,
+    headers: HeaderMap,
     query: Query,
 ) -> Result<(Option<Etag>, Reply<Key>), ApiError> {
     let state = api.read(&query).await?;
-    let key = find(&state, &id, api.now()).filter(|key| may_see(&caller, key)).ok_or_else(|| missing(&id))?;
+    let mut key = find(&state, &id, api.now()).filter(|key| may_see(&caller, key)).ok_or_else(|| missing(&id))?;
+    // Tailscale has the tags of an auth key only in its capabilities.
+    if key.capabilities.is_some() && agent::is_terraform(&headers) {
+        key.tags.clear();
+    }
     Ok(((!key.scopes.is_empty()).then(|| etag::of(state.api_key_version(&id))), Reply(key)))
 }
 
@@ -377,9 +384,13 @@ fn refuse_if(is_given: bool, field: &str, why: &str) -> Result<(), ApiError> {
 }
 
 /// None for 0, which programs send when they mean no value.
-fn expiration(api: &Api, secs: i64) -> Result<Option<Timestamp>, ApiError> {
+fn lifetime(secs: i64) -> Result<Option<Duration>, ApiError> {
     let secs = u64::try_from(secs).map_err(|_| ApiError::invalid("expirySeconds must not be negative"))?;
-    Ok((secs > 0).then(|| api.now().after(Duration::from_secs(secs))))
+    Ok((secs > 0).then(|| Duration::from_secs(secs)))
+}
+
+fn expiration(api: &Api, secs: i64) -> Result<Option<Timestamp>, ApiError> {
+    Ok(lifetime(secs)?.map(|lifetime| api.now().after(lifetime)))
 }
 
 async fn create_auth(
@@ -398,10 +409,11 @@ async fn create_auth(
     let has_other_tags = !request.tags.is_empty() && request.tags != create.tags;
     refuse_if(has_other_tags, "tags", "the tags of an auth key belong in capabilities.devices.create.tags")?;
     let tags = tags(caller, create.tags);
-    if tags.is_empty() {
+    let user = caller.rights.person.filter(|_| tags.is_empty());
+    if tags.is_empty() && user.is_none() {
         return Err(ApiError::invalid(
-            "tailnet-owned auth key must have tags set: OAuth clients and API keys have no user; to create a key for a \
-             user, run: hsraft preauthkeys create --user NAME",
+            "tailnet-owned auth key must have tags set: this credential has no user; to create a key for a user, use a \
+             personal API key, or run: hsraft preauthkeys create --user NAME",
         ));
     }
     // A workload must not turn its short-lived token into a lasting secret, unless it may create OAuth clients anyway.
@@ -413,13 +425,18 @@ async fn create_auth(
         "the auth key of a federated identity can be valid for an hour at most, unless it has the scope oauth_keys",
     )?;
     let preauthorized = attributes.preauthorized.unwrap_or(create.preauthorized);
+    if preauthorized {
+        pre_auth_keys::check_may_preauthorize(caller, user)?;
+    }
+    let (now, requested) = (api.now(), lifetime(request.expiry_seconds)?);
     let key = PreAuthKey {
+        user,
         reusable: create.reusable,
         ephemeral: attributes.ephemeral.unwrap_or(create.ephemeral),
         not_preauthorized: !preauthorized && api.backend.latest().has(Feature::KeysWithoutPreauthorization),
         tags,
-        expiration: expiration(api, request.expiry_seconds)?
-            .or(Some(api.now().after(Duration::from_secs(limit.unwrap_or(LIFE_SECS))))),
+        created_at: now,
+        expiration: Some(now.after(requested.unwrap_or(Duration::from_secs(limit.unwrap_or(LIFE_SECS))))),
         description: request.description,
         ..PreAuthKey::default()
     };
@@ -450,8 +467,7 @@ fn requested_client(caller: &Caller, request: CreateKeyRequest) -> Result<ApiKey
              client creates",
         ));
     }
-    let role =
-        if scopes.iter().all(|scope| scope.ends_with(":read")) { ApiKeyRole::ReadOnly } else { ApiKeyRole::Admin };
+    let role = ApiKeyRole::of_scopes(&scopes);
     Ok(ApiKey { role, scopes, tags, description: request.description, ..ApiKey::default() })
 }
 
@@ -493,10 +509,10 @@ mod tests {
 
     #[test]
     fn a_life_is_what_was_asked_for() {
-        for (millis, secs) in [(7_775_999_980, 7_776_000), (7_775_991_000, 7_776_000), (3_600_000, 3_600)] {
+        for (millis, secs) in [(7_775_999_980, 7_776_000), (7_775_991_001, 7_776_000), (3_600_000, 3_600)] {
             assert_eq!(life_secs(Duration::from_millis(millis)), secs);
         }
-        for (millis, secs) in [(89_990, 90), (90_000, 90), (29_001, 30), (0, 0)] {
+        for (millis, secs) in [(89_990, 90), (90_000, 90), (29_001, 30), (55_000, 55), (0, 0)] {
             assert_eq!(life_secs(Duration::from_millis(millis)), secs);
         }
     }

@@ -230,6 +230,9 @@ pub(crate) async fn expire(
     query: Query<ExpireNodeRequest>,
     Json(request): Json<ExpireNodeRequest>,
 ) -> Result<Reply<OneNode>, ApiError> {
+    if query.expiry.zip(request.expiry).is_some_and(|(one, other)| one != other) {
+        return Err(ApiError::invalid("the query and the body have different expiries; send only one"));
+    }
     let never = request.disable_expiry || query.disable_expiry;
     let expiry = match (query.expiry.or(request.expiry), never) {
         (Some(_), true) => return Err(ApiError::invalid("set an expiry or disable it, not both")),

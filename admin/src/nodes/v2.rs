@@ -266,7 +266,7 @@ pub async fn set_address(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<SetAddressRequest>,
+    Json(request): StrictJson<SetAddressRequest>,
 ) -> Result<Reply<Empty>, ApiError> {
     let ipv4 = request.ipv4.trim().parse();
     let ipv4 = ipv4.map_err(|_| ApiError::invalid(format!("{:?} is not an IPv4 address", request.ipv4)))?;
@@ -285,13 +285,14 @@ pub async fn rename(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    Json(request): Json<RenameDeviceRequest>,
+    Json(request): StrictJson<RenameDeviceRequest>,
 ) -> Result<Reply<Empty>, ApiError> {
     let state = api.current().await?;
     let wished = request.name.trim().trim_end_matches('.');
     let name = wished.strip_suffix(&format!(".{}", state.settings().base_domain)).unwrap_or(wished).to_owned();
-    // Saying the name it has again is no change; a provider does so at every apply.
-    if nodes::find(&state, &id)?.given_name == name && caller.may_skip_log() {
+    // A provider sends the name again at every apply. The first time, that stops it from following the host name.
+    let node = nodes::find(&state, &id)?;
+    if node.given_name == name && node.renamed && caller.may_skip_log() {
         return Ok(Reply(Empty {}));
     }
     change(&api, &caller, &id, |node| Command::RenameNode { node, name }).await
@@ -317,10 +318,12 @@ pub async fn set_tags(
     if tags == node.tags && caller.may_skip_log() {
         return Ok(Reply(Empty {}));
     }
-    if tags.is_empty() {
-        // A provider says so when `tailscale_device_tags` is destroyed. A tagged node has no user to return to, so it
-        // keeps its tags, as in Headscale.
-        return Ok(Reply(Empty {}));
+    // Its user's access could be more than that of its tags.
+    if tags.is_empty() && node.is_tagged() {
+        return Err(ApiError::invalid(
+            "a tagged device cannot lose all tags; give it another tag, delete it, or log in again on it as a user. To \
+             keep its tags when Terraform no longer manages them, run: terraform state rm",
+        ));
     }
     change(&api, &caller, &id, |node| Command::SetNodeTags { node, tags }).await
 }

@@ -43,7 +43,14 @@ pub(crate) async fn edit(
         request.edit.map_or(Ok(()), |edit| sections::apply(&mut text, edit))?;
         let edited = sections::read(&text)?;
         let (diff, etag) = (differences(current, &edited.policy), v2::etag(current));
-        Ok::<_, String>(EditedPolicy { diff, etag, managed_in_file: api.options.policy_file, ..edited })
+        Ok::<_, String>(EditedPolicy {
+            diff,
+            etag,
+            managed_in_file: api.options.policy_file,
+            managed_externally: state.settings().policy_managed_externally,
+            external_link: state.settings().policy_external_link.clone(),
+            ..edited
+        })
     });
     edited.await.map(Reply).map_err(ApiError::invalid)
 }

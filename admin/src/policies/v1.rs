@@ -5,7 +5,7 @@ use api::{
     Empty,
     types::{Policy, PolicyHistory, PolicyVersion, WithWarnings},
 };
-use axum::{Extension, Json as Reply};
+use axum::{Extension, Json as Reply, http::HeaderMap};
 use limits::offload::SHORT;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -15,7 +15,7 @@ use crate::{
     caller::Caller,
     context::Api,
     policy_warnings::policy_warnings,
-    request::{Json, PolicyJson, Query, Shared, StrictPolicyJson},
+    request::{Json, PolicyJson, Query, Shared, StrictPolicyJson, agent},
     status::ApiError,
 };
 
@@ -39,6 +39,19 @@ pub(crate) async fn latest(Shared(api): Shared<Api>, query: Query<PolicyQuery>) 
         None => state.policy().ok_or_else(ApiError::no_policy)?,
     };
     Ok(Reply(Policy { policy: version.text.to_string(), updated_at: Some(version.set_at) }))
+}
+
+/// The same for REST. Scripts know by the error that no policy is set, but consoles for Headscale fail on it. They get
+/// the policy that has the same effect, with a time: without one, Headplane does not let it be edited.
+pub(crate) async fn latest_rest(
+    api: Shared<Api>,
+    headers: HeaderMap,
+    query: Query<PolicyQuery>,
+) -> Result<Reply<Policy>, ApiError> {
+    if agent::is_headscale_console(&headers) && query.number.is_none() && api.read(&query).await?.policy().is_none() {
+        return Ok(Reply(Policy { policy: ALLOW_ALL.to_owned(), updated_at: Some(api.now()) }));
+    }
+    latest(api, query).await
 }
 
 /// Options for listing policy versions.

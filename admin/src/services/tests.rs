@@ -153,7 +153,7 @@ async fn a_manual_approval_is_independent_of_the_policy() {
         (answer(false, false), answer(true, true))
     );
     assert_eq!(sample.done("POST", &path(10), json!({ "approved": true })).await, answer(true, false));
-    assert_eq!(sample.done("POST", &path(11), json!({ "approved": false })).await, answer(true, true));
+    refusal(&sample, "", "POST", &path(11), json!({ "approved": false }), 400).await;
     refusal(&sample, "", "POST", &path(10), json!({}), 400).await;
     refusal(&sample, "", "GET", &path(99), json!({}), 404).await;
 

@@ -155,7 +155,7 @@ pub(super) async fn approval(
     Ok(Reply(approval_of(&state, find(&state, &name)?, nodes::find(&state, &device)?)))
 }
 
-/// Whether the device is approved manually. Withdrawing that approval does not end an approval by the policy.
+/// Whether the device is approved manually. Withdrawing that approval fails if the policy still approves the device.
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct ApproveHostRequest {
     approved: bool,
@@ -174,7 +174,14 @@ pub(super) async fn approve(
         api.propose(&caller, Command::SetServiceApproval { name: name.clone(), node, approved }).await?;
         state = api.written();
     }
-    Ok(Reply(approval_of(&state, find(&state, &name)?, nodes::find(&state, &node.to_string())?)))
+    let approval = approval_of(&state, find(&state, &name)?, nodes::find(&state, &node.to_string())?);
+    if approval.approved && !approved {
+        return Err(ApiError::invalid(
+            "the device has no manual approval now, but autoApprovers.services in the policy still approves it; change \
+             the policy or its tags",
+        ));
+    }
+    Ok(Reply(approval))
 }
 
 fn approval_of(state: &State, service: &Service, node: &Node) -> ServiceApproval {

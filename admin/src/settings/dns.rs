@@ -7,18 +7,17 @@ use std::{
     net::IpAddr,
 };
 
-use axum::{
-    Extension, Json as Reply,
-    http::{HeaderMap, header::USER_AGENT},
-};
+use axum::{Extension, Json as Reply, http::HeaderMap};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use state_machine::{Command, Settings, State};
 
 use crate::{
     caller::Caller,
     context::Api,
-    request::{Json, Query, RequiredJson, Shared},
+    request::{Json, Query, RequiredJson, Shared, agent},
+    signature::Written,
     status::ApiError,
 };
 
@@ -80,8 +79,10 @@ pub(super) fn domain(text: &str) -> Result<String, ApiError> {
 fn split_of(request: &BTreeMap<String, Option<Vec<String>>>) -> Result<Split, ApiError> {
     let mut split = Split::new();
     for (name, servers_of) in request {
-        if let Some(list) = servers_of.as_deref().filter(|list| !list.is_empty()) {
-            split.insert(domain(name)?, servers(list)?);
+        if let Some(list) = servers_of.as_deref().filter(|list| !list.is_empty())
+            && split.insert(domain(name)?, servers(list)?).is_some()
+        {
+            return Err(ApiError::invalid(format!("{name:?} is given twice, in different spellings; keep one")));
         }
     }
     Ok(split)
@@ -91,7 +92,7 @@ fn split_of(request: &BTreeMap<String, Option<Vec<String>>>) -> Result<Split, Ap
 #[derive(Deserialize, Serialize, JsonSchema)]
 pub struct Nameservers {
     dns: Vec<String>,
-    /// Ignored in a request; `dns/preferences` changes it.
+    /// In a request it must be the current value; `dns/preferences` changes it.
     #[serde(rename = "magicDNS", default, skip_serializing_if = "Option::is_none")]
     magic_dns: Option<bool>,
 }
@@ -108,9 +109,7 @@ pub async fn nameservers(
     query: Query,
 ) -> Result<Reply<Nameservers>, ApiError> {
     let Reply(all) = nameservers_reply(api.read(&query).await?.settings());
-    let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default().to_lowercase();
-    let is_go_library = ["tailscale", "tscli"].iter().any(|name| agent.contains(*name));
-    Ok(Reply(Nameservers { magic_dns: all.magic_dns.filter(|_| !is_go_library), ..all }))
+    Ok(Reply(Nameservers { magic_dns: all.magic_dns.filter(|_| !agent::is_go_library(&headers)), ..all }))
 }
 
 /// `POST dns/nameservers`.
@@ -122,6 +121,9 @@ pub async fn set_nameservers(
     let list = servers(&request.dns)?;
     Ok(nameservers_reply(
         &change(&api, &caller, |settings| {
+            if request.magic_dns.is_some_and(|wanted| wanted != settings.magic_dns) {
+                return Err(ApiError::invalid("magicDNS cannot be changed here; omit it, and use dns/preferences"));
+            }
             settings.nameservers = list.clone();
             Ok(())
         })
@@ -279,8 +281,19 @@ fn whole(settings: &Settings) -> Reply<DnsConfiguration> {
 }
 
 /// `GET dns/configuration`.
-pub async fn configuration(Shared(api): Shared<Api>, query: Query) -> Result<Reply<DnsConfiguration>, ApiError> {
-    Ok(whole(api.read(&query).await?.settings()))
+pub async fn configuration(
+    Shared(api): Shared<Api>,
+    headers: HeaderMap,
+    query: Query,
+) -> Result<Written<Reply<DnsConfiguration>>, ApiError> {
+    let all = whole(api.read(&query).await?.settings());
+    if !agent::is_terraform(&headers) {
+        return Ok(Written::by(all));
+    }
+    // As Tailscale answers: without empty lists.
+    let Value::Object(mut fields) = json!(all.0) else { unreachable!("it is a struct") };
+    fields.retain(|_, value| *value != json!([]) && *value != json!({}));
+    Ok(Written::by(Reply(fields)))
 }
 
 /// `POST dns/configuration`: all of it; what is left out becomes empty.

@@ -26,6 +26,8 @@ const KEY_DAYS: &str = "devicesKeyDurationDays";
 const APPROVAL: &str = "devicesApprovalOn";
 const AUTO_UPDATES: &str = "devicesAutoUpdatesOn";
 const ROUTE_SELECTION: &str = "routeSelection";
+const EXTERNAL_POLICY: &str = "aclsExternallyManagedOn";
+const EXTERNAL_LINK: &str = "aclsExternalLink";
 const REGIONAL_ROUTING: &str = "regionalRoutingOn";
 
 /// The tailnet settings. Settings that hsraft does not support are always off.
@@ -33,7 +35,7 @@ const REGIONAL_ROUTING: &str = "regionalRoutingOn";
 #[serde(rename_all = "camelCase")]
 pub struct TailnetSettings {
     acls_externally_managed_on: bool,
-    acls_external_link: &'static str,
+    acls_external_link: String,
     devices_approval_on: bool,
     devices_auto_updates_on: bool,
     /// The lifetime of node keys in days. 0 means that they do not expire.
@@ -51,9 +53,12 @@ pub struct TailnetSettings {
 
 fn view(settings: &Settings) -> TailnetSettings {
     TailnetSettings {
+        acls_externally_managed_on: settings.policy_managed_externally,
+        acls_external_link: settings.policy_external_link.clone(),
         devices_approval_on: settings.node_approval,
         devices_auto_updates_on: settings.auto_update.unwrap_or(false),
-        devices_key_duration_days: settings.node_expiry_secs / DAY_SECS,
+        // Less than a day must not read as never.
+        devices_key_duration_days: (settings.node_expiry_secs / DAY_SECS).max(settings.node_expiry_secs.min(1)),
         users_role_allowed_to_join_external_tailnets: "none",
         regional_routing_on: !settings.route_selection.is_default(),
         route_selection: settings.route_selection,
@@ -125,6 +130,11 @@ fn edit(settings: &mut Settings, request: &Map<String, Value>) -> Result<(), Api
                 };
                 settings.node_expiry_secs = wished.ok_or_else(why)? * DAY_SECS;
             }
+            Some(_) if name == EXTERNAL_POLICY => settings.policy_managed_externally = flag()?,
+            Some(_) if name == EXTERNAL_LINK => {
+                let link = value.as_str().ok_or_else(|| ApiError::invalid(format!("{name} must be a URL")))?;
+                link.clone_into(&mut settings.policy_external_link);
+            }
             Some(_) if name == APPROVAL => settings.node_approval = flag()?,
             Some(_) if name == AUTO_UPDATES => settings.auto_update = Some(flag()?),
             Some(_) if name == REGIONAL_ROUTING && flag()? => {
@@ -136,7 +146,10 @@ fn edit(settings: &mut Settings, request: &Map<String, Value>) -> Result<(), Api
                 settings.route_selection = RouteSelection::deserialize(value).map_err(|_| ApiError::invalid(why))?;
             }
             Some(is) => {
-                return Err(ApiError::not_implemented(format!("{name} is {is} on this server and cannot be changed")));
+                let advice =
+                    if name == "httpsEnabled" { "set cluster.cert_dns in the configuration" } else { "omit it" };
+                let why = format!("{name} is {is} on this server and cannot be changed; {advice}");
+                return Err(ApiError::not_implemented(why));
             }
         }
     }

@@ -66,6 +66,8 @@ pub const SETTINGS: &[Setting] = &[
     setting!("node.routes.selection", route_selection),
     setting!("node.expiry", node_expiry_secs, duration),
     setting!("node.ephemeral.inactivity_timeout", ephemeral_inactivity_secs, duration),
+    setting!("policy.managed_externally", policy_managed_externally),
+    setting!("policy.external_link", policy_external_link),
     setting!("dns.magic_dns", magic_dns),
     setting!("dns.base_domain", base_domain),
     setting!("dns.override_local_dns", override_local_dns),

@@ -247,6 +247,67 @@ async fn every_age_is_taken_over() {
     }
 }
 
+/// The tables as the migrations of 0.30 leave them.
+fn make_0_30(path: &Path) {
+    make(path, Age::Today);
+    let sha256 = |secret: &str| format!("$sha256${}", hex::encode(key_format::hash(secret)));
+    let (fast, legacy, whole) = (sha256(SECRET), key_format::legacy_prefix(OLD_AUTH_KEY), sha256(OLD_AUTH_KEY));
+    let sql = format!(
+        r#"DROP TABLE pre_auth_keys; DROP TABLE api_keys;
+        CREATE TABLE credentials(id integer PRIMARY KEY, kind text, identifier text, hash blob, user_id integer,
+          description text, scopes text, tags text, reusable numeric, ephemeral numeric DEFAULT false,
+          used numeric DEFAULT false, last_seen datetime, client_id text, created_at datetime, expiration datetime,
+          revoked datetime, created_by_token numeric DEFAULT false, created_by_user_id integer, first_used datetime);
+        INSERT INTO credentials(id, kind, identifier, hash, user_id, reusable, scopes, tags, client_id, revoked) VALUES
+          (1, 'authkey', 'aaaaaaaaaaaa', '{fast}', 1, 1, NULL, '[]', '', NULL),
+          (2, 'authkey', '{legacy}', '{whole}', 1, 1, NULL, '[]', '', NULL),
+          (3, 'authkey', 'cccccccccccc', NULL, 1, 0, NULL, '[]', '', '2026-10-01 10:00:00'),
+          (4, 'api', 'dddddddddddd', '{fast}', NULL, 0, NULL, NULL, '', NULL),
+          (5, 'api', 'eeeeeeeeeeee', '{slow}', NULL, 0, NULL, NULL, '', NULL),
+          (6, 'api', 'ffffffffffff', '{fast}', NULL, 0, NULL, NULL, '', '2026-10-01 10:00:00'),
+          (7, 'oauth_client', '111111111111', '{fast}', 1, 0, '["users:read"]', '[]', '', NULL),
+          (8, 'oauth_token', '222222222222', '{fast}', NULL, 0, '["users:read"]', '[]', '111111111111', NULL);
+        ALTER TABLE nodes ADD auto_approved_routes text; ALTER TABLE nodes ADD ephemeral numeric DEFAULT false;
+        ALTER TABLE nodes ADD last_control_address text; ALTER TABLE nodes ADD key_expiry_disabled numeric DEFAULT false;
+        ALTER TABLE nodes ADD created_by_user_id integer;
+        UPDATE nodes SET auto_approved_routes = '["10.0.0.0/24"]', last_control_address = '192.0.2.1' WHERE id = 1;
+        UPDATE nodes SET ephemeral = true, created_by_user_id = 3, expiry = '2099-01-01 00:00:00' WHERE id = 2;
+        UPDATE nodes SET key_expiry_disabled = true, expiry = '2020-01-01 00:00:00' WHERE id = 3;"#,
+        slow = hash(SECRET)
+    );
+    Connection::open(path).unwrap().execute_batch(&sql).unwrap();
+}
+
+#[tokio::test]
+async fn the_credentials_and_nodes_of_0_30_are_taken_over() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("db.sqlite");
+    make_0_30(&path);
+    let converted = plan::plan(read::file(&path).unwrap(), &plan::ImportOptions::default()).unwrap().converted;
+    assert_eq!(converted.unknown, [""; 0]);
+    for cluster in [FakeCluster::new(), FakeCluster::at_level(7)] {
+        take_over(&cluster, &converted).await;
+        assert_eq!(take_over(&cluster, &converted).await, 0);
+        for (letter, expected) in [("d", 200), ("e", 200), ("f", 401), ("2", 401)] {
+            assert_eq!(
+                status(&cluster, &format!("hskey-api-{}-{SECRET}", letter.repeat(12))).await,
+                expected,
+                "{letter}"
+            );
+        }
+        let form = format!("client_id=111111111111&client_secret=hskey-client-111111111111-{SECRET}");
+        let request = Request::post("/api/v2/oauth/token").body(Body::from(form)).unwrap();
+        let token = cluster.router(false).oneshot(request).await.unwrap().into_body().collect().await.unwrap();
+        assert_eq!(serde_json::from_slice::<serde_json::Value>(&token.to_bytes()).unwrap()["scope"], "users:read");
+        let hashes = Vec::from_iter(cluster.latest().pre_auth_keys().values().map(|key| key.secret_sha256));
+        assert_eq!(hashes, [SECRET, OLD_AUTH_KEY].map(key_format::hash));
+    }
+    let [laptop, server, mac, ..] = &converted.rows.nodes[..] else { panic!() };
+    assert_eq!((laptop.ephemeral, laptop.auto_approved.len(), laptop.approved_routes.len()), (false, 1, 3));
+    assert!(server.ephemeral && server.expiry.is_some() && server.origin.users.contains(&UserId(3)));
+    assert_eq!((mac.expiry, mac.expiry_disabled), (None, true));
+}
+
 #[tokio::test]
 async fn out_and_in_again_loses_nothing() {
     let folder = tempfile::tempdir().unwrap();
@@ -264,7 +325,7 @@ async fn out_and_in_again_loses_nothing() {
     let left = write::file(&second, &holdings, state_machine::Timestamp(1_800_000_000_000)).unwrap();
     // The key that was text there is a hash of another kind here.
     assert_eq!(left.len(), 1, "{left:?}");
-    assert!(left[0].starts_with("pre-auth key 2 was created here"), "{left:?}");
+    assert!(left[0].starts_with("pre-auth key 2 has no bcrypt hash"), "{left:?}");
 
     let again = repair::repaired(read::file(&second).unwrap());
     let lost_key = |rows: &state_machine::ImportedRows| {
@@ -501,8 +562,10 @@ fn postgres_server() -> Option<Server> {
 fn as_postgres(file: &Path) -> String {
     let connection = Connection::open(file).unwrap();
     let mut statements = String::new();
-    for name in read::TABLES {
-        let Ok(mut statement) = connection.prepare(&format!("SELECT * FROM {name}")) else { continue };
+    let mut tables =
+        connection.prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'").unwrap();
+    for name in tables.query_map([], |row| row.get::<_, String>(0)).unwrap().map(Result::unwrap) {
+        let mut statement = connection.prepare(&format!("SELECT * FROM {name}")).unwrap();
         let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
         let kind = |column: &str| match column {
             "reusable" | "ephemeral" | "used" | "enabled" => "boolean",
@@ -563,10 +626,13 @@ async fn a_real_postgres_is_read_as_its_sqlite_twin() {
         let (there, here) = (repair::repaired(there), repair::repaired(here));
         assert_eq!(there.repairs, here.repairs);
         assert_eq!(there.rows, here.rows);
+        assert_eq!(there.unknown, here.unknown);
         assert_eq!(there.policy, here.policy);
         assert!(!here.rows.nodes.is_empty() && !here.rows.api_keys.is_empty());
         std::fs::remove_file(&file).unwrap();
     }
+    client.batch_execute(r#"CREATE TABLE "Odd name" AS SELECT 1 AS id; CREATE TABLE empty(id int)"#).await.unwrap();
+    assert_eq!(headscale::postgres::database(&config).await.unwrap().unknown, [r#"table "Odd name""#]);
     config.dbname("nowhere");
     let missing = headscale::postgres::database(&config).await.unwrap_err();
     assert!(missing.contains("nowhere") && missing.contains("does not exist"), "{missing}");

@@ -16,7 +16,7 @@ use crate::{
     context::Api,
     policy_warnings::new_policy_warnings,
     remaining_keys,
-    request::{Json, Path, Query, Shared},
+    request::{Json, Path, Query, Shared, StrictJson},
     status::ApiError,
 };
 
@@ -117,6 +117,7 @@ pub(crate) struct CreateUserRequest {
     pub name: String,
     pub display_name: String,
     pub email: String,
+    #[serde(alias = "profilePicUrl")]
     pub picture_url: String,
 }
 
@@ -124,7 +125,7 @@ pub(crate) struct CreateUserRequest {
 pub(crate) async fn create(
     Shared(api): Shared<Api>,
     Extension(caller): Extension<Caller>,
-    Json(request): Json<CreateUserRequest>,
+    Json(request): StrictJson<CreateUserRequest>,
 ) -> Result<Reply<WithWarnings<OneUser>>, ApiError> {
     if !request.picture_url.is_empty() && url::Url::parse(&request.picture_url).is_err() {
         return Err(ApiError::invalid(format!("invalid picture URL: {:?}", request.picture_url)));

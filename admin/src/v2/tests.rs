@@ -398,7 +398,7 @@ async fn devices_are_changed() {
     ok(&cluster, by, "GET", "/api/v2/device/1/attributes", Value::Null).await;
     ok(&cluster, by, "DELETE", "/api/v2/device/1", Value::Null).await;
     no(&cluster, by, "GET", "/api/v2/device/1", Value::Null, 404).await;
-    no(&cluster, by, "GET", "/api/v2/tailnet/-/webhooks", Value::Null, 501).await;
+    assert!(no(&cluster, by, "GET", "/api/v2/tailnet/-/contacts", Value::Null, 501).await.contains("use a webhook"));
     no(&cluster, by, "GET", "/api/v2/nothing", Value::Null, 404).await;
 }
 

@@ -213,9 +213,30 @@ fn read_text(
     founds: &dyn Fn(&Path) -> bool,
 ) -> Result<Config, ConfigError> {
     // Alone, or every required key would be reported as missing.
-    let mut document =
-        Document::read(text, file, env).map_err(|error| ConfigError::Problems { problems: vec![error] })?;
-    folder.clone_into(&mut document.folder);
+    let open = || Document::read(text, file, env).map_err(|error| ConfigError::Problems { problems: vec![error] });
+    let read_all =
+        |document| read_document(Document::within(document, folder), (text, file), env, read, around, founds);
+    let refusal = match read_all(open()?) {
+        Err(ConfigError::Problems { problems }) => problems,
+        other => return other,
+    };
+    // A member that started while Headscale 0.30's names were unknown keeps starting.
+    let mut document = open()?;
+    let has_aliases = !document.aliased_keys().is_empty();
+    document.ignore_aliases(&refusal[0].text);
+    let config = has_aliases.then(|| read_all(document).ok()).flatten();
+    config.filter(|config| !founds(&config.options.data_dir)).ok_or(ConfigError::Problems { problems: refusal })
+}
+
+fn read_document(
+    mut document: Document,
+    (text, file): (&str, &str),
+    env: &BTreeMap<String, String>,
+    read: ReadFile<'_>,
+    around: &dyn Fn(&Path) -> MachineContext,
+    founds: &dyn Fn(&Path) -> bool,
+) -> Result<Config, ConfigError> {
+    let folder = &document.folder.clone();
     let d = &mut document;
     let settings = settings::read(d, read);
     let data_dir = d.path("cluster.data_dir").unwrap_or_default();
@@ -285,6 +306,10 @@ fn member_options(
     let server = Url::parse(&settings.server_url).ok();
     let client_listen = d.address("listen_addr").expect("has a default");
     let client_tls = tls(d, "tls_cert_path", "tls_key_path");
+    for key in d.aliased_keys().into_iter().filter(|key| keys::key(key).kind == keys::Kind::Path) {
+        let path = d.text(key).unwrap_or_default();
+        d.content(key, &path, read);
+    }
     let client_acme = acme(d, env, client_listen, client_tls.is_some()).or_else(|| cluster_certificate(d));
     let speaks_tls = client_tls.is_some() || client_acme.is_some();
     if !speaks_tls && server.as_ref().is_some_and(|url| url.scheme() == "https") {

@@ -46,7 +46,7 @@ async fn list(global: &GlobalOptions) -> Result<RelayList, Problem> {
 /// A family without an address in the map is looked up in DNS.
 async fn dial(relay: &RelayNode, world: &World) -> Vec<Answer> {
     let mut addresses: Vec<IpAddr> = [&relay.ipv4, &relay.ipv6].iter().filter_map(|text| text.parse().ok()).collect();
-    if relay.ipv4.is_empty() || relay.ipv6.is_empty() {
+    if !relay.host_name.is_empty() && (relay.ipv4.is_empty() || relay.ipv6.is_empty()) {
         let records = timeout(NAME_WITHIN, world.net.resolve(&relay.host_name)).await.ok().and_then(Result::ok);
         let is_open = |ip: &IpAddr| if ip.is_ipv4() { relay.ipv4.is_empty() } else { relay.ipv6.is_empty() };
         addresses.extend(records.unwrap_or_default().into_iter().filter(is_open));
@@ -104,7 +104,11 @@ fn judge_member(relay: &RelayNode, answers: &[Answer], all: &[RelayNode]) -> Che
 /// One line for all: a public map has dozens.
 fn judge_external(relays: &[(&RelayNode, &Vec<Answer>)]) -> Option<CheckResult> {
     let silent = relays.iter().filter(|(_, answers)| answers.iter().all(|(_, answer)| answer.is_err()));
-    let silent: Vec<&str> = silent.map(|(relay, _)| relay.host_name.as_str()).collect();
+    let silent = silent.map(|(relay, answers)| match &answers[..] {
+        [(address, _), ..] if relay.host_name.is_empty() => address.as_str(),
+        _ => relay.host_name.as_str(),
+    });
+    let silent: Vec<&str> = silent.collect();
     let what = format!("{} of {} external relays respond", relays.len() - silent.len(), relays.len());
     (!relays.is_empty()).then(|| match silent.is_empty() {
         true => line("relay", CheckVerdict::Ok, what, WHY, ""),
@@ -121,6 +125,18 @@ fn judge_external(relays: &[(&RelayNode, &Vec<Answer>)]) -> Option<CheckResult> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_relay_without_a_name_is_dialled_at_its_address() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let relay =
+            RelayNode { ipv4: "127.0.0.1".into(), port: listener.local_addr().unwrap().port(), ..RelayNode::default() };
+        let world = world::real::world();
+        let first_byte = async { tokio::io::AsyncReadExt::read_u8(&mut listener.accept().await.unwrap().0).await };
+        let (answers, first_byte) = tokio::join!(dial(&relay, &world), first_byte);
+        assert_eq!(first_byte.unwrap(), 0x16, "a TLS handshake begins");
+        assert!(judge_external(&[(&relay, &answers)]).unwrap().next.contains("127.0.0.1"));
+    }
 
     #[test]
     fn relay_must_answer_with_its_members_key_at_every_address() {

@@ -78,14 +78,15 @@ pub fn parse_certificate(leaf: &[u8]) -> Result<CertificateInfo, String> {
 impl CertificateChain {
     /// PEM, the server's own certificate first. The texts of the errors name neither file.
     pub fn from_pem(chain: &[u8], key: &[u8]) -> Result<CertificateChain, CertificateError> {
-        let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(chain)
+        let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&world::pem::without_marks(chain))
             .collect::<Result<_, _>>()
             .map_err(|error| CertificateError::Chain(error.to_string()))?;
         let leaf = chain
             .first()
             .ok_or_else(|| CertificateError::Chain("contains no certificate; it must be in PEM format".to_owned()))?;
         let facts = parse_certificate(leaf).map_err(CertificateError::Chain)?;
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| CertificateError::Key(error.to_string()))?;
+        let key = PrivateKeyDer::from_pem_slice(&world::pem::without_marks(key))
+            .map_err(|error| CertificateError::Key(error.to_string()))?;
         let key = CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())
             .map_err(|error| CertificateError::Pair(error.to_string()))?;
         Ok(CertificateChain { key: Arc::new(key), facts })

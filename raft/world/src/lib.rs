@@ -6,6 +6,7 @@
 //!
 //! [`real`] is the only file that opens anything.
 
+pub mod pem;
 pub mod real;
 
 use std::{

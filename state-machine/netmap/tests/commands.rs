@@ -45,7 +45,7 @@ const EXEMPT: &[(&str, &[&str])] = &[
     ("only adds to the audit log", &["diagnose_connection"]),
     ("is sent outside the map", &["begin_client_update", "finish_client_update"]),
     ("concerns drills", &["drill_write", "record_drill"]),
-    ("concerns webhooks", &["create_webhook", "delete_webhook", "webhook_told"]),
+    ("concerns webhooks", &["create_webhook", "update_webhook", "delete_webhook", "webhook_told"]),
     ("is answered in a request of its own", &["begin_ssh_check", "approve_ssh_check", "reject_ssh_check"]),
     ("concerns public DNS", &["set_text_record", "acknowledge_text_record", "forget_text_record"]),
 ];

@@ -18,6 +18,8 @@ pub enum PolicyEdition {
     /// clients. It has services, device postures and Taildrop grants, and checks the definitions of app connectors.
     Third,
     /// Has the autogroups of network admins, IT admins and auditors.
-    #[default]
     Fourth,
+    /// IP sets can contain `autogroup:internet`.
+    #[default]
+    Fifth,
 }

@@ -166,7 +166,7 @@ impl Policy {
     pub fn rules_without_exit_node(&self, subnets: &[IpNet]) -> Vec<PolicyWarning> {
         let offers_exit_node = |target: &Target| match &target.alias {
             Alias::Wildcard | Alias::Internet => true,
-            Alias::Nets(named) => named.nets.has_exit_route(),
+            Alias::Nets(named) => named.nets.offers_exit_nodes(),
             _ => false,
         };
         let rules = || self.document.rules.iter();

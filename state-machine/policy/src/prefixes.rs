@@ -8,9 +8,27 @@ use crate::ranges::{INTERNET, Ranges};
 
 /// A sorted list of prefixes; cheap to clone. The searches need prefixes that do not overlap, as those of a set.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Prefixes(Arc<[IpNet]>);
+pub(crate) struct Prefixes {
+    nets: Arc<[IpNet]>,
+    /// Whether it is a set that was made from `autogroup:internet`.
+    is_internet: bool,
+}
 
 impl Prefixes {
+    /// The same addresses as a part of `autogroup:internet`, which exit nodes deliver.
+    pub fn of_internet(self) -> Prefixes {
+        Prefixes { is_internet: self.has_public_address(), ..self }
+    }
+
+    pub fn is_internet(&self) -> bool {
+        self.is_internet
+    }
+
+    /// Whether, as a destination, it lets nodes use exit nodes.
+    pub fn offers_exit_nodes(&self) -> bool {
+        self.is_internet || self.has_exit_route()
+    }
+
     /// The prefix that has the address.
     pub fn containing(&self, address: IpAddr) -> Option<&IpNet> {
         self.first_between(address, address)
@@ -38,10 +56,10 @@ impl Prefixes {
         starts.into_iter().filter_map(|start| self.containing(start)).any(|net| net.prefix_len() == 0)
     }
 
-    /// Whether, as a destination, it gives a node a route. Exit routes need all addresses of a family, and come as a
+    /// Whether, as a destination, it gives a node a route. Exit routes come as a
     /// pair, because clients take only a peer with both for an exit node.
     pub fn covers_route(&self, route: &IpNet) -> bool {
-        if route.prefix_len() == 0 { self.has_exit_route() } else { self.overlaps(route) }
+        if route.prefix_len() == 0 { self.offers_exit_nodes() } else { self.overlaps(route) }
     }
 
     fn first_between(&self, first: IpAddr, last: IpAddr) -> Option<&IpNet> {
@@ -53,19 +71,20 @@ impl Deref for Prefixes {
     type Target = [IpNet];
 
     fn deref(&self) -> &[IpNet] {
-        &self.0
+        &self.nets
     }
 }
 
 impl FromIterator<IpNet> for Prefixes {
     fn from_iter<I: IntoIterator<Item = IpNet>>(nets: I) -> Prefixes {
-        Prefixes(nets.into_iter().collect())
+        Prefixes { nets: nets.into_iter().collect(), is_internet: false }
     }
 }
 
 impl Ord for Prefixes {
     fn cmp(&self, other: &Prefixes) -> Ordering {
-        if Arc::ptr_eq(&self.0, &other.0) { Ordering::Equal } else { self.0.cmp(&other.0) }
+        let nets = if Arc::ptr_eq(&self.nets, &other.nets) { Ordering::Equal } else { self.nets.cmp(&other.nets) };
+        nets.then(self.is_internet.cmp(&other.is_internet))
     }
 }
 

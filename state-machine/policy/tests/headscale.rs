@@ -76,6 +76,26 @@ fn all_addresses_include_nodes_and_both_exit_routes() {
 }
 
 #[test]
+fn a_set_that_is_made_from_the_internet_offers_exit_nodes() {
+    let (internet, hole) = ("add autogroup:internet", "remove 8.8.8.0/24");
+    for (entries, is_offered) in [
+        (vec![internet, hole], true),
+        (vec!["ipset:all", hole], true),
+        (vec!["0.0.0.0/1", hole], false),
+        (vec![internet, "remove ipset:all"], false),
+        (vec![internet, "remove autogroup:internet", "1.0.0.0/8"], false),
+    ] {
+        let sections =
+            format!(r#""ipsets": {{"ipset:all": [{internet:?}], "ipset:out": {entries:?}}}, {}"#, acl("ipset:out:*"));
+        assert!(check(PolicyEdition::Fourth, &sections).is_err());
+        let compiled = CompiledPolicy::compile(&Policy::parse(&format!("{{{sections}}}")).unwrap().policy, tailnet());
+        assert_eq!(compiled.routes(1, 2).len(), if is_offered { 2 } else { 0 }, "{entries:?}");
+        let reaches = |to: &str| compiled.why([100, 64, 0, 1].into(), to.parse().unwrap(), Some(443), None).allowed;
+        assert!(!is_offered || (reaches("1.1.1.1") && !reaches("8.8.8.8") && !reaches("10.0.0.1")), "{entries:?}");
+    }
+}
+
+#[test]
 fn errors_that_convert_corrects_name_it() {
     for sections in [
         acl("bob:22"),

@@ -161,6 +161,7 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::MemberSilence { .. }
         | Command::RecordIncidents { .. }
         | Command::CreateWebhook { .. }
+        | Command::UpdateWebhook { .. }
         | Command::DeleteWebhook { .. }
         | Command::WebhookTold { .. }
         | Command::BeginSignIn { .. }

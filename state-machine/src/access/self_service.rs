@@ -35,7 +35,9 @@ pub(super) fn restrict(state: &State, now: Timestamp, command: Command) -> Comma
     match command {
         Command::CreatePreAuthKey { key } => {
             let expiration = key.expiration.or(Some(now.after(key_life(state))));
-            Command::CreatePreAuthKey { key: PreAuthKey { expiration, self_service: key.creator.is_some(), ..key } }
+            // It is the end that was checked, so apply must not move it.
+            let (self_service, created_at) = (key.creator.is_some(), Timestamp::default());
+            Command::CreatePreAuthKey { key: PreAuthKey { expiration, self_service, created_at, ..key } }
         }
         // Decided again by apply: an administrator may expire the node before this command is applied.
         Command::SetNodeExpiry { node, expiry: Some(expiry) } => {

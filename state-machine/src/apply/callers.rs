@@ -2,7 +2,7 @@
 
 use super::{ApplyContext, audit};
 use crate::{
-    ApiRequest, Command, CommandResult, LogEntry, Outcome, State,
+    ApiRequest, Command, CommandResult, Feature, LogEntry, Outcome, State,
     access::{self, Denial, Rights, Scope},
     model::*,
 };
@@ -29,7 +29,14 @@ impl State {
         let creator = Creator { name: audit::actor(&entry.by).0.to_owned(), user: rights.person };
         let command = access::prepare(self, creator, ground, now, entry.command.clone());
         let origin = credential.map(|credential| self.origin_through(credential.key)).unwrap_or_default();
-        let outcome = self.apply(stamp, command)?;
+        let approves_routes = match command {
+            Command::SetNodeTags { node, .. } | Command::EditNodeTags { node, .. } => {
+                let approval = Command::ApproveRoutes { node, routes: Default::default() };
+                self.has(Feature::TagsKeepApprovals) && access::authorize(self, &rights, now, &approval).is_ok()
+            }
+            _ => false,
+        };
+        let outcome = self.apply_as(stamp, command, approves_routes)?;
         self.record_origin(&entry.command, &outcome, origin);
         if let (Command::SuspendUser { .. }, Outcome::User(id), false) =
             (&entry.command, &outcome, rights.write.has(Scope::Users))

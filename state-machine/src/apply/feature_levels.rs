@@ -199,6 +199,18 @@ pub enum Feature {
     ClientUpdates,
     /// A subnet can have a router in each region.
     RegionalRouting,
+    /// A caller who may approve a node's routes keeps its manual approvals when setting tags.
+    TagsKeepApprovals,
+    /// Webhooks can be changed, and take the subscriptions of Tailscale's API.
+    WebhookUpdates,
+    /// The settings say who manages the policy.
+    ExternalPolicy,
+    /// The lifetime of a pre-auth key can count from the time of the log.
+    ExactKeyLifetimes,
+    /// An imported key can have an Argon2id hash.
+    Argon2Hashes,
+    /// Policies are read in the fifth edition of the language.
+    FifthPolicyEdition,
 }
 
 impl Feature {
@@ -289,6 +301,12 @@ impl Feature {
             | Feature::InheritedNames
             | Feature::ClientUpdates
             | Feature::RegionalRouting
+            | Feature::TagsKeepApprovals
+            | Feature::WebhookUpdates
+            | Feature::ExternalPolicy
+            | Feature::ExactKeyLifetimes
+            | Feature::Argon2Hashes
+            | Feature::FifthPolicyEdition
             | Feature::WatchedPolicyTests => 9,
         }
     }
@@ -302,6 +320,7 @@ impl Command {
     pub fn feature_level(&self) -> u32 {
         match self {
             Command::SetNodeNote { .. } => Feature::NodeNotes.level(),
+            Command::UpdateWebhook { .. } => Feature::WebhookUpdates.level(),
             Command::RecordIncidents { .. } => Feature::HealthHistory.level(),
             Command::UndeleteNode { .. } | Command::PurgeNode { .. } => Feature::DeletedNodes.level(),
             Command::LinkUser { .. } | Command::MergeUsers { .. } | Command::ChangeIssuer { .. } => {
@@ -494,6 +513,7 @@ fn level_of_pre_auth_key(key: &PreAuthKey) -> u32 {
         .max(level_if(key.creator.is_some() || key.self_service, Feature::KeyCreators))
         .max(level_if(key.removable || key.spent_at.is_some(), Feature::SpentKeyRemoval))
         .max(level_if(!key.origin.is_empty(), Feature::Origins))
+        .max(level_if(key.bcrypt.as_deref().is_some_and(is_argon2id), Feature::Argon2Hashes))
 }
 
 fn level_of_api_key(key: &ApiKey) -> u32 {
@@ -502,6 +522,7 @@ fn level_of_api_key(key: &ApiKey) -> u32 {
         .max(level_if(key.creator.is_some(), Feature::KeyCreators))
         .max(key.federation.as_ref().map_or(0, level_of_federation))
         .max(level_if(!key.origin.is_empty(), Feature::Origins))
+        .max(level_if(key.bcrypt.as_deref().is_some_and(is_argon2id), Feature::Argon2Hashes))
 }
 
 fn level_of_federation(rules: &Federation) -> u32 {

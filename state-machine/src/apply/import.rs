@@ -197,7 +197,7 @@ impl State {
         }
     }
 
-    /// Stores the SHA-256 of a key that was just verified with bcrypt.
+    /// Stores the SHA-256 of a key that was just verified with its slow hash.
     pub(super) fn learn_api_key(&mut self, prefix: &str, secret_sha256: [u8; 32]) -> CommandResult {
         let key = self.api_key_by_prefix(prefix).cloned().ok_or_else(|| not_found(ObjectKind::ApiKey, prefix))?;
         let learned = store_secret_hash(key.bcrypt.is_some(), key.secret_sha256, secret_sha256)?;
@@ -241,14 +241,16 @@ fn check_id(what: ObjectKind, id: u64) -> Result<(), Refusal> {
     }
 }
 
-/// `$2b$10$…`, 60 characters.
+/// `$2b$10$…` with 60 characters, or `$argon2id$…`.
 fn check_bcrypt(what: ObjectKind, hash: &Option<String>) -> Result<(), Refusal> {
     // Above cost 14 a check takes seconds.
     let cost = |hash: &str| hash.get(4..6).and_then(|cost| cost.parse::<u32>().ok());
     let fits = |hash: &String| {
         hash.len() == 60 && hash.starts_with("$2") && hash.is_ascii() && cost(hash).is_some_and(|cost| cost <= 14)
     };
-    match hash.as_ref().is_none_or(fits) {
+    // Its costs are bounded where it is verified.
+    let is_newer = |hash: &String| is_argon2id(hash) && hash.is_ascii() && hash.len() <= 255;
+    match hash.as_ref().is_none_or(|hash| fits(hash) || is_newer(hash)) {
         true => Ok(()),
         false => Err(invalid(what, reason::not_bcrypt())),
     }

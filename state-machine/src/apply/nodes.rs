@@ -91,7 +91,7 @@ impl State {
     }
 
     /// Replaces all tags. The user of a tagged node is kept, so that removing the tags restores it.
-    pub(super) fn set_node_tags(&mut self, id: NodeId, tags: BTreeSet<String>) -> CommandResult {
+    pub(super) fn set_node_tags(&mut self, id: NodeId, tags: BTreeSet<String>, keeps_approvals: bool) -> CommandResult {
         let node = self.known_node(id)?;
         self.check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
         self.check_tags_exist(&tags)?;
@@ -100,7 +100,11 @@ impl State {
         }
         let claimed_tags = node.claimed_tags.intersection(&tags).cloned().collect();
         let tagged = self.with_approvals(Node { tags, claimed_tags, ..node.clone() });
-        self.replace_node(&node, tagged)
+        if tagged == node {
+            return Ok(Outcome::Unchanged);
+        }
+        self.put_node_keeping(tagged, keeps_approvals);
+        Ok(Outcome::Node(id))
     }
 
     pub(super) fn move_node(&mut self, id: NodeId, user: UserId) -> CommandResult {

@@ -22,7 +22,9 @@ const POLICY_VERSIONS_MAX: usize = 100;
 
 /// The edition of the policy language at a feature level.
 pub fn policy_edition_at(level: u32) -> PolicyEdition {
-    if level >= Feature::FourthPolicyEdition.level() {
+    if level >= Feature::FifthPolicyEdition.level() {
+        PolicyEdition::Fifth
+    } else if level >= Feature::FourthPolicyEdition.level() {
         PolicyEdition::Fourth
     } else if level >= Feature::ThirdPolicyEdition.level() {
         PolicyEdition::Third

@@ -31,7 +31,12 @@ impl State {
         facts.last_pre_auth_key += 1;
         let id = PreAuthKeyId(facts.last_pre_auth_key);
         let removable = !key.reusable && self.has(crate::Feature::SpentKeyRemoval);
-        self.put_pre_auth_key(PreAuthKey { id, used: false, removable, spent_at: None, created_at: self.now(), ..key });
+        // With the proposer's time, the key gets the lifetime that was requested instead of the end.
+        let created_at = self.now();
+        let has_lifetime = key.created_at != Timestamp::default() && self.has(crate::Feature::ExactKeyLifetimes);
+        let expiration =
+            key.expiration.map(|end| if has_lifetime { created_at.after(end.since(key.created_at)) } else { end });
+        self.put_pre_auth_key(PreAuthKey { id, used: false, removable, spent_at: None, created_at, expiration, ..key });
         self.limit_spent_keys();
         Ok(Outcome::PreAuthKey(id))
     }

@@ -90,6 +90,12 @@ pub(super) fn check_settings(settings: &Settings, level: u32) -> Result<(), Refu
         }
     }
     check_text(ObjectKind::Settings, "server_url", &settings.server_url, 512)?;
+    let link = &settings.policy_external_link;
+    check_text(ObjectKind::Settings, "policy.external_link", link, 512)?;
+    // The console makes a link of it.
+    if !link.is_empty() && !["https://", "http://"].iter().any(|scheme| link.starts_with(scheme)) {
+        return refuse(reason::external_link_syntax());
+    }
     let lists = [
         ("dns.nameservers.global", settings.nameservers.len()),
         ("dns.nameservers.split", settings.split_dns.len()),

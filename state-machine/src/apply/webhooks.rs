@@ -3,6 +3,8 @@
 
 mod node_events;
 
+use std::collections::BTreeSet;
+
 use super::{check_text, invalid, not_found, secrets::check_secret};
 use crate::{
     Reason,
@@ -35,14 +37,7 @@ impl State {
         if !host.is_some_and(|host| !host.is_empty() && !host.starts_with('/') && !host.contains(char::is_whitespace)) {
             return refuse(reason::webhook_url());
         }
-        // An older program can read a command with newer events, and refuses it with these words.
-        let known = Vec::from_iter(
-            Webhook::all_events().into_iter().filter(|event| self.feature_level() >= Webhook::level_of(event)),
-        );
-        if let Some(unknown) = events.iter().find(|event| !known.contains(&event.as_str())) {
-            let known = known.join(", ");
-            return refuse(reason::unknown_event(unknown, known));
-        }
+        self.check_subscriptions(events)?;
         let is_tag = |tag: &String| tag.starts_with("tag:") && check_text(ObjectKind::Webhook, "tag", tag, 255).is_ok();
         if tags.len() > FILTER_TAGS_MAX
             || !tags.iter().all(is_tag)
@@ -57,6 +52,46 @@ impl State {
         self.put_secret(name, secret);
         let delivered_node_event = self.tables.cluster.last_node_event;
         self.put_webhook(Webhook { created_at: self.now(), delivered, delivered_node_event, ..webhook });
+        Ok(Outcome::Done)
+    }
+
+    fn check_subscriptions(&self, events: &BTreeSet<String>) -> Result<(), Refusal> {
+        // An older program can read a command with newer events, and refuses it with these words.
+        let known =
+            Vec::from_iter(Webhook::subscriptions().filter(|event| self.feature_level() >= Webhook::level_of(event)));
+        match events.iter().find(|event| !known.contains(&event.as_str())) {
+            Some(unknown) => Err(invalid(ObjectKind::Webhook, reason::unknown_event(unknown, known.join(", ")))),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn update_webhook(
+        &mut self,
+        id: &str,
+        events: Option<BTreeSet<String>>,
+        secret: Option<SealedSecret>,
+    ) -> CommandResult {
+        let old = self.webhooks().get(id).cloned().ok_or_else(|| not_found(ObjectKind::Webhook, id))?;
+        let events = events.unwrap_or_else(|| old.events.clone());
+        self.check_subscriptions(&events)?;
+        match secret {
+            Some(secret) => {
+                check_secret(&Webhook::secret(id), &secret)?;
+                self.check_seal(&secret)?;
+                self.put_secret(Webhook::secret(id), secret);
+            }
+            None if events == old.events => return Ok(Outcome::Unchanged),
+            None => {}
+        }
+        let mut webhook = Webhook { events, changed_at: Some(self.now()), ..Webhook::clone(&old) };
+        let newest = self.audit_log().get_max().map_or(0, |(number, _)| *number);
+        for event in Webhook::all_events() {
+            if webhook.wants(event) && !old.wants(event) {
+                webhook.subscribed_after.insert(event.to_owned(), newest);
+            }
+        }
+        self.put_webhook(webhook);
+        self.drop_unawaited_node_events(..);
         Ok(Outcome::Done)
     }
 

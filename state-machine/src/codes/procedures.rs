@@ -25,6 +25,7 @@ const PROCEDURES: &[(&str, &[&ErrorCode])] = &[
     ),
     ("docs/get-started/migrate-from-headscale.md#import-only-the-database", &[&NOISE_KEY_OTHER, &IMPORT_OTHERS]),
     ("docs/get-started/migrate-from-headscale.md#review-access-changes", &[&IMPORT_WIDENS]),
+    ("docs/get-started/migrate-from-headscale.md#what-stops-the-migration", &[&IMPORT_UNKNOWN]),
     ("docs/get-started/requirements.md#disk", &[&START_UNFIT]),
     ("docs/get-started/requirements.md#supported-clients", &[&CLIENT_TOO_OLD]),
     ("docs/incidents/disaster-recovery.md#recover-from-old-copies", &[&START_FORKED]),

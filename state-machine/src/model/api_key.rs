@@ -20,7 +20,7 @@ pub struct ApiKey {
     pub prefix: String,
     /// SHA-256 of the secret part.
     pub secret_sha256: [u8; 32],
-    /// The bcrypt hash of an imported key (`$2b$10$…`). Until its first use `secret_sha256` is zero.
+    /// The bcrypt or Argon2id hash of an imported key. Until its first use `secret_sha256` is zero.
     pub bcrypt: Option<String>,
     pub role: ApiKeyRole,
     /// The user for whom the key acts, if its role requires one.
@@ -64,6 +64,11 @@ impl ApiKey {
     }
 }
 
+/// Whether the hash of an imported key is Argon2id, and not bcrypt.
+pub fn is_argon2id(hash: &str) -> bool {
+    hash.starts_with("$argon2id$")
+}
+
 /// The permissions of an API key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -99,6 +104,11 @@ impl ApiKeyRole {
             ApiKeyRole::ItAdmin => "it_admin",
             ApiKeyRole::Personal => "personal",
         }
+    }
+
+    /// That of an OAuth client with these scopes.
+    pub fn of_scopes(scopes: &BTreeSet<String>) -> ApiKeyRole {
+        if scopes.iter().all(|scope| scope.ends_with(":read")) { ApiKeyRole::ReadOnly } else { ApiKeyRole::Admin }
     }
 
     /// Whether a key of this role belongs to a user.

@@ -29,7 +29,7 @@ mod user;
 mod user_check;
 mod webhook;
 
-pub use api_key::{ApiKey, ApiKeyRole};
+pub use api_key::{ApiKey, ApiKeyRole, is_argon2id};
 pub use attribute::CustomAttribute;
 pub use audit::{AuditRow, AuditSource};
 pub use certificate::{

@@ -19,7 +19,7 @@ pub struct PreAuthKey {
     pub prefix: String,
     /// SHA-256 of the secret part. The secret has at least 256 random bits, so a slow hash would not make it safer.
     pub secret_sha256: [u8; 32],
-    /// The bcrypt hash of an imported key (`$2b$10$…`). Until its first use `secret_sha256` is zero.
+    /// The bcrypt or Argon2id hash of an imported key. Until its first use `secret_sha256` is zero.
     pub bcrypt: Option<String>,
     /// The owner of nodes registered with it; absent for keys with tags only.
     pub user: Option<UserId>,

@@ -70,6 +70,12 @@ pub struct Settings {
     /// `node.routes.selection`.
     #[serde(skip_serializing_if = "RouteSelection::is_default")]
     pub route_selection: RouteSelection,
+    /// `policy.managed_externally`: the console warns those who edit the policy.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub policy_managed_externally: bool,
+    /// `policy.external_link`: where it is managed; empty, or an `http` or `https` URL.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub policy_external_link: String,
     /// `cluster.cert_dns.mode`: whether nodes can get certificates for their names, and which DNS server has the
     /// records for ACME.
     #[serde(skip_serializing_if = "NodeCertificateMode::is_off")]
@@ -123,6 +129,9 @@ impl Settings {
         }
         if level < crate::Feature::RegionalRouting.level() {
             settings.route_selection = RouteSelection::default();
+        }
+        if level < crate::Feature::ExternalPolicy.level() {
+            (settings.policy_managed_externally, settings.policy_external_link) = Default::default();
         }
         settings.derp_last_resort &= level >= crate::Feature::RelayHosts.level();
         settings
@@ -182,6 +191,8 @@ impl Default for Settings {
             audit_retention_secs: AUDIT_RETENTION_DEFAULT_SECS,
             node_approval: false,
             route_selection: RouteSelection::default(),
+            policy_managed_externally: false,
+            policy_external_link: String::new(),
             node_certificates: NodeCertificateMode::Off,
             auto_update: None,
             latest_client: String::new(),

@@ -1,4 +1,7 @@
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,7 +21,7 @@ pub struct Webhook {
     pub id: String,
     /// `https://…` or `http://…`. May contain a secret of the receiver, so it is shown only to administrators.
     pub url: String,
-    /// Names from [`Webhook::all_events`]; empty: [`Webhook::DEFAULT_EVENTS`].
+    /// Names from [`Webhook::subscriptions`]; empty: [`Webhook::DEFAULT_EVENTS`].
     pub events: BTreeSet<String>,
     pub created_at: Timestamp,
     /// The number of the last audit row that was delivered, or that is older than the webhook.
@@ -39,6 +42,11 @@ pub struct Webhook {
     /// Of the findings that it gets; none: warnings too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min_severity: Option<Severity>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<Timestamp>,
+    /// For each event that a change has added, the last audit row before that. `delivered` can be far behind it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub subscribed_after: BTreeMap<String, u64>,
 }
 
 impl Webhook {
@@ -56,13 +64,31 @@ impl Webhook {
     /// Every event type; with Tailscale's name where it has one.
     pub fn all_events() -> BTreeSet<&'static str> {
         let of_nodes = NodeEventKind::ALL.map(NodeEventKind::name);
-        Webhook::DEFAULT_EVENTS.into_iter().chain(of_nodes).chain(["userRestored", "userSuspended"]).collect()
+        Webhook::DEFAULT_EVENTS
+            .into_iter()
+            .chain(of_nodes)
+            .chain(["userRestored", "userRoleUpdated", "userSuspended"])
+            .collect()
+    }
+
+    /// Tailscale's name for the events of its category, also future ones.
+    const MANAGEMENT: &str = "categoryTailnetManagement";
+
+    /// What only Tailscale's API offers. Users need no approval here, so the last two events never happen.
+    const OF_TAILSCALE: [&str; 3] = [Webhook::MANAGEMENT, "userApproved", "userNeedsApproval"];
+
+    /// Every name that a webhook can subscribe to.
+    pub fn subscriptions() -> impl Iterator<Item = &'static str> {
+        Webhook::all_events().into_iter().chain(Webhook::OF_TAILSCALE)
     }
 
     /// The feature level that one of them needs.
     pub fn level_of(event: &str) -> u32 {
         match event {
             _ if Webhook::DEFAULT_EVENTS.contains(&event) => 0,
+            _ if event == "userRoleUpdated" || Webhook::OF_TAILSCALE.contains(&event) => {
+                crate::Feature::WebhookUpdates.level()
+            }
             _ if NodeEventKind::OF_LOCK.iter().any(|kind| kind.name() == event) => crate::Feature::TailnetLock.level(),
             _ if NodeEventKind::OF_FINDINGS.iter().any(|kind| kind.name() == event) => {
                 crate::Feature::HealthHistory.level()
@@ -78,7 +104,11 @@ impl Webhook {
 
     /// Whether it subscribes to this event.
     pub fn wants(&self, event: &str) -> bool {
-        if self.events.is_empty() { Webhook::DEFAULT_EVENTS.contains(&event) } else { self.events.contains(event) }
+        if self.events.is_empty() {
+            return Webhook::DEFAULT_EVENTS.contains(&event);
+        }
+        let is_own = || NodeEventKind::NOT_IN_TAILSCALE.iter().any(|kind| kind.name() == event);
+        self.events.contains(event) || (self.events.contains(Webhook::MANAGEMENT) && !is_own())
     }
 
     /// Whether it subscribes to this event and has not received it yet.
@@ -206,6 +236,14 @@ impl NodeEventKind {
     ];
 
     const OF_FINDINGS: [NodeEventKind; 2] = [NodeEventKind::FindingStarted, NodeEventKind::FindingResolved];
+
+    const NOT_IN_TAILSCALE: [NodeEventKind; 5] = [
+        NodeEventKind::Offline,
+        NodeEventKind::Online,
+        NodeEventKind::KeyExpiringInSevenDays,
+        NodeEventKind::FindingStarted,
+        NodeEventKind::FindingResolved,
+    ];
 
     /// Those of tailnet lock.
     pub(crate) const OF_LOCK: [NodeEventKind; 2] = [NodeEventKind::NeedsSignature, NodeEventKind::Signed];

@@ -47,7 +47,7 @@ pub(super) fn narrowed(old: &Settings, new: &Settings) -> (Settings, Vec<&'stati
         nameservers: _, split_dns: _, search_domains: _, extra_records: _, dns_aliases: _, ephemeral_inactivity_secs: _,
         presence_grace_secs: _, member_loss_grace_secs: _, randomize_client_port: _, logtail: _, dial_plan: _,
         derp_last_resort: _, audit_rows: _, audit_retention_secs: _, auto_update: _, latest_client: _, secure_client: _,
-        with_exit_node: _, derp_overrides: _, route_selection: _,
+        with_exit_node: _, derp_overrides: _, route_selection: _, policy_managed_externally: _, policy_external_link: _,
     } = new;
     let (mut settings, mut keys) = (old.clone(), Vec::new());
     let expiry = [old.node_expiry_secs, *node_expiry_secs].into_iter().filter(|secs| *secs > 0).min();

@@ -315,6 +315,11 @@ impl Generator {
                 let secret = SealedSecret { key_id: 1, nonce: vec![0; 12], ciphertext: vec![1; 40] };
                 Command::CreateWebhook { webhook, secret }
             }
+            _ if state.has(Feature::WebhookUpdates) && self.rng.often(30) => {
+                let events = Webhook::subscriptions().filter(|_| self.rng.often(30)).map(str::to_owned).collect();
+                let secret = SealedSecret { key_id: 1, nonce: vec![0; 12], ciphertext: vec![2; 40] };
+                Command::UpdateWebhook { id, events: Some(events), secret: self.rng.often(50).then_some(secret) }
+            }
             _ if self.rng.often(40) => Command::DeleteWebhook { id },
             _ => {
                 let through = self.rng.below(60);

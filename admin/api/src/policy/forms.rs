@@ -14,6 +14,10 @@ pub struct EditedPolicy {
     pub etag: String,
     /// Whether this member reads the policy from a file, in which the change must be made.
     pub managed_in_file: bool,
+    /// Whether a tool such as Terraform manages the policy, and may overwrite a change.
+    pub managed_externally: bool,
+    /// Where that tool's source is; may be empty.
+    pub external_link: String,
     pub groups: Vec<NamedList>,
     pub tag_owners: Vec<NamedList>,
     pub grants: Vec<ListedGrant>,

@@ -865,8 +865,16 @@ export interface EditedPolicy {
    * The ETag of the current policy.
    */
   etag: string;
+  /**
+   * Where that tool's source is; may be empty.
+   */
+  externalLink: string;
   grants: ListedGrant[];
   groups: NamedList[];
+  /**
+   * Whether a tool such as Terraform manages the policy, and may overwrite a change.
+   */
+  managedExternally: boolean;
   /**
    * Whether this member reads the policy from a file, in which the change must be made.
    */
@@ -2725,6 +2733,9 @@ export interface TailscaleKey {
    */
   subject?: string;
   tags?: string[];
+  /**
+   * The user whom the key belongs to, or who created the client.
+   */
   userId?: string;
 }
 

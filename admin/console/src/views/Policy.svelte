@@ -197,7 +197,8 @@
   }
 
   const impactOf = (policy: string) => askPolicy<PolicyImpact>('impact', { policy });
-  const isInFile = resource(async () => (await askPolicy<EditedPolicy>('edit', {})).managedInFile, []);
+  const managed = resource(() => askPolicy<EditedPolicy>('edit', {}), ['settings']);
+  const isInFile = $derived(managed.value?.managedInFile);
 
   let impact = $state.raw<PolicyImpact | null>(null);
   let impactProblem = $state.raw<Problem | null>(null);
@@ -318,12 +319,19 @@
         disabled={!isEdited || isChecking || refusal !== null || isOvertaken}
         onclick={() => (isSaving = true)}
       >
-        {isInFile.value ? t.policy.showChange : t.policy.save}
+        {isInFile ? t.policy.showChange : t.policy.save}
       </button>
     {/if}
   </header>
 
   {#if problem}<div class="over"><ProblemText {problem} again={() => refresh()} /></div>{/if}
+  {#if managed.value?.managedExternally}
+    {@const link = managed.value.externalLink}
+    <p class="over overtaken" role="note">
+      {t.policy.external}
+      {#if link}<a href={link} target="_blank" rel="noreferrer">{link}</a>{/if}
+    </p>
+  {/if}
   {#if isOvertaken && isEdited}
     <div class="over overtaken" role="alert">
       <strong>{t.policy.conflict}</strong>
@@ -410,15 +418,15 @@
 
 {#if isSaving}
   <FormDialog
-    title={isInFile.value ? t.policy.inFile : t.policy.saveTitle}
-    submit={isInFile.value ? t.policy.download : t.policy.saveSubmit}
+    title={isInFile ? t.policy.inFile : t.policy.saveTitle}
+    submit={isInFile ? t.policy.download : t.policy.saveSubmit}
     isWide
     isReady={!isOvertaken && (impact !== null || impactProblem !== null)}
-    action={isInFile.value ? () => Promise.resolve(saveFile('policy.hujson', text)) : save}
+    action={isInFile ? () => Promise.resolve(saveFile('policy.hujson', text)) : save}
     onclose={() => (isSaving = false)}
-    command={isInFile.value ? '' : command('policy', 'set', '--file', 'policy.hujson')}
+    command={isInFile ? '' : command('policy', 'set', '--file', 'policy.hujson')}
   >
-    {#if isInFile.value}
+    {#if isInFile}
       {#await askPolicy<EditedPolicy>('edit', { policy: text }) then { diff }}<Command
           isWhole
           text={diff}
@@ -483,6 +491,7 @@
     gap: 0.4rem;
     padding: 0.7rem 1.25rem;
     background: var(--warn-ground);
+    overflow-wrap: anywhere;
   }
 
   .both {

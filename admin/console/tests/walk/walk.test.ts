@@ -197,10 +197,6 @@ describe('daily work', () => {
     await page.keyboard.press('Tab');
     const tag = await page.innerText(`${DIALOG} pre`);
     await submit(page);
-    // The first tag is a change of owner.
-    await see(page, '.notice', 'is no longer approved for 10.1.0.0/24');
-    await page.getByRole('button', { name: 'Approve routes' }).press('Enter');
-    await page.getByRole('button', { name: 'Approve routes' }).waitFor({ state: 'detached' });
     const changed = { tags: ['tag:web'], expired: false, approvedRoutes: ['10.1.0.0/24'] };
     expect(await machines('bulk')).toMatchObject([changed, changed]);
     await eventually(() => lab.shell(tag));
@@ -281,6 +277,19 @@ describe('daily work', () => {
     await see(page, 'tr', /192\.0\.2\.53.*set by/s);
     await press(page, 'Undo');
     await see(page, '.notice', 'Undone');
+  });
+
+  test('the policy editor says when another tool manages the policy', async () => {
+    const page = await visit('policy');
+    await see(page, EDITOR);
+    const link = 'https://git.example.com/infrastructure/tailnet';
+    const manage = (settings: object) => lab.api('/api/v2/tailnet/-/settings', settings, 'PATCH');
+    await manage({ aclsExternallyManagedOn: true, aclsExternalLink: link });
+    await see(page, '[role=note]', en.policy.external);
+    expect(await page.getAttribute('[role=note] a', 'href')).toBe(link);
+    await inspectAll(page, 'policy-external');
+    await manage({ aclsExternallyManagedOn: false, aclsExternalLink: '' });
+    await page.locator('[role=note]').waitFor({ state: 'detached' });
   });
 
   test('a member is drained, a join line and a backup are made, and a drill leaves a record', async () => {

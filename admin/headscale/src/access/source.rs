@@ -115,7 +115,7 @@ impl SourceTailnet {
             let may_advertise = match self.release {
                 Release::V23 | Release::V24 => true,
                 Release::V26 | Release::V27 => node.assigned_tags.is_empty(),
-                Release::V28 | Release::V29 => false,
+                Release::V28 | Release::V29 | Release::V30 => false,
             };
             let owns = |tag: &&String| owners.get(*tag).zip(node.user).is_some_and(|(all, user)| all.contains(&user));
             node.owned_tags = node.advertised_tags.iter().filter(owns).filter(|_| may_advertise).cloned().collect();
@@ -136,7 +136,10 @@ impl SourceTailnet {
         let only = |name: &str| self.by_name.get(name).filter(|users| users.len() == 1)?.first().copied();
         let trimmed = name.strip_suffix('@').unwrap_or(name);
         if self.release > Release::V23 {
-            return self.by_identifier.get(trimmed).copied().or_else(|| only(trimmed));
+            let namesakes = self.by_name.get(trimmed).filter(|_| self.release >= Release::V30).into_iter().flatten();
+            let by_mail = Vec::from_iter(namesakes.copied().filter(|id| self.users[id].email == trimmed));
+            let by_mail = by_mail.first().copied().filter(|_| by_mail.len() == 1);
+            return self.by_identifier.get(trimmed).copied().or(by_mail).or_else(|| only(trimmed));
         }
         let name = if self.is_converted { trimmed } else { name };
         // In groups, 0.23 turned a mail address into a name as it did at an OIDC login.
@@ -149,10 +152,21 @@ impl SourceTailnet {
 
     /// The users of a name or a group.
     fn users_of(&self, alias: &str) -> Vec<u64> {
+        if let Some(domain) = alias.strip_prefix("user:*@").filter(|_| self.release >= Release::V30) {
+            let is_in = |user: &read::User| {
+                user.email.rsplit_once('@').is_some_and(|(_, own)| own.eq_ignore_ascii_case(domain))
+            };
+            return self.users.iter().filter(|(_, user)| is_in(user)).map(|(id, _)| *id).collect();
+        }
         match self.policy.groups.get(alias) {
             Some(members) => members.iter().filter_map(|member| self.user(member, true)).collect(),
             None => self.user(alias, false).into_iter().collect(),
         }
+    }
+
+    /// The users who own a tag.
+    pub fn tag_owners(&self) -> BTreeSet<u64> {
+        self.policy.tag_owners.values().flatten().flat_map(|owner| self.users_of(owner)).collect()
     }
 
     /// Whether the node advertises a tag that the policy defines, whoever owns it.
@@ -202,7 +216,7 @@ impl SourceTailnet {
                     Release::V23 | Release::V24 | Release::V26 => true,
                     Release::V27 if self.policy.hosts.contains_key(alias) => true,
                     Release::V27 | Release::V28 => net.prefix_len() == net.max_prefix_len(),
-                    Release::V29 => false,
+                    Release::V29 | Release::V30 => false,
                 };
                 let inside = self.of_address.range(net.network()..=net.broadcast()).take_while(|_| includes_nodes);
                 addresses_of(inside.map(|(_, index)| &self.nodes[*index])).with(&[Ranges::of(&[net])])

@@ -387,3 +387,47 @@ fn the_report_has_exactly_the_pairs_that_differ() {
     });
     assert!(differing > 100, "{differing}");
 }
+
+#[test]
+fn keys_that_will_act_otherwise_than_in_0_29_are_reported() {
+    for (release, expected) in [(Release::V29, vec!["pre-auth key 1", "pre-auth key 3"]), (Release::V30, vec![])] {
+        let mut database = advertised(release, "ann@");
+        for (id, user, tags, used) in
+            [(1, 1, "[]", false), (2, 2, "[]", false), (3, 1, r#"["tag:web"]"#, false), (4, 1, "[]", true)]
+        {
+            let (key, user_id) = (id.to_string().repeat(48), Some(user));
+            database.pre_auth_keys.push(read::PreAuthKey {
+                id,
+                key,
+                user_id,
+                tags: tags.into(),
+                used,
+                ..Default::default()
+            });
+        }
+        let causes = planned(database).access.causes;
+        assert_eq!(Vec::from_iter(causes.iter().flat_map(|cause| &cause.keys)), expected);
+    }
+}
+
+#[test]
+fn in_0_30_an_address_comes_before_a_name_and_a_domain_matches() {
+    for source in ["ann@x.org", "user:*@x.org"] {
+        let mut database =
+            database(Release::V30, &["ann@x.org", "ann", "bob"], json!({"acls": [acl(&[source], &["bob@:22"])]}));
+        database.users[1].email = "ann@x.org".into();
+        add(&mut database, "pc", 2, &[], &[]);
+        add(&mut database, "server", 3, &[], &[]);
+        assert_eq!(changes(&planned(database)), [""; 0], "{source}");
+    }
+}
+
+#[test]
+fn a_derp_map_in_the_policy_is_unknown_unless_it_was_moved() {
+    for has_moved_derp_map in [false, true] {
+        let database = database(Release::V30, &["ann"], json!({"derpMap": {"Regions": {"1": null}}, "acls": []}));
+        let plan = plan(database, &ImportOptions { has_moved_derp_map, ..ImportOptions::default() }).unwrap();
+        assert_eq!(new_policy(&plan), json!({"acls": []}));
+        assert_eq!(check_understood(&plan.converted.unknown).is_ok(), has_moved_derp_map);
+    }
+}

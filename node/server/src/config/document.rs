@@ -287,7 +287,20 @@ impl Document {
                 self.wrong(key_path, &format!("conflicts with {key}; keep one of them"));
                 None
             }
-            (Some(secret), None) => Some((key, secret)),
+            (Some(secret), None) => {
+                // As in Headscale 0.30. Earlier releases took such a text for the secret, and started.
+                let path = secret.strip_prefix("file:").map(|path| values::expand_variables(path, env));
+                match path.map(|path| read(Path::new(&path))) {
+                    Some(Some(Ok(text))) if !text.trim().is_empty() => {
+                        return Some((key, self.noted(key, text.trim().to_owned())));
+                    }
+                    Some(_) => {
+                        self.odd(key, "names a file that is empty or cannot be read, so the text itself is used")
+                    }
+                    None => {}
+                }
+                Some((key, secret))
+            }
             (None, Some(path)) => {
                 // A file of exactly that name comes first.
                 let is_literal = !path.contains('$') || read(Path::new(&path)).is_some();
@@ -362,6 +375,24 @@ impl Document {
         let is_shared = KEYS.iter().any(|it| it.path == key && it.scope == keys::Scope::Cluster);
         self.has_member_errors |= !is_shared;
         add_once(&mut self.errors, self.places.within(key, finding));
+    }
+
+    pub fn within(self, folder: &Path) -> Document {
+        Document { folder: folder.to_owned(), ..self }
+    }
+
+    /// The keys that are set under the names of Headscale 0.30.
+    pub fn aliased_keys(&self) -> Vec<&'static str> {
+        let is_alias = |old| matches!(keys::find(old), Some(keys::KnownKey::Retired(keys::Retired::Alias(_))));
+        self.entries.iter().filter(|(_, entry)| entry.old_key.is_some_and(is_alias)).map(|(key, _)| *key).collect()
+    }
+
+    /// Reads the file without those keys, as releases up to 0.3 did.
+    pub fn ignore_aliases(&mut self, because: &str) {
+        for key in self.aliased_keys() {
+            self.odd(key, &format!("is ignored, because the member could not start with it: {because}"));
+            self.entries.remove(key);
+        }
     }
 
     /// Tells about this key.

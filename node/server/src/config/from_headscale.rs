@@ -3,6 +3,8 @@
 //!
 //! Nothing is written here.
 
+mod newer;
+
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -12,7 +14,7 @@ use world::Disk;
 use yaml_serde::{Mapping, Value};
 
 use super::{
-    keys::{self, KnownKey, Retired},
+    keys::{self, KnownKey},
     member_address::MachineContext,
     migrate,
     variables::{self, Variable},
@@ -28,6 +30,17 @@ pub const SOCKET: &str = "/run/hsraft/hsraft.sock";
 
 /// Where it keeps its data.
 pub const DATA: &str = "/var/lib/hsraft";
+
+/// The variable in which systemd tells a service where its secrets are.
+pub const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
+
+/// What a configuration does not tell, but its database does.
+#[derive(Debug, Default)]
+pub struct DatabaseFacts {
+    /// That release has other defaults.
+    pub is_0_30: bool,
+    pub policy: Option<String>,
+}
 
 /// What a move needs to know and to do.
 #[derive(Debug, Default)]
@@ -51,6 +64,10 @@ pub struct MigrationPlan {
     pub changes: Vec<String>,
     /// Keys that mean nothing here, and why.
     pub left_out: Vec<String>,
+    /// Keys whose meaning is unknown, or cannot be kept.
+    pub unknown: Vec<String>,
+    /// Whether the `derpMap` of the policy is among the files.
+    pub has_moved_derp_map: bool,
 }
 
 /// A file beside the configuration.
@@ -69,8 +86,17 @@ pub enum PolicySource {
     File(Option<String>),
 }
 
-/// What the import wants to know, and a key tree does not tell by itself.
-const DATABASE: &[&str] = &[
+/// What is read here of the trees that a member ignores.
+const IN_IGNORED_TREES: &[&str] = &[
+    "dns.certificates.enabled",
+    "dns.certificates.zone",
+    "dns.challenge.provider",
+    "dns.challenge.provider.name",
+    "dns.challenge.provider.api_token",
+    "dns.challenge.provider.server",
+    "dns.challenge.provider.key",
+    "dns.challenge.provider.key_alg",
+    "dns.challenge.provider.key_name",
     "database.type",
     "database.sqlite.path",
     "database.postgres.host",
@@ -84,6 +110,7 @@ const DATABASE: &[&str] = &[
 /// Of a member that clients and others may reach, or that would reach out.
 const PUBLIC_KEYS: &[&str] = &[
     "tls_letsencrypt_hostname",
+    "acme_dns",
     "metrics_listen_addr",
     "grpc_listen_addr",
     "grpc_allow_insecure",
@@ -96,16 +123,21 @@ const PUBLIC_KEYS: &[&str] = &[
 /// Reads a file that the configuration names.
 type Read<'a> = &'a dyn Fn(&Path) -> Result<String, String>;
 
-/// Plans the move of a Headscale with this text in `file`, and this environment. Refused when a file that it names cannot
+/// Plans the move of a Headscale with this text in `folder`, and this environment. Refused when a file that it names cannot
 /// be read, or when a member could not use what comes out.
-pub fn plan(text: &str, file: &Path, env: &BTreeMap<String, String>, disk: &dyn Disk) -> Result<MigrationPlan, String> {
-    let folder = file.parent().unwrap_or(Path::new(""));
+pub fn plan(
+    text: &str,
+    folder: &Path,
+    env: &BTreeMap<String, String>,
+    facts: Option<DatabaseFacts>,
+    disk: &dyn Disk,
+) -> Result<MigrationPlan, String> {
     let named = |path: &Path| match disk.read(&folder.join(path)) {
         Ok(Some(bytes)) => policy::saved_text::decode(&bytes).map_err(|error| format!("{}: {error}", path.display())),
         Ok(None) => Err(format!("{} does not exist", path.display())),
         Err(error) => Err(format!("{} cannot be read: {error}", path.display())),
     };
-    let mut plan = translated(text, folder, env, &named)?;
+    let mut plan = translated(text, folder, env, facts, &named)?;
     let read = |named: &Path| plan.files.iter().find(|file| file.to == named).map(|file| Ok(file.text.clone()));
     let around = |_: &Path| MachineContext { machine: Some(LocalHost::look(disk)), resident: None };
     let place = format!("{FOLDER}/config.yaml");
@@ -123,16 +155,38 @@ pub fn plan(text: &str, file: &Path, env: &BTreeMap<String, String>, disk: &dyn 
     Ok(plan)
 }
 
+/// Enough of the configuration to find the database.
+pub fn source(text: &str, env: &BTreeMap<String, String>) -> Result<Value, String> {
+    read_source(text, env, &mut MigrationPlan::default())
+}
+
+fn read_source(text: &str, env: &BTreeMap<String, String>, plan: &mut MigrationPlan) -> Result<Value, String> {
+    // Headscale 0.30 also reads HuJSON.
+    let mut source = match policy::hujson::parse(text) {
+        Ok(json) if json.is_object() => yaml::read_nested(&json.to_string())?,
+        _ => yaml::read_nested(text)?,
+    };
+    overlay(&mut source, env, plan);
+    migrate::migrate_value(&mut source, &mut plan.changes);
+    newer::locate_files(&mut source, env.get(CREDENTIALS));
+    Ok(source)
+}
+
 fn translated(
     text: &str,
     folder: &Path,
     env: &BTreeMap<String, String>,
+    facts: Option<DatabaseFacts>,
     read: Read<'_>,
 ) -> Result<MigrationPlan, String> {
     let mut plan = MigrationPlan { folder: folder.to_owned(), ..MigrationPlan::default() };
-    let mut source = yaml::read_nested(text)?;
-    overlay(&mut source, env, &mut plan.left_out);
-    migrate::migrate_value(&mut source, &mut plan.changes);
+    let mut source = read_source(text, env, &mut plan)?;
+    // Earlier releases do not start without that section.
+    let is_0_30 = facts.as_ref().map_or_else(|| !text.to_lowercase().contains("database"), |facts| facts.is_0_30);
+    if is_0_30 {
+        newer::add_defaults(&mut source, &mut plan.changes);
+        newer::read_secrets(&mut source, read)?;
+    }
 
     let noise_key = text_at(&source, "noise.private_key_path").ok_or(
         "noise.private_key_path is not set, but clients identify the server by that key; check that this is \
@@ -145,8 +199,12 @@ fn translated(
     plan.noise_key = folder.join(noise_key);
 
     let mut config = Value::Mapping(Mapping::new());
-    keep(&source, "", &mut config, &mut plan.left_out);
+    keep(&source, "", &mut config, &mut plan);
+    newer::convert_dns_provider(&source, &mut config, &mut plan);
     inline_files(&mut config, read, &mut plan)?;
+    if is_0_30 {
+        newer::move_derp_map(facts.and_then(|facts| facts.policy), &mut config, &mut plan);
+    }
     if let Some(socket) = text_at(&config, "unix_socket") {
         plan.changes.push(format!("the admin socket is now {SOCKET} instead of {socket}"));
     }
@@ -178,35 +236,44 @@ fn write(value: &Value) -> Result<String, String> {
 }
 
 /// Variables win over the file, as they do at Headscale.
-fn overlay(source: &mut Value, env: &BTreeMap<String, String>, left_out: &mut Vec<String>) {
+fn overlay(source: &mut Value, env: &BTreeMap<String, String>, plan: &mut MigrationPlan) {
     for (name, variable) in variables::read(env) {
         let Some(rest) = name.strip_prefix(variables::HEADSCALE) else { continue };
-        match (DATABASE.iter().find(|key| variables::name_of(key) == rest), variable) {
-            (Some(key), _) => put(source, key, env[name].as_str().into()),
+        // In 0.30, two quotes clear a key, and a section is JSON.
+        let value = |text: &str| match text {
+            "\"\"" => "".into(),
+            _ if text.starts_with('{') => api::yaml::parse(text).unwrap_or_else(|_| text.into()),
+            _ => Value::from(text),
+        };
+        match (IN_IGNORED_TREES.iter().find(|key| variables::name_of(key) == rest), variable) {
+            (Some(key), _) => put(source, key, value(&env[name])),
             (None, Variable::Key { path, text }) if !text.is_empty() && !keys::is_section(path) => {
-                put(source, path, text.into());
+                put(source, path, value(&text));
             }
-            (None, _) => left_out.push(format!("{name}: this variable has no effect in hsraft")),
+            (None, Variable::Unknown { .. }) => plan.unknown.push(format!("variable {name:?}")),
+            (None, _) => plan.left_out.push(format!("{name}: this variable has no effect in hsraft")),
         }
     }
 }
 
 /// Takes over what has a meaning here.
-fn keep(from: &Value, above: &str, to: &mut Value, left_out: &mut Vec<String>) {
+fn keep(from: &Value, above: &str, to: &mut Value, plan: &mut MigrationPlan) {
     let Value::Mapping(mapping) = from else { return };
     for (key, value) in mapping {
         let Some(name) = key.as_str().map(str::to_lowercase) else { continue };
         let path = if above.is_empty() { name } else { format!("{above}.{name}") };
         match keys::find(&path) {
             _ if yaml::is_empty(value) => {}
-            // These two come along in another way.
-            Some(_) if path == "noise.private_key_path" || path == "database" => {}
+            // These come along in another way.
+            Some(_)
+                if ["noise.private_key_path", "database", "dns.certificates", "dns.challenge"]
+                    .contains(&path.as_str()) => {}
             Some(KnownKey::Read(_)) => put(to, &path, value.clone()),
             // What was not wanted is not missed.
-            Some(KnownKey::Retired(Retired::Ignored(_))) if value.as_bool() == Some(false) => {}
-            Some(KnownKey::Retired(retired)) => left_out.push(format!("{path}: {}", retired.advice())),
-            None if keys::is_section(&path) => keep(value, &path, to, left_out),
-            None => left_out.push(format!("{path}: unknown to both hsraft and Headscale")),
+            Some(KnownKey::Retired(_)) if at(value, "enabled").unwrap_or(value).as_bool() == Some(false) => {}
+            Some(KnownKey::Retired(retired)) => plan.left_out.push(format!("{path}: {}", retired.advice())),
+            None if keys::is_section(&path) && value.is_mapping() => keep(value, &path, to, plan),
+            None => plan.unknown.push(format!("configuration key {path:?}")),
         }
     }
 }
@@ -340,6 +407,14 @@ tuning: {batcher_workers: 4}
 
     /// Every file holds its own name, where it need not be anything else.
     fn planned(text: &str, env: &[(&str, &str)]) -> Result<MigrationPlan, String> {
+        planned_with(text, env, None)
+    }
+
+    pub(super) fn planned_with(
+        text: &str,
+        env: &[(&str, &str)],
+        facts: Option<DatabaseFacts>,
+    ) -> Result<MigrationPlan, String> {
         let env = env.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let read = |path: &Path| {
             let name = path.file_name().unwrap().to_str().unwrap();
@@ -352,10 +427,10 @@ tuning: {batcher_workers: 4}
                 _ => Ok(format!("{name}\n")),
             }
         };
-        translated(text, Path::new("/etc/headscale"), &env, &read)
+        translated(text, Path::new("/etc/headscale"), &env, facts, &read)
     }
 
-    fn read(text: &str) -> super::super::Config {
+    pub(super) fn read(text: &str) -> super::super::Config {
         let file = |path: &Path| match path.extension().and_then(|end| end.to_str()) {
             Some("yaml") => Some(Ok("regions: {1: null}".to_owned())),
             _ => Some(Ok(format!("privkey:{}", "07".repeat(32)))),
@@ -417,6 +492,20 @@ tuning: {batcher_workers: 4}
         assert_eq!(settings.split_dns["corp.example"], ["10.0.0.1"]);
         assert_eq!(text_at(&plan.source, "database.sqlite.path").as_deref(), Some("/srv/db"));
         assert_eq!(plan.noise_key, Path::new("/srv/noise.key"));
+    }
+
+    #[test]
+    fn unknown_keys_and_variables_are_named() {
+        let text =
+            HEADSCALE.replace("  magic_dns:", "  blocklist: [a]\n  magic_dns:") + "approval: {on: true}\nunset: ''\n";
+        let plan = planned(&text, &[("HEADSCALE_QUOTA", "1")]).unwrap();
+        let expected = [
+            r#"variable "HEADSCALE_QUOTA""#,
+            r#"configuration key "dns.blocklist""#,
+            r#"configuration key "approval""#,
+        ];
+        assert_eq!(plan.unknown, expected);
+        assert_eq!(planned(HEADSCALE, &[]).unwrap().unknown, [""; 0]);
     }
 
     #[test]

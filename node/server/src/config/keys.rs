@@ -216,6 +216,10 @@ pub const KEYS: &[Key] = &[
         "If set to database, policy.path is ignored.").sample("file"),
     declare("policy.path", File, "",
         "Path to the policy. A reload or a restart applies edits of that file. An empty file is rejected, unless the configuration has Headscale's database section, in which case it means no policy.").cluster().changes(RestartWhenAddedOrRemoved).sample("\"\""),
+    declare("policy.managed_externally", Flag, "false",
+        "Make the console warn that the policy is managed elsewhere, such as in Git or by Terraform. Changes remain possible.").cluster(),
+    declare("policy.external_link", Url, "",
+        "URL that this warning links to.").cluster(),
     declare("dns.magic_dns", Flag, "true",
         "Enable MagicDNS, which gives nodes names such as laptop.tailnet.example.net.").cluster().sample("true"),
     declare("dns.base_domain", Text, "(required with dns.magic_dns)",
@@ -409,6 +413,8 @@ pub enum Retired {
     IgnoredTree(&'static str),
     /// The new key, which gets its value.
     Renamed(&'static str),
+    /// The same for Headscale 0.30's name of a key, which needs no warning.
+    Alias(&'static str),
     /// The same, and how the meaning differs.
     Widened(&'static str, &'static str),
     /// A list whose items are `prefixes.v4` and `prefixes.v6`.
@@ -417,7 +423,9 @@ pub enum Retired {
     Removed(&'static str),
 }
 
-use Retired::{Ignored, IgnoredTree, Prefixes, Removed, Renamed, Widened};
+use Retired::{Alias, Ignored, IgnoredTree, Prefixes, Removed, Renamed, Widened};
+
+const NO_CACHE: &str = "certificates and the ACME account are stored encrypted in the cluster";
 
 const NO_DATABASE: &str =
     "the state is stored in the replicated log; to import a Headscale database, run `hsraft import`";
@@ -429,10 +437,21 @@ pub const RETIRED: &[(&str, Retired)] = &[
     ("oidc.enabled", Ignored("sign-in is offered when oidc.issuer is set")),
     ("disable_check_updates", Ignored("the server never checks for updates")),
     ("database", IgnoredTree(NO_DATABASE)),
-    ("tls_letsencrypt_cache_dir", Ignored("certificates and the ACME account are stored encrypted in the cluster")),
+    ("tls_letsencrypt_cache_dir", Ignored(NO_CACHE)),
+    ("tls.cert_path", Alias("tls_cert_path")),
+    ("tls.key_path", Alias("tls_key_path")),
+    ("tls.acme.hostname", Alias("tls_letsencrypt_hostname")),
+    ("tls.acme.challenge_type", Alias("tls_letsencrypt_challenge_type")),
+    ("tls.acme.http_listen", Alias("tls_letsencrypt_listen")),
+    ("tls.acme.url", Alias("acme_url")),
+    ("tls.acme.email", Alias("acme_email")),
+    ("tls.acme.cache_dir", Ignored(NO_CACHE)),
+    ("dns.certificates", IgnoredTree("use cluster.cert_dns for the certificates of nodes")),
+    ("dns.challenge", IgnoredTree("use acme_dns for the server's certificate, and cluster.cert_dns for those of nodes")),
+    ("tailsql", IgnoredTree("there is no SQL database to query")),
     ("cli", IgnoredTree("only the CLI reads this section")),
     ("tuning", IgnoredTree("map updates are batched automatically")),
-    ("preauth_keys", IgnoredTree("deleted keys are not kept")),
+    ("preauth_keys.revoked_retention", Ignored("deleted keys are not kept")),
     ("acl_policy_path", Renamed("policy.path")),
     ("ephemeral_node_inactivity_timeout", Renamed("node.ephemeral.inactivity_timeout")),
     ("oidc.expiry", Widened("node.expiry", "which also applies to nodes that did not sign in through the identity provider")),
@@ -456,6 +475,8 @@ pub const RETIRED: &[(&str, Retired)] = &[
     ("db_ssl", Renamed("database.postgres.ssl")),
     ("private_key_path", Removed("it belonged to a protocol that was removed; only noise.private_key_path is used")),
     ("node_update_check_interval", Removed("map updates are sent immediately")),
+    ("changes_check_interval", Removed("map updates are sent immediately")),
+    ("tls_client_auth_mode", Removed("clients are identified by their machine keys")),
     ("dns.use_username_in_magic_dns", Removed("MagicDNS names never contain the user name")),
     ("dns_config.use_username_in_magic_dns", Removed("MagicDNS names never contain the user name")),
     ("oidc.domain_map", Removed("users are not derived from email domains")),
@@ -468,7 +489,7 @@ impl Retired {
     /// Today's name.
     pub fn new_key(self) -> Option<&'static str> {
         match self {
-            Renamed(to) | Widened(to, _) => Some(to),
+            Renamed(to) | Alias(to) | Widened(to, _) => Some(to),
             Prefixes => Some("prefixes.v4"),
             Ignored(_) | IgnoredTree(_) | Removed(_) => None,
         }
@@ -491,6 +512,7 @@ impl Retired {
             // `hsraft config migrate` still renames it, for the import.
             Renamed(to) if to.starts_with("database.") => NO_DATABASE.to_owned(),
             Renamed(to) => format!("use {to}"),
+            Alias(to) => format!("it is Headscale 0.30's name for {to}"),
             Widened(to, difference) => format!("use {to}, {difference}"),
             Prefixes => "use prefixes.v4 and prefixes.v6".to_owned(),
         }

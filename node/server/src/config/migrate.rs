@@ -65,7 +65,7 @@ pub(super) fn migrate_value(value: &mut Value, changes: &mut Vec<String>) -> Vec
             continue;
         }
         if yaml::is_empty(found) {
-            changes.push(format!("{old} was removed: it was empty"));
+            changes.extend((!matches!(retired, Retired::Alias(_))).then(|| format!("{old} was removed: it was empty")));
             continue;
         }
         let moved = match is_prefixes {

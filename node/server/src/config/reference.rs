@@ -161,7 +161,7 @@ pub fn page() -> String {
         );
         KEYS.iter().filter(|key| section(key) == name).for_each(|key| page += &row(key));
     }
-    page += "\n## Deprecated and ignored keys\n\nEach of these keys causes a warning. A current key takes precedence over \
+    page += "\n## Deprecated and ignored keys\n\nEach of these keys, except those of Headscale 0.30 that are used, causes a warning.\nA current key takes precedence over \
              the key that it replaced, and\n`dns_config` is ignored if `dns.base_domain` or `dns.magic_dns` is set.\n\n\
              | Key | Value is | Advice |\n|---|---|---|\n";
     for (key, retired) in RETIRED {

@@ -66,6 +66,8 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
             "node.routes.selection",
             [RouteSelection::ActivePassiveFailover, RouteSelection::RegionalRoutingFailover],
         ),
+        policy_managed_externally: document.flag("policy.managed_externally"),
+        policy_external_link: document.text("policy.external_link").unwrap_or_default(),
         node_certificates,
         auto_update: document.flag_if_set("auto_update.enabled"),
         latest_client: client_version(document, "auto_update.latest_version"),

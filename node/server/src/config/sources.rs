@@ -82,7 +82,8 @@ impl Sources {
             }
             Some(KnownKey::Retired(retired)) => {
                 let old = RETIRED.iter().map(|(old, _)| *old).find(|old| *old == path);
-                self.has_old_keys |= place == self.file && retired.is_migrated();
+                self.has_old_keys |=
+                    place == self.file && retired.is_migrated() && !matches!(retired, Retired::Alias(_));
                 match old.filter(|_| retired.successor().is_some()) {
                     Some(old) => self.set(old, entry(node.clone())),
                     None => {
@@ -158,7 +159,9 @@ impl Sources {
                 Some(winner) => format!("{old} has no effect because {winner} is set: remove it, or {advice}"),
                 None => format!("{old} is deprecated, but still honored: {advice}"),
             };
-            self.warn(&entry.place, entry.node.line, text);
+            if !matches!(retired, Retired::Alias(_)) || (winner.is_some() && !entry.node.is_empty()) {
+                self.warn(&entry.place, entry.node.line, text);
+            }
             match retired {
                 _ if winner.is_some() || entry.node.is_empty() => {}
                 Retired::Prefixes => self.split_prefixes(old, &entry),

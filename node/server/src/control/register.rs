@@ -176,7 +176,7 @@ async fn upgrade_key_hash(control: &Control, peer: &NoisePeer, state: &State, pr
     let Some((_, secret)) = request.auth_key().and_then(|text| key_format::split(key_format::AUTH, text)) else {
         return;
     };
-    if limits::offload::verify_bcrypt(secret, hash).await {
+    if limits::slow_hash::verify(secret, hash).await {
         let secret_sha256 = key_format::hash(secret);
         let command = Command::LearnPreAuthKey { prefix: prefix.to_owned(), secret_sha256 };
         // When this fails, so does the registration that follows, and says why.

@@ -263,7 +263,8 @@ async fn exchange_slowly(
 fn client_config(authorities: Option<&Path>, disk: &dyn Disk) -> Result<Arc<ClientConfig>, FetchError> {
     let certificates = match authorities {
         Some(path) => {
-            CertificateDer::pem_slice_iter(&disk.read(path).ok().flatten().unwrap_or_default()).flatten().collect()
+            let pem = world::pem::without_marks(&disk.read(path).ok().flatten().unwrap_or_default());
+            CertificateDer::pem_slice_iter(&pem).flatten().collect()
         }
         None => api::client::system_certificates(),
     };

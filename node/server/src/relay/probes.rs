@@ -161,8 +161,8 @@ impl Target {
     pub fn of_relay(name: &str, [ipv4, ipv6]: [&str; 2], port: u16) -> Target {
         let port = if port == 0 { 443 } else { port };
         let literal = |text: &str| text.parse::<IpAddr>().ok().map(|ip| SocketAddr::new(ip, port).to_string());
-        let named =
-            (ipv4.is_empty() || ipv6.is_empty()).then(|| literal(name).unwrap_or_else(|| format!("{name}:{port}")));
+        let named = (!name.is_empty() && (ipv4.is_empty() || ipv6.is_empty()))
+            .then(|| literal(name).unwrap_or_else(|| format!("{name}:{port}")));
         let addresses = [literal(ipv4), literal(ipv6), named].into_iter().flatten().collect();
         Target { name: name.to_owned(), addresses, uses_tls: true }
     }

@@ -75,6 +75,7 @@ impl WebhookBatch {
     /// Whether there was room. A row is never split.
     fn add_audit_row(&mut self, webhook: &Webhook, number: u64, mut events: Vec<WebhookEvent>) -> bool {
         events.retain(|event| webhook.wants(event.kind) && (webhook.format.is_json() || !event.is_routine));
+        events.retain(|event| webhook.subscribed_after.get(event.kind).is_none_or(|after| number > *after));
         events.retain(|event| event.node_tags.as_ref().is_none_or(|tags| webhook.covers(tags)));
         if !self.has_room(webhook, events.len()) {
             return false;
@@ -225,6 +226,20 @@ mod tests {
         assert_eq!(first.events.len(), EVENTS_MAX);
         let second = WebhookBatch::next(&state, webhook, first.through);
         assert_eq!(second.events.len(), 100 - EVENTS_MAX);
+    }
+
+    #[test]
+    fn a_subscription_counts_from_when_it_was_added() {
+        let role = |role| Command::SetUserRole { user: UserId(1), role, delegation: Delegation::default() };
+        for name in ["userRoleUpdated", "categoryTailnetManagement"] {
+            let events = Some([name.to_owned(), "userCreated".to_owned()].into());
+            let update = Command::UpdateWebhook { id: "0a1b2c3d".into(), events, secret: None };
+            let story =
+                [hook(&["userCreated"]), user("bob"), role(Role::Admin), update, role(Role::Auditor), connect(1..=1)];
+            let batch = first_batch(&after([nodes(1, false)].into_iter().chain(story).collect()));
+            assert_eq!(kinds(&batch), ["userCreated", "userRoleUpdated"]);
+            assert_eq!(batch.events[1].message, "User ann now has the role auditor");
+        }
     }
 
     #[test]

@@ -178,20 +178,21 @@ fn events_of_change(state: &State, change: &Value, language: MessageLanguage) ->
                 .collect()
         }
         "user" => {
-            let (kind, what) = match (before["suspended"] == true, after["suspended"] == true) {
-                _ if came => ("userCreated", language.pick("was created", "已创建")),
-                _ if went => ("userDeleted", language.pick("was deleted", "已删除")),
-                (false, true) => ("userSuspended", language.pick("was suspended", "已停用")),
-                (true, false) => ("userRestored", language.pick("was restored", "已恢复")),
-                _ => return Vec::new(),
-            };
+            let (stays, suspended) = (!came && !went, [before, after].map(|facts| facts["suspended"] == true));
+            let role = after["role"].as_str().unwrap_or("member");
+            let has_role = language.pick(format!("now has the role {role}"), format!("的角色已改为 {role}"));
+            let cases = [
+                (came, "userCreated", language.pick("was created", "已创建")),
+                (went, "userDeleted", language.pick("was deleted", "已删除")),
+                (stays && suspended == [false, true], "userSuspended", language.pick("was suspended", "已停用")),
+                (stays && suspended == [true, false], "userRestored", language.pick("was restored", "已恢复")),
+                (stays && before["role"] != after["role"], "userRoleUpdated", has_role.as_str()),
+            ];
             let current = || Some(state.user(UserId(id.parse().ok()?))?.name.as_str());
             let name = facts["name"].as_str().or_else(current);
-            vec![event(
-                kind,
-                format!("{} {} {what}", language.pick("User", "用户"), name.unwrap_or(id)),
-                json!({ "userID": id, "user": name }),
-            )]
+            let happened = cases.into_iter().filter(|(happened, ..)| *happened);
+            let message = |what| format!("{} {} {what}", language.pick("User", "用户"), name.unwrap_or(id));
+            happened.map(|(_, kind, what)| event(kind, message(what), json!({ "userID": id, "user": name }))).collect()
         }
         "policy" if came => {
             let data = json!({ "version": id, "sha256": after["sha256"] });

@@ -37,7 +37,8 @@ pub fn request(
     }
     let seconds = at.0 / 1000;
     match webhook.format {
-        WebhookFormat::Json => {
+        // Through Tailscale's API, a webhook for Slack gets a secret too.
+        WebhookFormat::Json | WebhookFormat::Slack if webhook.format.is_json() || !secret.is_empty() => {
             request = request.header("Tailscale-Webhook-Signature", signature(secret, at, &body.to_string()));
         }
         // Signs the time in milliseconds and the secret (open.dingtalk.com/document/group/custom-robot-access).

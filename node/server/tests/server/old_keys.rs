@@ -42,3 +42,20 @@ async fn a_hashed_key_lets_in() {
     assert_eq!(member.server.cluster().latest().nodes().len(), 2);
     member.server.drain().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plain_key_that_0_30_has_hashed_lets_in() {
+    let (member, text) = (Member::start().await, "0123456789ab".repeat(4));
+    let key = PreAuthKey {
+        id: PreAuthKeyId(1),
+        prefix: "legacy-b649ef7e15ab".into(),
+        secret_sha256: api::key_format::hash(&text),
+        tags: ["tag:ci".to_owned()].into(),
+        ..PreAuthKey::default()
+    };
+    member.done(Command::Import { batch: ImportedRows { pre_auth_keys: vec![key], ..ImportedRows::default() } }).await;
+    let machine = Machine::new(1, "runner");
+    machine.enter(&mut machine.dial(&member).await, &text).await;
+    assert_eq!(member.server.cluster().latest().nodes().len(), 1);
+    member.server.drain().await;
+}

@@ -13,7 +13,7 @@ use crate::{
     edition::PolicyEdition,
     error::ReadError,
     prefixes::Prefixes,
-    ranges::{Ranges, RangesBuilder},
+    ranges::{INTERNET, Ranges, RangesBuilder},
 };
 
 /// The maximum nesting of sets.
@@ -59,7 +59,7 @@ impl<'a> Sets<'a> {
             return Ok(());
         };
         self.open.push(set);
-        let mut ranges = RangesBuilder::default();
+        let (mut ranges, mut is_internet) = (RangesBuilder::default(), false);
         for (entry, at) in texts(value, set)? {
             let (remove, word) = match entry.trim().split_once(' ') {
                 Some(("add", word)) => (false, word.trim()),
@@ -67,6 +67,10 @@ impl<'a> Sets<'a> {
                 _ => (false, entry.trim()),
             };
             let operand = self.operand(set, entry, word, at)?;
+            if word == "autogroup:internet" {
+                is_internet = !remove;
+            }
+            is_internet |= !remove && self.read.get(word).is_some_and(Prefixes::is_internet);
             match remove {
                 false => ranges.add(&operand),
                 true => ranges.remove(&operand),
@@ -78,7 +82,7 @@ impl<'a> Sets<'a> {
             let message = format!("ipsets[{set:?}]: all sets together expand to more than {SET_PREFIXES_MAX} prefixes");
             ReadError::new(value.at, message).hint("one range or removal can take 250 prefixes: write prefixes instead")
         })?;
-        self.read.insert(set, nets);
+        self.read.insert(set, if is_internet { nets.of_internet() } else { nets });
         Ok(())
     }
 
@@ -92,6 +96,7 @@ impl<'a> Sets<'a> {
         }
         match (word.split_once('-'), self.names.alias(word)) {
             (_, Ok((Alias::Nets(nets), _))) => Ok(Ranges::of(&nets.nets)),
+            (_, Ok((Alias::Internet, _))) if self.edition >= PolicyEdition::Fifth => Ok(INTERNET.clone()),
             (Some((first, last)), _) => {
                 let ends = (first.trim().parse::<IpAddr>(), last.trim().parse::<IpAddr>());
                 let (Ok(first), Ok(last)) = ends else { return Err(wrong("invalid address")) };

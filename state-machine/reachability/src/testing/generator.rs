@@ -11,7 +11,7 @@ const ROUTES: [&str; 7] =
 const PEOPLE: [&str; 5] = ["u1@", "u2@", "u3@example.com", "group:dev", "autogroup:member"];
 const SERVICE_NAMES: [&str; 3] = ["svc:web", "svc:db", "svc:undefined"];
 const POSTURES: [&str; 2] = ["posture:linux", "posture:managed"];
-const NETS: [&str; 15] = [
+const NETS: [&str; 16] = [
     "10.0.0.0/8",
     "10.1.0.0/16",
     "10.1.2.0/24",
@@ -27,6 +27,7 @@ const NETS: [&str; 15] = [
     "fd7a:115c:a1e0::3",
     "ipset:holed",
     "ipset:mixed",
+    "ipset:out",
 ];
 
 /// An address on each side of every border that routes and rules draw outside the tailnet.
@@ -140,6 +141,7 @@ impl Generator {
             "tagOwners": {"tag:a": [], "tag:b": [], "tag:web": [], "tag:unused": []},
             "ipsets": {
                 "ipset:holed": ["add 10.1.0.0/16", "remove 10.1.2.0/24"],
+                "ipset:out": ["add autogroup:internet", "remove 8.8.8.0/24"],
                 // Matches two nodes, each with another family.
                 "ipset:mixed": ["100.64.0.1", "fd7a:115c:a1e0::2"],
             },

@@ -345,6 +345,8 @@ impl AuditFields for Settings {
             ),
             ("node_approval", flag(self.node_approval)),
             ("route_selection", shown((!self.route_selection.is_default()).then_some("regional-routing-failover"))),
+            ("policy_managed_externally", flag(self.policy_managed_externally)),
+            ("policy_external_link", text(&self.policy_external_link)),
             ("node_certificates", text(certificates)),
             ("auto_update", shown(self.auto_update)),
             ("latest_client", text(&self.latest_client)),

@@ -176,3 +176,35 @@ fn mistakes_that_remove_a_restriction_are_tolerated_only_in_files_of_headscale()
     let error = from_text(&text, "c.yaml", Path::new(""), &Default::default(), &|_| None).unwrap_err();
     assert!(error.to_string().contains("3: node.expiry"), "{error}");
 }
+
+#[test]
+fn the_names_of_0_30_mean_the_same_keys() {
+    let new = with("dns.magic_dns: false\ntls: {cert_path: c.pem, key_path: k.pem, acme: {hostname: ''}}\n", &[]);
+    let old = with("dns.magic_dns: false\ntls_cert_path: c.pem\ntls_key_path: k.pem\n", &[]);
+    assert!(new.options.client_tls.is_some() && new.options.client_tls == old.options.client_tls);
+    assert_eq!(warnings(&new), warnings(&old));
+    let acme = with("dns.magic_dns: false\n", &[("HEADSCALE_TLS_ACME_HOSTNAME", "hs.example.com")]);
+    assert_eq!(acme.options.client_acme.unwrap().request.name, "hs.example.com");
+
+    for (secret, expected) in [("file:secret", "{}"), ("file:empty", "file:empty")] {
+        let text = format!(
+            "dns.magic_dns: false\noidc: {{issuer: 'https://a.org', client_id: a, client_secret: '{secret}'}}\n"
+        );
+        let config = with(&text, &[]);
+        assert_eq!(warnings(&config).contains("the text itself is used"), secret == expected);
+        assert_eq!(config.options.oidc.unwrap().client_secret.0, expected);
+    }
+}
+
+#[test]
+fn unusable_keys_of_0_30_stop_a_new_cluster_and_only_warn_a_member() {
+    for tls in ["{cert_path: absent, key_path: absent}", "{acme: {hostname: hs.example.com, challenge_type: DNS-01}}"] {
+        let text = format!("{BASE}dns: {{magic_dns: false}}\ntls: {tls}\n");
+        let read = |founds: bool| {
+            let around = |_: &Path| MachineContext::default();
+            read_text(&text, "c.yaml", Path::new(""), &BTreeMap::new(), &|_| None, &around, &|_| founds)
+        };
+        assert!(read(true).is_err(), "{tls}");
+        assert!(warnings(&read(false).unwrap()).contains("is ignored, because the member could not start"), "{tls}");
+    }
+}

@@ -77,7 +77,7 @@ pub fn plan(
     let asked = request.hostinfo.as_ref().map(|hostinfo| &hostinfo.request_tags);
     let wants_tags = |node: &Node| asked.is_some_and(|asked| state.asks_for_new_tags(node, asked));
     match (request.auth_key(), known) {
-        (Some(text), _) => match split_key(text) {
+        (Some(text), _) => match split_key(state, text) {
             Some((prefix, secret_sha256)) => match is_in {
                 Some(node) if came_by_key(state, node, &prefix) && !wants_tags(node) => {
                     RegistrationPlan::Known(node.id)
@@ -110,7 +110,10 @@ fn came_by_key(state: &State, node: &Node, prefix: &str) -> bool {
 }
 
 /// A pre-auth key as prefix and hash.
-fn split_key(text: &str) -> Option<(String, [u8; 32])> {
+fn split_key(state: &State, text: &str) -> Option<(String, [u8; 32])> {
+    if let Some(key) = state.pre_auth_key_by_prefix(&key_format::legacy_prefix(text)) {
+        return Some((key.prefix.clone(), key_format::hash(text)));
+    }
     let (prefix, secret) = key_format::split(key_format::AUTH, text)?;
     Some((prefix.to_owned(), key_format::hash(secret)))
 }
@@ -162,7 +165,7 @@ mod tests {
     /// A tailnet with one user, one key and one node that came by it.
     fn tailnet() -> State {
         let mut state = State::default();
-        let (prefix, secret_sha256) = split_key(&key_text()).unwrap();
+        let (prefix, secret_sha256) = split_key(&State::default(), &key_text()).unwrap();
         let commands = [
             Command::Found {
                 cluster_id: "c".to_owned(),
