@@ -129,15 +129,17 @@ def extra_records(context: Context) -> None:
     name_server = f"nameserver {tailnet.network.gateway}"
     context.cleanup.callback(
         laptop.run,
-        "systemctl stop tailscaled; dpkg --purge systemd-resolved; rm -rf /var/lib/tailscale /etc/resolv.conf;"
+        "kill $(cat /run/tailscaled.pid); dpkg --purge systemd-resolved; rm -rf /var/lib/tailscale /etc/resolv.conf;"
         f"echo {name_server} > /etc/resolv.conf",
     )
     laptop.run(
         "dpkg --install systemd-resolved_*.deb && systemctl unmask systemd-resolved &&"
         f"echo DNS={tailnet.network.gateway} >> /etc/systemd/resolved.conf && systemctl restart systemd-resolved &&"
-        "ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf &&"
-        "systemd-run --unit=tailscaled --service-type=notify tailscaled --no-logs-no-support"
+        "ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf"
     )
+    # The machine's services may not create network devices.
+    laptop.run("setsid tailscaled --no-logs-no-support < /dev/null &> tailscaled.log & echo $! > /run/tailscaled.pid")
+    laptop.run("until tailscale status --json > /dev/null; do sleep 0.2; done")
     laptop.run(f"{tailnet.login_line} --netfilter-mode=off")
     wiki = tailnet.add_client(1, tailnet.victim)
     context.cleanup.enter_context(answering(wiki, PORT))

@@ -112,7 +112,6 @@ const PUBLIC_KEYS: &[&str] = &[
     "tls_letsencrypt_hostname",
     "acme_dns",
     "metrics_listen_addr",
-    "grpc_listen_addr",
     "grpc_allow_insecure",
     "derp.server",
     "oidc",
@@ -222,7 +221,8 @@ fn translated(
 
     let mut private = config;
     PUBLIC_KEYS.iter().for_each(|key| take(&mut private, key));
-    put(&mut private, "listen_addr", "127.0.0.1:0".into());
+    // Headscale still has its ports. With a certificate, gRPC would take its default one.
+    ["listen_addr", "grpc_listen_addr"].iter().for_each(|key| put(&mut private, key, "127.0.0.1:0".into()));
     put(&mut private, "noise.private_key_path", plan.noise_key.display().to_string().into());
     // The migration measures the disk itself, once, while Headscale still serves.
     put(&mut private, "cluster.timing_check", "warn".into());

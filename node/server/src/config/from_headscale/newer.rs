@@ -182,6 +182,13 @@ mod tests {
                     oidc: {issuer: 'https://idp.example.com', client_id: a, client_secret: 'file:${CREDENTIALS_DIRECTORY}/oidc'}";
         let plan = planned(more, &[(CREDENTIALS, "/run/credentials/headscale")], "");
         assert_eq!(plan.certificate, Some(("cert.pem\n".into(), "key.pem\n".into())));
+        let rehearsal = read(&plan.private_config).options;
+        let ports = crate::config::verdict::ports(&rehearsal).into_iter().filter(|port| port.address.port() != 0);
+        assert_eq!(
+            Vec::from_iter(ports.map(|port| port.key)),
+            ["cluster.peer_listen_addr"],
+            "the others are Headscale's"
+        );
         assert!(plan.config.contains("client_secret: oidc\n") && plan.unknown.is_empty(), "{plan:?}");
     }
 
