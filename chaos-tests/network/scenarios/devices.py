@@ -137,8 +137,9 @@ def extra_records(context: Context) -> None:
         f"echo DNS={tailnet.network.gateway} >> /etc/systemd/resolved.conf && systemctl restart systemd-resolved &&"
         "ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf"
     )
-    # The machine's services may not create network devices.
-    laptop.run("setsid tailscaled --no-logs-no-support < /dev/null &> tailscaled.log & echo $! > /run/tailscaled.pid")
+    # The client looks for its device in /sys, where a machine sees the devices of the host.
+    start = "unshare --mount sh -c 'mount -t sysfs sysfs /sys && exec tailscaled --no-logs-no-support'"
+    laptop.run(f"setsid {start} < /dev/null &> tailscaled.log & echo $! > /run/tailscaled.pid")
     laptop.run("until tailscale status --json > /dev/null; do sleep 0.2; done")
     laptop.run(f"{tailnet.login_line} --netfilter-mode=off")
     wiki = tailnet.add_client(1, tailnet.victim)
