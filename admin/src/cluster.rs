@@ -11,6 +11,7 @@ mod events;
 mod history;
 pub(crate) mod live;
 mod members;
+mod overview;
 mod raft_backend;
 mod relay_hosts;
 mod relays;
@@ -37,6 +38,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/cluster/transfer-leader" => members::transfer_leader, write(Cluster), "TransferLeader", "Transfer leadership to a given member or to the most up-to-date one";
     GET "/api/v1/cluster/status" => members::status, read(Cluster).or_drill_token(), "ClusterStatus", "Show cluster health; works without a quorum";
     GET "/api/v1/cluster/history" => history::list, read(Cluster), "ListHistory", "List findings, leaders, restarts and outages of tagged nodes in a range of time";
+    GET "/api/v1/cluster/overview" => overview::show, read(Cluster), "ShowOverview", "Show the progress of the set-up, and the number of online nodes over time";
     GET "/api/v1/cluster/delivery" => delivery::show, read(Cluster), "DeliveryStatus", "Count the online nodes that have not received a change yet";
     POST "/api/v1/cluster/connect" => members::connect, write(Cluster), "ConnectMember", "Tell this member the new address of another one; without a quorum, only on its Unix socket";
     GET "/api/v1/cluster/clock" => clock::status, write(Cluster), "ClockStatus", "Compare cluster time with the clocks, and list what a reset would make valid again";

@@ -40,7 +40,7 @@ pub(crate) async fn check(Shared(api): Shared<Api>, request: Request, next: Next
 }
 
 fn is_allowed(api: &Api, origin: &HeaderValue) -> bool {
-    let allowed = &api.options.allowed_origins;
+    let allowed = api.options.member_options.current().allowed_origins;
     allowed.iter().any(|name| name == "*" || name.trim_end_matches('/').as_bytes() == origin.as_bytes())
         || crate::origins::origins(&api.backend.latest()).iter().any(|name| name.as_bytes() == origin.as_bytes())
 }

@@ -178,14 +178,12 @@ impl FakeCluster {
             random: Arc::new(move |bytes| for_rng.roll(bytes)),
             now: Arc::new(move || Timestamp(for_clock.now.load(Ordering::Relaxed))),
             noise_key: format!("mkey:{}", "07".repeat(32)),
-            allowed_origins: vec!["https://ui.example.com/".into()],
             token_key: [9; 32],
             leaving: tokio_util::sync::CancellationToken::new(),
             trusted,
             policy_file: false,
             config_files: self.clone(),
-            console_provider: None,
-            drills_freeze: Vec::new(),
+            member_options: self.clone(),
         };
         Api::new(self.clone(), options)
     }
@@ -218,6 +216,40 @@ impl FakeCluster {
             true => Ok(()),
             false => Err(BackendError::NoQuorum("no leader".into())),
         }
+    }
+}
+
+impl crate::settings::MemberOptions for FakeCluster {
+    fn current(&self) -> crate::settings::ApiOptions {
+        crate::settings::ApiOptions { allowed_origins: vec!["https://ui.example.com/".into()], ..Default::default() }
+    }
+
+    fn list(&self, _: &State) -> Vec<api::settings::SettingValue> {
+        Vec::new()
+    }
+
+    fn value(&self, _: &str, _: &str) -> Option<state_machine::StoredOption> {
+        None
+    }
+
+    fn store_key(&self) -> BoxFuture<'_, Option<()>> {
+        Box::pin(async { Some(()) })
+    }
+
+    fn check(&self, _: &Settings, _: &Settings) -> Result<Vec<String>, String> {
+        Ok(Vec::new())
+    }
+
+    fn try_on_members(
+        &self,
+        _: &Settings,
+        _: &Settings,
+    ) -> BoxFuture<'_, (Vec<api::settings::SettingsTrial>, Vec<String>)> {
+        Box::pin(async { Default::default() })
+    }
+
+    fn test_sign_in(&self, _: &Settings, _: &str) -> BoxFuture<'_, Result<api::settings::TestSignIn, String>> {
+        Box::pin(async { Err("a plain State has no identity provider".into()) })
     }
 }
 

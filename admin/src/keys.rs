@@ -1,7 +1,8 @@
-//! Pre-auth keys, API keys, OAuth clients and federated identities.
+//! Pre-auth keys, API keys, invitations, OAuth clients and federated identities.
 
 pub(crate) mod api_keys;
 pub(crate) mod appended_attributes;
+mod invitations;
 mod new_keys;
 pub(crate) mod pre_auth_keys;
 mod v2;
@@ -23,6 +24,9 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/apikey" => api_keys::create, write(ApiKeys), "CreateApiKey", "Create an API key; it is shown only once";
     POST "/api/v1/apikey/expire" => api_keys::expire, write(ApiKeys), "ExpireApiKey", "Expire an API key now, by prefix or id";
     DELETE "/api/v1/apikey/{prefix}" => api_keys::delete, write(ApiKeys), "DeleteApiKey", "Delete an API key by prefix, or by id if the prefix is -";
+    GET "/api/v1/cluster/invitations" => invitations::list, read(ApiKeys), "ListInvitations", "List invitations, without their links";
+    POST "/api/v1/cluster/invitations" => invitations::create, write(ApiKeys), "CreateInvitation", "Create a link that signs a user in once; it is shown only once";
+    DELETE "/api/v1/cluster/invitations/{id}" => invitations::revoke, write(ApiKeys), "RevokeInvitation", "Revoke an invitation, or end the session that it has opened";
     GET "/api/v2/tailnet/{tailnet}/keys" => v2::list, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2ListKeys", "List the auth keys, OAuth clients, federated identities and API keys that the caller's scopes allow";
     POST "/api/v2/tailnet/{tailnet}/keys" => v2::create, write(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2CreateKey", "Create an auth key, an OAuth client or a federated identity, as keyType says";
     GET "/api/v2/tailnet/{tailnet}/keys/{keyId}" => v2::one, read(AuthKeys).or(OauthClients).or(ApiKeys).delegated(), "V2GetKey", "Show a key, without its secret";

@@ -5,6 +5,7 @@
 //! | [`v1`], [`pages`] | Headscale's operations; its list, streamed |
 //! | [`v2`] | Tailscale's operations |
 //! | [`search`], [`details`], [`mod@routes`] | what the console shows: a filtered page, one node, routes by prefix |
+//! | [`filter`] | which nodes a search finds |
 //! | [`change`] | one change to many nodes, and its undo |
 //! | [`addresses`] | addresses and approval |
 //! | [`deleted`] | deleted nodes that can be brought back |
@@ -16,6 +17,7 @@ mod attributes;
 mod change;
 mod deleted;
 mod details;
+mod filter;
 pub(crate) mod pages;
 mod routes;
 mod search;

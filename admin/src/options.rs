@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use raft::ClientQuestion;
-use state_machine::{NodeId, Settings, State, Timestamp, Webhook};
+use state_machine::{NodeId, Settings, State, StoredOption, Timestamp, Webhook};
 use tokio_util::sync::CancellationToken;
 use url::Url;
 
@@ -47,12 +47,41 @@ pub struct RouterOptions {
     pub config_files: Arc<dyn ConfigFiles>,
     /// The pages of the web console.
     pub console: ConsoleFiles,
+    pub member_options: Arc<dyn MemberOptions>,
+}
+
+/// What the API uses of the options that can change while a member runs.
+#[derive(Clone, Default)]
+pub struct ApiOptions {
     /// With a login provider: whether this member's file gives anybody a role in the console.
     pub console_provider: Option<bool>,
     /// No drill begins within these spans: from, until.
     pub drills_freeze: Vec<(Timestamp, Timestamp)>,
     /// Pages from these origins (`https://ui.example.com`, or `*`) may ask from a browser.
     pub allowed_origins: Vec<String>,
+}
+
+/// The options that a member reads from its file unless the cluster stores them.
+pub trait MemberOptions: Send + Sync {
+    fn current(&self) -> ApiOptions;
+    fn list(&self, state: &State) -> Vec<SettingValue>;
+    /// As the cluster stores it; none if the key is not such an option.
+    fn value(&self, key: &str, text: &str) -> Option<StoredOption>;
+    /// Stores the key with which `value` seals secrets. None without a quorum.
+    fn store_key(&self) -> BoxFuture<'_, Option<()>>;
+    /// Warnings about the change, or why it is invalid.
+    fn check(&self, before: &Settings, after: &Settings) -> Result<Vec<String>, String>;
+    /// The members' trials of what has changed, and warnings.
+    fn try_on_members<'a>(
+        &'a self,
+        before: &'a Settings,
+        after: &'a Settings,
+    ) -> BoxFuture<'a, (Vec<SettingsTrial>, Vec<String>)>;
+    fn test_sign_in<'a>(
+        &'a self,
+        settings: &'a Settings,
+        callback: &'a str,
+    ) -> BoxFuture<'a, Result<TestSignIn, String>>;
 }
 
 /// Returns the body of a client's answer, which is empty if the client does not know the question.

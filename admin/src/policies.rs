@@ -23,6 +23,7 @@ pub(crate) const ROUTES: &[Route] = routes! {
     POST "/api/v1/cluster/policy/check" => questions::check, read(Policy), "CheckPolicyHere", "Validate a policy and list its warnings";
     GET "/api/v1/cluster/policy/why" => questions::why, read(Policy), "ExplainAccess", "Explain whether one node can reach another, and by which rule";
     GET "/api/v1/cluster/policy/reach" => questions::reach, read(Policy), "NodeReach", "Show which nodes can reach a node, which nodes it can reach, and on which ports";
+    GET "/api/v1/cluster/policy/destinations" => questions::destinations, read(Policy).own(), "ListDestinations", "List what a node can connect to, as its user may see it";
     POST "/api/v1/cluster/policy/access" => questions::review, read(Policy), "ReviewAccess", "Show who reaches a node, user, group, tag, service or subnet, and what it reaches";
     POST "/api/v1/cluster/policy/access/csv" => questions::export, read(Policy), "ExportAccess", "Export the access to and from a subject as CSV";
     POST "/api/v1/cluster/policy/matrix" => questions::matrix, read(Policy), "AccessMatrix", "Show the access between all groups and tags";
@@ -44,7 +45,8 @@ fn every_role_that_may_ask_may_read_services_and_attributes() {
         access::{Rights, Scope},
     };
     let questions = ROUTES.iter().filter(|route| route.template().contains("/cluster/policy/"));
-    for route in questions {
+    // The destinations of a node are only what its own map contains.
+    for route in questions.filter(|route| !route.template().ends_with("/destinations")) {
         for rights in [Owner, Admin, NetworkAdmin, ItAdmin, Auditor, DelegatedAdmin, Member].map(Rights::of_role) {
             let own = Some(state_machine::UserId(1));
             let rights = Rights { own, delegation: Some(Default::default()), ..rights };

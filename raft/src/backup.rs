@@ -58,6 +58,9 @@ pub use succession::{
 pub use tailnet_key::TailnetKey;
 pub use world::ObjectStorage;
 
+/// Where a member writes backups, if anywhere.
+pub type CurrentStorage = Option<std::sync::Arc<dyn ObjectStorage>>;
+
 /// A backup could not be made, read or used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {

@@ -274,6 +274,8 @@ pub enum PeerMethod {
     DialBack = 12,
     /// A question to a Tailscale client, which this crate only passes on.
     AskClient = 13,
+    /// Asks a member to try settings before they are stored; this crate only passes it on. From feature level 9.
+    TrySettings = 14,
     /// Requests a new certificate for this member (renewal.rs).
     Renew = 20,
     /// A sealing key to be put beside the one in force (rotation.rs).
@@ -298,6 +300,7 @@ impl PeerMethod {
             Discard,
             DialBack,
             AskClient,
+            TrySettings,
             Renew,
             TakeSealingKey,
         ]

@@ -161,6 +161,11 @@ impl HealthTracker {
         self.inner().backup = Some(report);
     }
 
+    /// This member no longer has the storage that its last report was about.
+    pub fn forget_backup(&self) {
+        self.inner().backup = None;
+    }
+
     pub fn client_certificate(&self) -> Option<ClientCertificate> {
         self.inner().client_certificate.clone()
     }

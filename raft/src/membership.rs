@@ -27,7 +27,7 @@ pub struct MembershipManager {
     pub health: Arc<HealthMonitor>,
     pub requests: Arc<Requests>,
     pub keys: Arc<Keys>,
-    pub auto_remove_after: Option<Duration>,
+    pub auto_remove_after: watch::Sender<Option<Duration>>,
     /// Configuration sent to joining members (join/server.rs).
     pub shared_config: Mutex<join::SharedConfig>,
     /// Where clients reach this member's relay; none: not found yet.

@@ -19,11 +19,13 @@ mod history;
 mod identity_links;
 mod import;
 mod inherited_names;
+mod invitations;
 mod learned_routes;
 mod lock;
 mod login;
 mod members;
 mod nodes;
+mod online_history;
 mod origins;
 mod people;
 mod policy;
@@ -125,6 +127,7 @@ impl State {
         if let Some(before) = before {
             self.review_learned_routes(&before);
         }
+        self.record_online_count();
         Ok(outcome)
     }
 
@@ -206,6 +209,9 @@ impl State {
             Command::DeletePreAuthKey { id } => self.delete_pre_auth_key(id),
             Command::PruneSpentKeys => self.prune_spent_keys(),
             Command::CreateApiKey { key } => self.create_api_key(key),
+            Command::AcceptInvitation { prefix, secret_sha256, session_sha256 } => {
+                self.accept_invitation(&prefix, secret_sha256, session_sha256)
+            }
             Command::UpdateApiKey { prefix, role, scopes, tags, description, federation } => {
                 self.update_api_key(&prefix, |key| ApiKey {
                     role,
@@ -229,7 +235,10 @@ impl State {
             }
             Command::BeginLogin { client, id } => self.begin_login(client, id),
             Command::FinishLogin { id, user, method, expiry, seed } => {
-                self.finish_login(&id, user, method, expiry, seed)
+                self.finish_login(&id, user, (method, method != RegisterMethod::Oidc), expiry, seed)
+            }
+            Command::FinishOwnLogin { id, user, seed } => {
+                self.finish_login(&id, user, (RegisterMethod::Cli, false), None, seed)
             }
             Command::RejectLogin { id, reason } => self.reject_login(&id, reason),
             Command::Logout { machine_key, node_key } => self.log_out(&machine_key, &node_key),

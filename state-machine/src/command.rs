@@ -343,6 +343,12 @@ pub enum Command {
     CreateApiKey {
         key: ApiKey,
     },
+    /// Opens the session of an invitation.
+    AcceptInvitation {
+        prefix: String,
+        secret_sha256: [u8; 32],
+        session_sha256: [u8; 32],
+    },
     /// Changes what an OAuth client may do; its secret stays.
     UpdateApiKey {
         prefix: String,
@@ -398,6 +404,12 @@ pub enum Command {
         user: UserId,
         method: RegisterMethod,
         expiry: Option<Timestamp>,
+        seed: u64,
+    },
+    /// A user approved the login of a device of their own.
+    FinishOwnLogin {
+        id: LoginId,
+        user: UserId,
         seed: u64,
     },
     RejectLogin {

@@ -24,6 +24,7 @@ use crate::{
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Indexes {
+    pub online_count: u64,
     pub users_by_name: OrdMap<String, UserId>,
     /// By [`User::name_keys`].
     pub users_by_name_key: OrdMap<(String, UserId), ()>,
@@ -265,6 +266,8 @@ impl Indexes {
         replace(&mut self.sessions, old.and_then(session), new.and_then(session));
         let arrival = |presence: &Presence| presence.affinity.map(|affinity| ((affinity.since, id), ()));
         replace(&mut self.arrivals, old.and_then(arrival), new.and_then(arrival));
+        let [was, is] = [old, new].map(|presence| u64::from(presence.is_some_and(|presence| presence.online)));
+        self.online_count = (self.online_count + is).saturating_sub(was);
     }
 
     pub fn node_deadlines(

@@ -125,7 +125,8 @@ reasons! {
     not_bcrypt() => "its hash is not a bcrypt hash",
         released "its hash is not one of bcrypt";
 
-    external_link_syntax() => "the link to the external policy must start with https:// or http://";
+    link_syntax(key) => "{key} must start with https:// or http://";
+    invitation_form() => "an invitation is for one user, has the role user and no scopes, and expires within 30 days";
 
     login_id_length() => "a login id has 1 to 64 characters";
 

@@ -60,6 +60,7 @@ macro_rules! every_table {
             40 "node_outages" node_outages;
             41 "regional_routers" regional_routers;
             42 "client_updates" client_updates;
+            43 "online_history" online_history;
         }
     };
 }
@@ -358,6 +359,7 @@ rows_without_ids! {
     Arc<NodeOutages>: NodeId;
     Arc<crate::primaries::RegionalRouters>: IpNet;
     Arc<ClientUpdate>: NodeId;
+    OnlineCounts: u64;
     Arc<crate::DrillWriter>: String;
     Arc<crate::state::StoredAnswer>: RequestId;
 }

@@ -81,6 +81,7 @@ pub(crate) struct Tables {
     pub node_outages: OrdMap<NodeId, Arc<NodeOutages>>,
     pub regional_routers: OrdMap<IpNet, Arc<crate::primaries::RegionalRouters>>,
     pub client_updates: OrdMap<NodeId, Arc<ClientUpdate>>,
+    pub online_history: OrdMap<u64, OnlineCounts>,
 }
 
 /// The position in the log, and the time.

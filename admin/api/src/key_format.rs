@@ -13,6 +13,8 @@ pub const AUTH: &str = "hskey-auth-";
 pub const TAILSCALE_AUTH: &str = "tskey-auth-";
 /// What the id of a pending login starts with.
 pub const LOGIN: &str = "hskey-authreq-";
+/// What the token in the link of an invitation starts with.
+pub const INVITATION: &str = "hskey-invite-";
 
 /// Characters of a login id behind [`LOGIN`].
 pub const LOGIN_LEN: usize = 24;

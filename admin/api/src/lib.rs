@@ -13,6 +13,8 @@
 //! | [`formats`] | how ids and times are written |
 //! | [`client`] | HTTP over the local member's socket, or to a remote member |
 //! | [`problem`] | why a command failed, and its exit code |
+//! | [`translations`] | the error codes in Chinese |
+//! | [`invitations`] | links that sign a user in once |
 //! | [`key_format`], [`version`] | keys as text; the version of this program |
 //! | [`secrets`] | which settings and which prefixes are secret |
 //! | [`terminal`] | text of nodes and users without control characters |
@@ -26,6 +28,7 @@ pub mod diagnosis;
 pub mod files;
 mod formats;
 pub mod identities;
+pub mod invitations;
 pub mod issuers;
 pub mod key_format;
 pub mod lock;
@@ -40,6 +43,7 @@ pub mod settings;
 pub mod systemd;
 pub mod terminal;
 pub mod transfer;
+pub mod translations;
 pub mod types;
 pub mod updates;
 pub mod urls;

@@ -105,6 +105,7 @@ pub const PRIVATE_KEY: &str = "privkey:";
 pub const PREFIXES: &[(&str, SecretShape)] = &[
     (key_format::API, SecretShape::Key),
     (key_format::AUTH, SecretShape::Key),
+    (key_format::INVITATION, SecretShape::Key),
     (key_format::TAILSCALE_AUTH, SecretShape::Word),
     (OAUTH_CLIENT, SecretShape::Key),
     (TAILSCALE_OAUTH_CLIENT, SecretShape::Key),

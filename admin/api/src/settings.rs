@@ -23,7 +23,8 @@ pub struct SettingList {
 pub struct SettingValue {
     pub key: String,
     pub value: Value,
-    /// Who last changed it. Without a recorded change: `default`, or `initial`.
+    /// Who last changed it. Without a recorded change: `default`, `initial`, or `file` for a value that each member takes
+    /// from its own file.
     pub origin: String,
     #[serde(with = "Moment")]
     pub changed_at: Option<Timestamp>,
@@ -55,6 +56,47 @@ pub struct SettingsReport {
     /// The edits that are not in effect, each with its reason.
     pub not_applied: Vec<String>,
     pub warnings: Vec<String>,
+    /// What the members have tried with the new values.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub trials: Vec<SettingsTrial>,
+}
+
+/// What one member has tried with settings that are not stored yet.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SettingsTrial {
+    pub member: String,
+    /// `backup` for a test write, or `oidc` for the provider's metadata and the client's credentials.
+    pub subject: String,
+    /// Why it failed. Empty if it succeeded.
+    pub error: String,
+}
+
+/// Settings with which to try a sign-in.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TestSignInRequest {
+    /// As for a change of the settings.
+    pub values: BTreeMap<String, String>,
+    /// The query with which the provider has sent the browser back. Empty begins a test.
+    pub callback: String,
+}
+
+/// A test sign-in. It stores nothing, and signs nobody in.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TestSignIn {
+    /// At the beginning: where to send the browser.
+    pub url: String,
+    pub name: String,
+    pub email: String,
+    pub groups: Vec<String>,
+    /// Why the rules refuse this person. Empty if they do not.
+    pub refusal: String,
+    /// The person's role in the console. Null if there is none.
+    pub role: Option<state_machine::Role>,
+    /// If the person would be an admin or owner: lets the caller store these values from a session of the provider.
+    pub proof: String,
 }
 
 /// The latest changes of the settings, newest first.
@@ -82,6 +124,12 @@ pub struct SetSettingsRequest {
     /// By key, written as in an environment variable. An empty value is like a key that is absent from the file.
     pub values: BTreeMap<String, String>,
     pub dry_run: bool,
+    /// Store the values although a member has failed with them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+    /// From a test sign-in with the same values. Required to change `oidc` from a session of the identity provider.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub proof: String,
 }
 
 /// The version of the settings to restore.
@@ -91,6 +139,9 @@ pub struct RollBackSettingsRequest {
     /// By default, the one before the current one.
     pub to: Option<u64>,
     pub dry_run: bool,
+    /// Restore the values although a member has failed with them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
 /// Options of a reload.

@@ -165,6 +165,12 @@ pub struct Node {
     pub warnings: Vec<String>,
     /// Not in Headscale: an operator's note. It is never sent to clients.
     pub note: String,
+    /// Not in Headscale: the operating system that the client reports.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub os: String,
+    /// Not in Headscale: the version that the client reports.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub client_version: String,
 }
 
 /// How a node was registered.

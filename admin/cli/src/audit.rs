@@ -173,11 +173,18 @@ fn text(line: &AuditEntry) -> Result<String, Problem> {
     serde_json::to_string(line).map_err(|error| Problem::of(&codes::ANSWER_UNREADABLE, error.to_string()))
 }
 
+/// Of one entry in a table; JSON has all.
+const CHANGES_SHOWN: usize = 5;
+
 /// A change as one line of text, such as `node 7 name laptop→desk`.
 fn cells(record: &Value) -> [String; 6] {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let changes: Vec<String> = record["changes"].as_array().into_iter().flatten().map(change).collect();
-    let more = record["left_out"].as_u64().map(|more| format!("; and {more} more")).unwrap_or_default();
+    let all = record["changes"].as_array().map_or(&[][..], Vec::as_slice);
+    let changes: Vec<String> = all.iter().take(CHANGES_SHOWN).map(change).collect();
+    let more = match record["left_out"].as_u64().unwrap_or(0) + (all.len() - changes.len()) as u64 {
+        0 => String::new(),
+        more => format!("; and {more} more"),
+    };
     [
         record["number"].to_string(),
         text(&record["at"]),

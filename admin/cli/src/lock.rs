@@ -24,6 +24,9 @@ pub enum LockCommand {
     Reset,
 }
 
+/// Of those with the same problem.
+const NODES_SHOWN: usize = 10;
+
 pub async fn run(command: LockCommand, ctx: &CommandContext) -> Result<(), Problem> {
     let post = async |verb: &str| ctx.client.post(&format!("{PATH}/{verb}"), &Empty {}).await;
     let status: LockStatus = match command {
@@ -72,8 +75,15 @@ fn page(status: &LockStatus) -> String {
         }
         _ => "Tailnet lock is not allowed. An owner can allow it with: hsraft lock allow\n".into(),
     };
-    status
-        .nodes
-        .iter()
-        .fold(state, |page, node| page + &format!("\nNode {} ({}): {}\n", node.id, node.name, node.text()))
+    let paragraphs = status.nodes.chunk_by(|one, next| one.problem == next.problem).flat_map(|nodes| {
+        // Each node that must be signed has a command of its own.
+        let is_same = nodes.iter().all(|node| node.command == nodes[0].command);
+        let (shown, more) = nodes.split_at(nodes.len().min(if is_same { 1 } else { NODES_SHOWN }));
+        let names = Vec::from_iter(more.iter().take(NODES_SHOWN).map(|node| node.name.as_str())).join(", ");
+        let rest = if more.len() > NODES_SHOWN { ", …; -o json lists all" } else { "" };
+        let more =
+            (!more.is_empty()).then(|| format!("The same for {}: {names}{rest}\n", counted(more.len(), "more node")));
+        shown.iter().map(|node| format!("\nNode {} ({}): {}\n", node.id, node.name, node.text())).chain(more)
+    });
+    state + &String::from_iter(paragraphs)
 }

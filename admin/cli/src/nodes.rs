@@ -1,5 +1,7 @@
 //! `nodes` and `auth`: the nodes of the tailnet and pending logins.
 
+mod search;
+
 use api::{
     Empty,
     client::escape,
@@ -27,22 +29,21 @@ pub enum NodeCommand {
     /// List nodes
     #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft nodes list -o json | jq -r '.[] | select(.online) | .given_name'")]
     List {
-        /// Show only nodes of this user
-        #[arg(short, long, alias = "namespace", short_alias = 'n')]
-        user: Option<String>,
-        /// Show only nodes with this text in their note, name, user, tags or addresses
-        #[arg(long, conflicts_with = "node")]
-        search: Option<String>,
+        #[command(flatten)]
+        filters: search::Filters,
         /// Show only this node: id or name
-        #[arg(short, long, conflicts_with_all = ["user", "search", "node"])]
+        #[arg(short, long, conflicts_with_all = ["filters", "node"])]
         identifier: Option<String>,
         /// Ignored: tags are always shown
         #[arg(short, long, hide = true)]
         tags: bool,
         /// Show only this node: id or name
-        #[arg(conflicts_with = "user")]
+        #[arg(conflicts_with = "filters")]
         node: Option<String>,
     },
+    /// Change all nodes that the filters of `nodes list` find, after a preview
+    #[command(subcommand)]
+    Bulk(search::BulkCommand),
     /// List routes and the nodes that advertise them
     #[command(aliases = ["lsr", "routes"], after_help = "Example:\n  hsraft nodes list-routes --identifier 4")]
     ListRoutes {
@@ -251,7 +252,8 @@ pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem>
             show_warnings(&warnings_of(&nodes), &ctx.output);
             Ok(())
         }
-        NodeCommand::List { user, search, .. } => list(user, search, ctx).await,
+        NodeCommand::List { filters, .. } => list(&filters.query(), ctx).await,
+        NodeCommand::Bulk(command) => search::run(command, ctx).await,
         NodeCommand::ListRoutes { identifier } => {
             let mut nodes = match identifier {
                 Some(node) => vec![ctx.client.get::<OneNode>(&format!("/api/v1/node/{}", escape(&node))).await?.node],
@@ -361,9 +363,7 @@ pub async fn run(word: NodeCommand, ctx: &CommandContext) -> Result<(), Problem>
 }
 
 /// Each page is printed as soon as it is there.
-async fn list(user: Option<String>, search: Option<String>, ctx: &CommandContext) -> Result<(), Problem> {
-    let parameter = |(name, value): (&str, Option<String>)| Some(format!("&{name}={}", escape(&value?)));
-    let filter: String = [("user", user), ("search", search)].into_iter().filter_map(parameter).collect();
+async fn list(filter: &str, ctx: &CommandContext) -> Result<(), Problem> {
     let (mut pages, mut after, mut limit) = (ctx.output.pages(), 0, NODES_FIRST);
     let mut warnings = Vec::new();
     loop {
@@ -431,8 +431,9 @@ fn table(nodes: &[Node], now: Timestamp) -> Table {
         "Connected",
         "Expired",
         "Note",
+        "System",
     ])
-    .optional(&["MachineKey", "NodeKey", "Hostname", "Ephemeral", "Expiration", "Note", "Last seen"]);
+    .optional(&["MachineKey", "NodeKey", "Hostname", "Ephemeral", "Expiration", "Note", "System", "Last seen"]);
     for node in nodes {
         let expired = node.expiry.is_some_and(|expiry| expiry <= now);
         table.row([
@@ -450,6 +451,7 @@ fn table(nodes: &[Node], now: Timestamp) -> Table {
             if node.online { "online" } else { "offline" }.into(),
             if expired { "yes" } else { "no" }.into(),
             node.note.clone(),
+            format!("{} {}", node.os, node.client_version.split('-').next().unwrap_or_default()).trim().to_owned(),
         ]);
     }
     table

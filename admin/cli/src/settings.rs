@@ -1,5 +1,7 @@
 //! `settings`: the cluster-wide settings, and the edits in a member's files.
 
+use std::collections::BTreeMap;
+
 use api::{
     problem::{Problem, exit},
     settings::*,
@@ -28,15 +30,18 @@ pub enum SettingsCommand {
         /// Configuration key
         key: String,
     },
-    /// Change a setting without editing a file
+    /// Change settings without editing a file; a bucket or an identity provider is tried on every member first
     #[command(
-        after_help = "Examples:\n  hsraft settings set node.expiry 90d\n  hsraft settings set dns.search_domains '[corp.example.com]' --dry-run"
+        after_help = "Examples:\n  hsraft settings set node.expiry 90d\n  hsraft settings set dns.search_domains '[corp.example.com]' --dry-run\n  hsraft settings set oidc.issuer https://idp.example.com oidc.client_id hsraft oidc.client_secret - < secret.txt"
     )]
     Set {
         /// Configuration key
         key: String,
-        /// New value, as in the configuration file; an empty value removes the key
+        /// New value, as in the configuration file; an empty value removes the key, and - reads it from standard input
         value: String,
+        /// Further keys and values, which are changed together
+        #[arg(value_name = "KEY VALUE")]
+        more: Vec<String>,
         #[command(flatten)]
         preview: Preview,
     },
@@ -80,19 +85,54 @@ pub async fn run(command: SettingsCommand, ctx: &CommandContext) -> Result<i32, 
         SettingsCommand::List => return list(ctx).await.map(|()| exit::OK),
         SettingsCommand::Get { key } => return get(&key, ctx).await.map(|()| exit::OK),
         SettingsCommand::History => return history(ctx).await.map(|()| exit::OK),
-        SettingsCommand::Set { key, value, preview: Preview { dry_run } } => {
-            (ctx.client.post(PATH, SetSettingsRequest { values: [(key, value)].into(), dry_run }).await?, dry_run)
+        SettingsCommand::Set { key, value, more, preview: Preview { dry_run } } => {
+            let values = pairs(&[vec![key, value], more].concat())?;
+            // Members before 0.4 refuse the field, and have nothing to force.
+            let force =
+                ctx.force && values.keys().any(|key| key.starts_with("oidc.") || key.starts_with("cluster.backup_"));
+            let request = ctx.client.post(PATH, SetSettingsRequest { values, dry_run, force, proof: String::new() });
+            (ctx.with_progress("Trying the settings on every member", request).await?, dry_run)
         }
         SettingsCommand::Reload { overwrite, discard, preview: Preview { dry_run } } => {
             (ctx.client.post(&format!("{PATH}/reload"), ReloadRequest { dry_run, overwrite, discard }).await?, dry_run)
         }
-        SettingsCommand::Rollback { to, preview: Preview { dry_run } } => {
-            (ctx.client.post(&format!("{PATH}/rollback"), RollBackSettingsRequest { to, dry_run }).await?, dry_run)
-        }
+        SettingsCommand::Rollback { to, preview: Preview { dry_run } } => (
+            ctx.client
+                .post(&format!("{PATH}/rollback"), RollBackSettingsRequest { to, dry_run, force: ctx.force })
+                .await?,
+            dry_run,
+        ),
     };
     ctx.output.warn(&report.warnings);
     ctx.output.show_native(&report, || page(&report, dry_run))?;
-    Ok(if report.not_applied.is_empty() { exit::OK } else { exit::FAILED })
+    let would_fail = dry_run && report.trials.iter().any(|trial| !trial.error.is_empty());
+    Ok(if report.not_applied.is_empty() && !would_fail { exit::OK } else { exit::FAILED })
+}
+
+fn pairs(words: &[String]) -> Result<BTreeMap<String, String>, Problem> {
+    let wrong = |why: String| Problem::of(&codes::USAGE, why).exiting(exit::USAGE);
+    if words.iter().filter(|word| *word == "-").count() > 1 {
+        return Err(wrong("only one value can be read from standard input".into()));
+    }
+    let mut values = BTreeMap::new();
+    for pair in words.chunks(2) {
+        let value = match pair {
+            [_, value] if value == "-" => {
+                let text =
+                    api::files::read_stdin().map_err(|error| wrong(format!("cannot read standard input: {error}")))?;
+                Some(text)
+                    .filter(|text| !text.trim().is_empty())
+                    .ok_or_else(|| wrong("standard input is empty".into()))?
+            }
+            [_, value] => value.clone(),
+            // It may be a part of a secret, so it is not repeated.
+            _ => return Err(wrong("the last key has no value; put a value with spaces in quotes".into())),
+        };
+        if values.insert(pair[0].clone(), value).is_some() {
+            return Err(wrong(format!("{} is given twice", pair[0])));
+        }
+    }
+    Ok(values)
 }
 
 async fn list(ctx: &CommandContext) -> Result<(), Problem> {
@@ -143,6 +183,9 @@ fn page(report: &SettingsReport, dry_run: bool) -> String {
         true => "No change to the cluster's settings".to_owned(),
         false => format!("Nodes renamed: {}{cut_off}", report.renamed_nodes),
     });
+    lines.extend(report.trials.iter().map(|it| {
+        format!("Tried {} on {}: {}", it.subject, it.member, if it.error.is_empty() { "ok" } else { &it.error })
+    }));
     for (label, items) in [
         ("Reloaded", &report.reloaded),
         ("Needs hsraft restart", &report.needs_restart),

@@ -1,6 +1,7 @@
 //! `users`: who owns nodes.
 
 mod identities;
+mod invitations;
 
 use api::{
     Empty,
@@ -119,6 +120,8 @@ pub enum UserCommand {
     },
     #[command(flatten)]
     Identity(identities::IdentityCommand),
+    #[command(flatten)]
+    Invitation(invitations::InvitationCommand),
 }
 
 /// Which user.
@@ -135,6 +138,7 @@ pub struct UserSelector {
 pub async fn run(word: UserCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
         UserCommand::Identity(command) => identities::run(command, ctx).await,
+        UserCommand::Invitation(command) => invitations::run(command, ctx).await,
         UserCommand::Create { name, display_name, email, picture_url } => {
             let request =
                 json!({ "name": name, "displayName": display_name, "email": email, "pictureUrl": picture_url });

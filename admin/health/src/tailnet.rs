@@ -33,6 +33,7 @@ pub fn all(state: &State, view: &RaftView) -> Vec<Finding> {
         .chain(routes(state))
         .chain(state.nodes().values().flat_map(|node| nodes::for_status(state, node, view.now)))
         .chain(dns(state))
+        .chain(names_off_pattern(state))
         .chain(policies::all(state));
     findings::first_few(found)
 }
@@ -141,6 +142,24 @@ fn routes(state: &State) -> Vec<Finding> {
 }
 
 /// Aliases without an answer, and names that hide a node.
+/// `node.tagged_name_pattern`, which must match the whole name.
+pub fn name_pattern(text: &str) -> Result<regex_lite::Regex, regex_lite::Error> {
+    let build = |text: &str| regex_lite::RegexBuilder::new(text).size_limit(NAME_PATTERN_BYTES_MAX).build();
+    // Alone first: inside the group, an unbalanced parenthesis could pass.
+    build(text).and_then(|_| build(&format!("^(?:{text})$")))
+}
+
+/// Once compiled. Matching takes time in proportion to it, for every node.
+const NAME_PATTERN_BYTES_MAX: usize = 32 << 10;
+
+fn names_off_pattern(state: &State) -> Option<Finding> {
+    let pattern = name_pattern(Some(&state.settings().tagged_name_pattern).filter(|text| !text.is_empty())?).ok()?;
+    let tagged = state.nodes().values().filter(|node| node.is_tagged() && !node.ephemeral);
+    let names = Vec::from_iter(tagged.map(|node| node.given_name.as_str()).filter(|name| !pattern.is_match(name)));
+    let shown = names.iter().take(5).copied().chain((names.len() > 5).then_some("…"));
+    (!names.is_empty()).then(|| findings::node_names_off_pattern(names.len(), Vec::from_iter(shown).join(", ")))
+}
+
 fn dns(state: &State) -> Vec<Finding> {
     let names = DnsNames::of(state.settings());
     let no_target = |alias: &String| {

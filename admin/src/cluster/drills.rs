@@ -83,7 +83,13 @@ async fn hash(state: std::sync::Arc<state_machine::State>) -> Option<String> {
 
 fn frozen_until(api: &Api) -> Option<String> {
     let now = (api.options.now)();
-    let span = api.options.drills_freeze.iter().find(|(from, until)| *from <= now && now < *until);
+    let span = api
+        .options
+        .member_options
+        .current()
+        .drills_freeze
+        .into_iter()
+        .find(|(from, until)| *from <= now && now < *until);
     span.map(|(_, until)| until.to_string())
 }
 

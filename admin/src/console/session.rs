@@ -1,10 +1,10 @@
 //! `/api/v1/cluster/session`: signing in once, for every member.
 
-use std::time::Duration;
+use std::{net::IpAddr, time::Duration};
 
 use api::{
     Empty,
-    key_format::API,
+    key_format::{self, API, INVITATION},
     types::{Managed, Time},
     version,
 };
@@ -15,7 +15,7 @@ use axum::{
 };
 use limits::refused_keys::KeyKind;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use state_machine::{ApiKey, ApiKeyRole, Command, MemberState, Role, Timestamp, access::Rights, codes};
 
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
     },
     context::{Api, QUORUM_TIMEOUT},
     named::Named,
-    request::{RemoteAddress, Shared, StrictJson},
+    request::{Json, RemoteAddress, Shared, StrictJson},
     route::{Route, routes},
     signature::{Output, Signature},
     status::ApiError,
@@ -78,6 +78,7 @@ struct MemberUrl {
 /// These check the credential themselves.
 pub(crate) const ROUTES: &[Route<()>] = routes! {
     POST "/api/v1/cluster/session" => open, (), "OpenSession", "Exchange an API key for a 12-hour session that is valid on every member";
+    POST "/api/v1/cluster/session/invitation" => accept, (), "AcceptInvitation", "Exchange the token of an invitation for a 12-hour session, once";
     GET "/api/v1/cluster/session" => renew, (), "RenewSession", "Renew a session";
     DELETE "/api/v1/cluster/session" => close, (), "CloseSession", "End a session and delete its browser cookie";
 };
@@ -131,6 +132,43 @@ async fn open(
     answer(&api, auth::authenticate(&api, KeyKind::ApiKey, text, from, PATH).await.map(|(key, _)| key))
 }
 
+/// An invitation to accept.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+struct AcceptInvitationRequest {
+    /// The end of the link, from `hskey-invite-`.
+    token: String,
+    /// A random text of at least 16 characters. A request with the same one may be repeated, in case its reply is lost.
+    nonce: String,
+}
+
+async fn accept(
+    Shared(api): Shared<Api>,
+    RemoteAddress(from): RemoteAddress,
+    Json(request): StrictJson<AcceptInvitationRequest>,
+) -> SessionReply {
+    if request.nonce.len() < 16 {
+        return Err(SessionError::Forbidden(ApiError::invalid(
+            "nonce must be a random text of at least 16 characters",
+        )));
+    }
+    answer(&api, accepted_key(&api, &request, from).await)
+}
+
+async fn accepted_key(api: &Api, request: &AcceptInvitationRequest, from: Option<IpAddr>) -> Result<ApiKey, AuthError> {
+    let refuse = || auth::record_failure(api, from);
+    let (prefix, secret) = key_format::split(INVITATION, &request.token).ok_or_else(refuse)?;
+    let [secret_sha256, session_sha256] = [secret, &format!("{secret} {}", request.nonce)].map(key_format::hash);
+    // Anybody may ask, so only what will succeed enters the log.
+    let known = auth::key_by_prefix(api, prefix, from).await.filter(|key| !key.is_expired(api.now()));
+    let is_usable = api.backend.latest().usable_invitation(prefix, secret_sha256, session_sha256).is_some();
+    let by = auth::session::caller_name(&known.filter(|_| is_usable).ok_or_else(refuse)?, from);
+    let command = Command::AcceptInvitation { prefix: prefix.to_owned(), secret_sha256, session_sha256 };
+    let outcome = api.backend.propose(&by, command).await.map_err(|failure| AuthError::Forbidden(failure.into()))?;
+    let key = outcome.ok().and_then(|_| api.backend.latest().api_key_by_prefix(prefix).map(|key| ApiKey::clone(key)));
+    key.ok_or_else(refuse)
+}
+
 /// `GET`: a new session for one that still holds, by its text or by the cookie.
 async fn renew(Shared(api): Shared<Api>, headers: HeaderMap, RemoteAddress(from): RemoteAddress) -> SessionReply {
     let texts = [auth::bearer(&headers), cookie(&headers)];
@@ -153,7 +191,7 @@ async fn close(
     let text = auth::bearer(&headers).unwrap_or_default();
     if is_session(text)
         && let Ok((key, caller)) = auth::authenticate(&api, KeyKind::ApiKey, text, from, PATH).await
-        && key.person().is_some()
+        && (key.person().is_some() || key.invitation.is_some())
     {
         // Every role may end its own session. Without a quorum the cookie has to go all the same.
         let expired = api.backend.propose(&caller.by, Command::ExpireApiKey { prefix: key.prefix });
@@ -208,7 +246,8 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> SessionReply {
             self_service: rights.own.is_some(),
             manages: user.and_then(|user| users::view(user).manages).filter(|_| rights.delegation.is_some()),
         },
-        name: key.person().map_or_else(|| format!("{API}{}", key.prefix), Into::into),
+        name: (key.person().or(user.filter(|_| key.invitation.is_some()).map(|user| user.name.as_str())))
+            .map_or_else(|| format!("{API}{}", key.prefix), Into::into),
         key_prefix: format!("{API}{}", key.prefix),
         provider_url: provider_url(api),
         user: user.map(|user| Named::user(user)),
@@ -228,7 +267,7 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> SessionReply {
 /// Under the shared name: the provider sends people back there, and the cookies have to be of that host.
 fn provider_url(api: &Api) -> Option<String> {
     let state = api.backend.latest();
-    has_people(&state, api.options.console_provider?)
+    has_people(&state, api.options.member_options.current().console_provider?)
         .then(|| format!("{}/oidc/console", state.settings().server_url.trim_end_matches('/')))
 }
 

@@ -308,7 +308,8 @@ async fn nodes_are_found_sorted_and_counted() {
     assert_eq!(page["counts"], counts);
     let users = json!([{ "id": "1", "name": "ann", "count": 1 }, { "id": "2", "name": "bob", "count": 1 }]);
     let systems = json!([{ "name": "linux", "count": 3 }, { "name": "iOS", "count": 1 }]);
-    let facets = json!({ "users": users, "tags": [{ "name": "tag:web", "count": 2 }], "systems": systems });
+    let (tags, versions) = (json!([{ "name": "tag:web", "count": 2 }]), json!([{ "name": "1.90", "count": 4 }]));
+    let facets = json!({ "users": users, "tags": tags, "systems": systems, "versions": versions });
     assert_eq!(page["facets"], facets);
     for wrong in ["sort=size", "state=happy", "order=up", "limit=x", "ids=x", "user=nobody"] {
         let status = local.ask("GET", &format!("/api/v1/cluster/nodes?{wrong}"), &[], "").await.status;

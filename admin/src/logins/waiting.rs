@@ -2,18 +2,22 @@
 
 use std::{collections::BTreeSet, net::IpAddr};
 
-use api::types::Moment;
+use api::{
+    Empty,
+    types::{Moment, OneNode},
+};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
-use state_machine::{Login, LoginResult, State, Timestamp, access::Scope};
+use state_machine::{Command, Login, LoginId, LoginResult, Outcome, State, Timestamp, access::Scope};
 
 use crate::{
     caller::Caller,
     context::Api,
     named::Named,
-    request::{Query, Shared},
+    nodes,
+    request::{Path, Query, Shared, StrictJson},
     status::ApiError,
 };
 
@@ -25,7 +29,7 @@ pub(crate) struct WaitingLogins {
 
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct WaitingLogin {
+pub(crate) struct WaitingLogin {
     id: String,
     hostname: String,
     os: String,
@@ -59,12 +63,20 @@ pub(crate) async fn list(
     let state = api.read(&query).await?;
     let mut logins: Vec<&Login> = waiting(&state).collect();
     logins.sort_by_key(|login| std::cmp::Reverse(login.created_at));
-    let view = |login: &Login| WaitingLogin {
-        // Whoever has the id can sign in for the machine and so become its owner.
-        id: match caller.rights.write.has(Scope::Devices) {
-            true => login.id.to_string(),
-            false => format!("hidden-{}", hex::encode(&Sha256::digest(&login.id.0)[..6])),
+    // Whoever has the id can sign in for the machine and so become its owner.
+    let shown = |login: &Login| match caller.rights.write.has(Scope::Devices) {
+        true => view(&state, login),
+        false => WaitingLogin {
+            id: format!("hidden-{}", hex::encode(&Sha256::digest(&login.id.0)[..6])),
+            ..view(&state, login)
         },
+    };
+    Ok(Reply(WaitingLogins { logins: logins.into_iter().map(shown).collect() }))
+}
+
+fn view(state: &State, login: &Login) -> WaitingLogin {
+    WaitingLogin {
+        id: login.id.to_string(),
         hostname: login.hostname.clone(),
         os: login.hostinfo.os.clone(),
         client_version: login.hostinfo.ipn_version.clone(),
@@ -73,6 +85,37 @@ pub(crate) async fn list(
         node: state.nodes_of_machine(&login.machine_key).first().map(|node| Named::node(node)),
         created_at: Some(login.created_at),
         expires_at: Some(login.expires_at),
-    };
-    Ok(Reply(WaitingLogins { logins: logins.into_iter().map(view).collect() }))
+    }
+}
+
+fn no_login() -> ApiError {
+    ApiError::not_found("there is no such pending login: it has been completed or has expired; run tailscale up again")
+}
+
+/// `GET /cluster/logins/{id}`: for whoever has its link.
+pub(crate) async fn one(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+) -> Result<Reply<WaitingLogin>, ApiError> {
+    let (state, rights) = api.confirm_for(&caller).await?;
+    let login = waiting(&state).find(|login| login.id.0 == id).ok_or_else(no_login)?;
+    Ok(Reply(view(&rights.view(state.clone()), login)))
+}
+
+/// `POST /cluster/logins/{id}/claim`: the device becomes the caller's own. It still needs approval if `node.approval` is on.
+pub(crate) async fn claim(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    _: StrictJson<Empty>,
+) -> Result<Reply<OneNode>, ApiError> {
+    let (state, rights) = api.confirm_for(&caller).await?;
+    let why = "this credential does not act for a user; name one with: hsraft auth register";
+    let user = rights.own.ok_or_else(|| ApiError::invalid(why))?;
+    let id = state.login(&LoginId(id)).ok_or_else(no_login)?.id.clone();
+    match api.propose(&caller, Command::FinishOwnLogin { id, user, seed: api.seed() }).await? {
+        Outcome::Registered(node) => nodes::reply(&api.written(), node),
+        other => Err(ApiError::unexpected(other)),
+    }
 }

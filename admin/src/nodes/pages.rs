@@ -14,8 +14,9 @@ use axum::{
 use futures::StreamExt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{NodeId, State, Timestamp, UserId};
+use state_machine::{NodeId, State, Timestamp};
 
+use super::filter::{Criteria, Filter, NodeState};
 use crate::{status::ApiError, users};
 
 /// Nodes that are written at a time: some sixty kilobytes.
@@ -27,8 +28,7 @@ const LAST_SEEN_STEP_MS: u64 = 30_000;
 /// The requested nodes of one state, in the order of their ids.
 pub struct NodePages {
     state: Arc<State>,
-    owner: Option<UserId>,
-    search: Option<String>,
+    filter: Filter,
     /// The last one that was read, or behind which reading begins.
     after: NodeId,
     /// How many may still come; none: all.
@@ -43,8 +43,18 @@ pub struct NodePages {
 pub(crate) struct NodeListQuery {
     /// List only the nodes of this user (name or id).
     pub user: Option<String>,
-    /// Not in Headscale: list only nodes that contain this text in a name, address, tag or note.
+    /// Not in Headscale: words that must all occur in the node's names, addresses, tags, note, operating system or user.
     pub search: Option<String>,
+    /// Not in Headscale: list only nodes in this state.
+    pub state: Option<NodeState>,
+    /// Not in Headscale: list only nodes with this tag.
+    pub tag: Option<String>,
+    /// Not in Headscale: list only nodes with this operating system.
+    pub os: Option<String>,
+    /// Not in Headscale: a client version such as `1.98` or `1.98.2`, or with a leading `<`, all older ones.
+    pub version: Option<String>,
+    /// Not in Headscale: list only nodes that have been offline for at least this many seconds.
+    pub offline_for: Option<u64>,
     /// Not in Headscale: the page size.
     #[schemars(range(min = 1))]
     pub limit: Option<u64>,
@@ -54,34 +64,49 @@ pub(crate) struct NodeListQuery {
 
 /// The nodes that a query asks for.
 pub fn asked(state: Arc<State>, query: &NodeListQuery, now: Timestamp) -> Result<NodePages, ApiError> {
-    let owner = query.user.as_ref().map(|text| users::find(&state, text)).transpose()?.map(|user| user.id);
+    let owner = query.user.as_ref().map(|text| users::find(&state, text)).transpose()?.map(|user| user.id.to_string());
     if query.limit == Some(0) {
         return Err(ApiError::invalid(
             "limit is 0; set it to the number of nodes per page, or omit it to list all nodes",
         ));
     }
     let now = Timestamp(now.0 - now.0 % LAST_SEEN_STEP_MS).max(state.now());
-    Ok(NodePages { state, owner, search: query.search.clone(), after: NodeId(query.after), left: query.limit, now })
+    let criteria = Criteria {
+        search: query.search.as_deref().unwrap_or_default(),
+        state: query.state,
+        user: owner.as_deref(),
+        tag: query.tag.as_deref(),
+        os: query.os.as_deref(),
+        version: query.version.as_deref(),
+        offline_for: query.offline_for,
+        ..Criteria::default()
+    };
+    Ok(NodePages {
+        filter: Filter::of(&state, &criteria, now)?,
+        state,
+        after: NodeId(query.after),
+        left: query.limit,
+        now,
+    })
 }
 
 impl NodePages {
     /// The next node, whether the caller may see it or not.
     fn peek(&self) -> Option<&Arc<state_machine::Node>> {
         let behind = (Bound::Excluded(self.after), Bound::Unbounded);
-        let mine =
-            |node: &&Arc<state_machine::Node>| self.owner.is_none() || (!node.is_tagged() && node.user == self.owner);
-        let found = |node: &&Arc<state_machine::Node>| {
-            let user = || node.user.filter(|_| !node.is_tagged()).and_then(|id| self.state.user(id));
-            self.search.as_ref().is_none_or(|text| node.matches(text, user().map(AsRef::as_ref)))
-        };
-        self.state.nodes().range(behind).map(|(_, node)| node).filter(mine).find(found)
+        let mut text = String::new();
+        self.state
+            .nodes()
+            .range(behind)
+            .map(|(_, node)| node)
+            .find(|node| self.filter.fits(&self.state, node, &mut text))
     }
 
     /// Everything that the list depends on.
     pub fn version(&self) -> String {
-        let NodePages { state, owner, search, after, left, now } = self;
+        let NodePages { state, filter, after, left, now } = self;
         let program = env!("CARGO_PKG_VERSION");
-        format!("{program} {} {} {now} {owner:?} {search:?} {after} {left:?}", state.cluster_id(), state.revision())
+        format!("{program} {} {} {now} {filter:?} {after} {left:?}", state.cluster_id(), state.revision())
     }
 
     /// `{"nodes": […]}`; with `next`, the id to go on after, when a page ends before the list does.
@@ -148,7 +173,7 @@ impl Iterator for NodePages {
 #[cfg(test)]
 mod tests {
     use http_body_util::BodyExt;
-    use state_machine::{ClientRegistration, Command, PreAuthKey};
+    use state_machine::{ClientRegistration, Command, PreAuthKey, UserId};
 
     use super::*;
     use crate::{

@@ -6,7 +6,6 @@ use std::{
     borrow::Cow,
     cmp::Ordering,
     collections::{BTreeMap, BTreeSet},
-    time::Duration,
 };
 
 use api::types::Moment;
@@ -14,21 +13,19 @@ use axum::Json as Reply;
 use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{Node, NodeId, PreAuthKeyId, State, Timestamp, UserId};
+use state_machine::{ClientVersion, Node, NodeId, State, Timestamp};
 
+use super::filter::{Criteria, Filter, NodeState, owner, states};
 use crate::{
     context::Api,
     named::Named,
-    request::{Query, Shared, number},
+    request::{Query, Shared},
     status::ApiError,
-    users,
 };
 
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 1_000;
 const FACETS_MAX: usize = 500;
-/// A key that ends within this time counts as expiring.
-const EXPIRES_SOON: Duration = Duration::from_secs(14 * 24 * 3600);
 
 /// A node, as shown in a list.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -103,10 +100,6 @@ impl NodeRow {
     }
 }
 
-fn owner<'a>(state: &'a State, node: &Node) -> Option<&'a state_machine::User> {
-    node.user.filter(|_| !node.is_tagged()).and_then(|id| state.user(id)).map(|user| &**user)
-}
-
 /// A page of nodes.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NodePage {
@@ -154,6 +147,8 @@ struct Facets {
     users: Vec<UserCount>,
     tags: Vec<Count>,
     systems: Vec<Count>,
+    /// Client versions, by their first two numbers.
+    versions: Vec<Count>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -169,37 +164,6 @@ struct Count {
     count: usize,
 }
 
-/// A state of a node. A node can be in several states at once.
-#[derive(Clone, Copy, PartialEq, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-enum NodeState {
-    Online,
-    Offline,
-    Expired,
-    Expiring,
-    Unapproved,
-    /// The node is locked out by tailnet lock.
-    Unsigned,
-    /// The node advertises routes that are not approved.
-    Routes,
-    Warnings,
-}
-
-fn states(state: &State, node: &Node, now: Timestamp) -> impl Iterator<Item = NodeState> {
-    let expired = state.is_expired(node.id);
-    [
-        (if state.is_online(node.id) { NodeState::Online } else { NodeState::Offline }, true),
-        (NodeState::Expired, expired),
-        (NodeState::Expiring, !expired && node.expiry.is_some_and(|expiry| expiry <= now.after(EXPIRES_SOON))),
-        (NodeState::Unapproved, node.unapproved),
-        (NodeState::Unsigned, node.locked_out),
-        (NodeState::Routes, node.hostinfo.routable_ips.iter().any(|route| !node.approved_routes.contains(route))),
-        (NodeState::Warnings, !node.debug_flags.is_empty() || !node.health.is_empty()),
-    ]
-    .into_iter()
-    .filter_map(|(state, is_so)| is_so.then_some(state))
-}
-
 /// Filters and sort order for searching nodes.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -211,6 +175,10 @@ pub(crate) struct SearchQuery {
     user: Option<String>,
     tag: Option<String>,
     os: Option<String>,
+    /// A client version such as `1.98` or `1.98.2`, or with a leading `<`, all older ones.
+    version: Option<String>,
+    /// List only the nodes that have been offline for at least this many seconds.
+    offline_for: Option<u64>,
     /// The id of the pre-auth key with which the node was registered.
     pre_auth_key: Option<u64>,
     /// Comma-separated node ids.
@@ -243,83 +211,6 @@ enum Order {
     #[default]
     Asc,
     Desc,
-}
-
-/// What a node must have, apart from its state.
-struct Filter {
-    /// In small letters.
-    words: Vec<String>,
-    ids: Option<BTreeSet<NodeId>>,
-    user: Option<UserId>,
-    tag: Option<String>,
-    os: Option<String>,
-    pre_auth_key: Option<PreAuthKeyId>,
-}
-
-impl Filter {
-    fn of(state: &State, query: &SearchQuery) -> Result<Filter, ApiError> {
-        let id = |text: &str| number("node", text).map(NodeId);
-        let ids = query.ids.as_ref().map(|text| text.split(',').map(id).collect::<Result<_, _>>()).transpose()?;
-        let user = |text: &str| match text.parse() {
-            Ok(id) => Ok(UserId(id)),
-            Err(_) => users::find(state, text).map(|user| user.id),
-        };
-        Ok(Filter {
-            words: query.search.to_lowercase().split_whitespace().map(Into::into).collect(),
-            ids,
-            user: query.user.as_deref().map(user).transpose()?,
-            tag: query.tag.clone(),
-            os: query.os.clone(),
-            pre_auth_key: query.pre_auth_key.map(PreAuthKeyId),
-        })
-    }
-
-    fn fits(&self, state: &State, node: &Node, text: &mut String) -> bool {
-        self.ids.as_ref().is_none_or(|ids| ids.contains(&node.id))
-            && (self.user.is_none() || (!node.is_tagged() && node.user == self.user))
-            && self.tag.as_ref().is_none_or(|tag| node.tags.contains(tag))
-            && self.os.as_ref().is_none_or(|os| node.hostinfo.os == *os)
-            && (self.pre_auth_key.is_none() || node.pre_auth_key == self.pre_auth_key)
-            && self.has_words(state, node, text)
-    }
-
-    /// `text` is used again for each node.
-    fn has_words(&self, state: &State, node: &Node, text: &mut String) -> bool {
-        use std::fmt::Write;
-        if self.words.is_empty() {
-            return true;
-        }
-        text.clear();
-        let mut add = |part: &str| {
-            match part.is_ascii() {
-                true => text.push_str(part),
-                false => text.push_str(&part.to_lowercase()),
-            }
-            text.push('\n');
-        };
-        for part in [&node.given_name, &node.hostname, &node.note, &node.hostinfo.os, &node.hostinfo.ipn_version] {
-            add(part);
-        }
-        node.tags.iter().for_each(|tag| add(tag));
-        if let Some(user) = owner(state, node) {
-            add(&user.name);
-            add(&user.email);
-        }
-        text.make_ascii_lowercase();
-        // Formatting numbers costs more than all the rest, and most words cannot be part of one.
-        let is_numeric = |word: &str| word.bytes().all(|byte| byte.is_ascii_hexdigit() || b".:".contains(&byte));
-        if self.words.iter().any(|word| !is_numeric(word) && !text.contains(word.as_str())) {
-            return false;
-        }
-        let _ = writeln!(text, "{}", node.id);
-        if let Some(address) = node.ipv4 {
-            let _ = writeln!(text, "{address}");
-        }
-        if let Some(address) = node.ipv6 {
-            let _ = writeln!(text, "{address}");
-        }
-        self.words.iter().all(|word| text.contains(word.as_str()))
-    }
 }
 
 /// What a list is sorted by.
@@ -364,7 +255,19 @@ fn page(
     duplicated: &BTreeSet<NodeId>,
     now: Timestamp,
 ) -> Result<NodePage, ApiError> {
-    let filter = Filter::of(state, query)?;
+    let criteria = Criteria {
+        search: &query.search,
+        user: query.user.as_deref(),
+        tag: query.tag.as_deref(),
+        os: query.os.as_deref(),
+        version: query.version.as_deref(),
+        offline_for: query.offline_for,
+        pre_auth_key: query.pre_auth_key,
+        ids: query.ids.as_deref(),
+        // The counts are of all states.
+        state: None,
+    };
+    let filter = Filter::of(state, &criteria, now)?;
     let count = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let (offset, limit) = (count(query.offset), query.limit.map_or(LIMIT, count).min(LIMIT_MAX));
 
@@ -405,7 +308,12 @@ fn page(
 
 fn facets<'a>(state: &'a State, nodes: impl Iterator<Item = &'a Node>) -> Facets {
     let (mut users, mut tags, mut systems) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut versions = BTreeMap::new();
     for node in nodes {
+        let version = &node.hostinfo.ipn_version;
+        if let Some((end, _)) = version.match_indices('.').nth(1).filter(|_| ClientVersion::parse(version).is_some()) {
+            *versions.entry(&version[..end]).or_default() += 1;
+        }
         if let Some(user) = node.user.filter(|_| !node.is_tagged()) {
             *users.entry(user).or_default() += 1;
         }
@@ -422,6 +330,7 @@ fn facets<'a>(state: &'a State, nodes: impl Iterator<Item = &'a Node>) -> Facets
         users: users.filter_map(|(id, count)| Some(UserCount { user: Named::user(state.user(id)?), count })).collect(),
         tags: most_frequent(tags).into_iter().map(count).collect(),
         systems: most_frequent(systems).into_iter().map(count).collect(),
+        versions: most_frequent(versions).into_iter().map(count).collect(),
     }
 }
 

@@ -63,6 +63,8 @@ pub(crate) fn view(state: &State, node: &state_machine::Node, now: Timestamp) ->
         invalid_tags: Vec::new(),
         warnings: health::nodes::warnings(state, node),
         note: node.note.clone(),
+        os: node.hostinfo.os.clone(),
+        client_version: node.hostinfo.ipn_version.clone(),
     }
 }
 

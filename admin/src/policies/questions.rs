@@ -88,6 +88,19 @@ pub(crate) async fn reach(Shared(api): Shared<Api>, query: Query<ReachQuery>) ->
     Ok(Reply(SHORT.run(|| reach::of(&state, node)).await))
 }
 
+/// `GET /policy/destinations`: also for the node's user.
+pub(crate) async fn destinations(
+    Shared(api): Shared<Api>,
+    Extension(caller): Extension<Caller>,
+    query: Query<ReachQuery>,
+) -> Result<Reply<reach::Destinations>, ApiError> {
+    let node = nodes::find(&*api.read(&query).await?, &query.node)?.id;
+    // The caller's view has no peers.
+    let state = api.backend.latest();
+    let queue = if caller.rights.is_limited() { &LONG } else { &SHORT };
+    Ok(Reply(queue.run(|| reach::destinations(&state, node)).await))
+}
+
 /// Whose access to show, and under which policy.
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct ReviewRequest {

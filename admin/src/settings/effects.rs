@@ -1,9 +1,9 @@
 //! What a change of the settings does to the nodes.
 
 use api::settings::SettingsReport;
-use state_machine::{Settings, State, counted};
+use state_machine::{Settings, State, StoredOption, counted};
 
-use super::values::{changes, entries};
+use super::values::{all_entries, changes};
 
 /// The report for replacing the settings of this state.
 pub fn of(state: &State, new: &Settings) -> SettingsReport {
@@ -36,8 +36,20 @@ pub fn of(state: &State, new: &Settings) -> SettingsReport {
         warnings
             .push("turning offboarding off deletes all refresh tokens; to be checked again, users must sign in".into());
     }
+    let [old_issuer, issuer] = [old, new].map(|it| it.options.get(StoredOption::ISSUER).map(ToString::to_string));
+    if let Some(issuer) = issuer.filter(|issuer| Some(issuer) != old_issuer.as_ref()) {
+        let start = state_machine::provider_id(&issuer, "") + "/";
+        let others =
+            state.users().values().filter(|it| !it.provider_id.is_empty() && !it.provider_id.starts_with(&start));
+        warnings.extend(Some(others.count()).filter(|count| *count > 0).map(|count| {
+            format!(
+                "the identities of {} have another issuer; see: hsraft users change-issuer --help",
+                counted(count, "user")
+            )
+        }));
+    }
     SettingsReport {
-        changes: changes(&entries(old), &entries(new)),
+        changes: changes(&all_entries(old), &all_entries(new)),
         renamed_nodes: if is_renaming { nodes.len() } else { 0 },
         cut_off_nodes: Some(0),
         warnings,

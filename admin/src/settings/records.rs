@@ -50,6 +50,8 @@ pub(crate) struct ExtraRecords {
 pub(crate) struct ChangeRecordsRequest {
     remove: Vec<ExtraRecord>,
     add: Vec<ExtraRecord>,
+    /// In place of `add` and `remove`: names, each with the node or record that it shall point to. Null removes an alias.
+    aliases: BTreeMap<String, Option<String>>,
 }
 
 /// `GET /cluster/dns/records`.
@@ -63,6 +65,13 @@ pub(crate) async fn edit(
     Extension(caller): Extension<Caller>,
     Json(request): StrictJson<ChangeRecordsRequest>,
 ) -> Result<Reply<ExtraRecords>, ApiError> {
+    if !request.aliases.is_empty() {
+        if !request.add.is_empty() || !request.remove.is_empty() {
+            return Err(ApiError::invalid("change records and aliases in separate requests"));
+        }
+        api.propose_computed(&caller, |state| Ok((edit_aliases(state.settings(), &request.aliases)?, None))).await?;
+        return Ok(reply(api.written().settings()));
+    }
     let add = request.add.iter().map(|new| new.named(domain(&new.name)?)).collect::<Result<_, _>>()?;
     // Older versions stored names from a configuration file as written, so these are not validated.
     let remove = request.remove.iter().map(|old| old.named(old.name.trim().to_owned())).collect::<Result<_, _>>()?;
@@ -70,6 +79,26 @@ pub(crate) async fn edit(
     // Below feature level 8 it replaces all settings.
     api.propose_computed(&caller, |_| Ok((command.clone(), None))).await?;
     Ok(reply(api.written().settings()))
+}
+
+fn edit_aliases(current: &Settings, aliases: &BTreeMap<String, Option<String>>) -> Result<Command, ApiError> {
+    let mut settings = current.clone();
+    for (name, target) in aliases {
+        let name = domain(name)?;
+        if target.is_some() && current.extra_records.iter().any(|record| record.name == name) {
+            return Err(ApiError::invalid(format!("{name} has an address record; remove that first")));
+        }
+        match target {
+            Some(target) if target.trim().parse::<IpAddr>().is_ok() => {
+                return Err(ApiError::invalid(format!(
+                    "an alias points to a name; for {target}, add an address record"
+                )));
+            }
+            Some(target) => settings.dns_aliases.insert(name, domain(target)?),
+            None => settings.dns_aliases.remove(&name),
+        };
+    }
+    Ok(Command::ReplaceSettings { seen: Box::new(current.clone()), settings: Box::new(settings) })
 }
 
 fn reply(settings: &Settings) -> Reply<ExtraRecords> {

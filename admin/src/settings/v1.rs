@@ -3,16 +3,12 @@
 use std::collections::BTreeMap;
 
 use api::settings::*;
-use axum::{Extension, Json as Reply};
+use axum::Json as Reply;
 use serde_json::Value;
-use state_machine::{Command, Feature, Refusal, Settings, State, Timestamp};
+use state_machine::{Feature, Refusal, Settings, State, Timestamp};
 
-use super::{
-    effects,
-    values::{self, SETTINGS},
-};
+use super::values::{self, SETTINGS};
 use crate::{
-    caller::Caller,
     context::Api,
     request::{Json, Query, Shared, StrictJson},
     status::ApiError,
@@ -29,7 +25,15 @@ pub async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<Settin
         let file_differs = differences.iter().any(|name| values::key_of(name) == values::key_of(setting.key));
         Some(SettingValue { key: setting.key.into(), value, origin, changed_at, file_differs })
     });
-    Ok(Reply(SettingList { version: state.settings_version(), settings: settings.collect() }))
+    let mut options = api.options.member_options.list(&state);
+    let has_options = !state.settings().options.is_empty();
+    for (version, before, after) in state.settings_history().take_while(|_| has_options) {
+        let unknown = options.iter_mut().filter(|it| it.origin == "initial" && it.changed_at.is_none());
+        for option in unknown.filter(|it| before.options.get(&it.key) != after.options.get(&it.key)) {
+            (option.origin, option.changed_at) = (version.author.clone(), Some(version.set_at));
+        }
+    }
+    Ok(Reply(SettingList { version: state.settings_version(), settings: settings.chain(options).collect() }))
 }
 
 /// From the audit log, which reaches further back than the history.
@@ -49,9 +53,9 @@ pub async fn history(Shared(api): Shared<Api>, query: Query) -> Result<Reply<Set
     let state = api.read(&query).await?;
     require_history(&state)?;
     let mut versions = Vec::new();
-    let mut after = values::entries(state.settings());
+    let mut after = values::all_entries(state.settings());
     for (version, before, _) in state.settings_history() {
-        let before = values::entries(&before);
+        let before = values::all_entries(&before);
         let (author, changes) = (version.author.clone(), values::changes(&before, &after));
         versions.push(SettingsHistoryEntry { number: version.number, author, set_at: Some(version.set_at), changes });
         after = before;
@@ -59,57 +63,9 @@ pub async fn history(Shared(api): Shared<Api>, query: Query) -> Result<Reply<Set
     Ok(Reply(SettingsHistory { versions }))
 }
 
-fn require_history(state: &State) -> Result<(), Refusal> {
+pub(super) fn require_history(state: &State) -> Result<(), Refusal> {
     let (needs, at) = (Feature::SettingsHistory.level(), state.feature_level());
     if at < needs { Err(Refusal::LevelTooLow { needs, at }) } else { Ok(()) }
-}
-
-pub async fn set(
-    Shared(api): Shared<Api>,
-    Extension(caller): Extension<Caller>,
-    Json(request): StrictJson<SetSettingsRequest>,
-) -> Result<Reply<SettingsReport>, ApiError> {
-    let wanted =
-        |state: &State| api.options.config_files.parse(state.settings(), &request.values).map_err(ApiError::invalid);
-    replace(&api, &caller, request.dry_run, wanted).await.map(Reply)
-}
-
-pub async fn roll_back(
-    Shared(api): Shared<Api>,
-    Extension(caller): Extension<Caller>,
-    Json(request): StrictJson<RollBackSettingsRequest>,
-) -> Result<Reply<SettingsReport>, ApiError> {
-    let state = api.current().await?;
-    require_history(&state)?;
-    let to = request.to.unwrap_or(state.settings_version() - 1);
-    let earlier = state.settings_history().find(|(version, ..)| version.number - 1 == to).map(|(_, before, _)| before);
-    let earlier = earlier.ok_or_else(|| {
-        ApiError::not_found(format!("the settings have no earlier version {to}; see: hsraft settings history"))
-    })?;
-    // Sign-in rules that the earlier version lacks stay: without them, each member would follow its own file.
-    let wanted = |state: &State| Ok((values::merged(state.settings(), &earlier, &|_| true), Vec::new()));
-    replace(&api, &caller, request.dry_run, wanted).await.map(Reply)
-}
-
-async fn replace(
-    api: &Api,
-    caller: &Caller,
-    is_dry_run: bool,
-    wanted: impl Fn(&State) -> Result<(Settings, Vec<String>), ApiError>,
-) -> Result<SettingsReport, ApiError> {
-    let command = |state: &State| {
-        let (seen, settings) = (Box::new(Settings::clone(state.settings())), Box::new(wanted(state)?.0));
-        Ok((Command::ReplaceSettings { seen, settings }, None))
-    };
-    let before = api.current().await?;
-    let warnings = wanted(&before)?.1;
-    let after: std::sync::Arc<State> = match is_dry_run {
-        true => before.preview(command(&before)?.0)?.into(),
-        false => api.propose_computed(caller, &command).await.map(|_| api.written())?,
-    };
-    let mut report = effects::of(&before, after.settings());
-    report.warnings.extend(warnings);
-    Ok(report)
 }
 
 pub async fn reload(

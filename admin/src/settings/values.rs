@@ -66,6 +66,8 @@ pub const SETTINGS: &[Setting] = &[
     setting!("node.routes.selection", route_selection),
     setting!("node.expiry", node_expiry_secs, duration),
     setting!("node.ephemeral.inactivity_timeout", ephemeral_inactivity_secs, duration),
+    setting!("node.tagged_name_pattern", tagged_name_pattern),
+    setting!("clients.download_url", download_url),
     setting!("policy.managed_externally", policy_managed_externally),
     setting!("policy.external_link", policy_external_link),
     setting!("dns.magic_dns", magic_dns),
@@ -137,6 +139,12 @@ pub fn entries(settings: &Settings) -> Entries {
     let named =
         |it: &'static Setting| (it.parts)(settings).into_iter().map(|(part, value)| (it.entry_name(&part), value));
     SETTINGS.iter().flat_map(named).collect()
+}
+
+/// With the stored options, which no file changes.
+pub fn all_entries(settings: &Settings) -> Entries {
+    let options = settings.options.iter().map(|(key, value)| (key.clone(), json!(value.to_string())));
+    entries(settings).into_iter().chain(options).collect()
 }
 
 /// The first settings, with some entries of the second.

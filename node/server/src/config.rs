@@ -17,6 +17,7 @@ pub mod member_address;
 pub mod migrate;
 mod names;
 mod oidc;
+pub(crate) mod overlay;
 mod probes;
 mod problem;
 pub(crate) mod records;
@@ -246,7 +247,7 @@ fn read_document(
     let noise_key = noise_key(d, read);
     let options = member_options(d, env, read, settings, data_dir, address);
     let options = Options { noise_private: noise_key.as_ref().ok().cloned().flatten(), ..options };
-    let (log, backup) = (log::read(d), backup_url(d, env));
+    let (log, backup) = (log::read(d), own_bucket(d, &options.bucket_config));
     let can_start = !d.has_member_errors && fallback.is_some_and(|it| it.has_sign_in_rules || options.oidc.is_none());
     if !d.errors.is_empty() && !can_start {
         let migrated = d.has_old_keys.then(|| migrate::migrate(text).ok()).flatten().filter(|new| new.text != text);
@@ -372,6 +373,7 @@ fn member_options(
         service_manager: Default::default(),
         console: Default::default(),
         backup_bucket: None,
+        bucket_config: bucket_config(d, bucket::BucketConfig::from_env("", env)),
         snapshot_every: d.parsed("cluster.snapshot_every").unwrap_or(0).max(100),
         router_probes: probes::router_probes(d),
         rebalance_clients: d.flag("cluster.rebalance_clients"),
@@ -420,11 +422,10 @@ fn trusted_proxy(text: &str) -> Result<IpNet, String> {
     }
 }
 
-/// A bucket: where from the file, credentials from the file or, better, the environment.
-fn backup_url(d: &mut Document, env: &BTreeMap<String, String>) -> Option<bucket::BucketConfig> {
-    let url = d.text("cluster.backup_url");
-    let mut way = bucket::BucketConfig::from_env(url.as_deref().unwrap_or_default(), env);
+/// `way` with the keys that are set.
+fn bucket_config(d: &mut Document, mut way: bucket::BucketConfig) -> bucket::BucketConfig {
     for (key, value) in [
+        ("cluster.backup_url", &mut way.url),
         ("cluster.backup_s3.endpoint", &mut way.endpoint),
         ("cluster.backup_s3.region", &mut way.region),
         ("cluster.backup_s3.access_key_id", &mut way.access_key_id),
@@ -439,7 +440,12 @@ fn backup_url(d: &mut Document, env: &BTreeMap<String, String>) -> Option<bucket
         }
     }
     way.allow_http |= d.flag("cluster.backup_s3.allow_http");
-    url.as_ref()?;
+    way
+}
+
+/// The bucket of the file, with credentials from the file or, better, the environment.
+fn own_bucket(d: &mut Document, way: &bucket::BucketConfig) -> Option<bucket::BucketConfig> {
+    let way = Some(way.clone()).filter(|way| !way.url.is_empty())?;
     if !d.is_empty("cluster.backup_dir") {
         d.wrong(
             "cluster.backup_dir",

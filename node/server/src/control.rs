@@ -117,7 +117,7 @@ pub struct Control {
     pub limits: ServerLimits,
     pub metrics: Metrics,
     /// Whether routers, service hosts and app connectors are probed.
-    has_probes: bool,
+    options: tokio::sync::watch::Receiver<Arc<crate::options::Options>>,
     /// The URLs that this member was started for.
     urls: Vec<String>,
     is_self_signed: bool,
@@ -157,7 +157,7 @@ pub struct ControlDependencies {
     pub entropy: Entropy,
     pub limits: ServerLimits,
     pub metrics: Metrics,
-    pub has_probes: bool,
+    pub options: tokio::sync::watch::Receiver<Arc<crate::options::Options>>,
     pub urls: Vec<String>,
     pub is_self_signed: bool,
     pub net: Arc<dyn world::Net>,
@@ -225,7 +225,7 @@ impl Control {
             entropy: parts.entropy,
             limits: parts.limits,
             metrics: parts.metrics,
-            has_probes: parts.has_probes,
+            options: parts.options,
             urls: parts.urls,
             is_self_signed: parts.is_self_signed,
             callers: Arc::default(),

@@ -15,6 +15,7 @@
 //! | [`settings`] | applies the edits in this member's files to the cluster |
 //! | [`control`] | Tailscale's control protocol: registration, map streams, presence, placement of clients |
 //! | [`login`] | OpenID Connect, and the pages that a client sends people to |
+//! | [`stored_options`] | options that the cluster stores in place of the files |
 //! | [`relay`] | the embedded DERP relay, and external DERP regions |
 //! | [`relay_host`] | a host that runs only a relay |
 //! | [`webhooks`] | events for external receivers |
@@ -44,6 +45,7 @@ pub mod relay_host;
 pub mod reload;
 mod server;
 mod settings;
+mod stored_options;
 mod webhooks;
 
 pub use certificates::acme::error_chain as with_causes;

@@ -100,6 +100,8 @@ pub struct Options {
     pub drills_freeze: Vec<(Timestamp, Timestamp)>,
     /// Another place where backups are kept; opened by whoever runs a real member, and preferred to the folder.
     pub backup_bucket: Option<BackupStore>,
+    /// What the file and the environment say about a bucket, even if they name none. It completes a stored one.
+    pub bucket_config: bucket::BucketConfig,
 
     /// The login provider people prove themselves at; none: they are let in on a server.
     pub oidc: Option<OidcOptions>,
@@ -166,7 +168,7 @@ impl std::fmt::Debug for NoisePrivateKey {
     }
 }
 
-/// A login provider that speaks OpenID Connect, and whom it may let in. Must be the same at all members.
+/// A login provider that speaks OpenID Connect, and whom it may let in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OidcOptions {
     /// As the provider itself writes it: `https://idp.example.com`.
@@ -566,6 +568,7 @@ impl Options {
             drills_freeze: Vec::new(),
             oidc: None,
             backup_bucket: None,
+            bucket_config: bucket::BucketConfig::default(),
             relay: None,
             router_probes: RouterProbes::default(),
             rebalance_clients: true,

@@ -30,6 +30,7 @@ use crate::{
     process::keys,
     relay,
     settings::{SettingsSync, extra_records},
+    stored_options::StoredOptions,
 };
 
 pub use error::StartError;
@@ -107,11 +108,13 @@ impl Server {
         let settings = SettingsSync::new(&cluster, &options, world.disk.clone(), &metrics);
 
         let (tasks, closing) = (TaskTracker::new(), ShutdownSignals::default());
-        let parts = ServerParts { options, world, cluster, metrics, settings, registry, tasks, closing };
+        let (stored, follow_options) = StoredOptions::start(&cluster, &world, tasks::without_secrets(&options));
+        let parts = ServerParts { options, stored, world, cluster, metrics, settings, registry, tasks, closing };
         if let Err(refused) = parts.propose_first_policy().await {
             parts.cluster.shutdown().await;
             return Err(refused);
         }
+        parts.run("stored options", follow_options);
         parts.start_tasks();
         let sign_in_key = login::flow::Key::of(&noise_private);
         let control = parts.start_control(noise_private);

@@ -38,7 +38,7 @@ impl BackupTarget {
             Some(_) => "make the user that hsraft runs as the owner of the directory, and run this check as that user",
             None => "correct cluster.backup_url or cluster.backup_s3, or grant the access key the missing permission",
         };
-        judge(name, &probe_storage(&*self.storage, &*world.clock).await, next)
+        judge(name, &probe_storage(&*self.storage, &*world.clock, "").await, next)
     }
 }
 

@@ -125,8 +125,34 @@ async fn beside_trial(
     ended
 }
 
-/// Runs as long as the member does.
+/// Runs as long as the member does, and begins anew when the storage is replaced.
 pub async fn run_backup_agent(
+    lineage: Arc<Lineage>,
+    health: Arc<HealthMonitor>,
+    mut storage: tokio::sync::watch::Receiver<super::CurrentStorage>,
+    log: Log,
+    name: String,
+    folder: PathBuf,
+) {
+    loop {
+        let place = storage.borrow_and_update().clone();
+        let writing = async {
+            let Some(place) = place.clone() else { return std::future::pending().await };
+            write_backups(lineage.clone(), health.clone(), place, log.clone(), name.clone(), folder.clone()).await;
+        };
+        tokio::select! { biased;
+            Ok(()) = storage.changed() => {}
+            () = writing => return,
+        }
+        health.tracker.forget_backup();
+        // The test restore was of other backups.
+        if place.is_some_and(|old| storage.borrow().as_ref().is_none_or(|new| new.name() != old.name())) {
+            drop(lineage.replica.world.disk.write(&folder.join(TRIAL_NOTE), &encode(&0_u64)));
+        }
+    }
+}
+
+async fn write_backups(
     lineage: Arc<Lineage>,
     health: Arc<HealthMonitor>,
     place: Arc<dyn ObjectStorage>,

@@ -16,10 +16,11 @@ pub struct StorageProbe {
     pub delete: Option<io::Error>,
 }
 
-/// Writes, reads, lists and deletes an object. Without the permission to delete, it stays there.
-pub async fn probe_storage(storage: &dyn ObjectStorage, clock: &dyn Clock) -> StorageProbe {
+/// Writes, reads, lists and deletes an object. Without the permission to delete, it stays there. `by` tells
+/// apart those who do this at the same time.
+pub async fn probe_storage(storage: &dyn ObjectStorage, clock: &dyn Clock, by: &str) -> StorageProbe {
     // Some buckets refuse to write an object twice.
-    let name = format!("hsraft-check-{}.txt", clock.now_ms());
+    let name = format!("hsraft-check-{}{by}.txt", clock.now_ms());
     if let Err(error) = storage.put(&name, CONTENT.to_vec()).await {
         return StorageProbe { write: Some(error), ..StorageProbe::default() };
     }

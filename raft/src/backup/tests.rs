@@ -340,7 +340,7 @@ async fn storage_that_deletes_nothing_gets_one_full_backup_an_hour() {
     archived(&one).await;
     let fulls = place.objects.lock().unwrap().keys().filter(|name| name.ends_with(".hsfull")).count();
     assert_eq!(fulls, 3, "the old ones, and one more");
-    let probe = super::probe_storage(&*place, &*world.clock).await;
+    let probe = super::probe_storage(&*place, &*world.clock, "").await;
     assert!(probe.write.is_none() && probe.read.is_none() && probe.list.is_none() && probe.delete.is_some());
     one.shutdown().await;
 }

@@ -345,6 +345,21 @@ impl Cluster {
         self.core.keys.secret(name)
     }
 
+    /// Replaces [`Options::backup`](crate::Options::backup). The same storage again changes nothing.
+    pub fn set_backup_storage(&self, storage: crate::backup::CurrentStorage) {
+        self.core.backup_storage.send_if_modified(|current| {
+            let is_same = current.as_ref().map(|it| Arc::as_ptr(it).cast::<()>())
+                == storage.as_ref().map(|it| Arc::as_ptr(it).cast::<()>());
+            *current = storage;
+            !is_same
+        });
+    }
+
+    /// Replaces [`Options::auto_remove_after`](crate::Options::auto_remove_after).
+    pub fn set_auto_remove_after(&self, after: Option<std::time::Duration>) {
+        self.core.membership.auto_remove_after.send_replace(after);
+    }
+
     /// Seals a secret for a command.
     pub fn seal(&self, name: &str, secret: &[u8]) -> SealedSecret {
         let state = self.latest();

@@ -32,6 +32,8 @@ pub struct MemberCore {
     /// What other members forward for this member's relay.
     pub relay_packets: broadcast::Sender<bytes::Bytes>,
     pub client_questions: std::sync::OnceLock<super::client_questions::Handler>,
+    pub settings_trials: std::sync::OnceLock<super::client_questions::Handler>,
+    pub backup_storage: watch::Sender<crate::backup::CurrentStorage>,
     pub closed: DatabaseClosed,
 }
 

@@ -218,6 +218,10 @@ impl Peers for PeerService {
                 let handler = self.0.client_questions.get().ok_or_else(|| unavailable("this member is starting"))?;
                 handler(data).await.map_err(malformed)?
             }
+            PeerMethod::TrySettings => {
+                let handler = self.0.settings_trials.get().ok_or_else(|| unavailable("this member is starting"))?;
+                handler(data).await.map_err(malformed)?
+            }
             PeerMethod::Renew => encode(&self.0.keys.renew_here().await),
             PeerMethod::TakeSealingKey => {
                 let successor = decode(&data).map_err(malformed)?;

@@ -186,14 +186,16 @@ async fn start_with(
     } else if is_new {
         wait_for_admission(&core, options.join_within).await?;
     }
-    core.replica
-        .spawn_vital("succession", backup::watch_for_successor(core.lineage.clone(), options.backup.clone()).boxed());
+    core.replica.spawn_vital(
+        "succession",
+        backup::watch_for_successor(core.lineage.clone(), core.backup_storage.subscribe()).boxed(),
+    );
     if core.lineage.is_rehearsal() {
         tracing::warn!(
             "this cluster is a rehearsal: it writes no backups, and calls no webhook, CA or identity provider"
         );
-    } else if let Some(storage) = options.backup.clone() {
-        let (name, folder) = (options.name.clone(), options.data_dir.clone());
+    } else {
+        let (name, folder, storage) = (options.name.clone(), options.data_dir.clone(), core.backup_storage.subscribe());
         let agent =
             backup::run_backup_agent(core.lineage.clone(), core.health.clone(), storage, engine.log, name, folder);
         core.replica.spawn_vital("backup", agent.boxed());
@@ -397,7 +399,7 @@ fn new_core(
         health: health.clone(),
         requests: requests.clone(),
         keys: keys.clone(),
-        auto_remove_after: options.auto_remove_after,
+        auto_remove_after: watch::Sender::new(options.auto_remove_after),
         shared_config: Mutex::default(),
         relay_addresses: watch::Sender::default(),
         relay_pin: watch::Sender::default(),
@@ -413,6 +415,8 @@ fn new_core(
         arrival: options.arrival.clone(),
         relay_packets: tokio::sync::broadcast::Sender::new(crate::transport::RELAY_PACKETS_MAX),
         client_questions: Default::default(),
+        settings_trials: Default::default(),
+        backup_storage: watch::Sender::new(options.backup.clone()),
         closed: engine.closed.clone(),
     };
     (Arc::new(core), Feeds { leadership: leadership_sender, statuses: status_sender, disk_space: disk_space_sender })

@@ -142,7 +142,10 @@ fn next_step(
         .or_else(|| hand_over_when_draining(manager.replica.me, &state, &members))
         .or_else(|| add_missing(&state, &membership))
         .or_else(|| promote(&state, status, &members, ready))
-        .or_else(|| remove_silent_voter(&state, status, history, manager.auto_remove_after, &members, now, ready))
+        .or_else(|| {
+            let after = *manager.auto_remove_after.borrow();
+            remove_silent_voter(&state, status, history, after, &members, now, ready)
+        })
         .or_else(|| {
             // On a slow link it may still be receiving its first snapshot.
             let receives = manager.replica.dialer.links.sent_at().is_some_and(|at| at.elapsed() < fresh);

@@ -32,7 +32,15 @@ const EXEMPT: &[(&str, &[&str])] = &[
     ),
     (
         "concerns callers of the API",
-        &["create_api_key", "update_api_key", "expire_api_key", "delete_api_key", "touch_api_key", "learn_api_key"],
+        &[
+            "create_api_key",
+            "update_api_key",
+            "expire_api_key",
+            "delete_api_key",
+            "touch_api_key",
+            "learn_api_key",
+            "accept_invitation",
+        ],
     ),
     (
         "is followed through its deltas in a test of its own",

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api::policy::{NodeGroup, review::NodeSet};
+use api::policy::{Access, AccessKind, NodeGroup, review::NodeSet};
 use schemars::JsonSchema;
 use serde::Serialize;
 use state_machine::{NodeId, State};
@@ -96,6 +96,63 @@ pub fn of(state: &State, node: NodeId) -> NodeReach {
     NodeReach { sets: labels.sets, ..reach }
 }
 
+/// What a node can connect to, for its own user: only peers and services that its map has anyway, and nothing of the
+/// policy but ports and logins.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub struct Destinations {
+    destinations: Vec<Destination>,
+    /// The number of further destinations that are not listed.
+    omitted: usize,
+}
+
+/// A node or a service.
+#[derive(Debug, Serialize, JsonSchema)]
+struct Destination {
+    name: String,
+    /// Empty for a service.
+    address: String,
+    /// Null for a service.
+    online: Option<bool>,
+    access: Vec<Access>,
+}
+
+const DESTINATIONS_MAX: usize = 1_000;
+
+pub fn destinations(state: &State, node: NodeId) -> Destinations {
+    let network = Network::of(state);
+    let Some(node) = network.clients.get(&node.0) else { return Destinations::default() };
+    let visible = |all: Vec<Access>| {
+        let usable =
+            all.into_iter().filter(|it| matches!(it.kind, AccessKind::Traffic | AccessKind::Ssh) && !it.standby);
+        Vec::from_iter(usable.map(|it| Access { recorders: vec![], enforced: false, environment: vec![], ..it }))
+    };
+    let (mut reader, mut found) = (FilterReader::default(), Vec::new());
+    for service in ServiceReader::new(&network).views() {
+        let access = visible(access_at_service(&service, node, service.host_for(node)));
+        if !access.is_empty() {
+            found.push(Destination { name: service.name().to_owned(), address: String::new(), online: None, access });
+        }
+    }
+    let mut omitted = 0;
+    for group in groups::groups(state, &[&network]) {
+        let other = group.other_than(node.id).map(|id| &network.clients[&id]);
+        let Some(other) = other.filter(|other| network.are_peers(node, other)) else { continue };
+        let access = visible(access(&network, node, other, &reader.inbound(&network.compiled, other.id)));
+        let peers = group.nodes.iter().filter(|id| **id != node.id && !access.is_empty());
+        for peer in peers.filter_map(|id| state.node(NodeId(*id))) {
+            if found.len() >= DESTINATIONS_MAX {
+                omitted += 1;
+                continue;
+            }
+            let address = peer.ipv4.map(|it| it.to_string()).or(peer.ipv6.map(|it| it.to_string())).unwrap_or_default();
+            let (name, online) = (peer.given_name.clone(), Some(state.is_online(peer.id)));
+            found.push(Destination { name, address, online, access: access.clone() });
+        }
+    }
+    found.sort_by(|one, other| one.name.cmp(&other.name));
+    Destinations { destinations: found, omitted }
+}
+
 /// What is allowed → the nodes.
 type NodesByAccess = BTreeMap<Vec<String>, Vec<u64>>;
 
@@ -121,20 +178,28 @@ fn users_of(network: &Network, groups: &[Group], service: &ServiceView, host: &C
     users
 }
 
-/// What the policy allows a node, whether or not a host serves it.
 fn allowed_at_service(service: &ServiceView, viewer: &Client, host: Option<&Client>) -> Vec<String> {
+    access_at_service(service, viewer, host).iter().map(ToString::to_string).collect()
+}
+
+/// What the policy allows a node, whether or not a host serves it.
+fn access_at_service(service: &ServiceView, viewer: &Client, host: Option<&Client>) -> Vec<Access> {
     let origin = Origin::own(viewer);
     let mut way = service.link(viewer, &origin, host);
     way.link.standby = false;
     let filter = &service.filters[way.filter];
     let [all, nothing] = [way.link, Link::default()].map(|link| Permissions::of(&service.destination, filter, &link));
-    all.beyond(&nothing, origin.families()).iter().map(ToString::to_string).collect()
+    all.beyond(&nothing, origin.families())
+}
+
+fn allowed(network: &Network, sender: &Client, receiver: &Client, inbound: &Inbound) -> Vec<String> {
+    access(network, sender, receiver, inbound).iter().map(ToString::to_string).collect()
 }
 
 /// What a node may do at another from its own addresses.
-fn allowed(network: &Network, sender: &Client, receiver: &Client, inbound: &Inbound) -> Vec<String> {
+fn access(network: &Network, sender: &Client, receiver: &Client, inbound: &Inbound) -> Vec<Access> {
     let origin = Origin::own(sender);
     let link = Peering::of(network, sender, receiver).map(|it| it.link(&origin, receiver, inbound));
     let [all, nothing] = [link.unwrap_or_default(), Link::default()].map(|it| Permissions::of(receiver, inbound, &it));
-    all.beyond(&nothing, origin.families()).iter().map(ToString::to_string).collect()
+    all.beyond(&nothing, origin.families())
 }

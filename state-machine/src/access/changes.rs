@@ -33,6 +33,10 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         Command::DeleteNode { node } => return check.node_or_own(*node, Effect::Restricts),
         Command::SetNodeExpiry { node, expiry } => return check.expiry(*node, *expiry),
         Command::CreatePreAuthKey { key } => return check.new_pre_auth_key(key),
+        Command::FinishOwnLogin { user, .. } => {
+            let is_own = require("own-login", rights.own == Some(*user), || Denial::OwnObjectsOnly);
+            return is_own.map(|()| Ground::SelfService);
+        }
         Command::ExpirePreAuthKey { id } | Command::DeletePreAuthKey { id } => {
             return match state.pre_auth_key(*id) {
                 Some(key) => check.end_of_pre_auth_key(key),
@@ -141,6 +145,7 @@ pub fn authorize(state: &State, rights: &Rights, now: Timestamp, command: &Comma
         | Command::SetDerpRegions { .. }
         | Command::TouchApiKey { .. }
         | Command::LearnApiKey { .. }
+        | Command::AcceptInvitation { .. }
         | Command::LearnPreAuthKey { .. }
         | Command::RegisterWithKey { .. }
         | Command::Logout { .. }
@@ -608,7 +613,12 @@ impl Check<'_> {
             ..settings.clone()
         };
         let owners = |it: &Settings| it.oidc.as_ref().map(|rules| rules.owner.clone()).unwrap_or_default();
-        self.owner_if(owners(seen) != owners(settings))?;
+        // Another provider can claim the address of an owner.
+        let [old, new] = [seen, settings].map(|it| it.options.get(StoredOption::ISSUER));
+        self.owner_if(owners(seen) != owners(settings) || (old != new && !owners(settings).is_empty()))?;
+        if seen.options != settings.options {
+            self.scope(Scope::Cluster)?;
+        }
         let changed = [(without_dns != *settings, Scope::Dns), (without_dns != *seen, Scope::Settings)];
         changed.into_iter().filter(|(is_changed, _)| *is_changed).try_for_each(|(_, scope)| self.scope(scope))
     }

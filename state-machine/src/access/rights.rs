@@ -57,9 +57,9 @@ impl Rights {
         rights
     }
 
-    /// What a key may do while it is valid; none if its user is missing.
+    /// What a key may do while it is valid; none if its user is missing, or it is an open invitation.
     pub fn of_key(state: &State, key: &ApiKey) -> Option<Rights> {
-        if key.role.has_user() != key.user.is_some() {
+        if key.role.has_user() != key.user.is_some() || key.invitation == Some(Invitation::Open) {
             return None;
         }
         if !key.scopes.is_empty() {

@@ -36,6 +36,10 @@ impl State {
             return Err(Refusal::Taken { what: ObjectKind::ApiKey, name: key.prefix });
         }
         self.check_api_key(&key)?;
+        if key.invitation.is_some() {
+            self.check_invitation(&key)?;
+            self.drop_ended_invitations();
+        }
         let facts = self.cluster_mut();
         facts.last_api_key += 1;
         let id = ApiKeyId(facts.last_api_key);

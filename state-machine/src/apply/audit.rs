@@ -159,7 +159,7 @@ impl State {
 /// The login that a command finishes.
 fn login_of<'a>(state: &'a State, command: &Command) -> Option<&'a Arc<Login>> {
     match command {
-        Command::FinishLogin { id, .. } => state.login(id),
+        Command::FinishLogin { id, .. } | Command::FinishOwnLogin { id, .. } => state.login(id),
         Command::FinishSignIn { id, .. } => match &state.sign_in(id)?.subject {
             SignInSubject::Login(id) => state.login(id),
             SignInSubject::SshCheck(_) => None,
@@ -216,7 +216,7 @@ fn changes(earlier: &State, later: &State, learns_routes: &dyn Fn(&Node) -> bool
         primaries: _, placements: _, freed_addresses: _, retired_names: _, deleted_nodes: _, settings_history: _,
         authorities: _, certificates: _, regional_routers: _,
         // What nodes and members do by themselves.
-        finding_history: _, node_outages: _, client_updates: _,
+        finding_history: _, node_outages: _, online_history: _, client_updates: _,
         presences: _, requests: _, sign_ins: _, audit: _, node_events: _, text_records: _, drill_writers: _,
         user_checks: _, terms: _,
     } = after;

@@ -211,6 +211,16 @@ pub enum Feature {
     Argon2Hashes,
     /// Policies are read in the fifth edition of the language.
     FifthPolicyEdition,
+    /// The settings include options that members otherwise read from their files.
+    StoredOptions,
+    /// The settings name a mirror for clients, and a pattern for the names of tagged nodes.
+    TailnetConventions,
+    /// An API key can be an invitation.
+    Invitations,
+    /// Users can approve the logins of their own devices.
+    OwnLogins,
+    /// The number of online nodes is recorded.
+    OnlineHistory,
 }
 
 impl Feature {
@@ -307,6 +317,11 @@ impl Feature {
             | Feature::ExactKeyLifetimes
             | Feature::Argon2Hashes
             | Feature::FifthPolicyEdition
+            | Feature::StoredOptions
+            | Feature::TailnetConventions
+            | Feature::Invitations
+            | Feature::OwnLogins
+            | Feature::OnlineHistory
             | Feature::WatchedPolicyTests => 9,
         }
     }
@@ -321,6 +336,8 @@ impl Command {
         match self {
             Command::SetNodeNote { .. } => Feature::NodeNotes.level(),
             Command::UpdateWebhook { .. } => Feature::WebhookUpdates.level(),
+            Command::AcceptInvitation { .. } => Feature::Invitations.level(),
+            Command::FinishOwnLogin { .. } => Feature::OwnLogins.level(),
             Command::RecordIncidents { .. } => Feature::HealthHistory.level(),
             Command::UndeleteNode { .. } | Command::PurgeNode { .. } => Feature::DeletedNodes.level(),
             Command::LinkUser { .. } | Command::MergeUsers { .. } | Command::ChangeIssuer { .. } => {
@@ -521,6 +538,7 @@ fn level_of_api_key(key: &ApiKey) -> u32 {
     level_if(!is_first_role, Feature::UserRoles)
         .max(level_if(key.creator.is_some(), Feature::KeyCreators))
         .max(key.federation.as_ref().map_or(0, level_of_federation))
+        .max(level_if(key.invitation.is_some(), Feature::Invitations))
         .max(level_if(!key.origin.is_empty(), Feature::Origins))
         .max(level_if(key.bcrypt.as_deref().is_some_and(is_argon2id), Feature::Argon2Hashes))
 }

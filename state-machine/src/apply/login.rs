@@ -138,11 +138,12 @@ impl State {
         of_largest_source(of_address, |login| login.machine_key).first().map(|login| login.id.clone())
     }
 
+    /// `approved`: an administrator finishes it, so the node needs no further approval.
     pub(super) fn finish_login(
         &mut self,
         id: &LoginId,
         user: UserId,
-        method: RegisterMethod,
+        (method, approved): (RegisterMethod, bool),
         expiry: Option<Timestamp>,
         seed: u64,
     ) -> CommandResult {
@@ -159,7 +160,7 @@ impl State {
         let owner = NodeAssignment {
             origin: Origin::default(),
             user: Some(user),
-            approved: method != RegisterMethod::Oidc,
+            approved,
             claimed_tags: self.claimed_tags(Some(user), &tags, tagged),
             tags,
             method,

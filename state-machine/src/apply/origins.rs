@@ -31,7 +31,8 @@ impl State {
                 self.put_pre_auth_key(PreAuthKey { origin, ..PreAuthKey::clone(&self.pre_auth_keys()[id]) });
             }
             // Whoever gives a machine of their own to another user still has it.
-            (Command::FinishLogin { .. }, Outcome::Registered(id)) | (Command::MoveNode { .. }, Outcome::Node(id)) => {
+            (Command::FinishLogin { .. } | Command::FinishOwnLogin { .. }, Outcome::Registered(id))
+            | (Command::MoveNode { .. }, Outcome::Node(id)) => {
                 let node = Node::clone(&self.nodes()[id]);
                 self.put_node(Node { origin: union(&node.origin, origin), ..node });
             }

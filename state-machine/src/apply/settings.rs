@@ -16,6 +16,8 @@ use crate::{
 const BASE_DOMAIN_BYTES_MAX: usize = 253 - names::LABEL_BYTES_MAX - 1;
 
 const LIST_MAX: usize = 4_096;
+const OPTIONS_MAX: usize = 128;
+const OPTION_BYTES_MAX: usize = 4_096;
 
 impl State {
     /// Changes the settings if they are still those that the author has read.
@@ -90,11 +92,28 @@ pub(super) fn check_settings(settings: &Settings, level: u32) -> Result<(), Refu
         }
     }
     check_text(ObjectKind::Settings, "server_url", &settings.server_url, 512)?;
-    let link = &settings.policy_external_link;
-    check_text(ObjectKind::Settings, "policy.external_link", link, 512)?;
-    // The console makes a link of it.
-    if !link.is_empty() && !["https://", "http://"].iter().any(|scheme| link.starts_with(scheme)) {
-        return refuse(reason::external_link_syntax());
+    // Pages make links of these.
+    for (key, link) in
+        [("policy.external_link", &settings.policy_external_link), ("clients.download_url", &settings.download_url)]
+    {
+        check_text(ObjectKind::Settings, key, link, 512)?;
+        if !link.is_empty() && !["https://", "http://"].iter().any(|scheme| link.starts_with(scheme)) {
+            return refuse(reason::link_syntax(key));
+        }
+    }
+    check_text(ObjectKind::Settings, "node.tagged_name_pattern", &settings.tagged_name_pattern, 512)?;
+    if settings.options.len() > OPTIONS_MAX {
+        return refuse(reason::too_many_settings(OPTIONS_MAX));
+    }
+    for (key, value) in &settings.options {
+        check_text(ObjectKind::Settings, "key", key, 64)?;
+        match value {
+            StoredOption::Text(text) => check_text(ObjectKind::Settings, key, text, OPTION_BYTES_MAX)?,
+            StoredOption::Sealed(secret) if secret.nonce.len() + secret.ciphertext.len() > OPTION_BYTES_MAX => {
+                return refuse(reason::secret_too_long(key, OPTION_BYTES_MAX));
+            }
+            StoredOption::Sealed(_) => {}
+        }
     }
     let lists = [
         ("dns.nameservers.global", settings.nameservers.len()),

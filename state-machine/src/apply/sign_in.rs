@@ -107,7 +107,7 @@ impl State {
         let outcome = match (&row.subject, accept) {
             (SignInSubject::Login(login), true) => {
                 let user = next.put_person(identity);
-                next.finish_login(login, user, RegisterMethod::Oidc, identity.expiry, seed)?
+                next.finish_login(login, user, (RegisterMethod::Oidc, false), identity.expiry, seed)?
             }
             (SignInSubject::Login(login), false) => {
                 let verb = if next.has(crate::Feature::ReasonCodes) { "rejected" } else { "turned away" };

@@ -94,6 +94,13 @@ super::declare! {
         Warning more_edits_not_applied(count) =>
             "{members}: {count#more edit} not applied^; see: hsraft settings reload --dry-run",
             "{members} 上另有 {count} 项修改未生效^。请查看：hsraft settings reload --dry-run";
+        Outage stored_setting_unusable(error) =>
+            "a stored setting cannot be used on {members}^: {error}; correct it with: hsraft settings set",
+            "{members} 无法使用集群中保存的一项设置^：{error}。请用 hsraft settings set 修正";
+        Warning file_overridden(keys) =>
+            "the configuration file of {members} has keys that the cluster's settings replace^: {keys}; remove them from the \
+             file, and use: hsraft settings set",
+            "{members} 的配置文件中有已被集群设置取代的配置项^：{keys}。请将其从文件中删除，并改用 hsraft settings set";
         Warning file_differs[key]() =>
             "{members?{members}: }{key} differs from the cluster's value^, which stays in effect; update the file, or run on \
              this member: hsraft settings reload --overwrite {key}",

@@ -114,6 +114,10 @@ super::declare! {
             ": IP forwarding is disabled^, so the node's routes do not work; on Linux, run: sysctl -w net.ipv4.ip_forward=1 \
              net.ipv6.conf.all.forwarding=1",
             ": IP 转发未开启^，其路由不起作用。在 Linux 上请运行：sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1";
+        Warning node_names_off_pattern(nodes, names) =>
+            "the names of {nodes#tagged node} do not match node.tagged_name_pattern^: {names}; rename them with hsraft nodes \
+             rename, or change the pattern",
+            "{nodes} 个带标签节点的名称不符合 node.tagged_name_pattern^：{names}。请用 hsraft nodes rename 重命名，或修改该模式";
         Outage tagged_node_expired[node](id) =>
             ": its key has expired, and it has no traffic^; unless that is intended, run: hsraft nodes expire --identifier {id} --disable",
             ": 密钥已过期，没有任何流量^。如果不是有意为之，请运行：hsraft nodes expire --identifier {id} --disable";

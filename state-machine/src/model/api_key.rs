@@ -48,6 +48,33 @@ pub struct ApiKey {
     /// Recorded from feature level 8 on.
     #[serde(skip_serializing_if = "Origin::is_empty")]
     pub origin: Origin,
+    /// Present if the key was created as an invitation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invitation: Option<Invitation>,
+}
+
+/// An invitation signs one user in, once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+pub enum Invitation {
+    /// The key has no rights. Its secret can only accept the invitation.
+    Open,
+    /// The key has another secret, and backs the user's session.
+    Accepted,
+}
+
+impl Invitation {
+    pub const LIFE_MAX: std::time::Duration = std::time::Duration::from_secs(30 * 24 * 3600);
+    /// Of the session that it opens.
+    pub const SESSION_LIFE: std::time::Duration = std::time::Duration::from_secs(12 * 3600);
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Invitation::Open => "open",
+            Invitation::Accepted => "accepted",
+        }
+    }
 }
 
 impl ApiKey {

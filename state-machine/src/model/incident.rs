@@ -56,3 +56,18 @@ impl NodeOutages {
     /// Of each node.
     pub const OUTAGES_MAX: usize = 10;
 }
+
+/// How many nodes were online during one period.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OnlineCounts {
+    pub least: u64,
+    pub most: u64,
+    /// At its end, and so until the next period that has a row.
+    pub last: u64,
+}
+
+impl OnlineCounts {
+    pub const PERIOD_MS: u64 = 15 * 60_000;
+    pub const KEPT_MS: u64 = 7 * 24 * 3_600_000;
+}

@@ -29,7 +29,7 @@ mod user;
 mod user_check;
 mod webhook;
 
-pub use api_key::{ApiKey, ApiKeyRole, is_argon2id};
+pub use api_key::{ApiKey, ApiKeyRole, Invitation, is_argon2id};
 pub use attribute::CustomAttribute;
 pub use audit::{AuditRow, AuditSource};
 pub use certificate::{
@@ -41,7 +41,7 @@ pub use deleted_node::DeletedNode;
 pub use derp::{DerpNode, DerpRegion};
 pub use federation::Federation;
 pub use ids::{ApiKeyId, LoginId, MemberId, NodeId, PreAuthKeyId, RequestId, Revision, ServiceId, SessionId, UserId};
-pub use incident::{FindingHistory, Incident, NodeOutages};
+pub use incident::{FindingHistory, Incident, NodeOutages, OnlineCounts};
 pub use lock::LockInfo;
 pub(crate) use lock::{DisabledLock, PendingLock};
 pub use login::{Login, LoginResult};
@@ -57,7 +57,9 @@ pub use service::{
     AddressOwner, HostApproval, HostStatus, OfferedService, OfferedServices, Service, ServiceHost, ServiceSpec,
 };
 pub(crate) use settings::is_default_audit_retention;
-pub use settings::{AUDIT_ROWS_DEFAULT, AddressAllocation, DnsRecord, NodeCertificateMode, RouteSelection, Settings};
+pub use settings::{
+    AUDIT_ROWS_DEFAULT, AddressAllocation, DnsRecord, NodeCertificateMode, RouteSelection, Settings, StoredOption,
+};
 pub use sign_in::{OidcIdentity, SignIn, SignInProgress, SignInRules, SignInSubject, provider_id};
 pub use ssh_check::{SshCheck, SshCheckResult};
 pub use text_record::TextRecord;

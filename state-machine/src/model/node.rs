@@ -17,7 +17,6 @@ use super::{
     role::Origin,
     service::OfferedServices,
     time::Timestamp,
-    user::User,
 };
 
 /// A node of the tailnet.
@@ -169,17 +168,6 @@ impl Node {
     /// Whether the node key has expired at `now`.
     pub fn is_expired(&self, now: Timestamp) -> bool {
         self.expiry.is_some_and(|expiry| expiry <= now)
-    }
-
-    /// Whether a search for `text` finds the node: in its note, names, tags, addresses, or the name of its user. Upper
-    /// and lower case are equal.
-    pub fn matches(&self, text: &str, user: Option<&User>) -> bool {
-        let text = text.to_lowercase();
-        let addresses = [self.ipv4.map(|address| address.to_string()), self.ipv6.map(|address| address.to_string())];
-        let names = [&self.note, &self.given_name, &self.hostname].into_iter().chain(&self.tags);
-        let of_user = user.into_iter().flat_map(|user| [&user.name, &user.display_name, &user.email]);
-        let mut fields = names.chain(of_user).chain(addresses.iter().flatten());
-        fields.any(|field| field.to_lowercase().contains(&text))
     }
 
     /// Routes that are advertised and approved; none unless it [may serve](Node::may_serve).

@@ -6,7 +6,7 @@ use std::{
 use ipnet::{Ipv4Net, Ipv6Net};
 use serde::{Deserialize, Serialize};
 
-use super::sign_in::SignInRules;
+use super::{member::SealedSecret, sign_in::SignInRules};
 
 /// Settings that all members share. Set by `ApplySettings`, because configuration files may differ between members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +99,44 @@ pub struct Settings {
     /// `derp.paths` beside `derp.urls`: replaces or removes fetched regions. While it is absent, the leader's file counts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub derp_overrides: Option<BTreeMap<u32, Option<super::DerpRegion>>>,
+    /// `clients.download_url`: a mirror of the clients' packages; empty, or an `http` or `https` URL.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub download_url: String,
+    /// `node.tagged_name_pattern`: a regular expression; empty: any name will do.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub tagged_name_pattern: String,
+    /// By configuration key: values that replace those in the members' files. Only the members interpret them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub options: BTreeMap<String, StoredOption>,
+}
+
+/// The value of a configuration key, written as in an environment variable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StoredOption {
+    Text(String),
+    Sealed(SealedSecret),
+}
+
+impl StoredOption {
+    /// The key that names the identity provider.
+    pub const ISSUER: &str = "oidc.issuer";
+}
+
+/// A secret is shown by a part of its random nonce, so that a change can be seen.
+impl std::fmt::Display for StoredOption {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            StoredOption::Text(text) => f.write_str(text),
+            StoredOption::Sealed(secret) => {
+                write!(
+                    f,
+                    "(sealed {})",
+                    String::from_iter(secret.nonce.iter().take(3).map(|byte| format!("{byte:02x}")))
+                )
+            }
+        }
+    }
 }
 
 impl Settings {
@@ -133,8 +171,19 @@ impl Settings {
         if level < crate::Feature::ExternalPolicy.level() {
             (settings.policy_managed_externally, settings.policy_external_link) = Default::default();
         }
+        if level < crate::Feature::TailnetConventions.level() {
+            (settings.download_url, settings.tagged_name_pattern) = Default::default();
+        }
+        if level < crate::Feature::StoredOptions.level() {
+            settings.options.clear();
+        }
         settings.derp_last_resort &= level >= crate::Feature::RelayHosts.level();
         settings
+    }
+
+    /// The stored options that concern the identity provider.
+    pub fn provider_options(&self) -> Vec<(&String, &StoredOption)> {
+        self.options.iter().filter(|(key, _)| key.starts_with("oidc.")).collect()
     }
 
     /// Clients older than this are told that an update is available.
@@ -200,6 +249,9 @@ impl Default for Settings {
             with_exit_node: BTreeMap::new(),
             oidc: None,
             derp_overrides: None,
+            download_url: String::new(),
+            tagged_name_pattern: String::new(),
+            options: BTreeMap::new(),
         }
     }
 }

@@ -42,7 +42,7 @@ pub(super) fn narrowed(old: &Settings, new: &Settings) -> (Settings, Vec<&'stati
     // No wildcard, so that a new setting does not compile until it is decided whether it can take access away.
     #[rustfmt::skip]
     let Settings {
-        node_approval, node_expiry_secs, taildrop, node_certificates, oidc,
+        node_approval, node_expiry_secs, taildrop, node_certificates, oidc, options: _, download_url: _, tagged_name_pattern: _,
         prefix_v4: _, prefix_v6: _, allocation: _, server_url: _, base_domain: _, magic_dns: _, override_local_dns: _,
         nameservers: _, split_dns: _, search_domains: _, extra_records: _, dns_aliases: _, ephemeral_inactivity_secs: _,
         presence_grace_secs: _, member_loss_grace_secs: _, randomize_client_port: _, logtail: _, dial_plan: _,
@@ -56,6 +56,12 @@ pub(super) fn narrowed(old: &Settings, new: &Settings) -> (Settings, Vec<&'stati
     set(&mut keys, "node.expiry", &mut settings.node_expiry_secs, expiry.unwrap_or(0));
     set(&mut keys, "taildrop.enabled", &mut settings.taildrop, old.taildrop && *taildrop);
     set(&mut keys, "cluster.cert_dns.mode", &mut settings.node_certificates, certificates);
+    // The earlier provider, or its secret, may have been replaced because it was not to be trusted.
+    if old.provider_options() != new.provider_options() {
+        keys.push(StoredOption::ISSUER);
+        settings.options.retain(|key, _| !key.starts_with("oidc."));
+        settings.options.extend(new.provider_options().into_iter().map(|(key, value)| (key.clone(), value.clone())));
+    }
     match (&mut settings.oidc, oidc) {
         (Some(rules), Some(new)) => narrow_sign_in(rules, new, &mut keys),
         // Until the cluster stores rules, those of each member's file count.

@@ -10,7 +10,7 @@ pub(super) fn of_api_key(old: &ApiKey, later: &State) -> Found {
     };
     #[rustfmt::skip]
     let ApiKey {
-        role, user, scopes, tags, expiration, federation,
+        role, user, scopes, tags, expiration, federation, invitation,
         id: _, prefix: _, secret_sha256: _, bcrypt: _, description: _, created_at: _, last_seen: _, creator: _, origin: _,
     } = &**new;
     let is_narrower = (*role != old.role && *role != ApiKeyRole::Admin)
@@ -18,7 +18,8 @@ pub(super) fn of_api_key(old: &ApiKey, later: &State) -> Found {
         || (old.scopes.is_empty() && !scopes.is_empty())
         || !Rights::of_scopes(scopes).covers(&Rights::of_scopes(&old.scopes))
         || (!tags.is_empty() && (old.tags.is_empty() || !old.tags.is_subset(tags)))
-        || *federation != old.federation;
+        || *federation != old.federation
+        || *invitation != old.invitation;
     let event = match expiration.is_some_and(|end| end <= later.now()) {
         true => Some("was expired"),
         false => is_narrower.then_some("was restricted (if repeated, it is expired)"),

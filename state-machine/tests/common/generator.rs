@@ -207,7 +207,11 @@ impl Generator {
                 let id = self.login(state);
                 let expiry = self.rng.often(30).then(|| Timestamp(self.now + 600_000));
                 let seed = self.rng.roll();
-                Command::FinishLogin { id, user: self.user(state), method: RegisterMethod::Oidc, expiry, seed }
+                let user = self.user(state);
+                match seed % 5 {
+                    0 => Command::FinishOwnLogin { id, user, seed },
+                    _ => Command::FinishLogin { id, user, method: RegisterMethod::Oidc, expiry, seed },
+                }
             }
             48 => Command::RejectLogin { id: self.login(state), reason: "no".into() },
             49..=50 => {

@@ -97,7 +97,7 @@ fn name_servers(d: &mut Document, settings: &Settings) -> Vec<String> {
     host.into_iter().collect()
 }
 
-fn update(
+pub fn update(
     d: &mut Document,
     settings: &Settings,
     env: &BTreeMap<String, String>,

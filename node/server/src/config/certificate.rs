@@ -92,7 +92,7 @@ pub fn acme(
 }
 
 /// `acme_eab_…`, as ZeroSSL and Google give them out.
-fn external_account(d: &mut Document) -> Option<ExternalAccount> {
+pub fn external_account(d: &mut Document) -> Option<ExternalAccount> {
     const ID: &str = "acme_eab_key_id";
     const KEY: &str = api::secrets::ACME_EAB_HMAC_KEY;
     let (key_id, key) = match (d.text(ID), d.text(KEY)) {

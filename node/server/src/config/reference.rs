@@ -135,7 +135,8 @@ A member also reads these variables:
 The Scope column shows where a value is kept:
 
 * **cluster**: The value is stored in the cluster. It is taken from the file when the cluster is created, and after an edit.
-* **member**: Each member reads the value from its own file. Use the same value on every member.
+* **cluster or member**: If `hsraft settings set` or the console has stored a value, all members use it at once. Otherwise, as for **member**.
+* **member**: Each member reads the value from its own file.
 * **host**: The value differs between hosts, and `hsraft join` does not copy it.
 
 The Applied on column shows when a changed value takes effect:
@@ -193,6 +194,7 @@ fn row(key: &Key) -> String {
     };
     let scope = match key.scope {
         Scope::Cluster => "cluster",
+        Scope::Stored(_) => "cluster or member",
         Scope::Member => "member",
         Scope::Machine => "host",
     };

@@ -155,17 +155,22 @@ pub fn derp_maps(d: &mut Document, env: &BTreeMap<String, String>, read: ReadFil
             }
         }
     }
+    let every = update_interval(d, !urls.is_empty());
+    let authorities = env.get("SSL_CERT_FILE").map(PathBuf::from);
+    let probe_interval = super::probes::interval(d, "derp.probe_interval");
+    DerpMapOptions { fixed: derp_regions(d, read), urls, every, probe_interval, authorities }
+}
+
+/// How often `derp.urls` are fetched.
+pub fn update_interval(d: &mut Document, has_urls: bool) -> std::time::Duration {
     let every = match d.flag("derp.auto_update_enabled") {
         true => d.duration_or_default("derp.update_frequency"),
         false => NEVER,
     };
-    if every < DERP_EVERY_MIN && !urls.is_empty() {
+    if every < DERP_EVERY_MIN && has_urls {
         d.odd("derp.update_frequency", "is shorter than the minimum; 1m is used");
     }
-    let every = every.clamp(DERP_EVERY_MIN, NEVER);
-    let authorities = env.get("SSL_CERT_FILE").map(PathBuf::from);
-    let probe_interval = super::probes::interval(d, "derp.probe_interval");
-    DerpMapOptions { fixed: derp_regions(d, read), urls, every, probe_interval, authorities }
+    every.clamp(DERP_EVERY_MIN, NEVER)
 }
 
 /// `derp.paths`: a later file wins, a `null` region takes an earlier one away.

@@ -36,6 +36,7 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
     let node_certificates = super::cert_dns::mode(document, &base_domain);
     let (v4, v6) = (prefix(document, "prefixes.v4"), prefix(document, "prefixes.v6"));
     Settings {
+        options: Default::default(),
         prefix_v4: v4.and_then(|net| if let IpNet::V4(net) = net { Some(net) } else { None }),
         prefix_v6: v6.and_then(|net| if let IpNet::V6(net) = net { Some(net) } else { None }),
         allocation: document.choice("prefixes.allocation", [AddressAllocation::Sequential, AddressAllocation::Random]),
@@ -68,6 +69,8 @@ pub fn read(document: &mut Document, files: ReadFile<'_>) -> Settings {
         ),
         policy_managed_externally: document.flag("policy.managed_externally"),
         policy_external_link: document.text("policy.external_link").unwrap_or_default(),
+        download_url: download_url(document),
+        tagged_name_pattern: tagged_name_pattern(document),
         node_certificates,
         auto_update: document.flag_if_set("auto_update.enabled"),
         latest_client: client_version(document, "auto_update.latest_version"),
@@ -308,6 +311,29 @@ fn ephemeral(document: &mut Document) -> Duration {
 fn node_expiry(document: &mut Document) -> Duration {
     const KEY: &str = "node.expiry";
     if document.names_database { document.duration_or_default(KEY) } else { document.duration(KEY) }
+}
+
+fn download_url(d: &mut Document) -> String {
+    const KEY: &str = "clients.download_url";
+    let Some(text) = d.text(KEY) else { return String::new() };
+    let is_plain = |url: &url::Url| url.username().is_empty() && url.password().is_none() && url.query().is_none();
+    let Some(url) = names::web_url(&text).filter(|url| is_plain(url) && url.fragment().is_none()) else {
+        d.wrong(KEY, "must be a URL without credentials or a query, such as https://mirror.example.com/tailscale");
+        return String::new();
+    };
+    if url.scheme() == "http" {
+        d.odd(KEY, "uses http, so anyone on the network path can replace programs that run as root");
+    }
+    url.as_str().trim_end_matches('/').to_owned()
+}
+
+fn tagged_name_pattern(d: &mut Document) -> String {
+    const KEY: &str = "node.tagged_name_pattern";
+    let text = d.text(KEY).unwrap_or_default();
+    if let Err(error) = health::tailnet::name_pattern(&text) {
+        d.wrong(KEY, &format!("is not a regular expression: {error}"));
+    }
+    text
 }
 
 fn audit_rows(document: &mut Document) -> u64 {

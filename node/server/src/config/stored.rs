@@ -4,17 +4,24 @@ use std::collections::BTreeMap;
 
 use admin::settings::values::{self, DERP_OVERRIDES, SETTINGS, key_of};
 use serde_json::{Map, Value};
-use state_machine::Settings;
+use state_machine::{Settings, StoredOption};
 
 use super::{ConfigProblem, document::Document, keys, oidc, replicated::of_file, settings, yaml};
 
 const OVERRIDE: &str = "dns.override_local_dns";
 
-/// The settings with new values, and warnings.
+/// The settings with new values, and warnings. [Options](super::overlay) among the values are left to the caller.
 pub fn with_values(current: &Settings, new: &BTreeMap<String, String>) -> Result<(Settings, Vec<String>), String> {
+    let mut new = BTreeMap::from_iter(new.iter().map(|(key, value)| (key.to_ascii_lowercase(), value)));
+    let mut current = current.clone();
+    // The first provider comes with the default rules.
+    if current.oidc.is_none() && new.get(StoredOption::ISSUER).is_some_and(|issuer| !issuer.trim().is_empty()) {
+        current.oidc = read(&as_file(&current))?.0.oidc;
+    }
+    new.retain(|key, _| super::overlay::group_of(key).is_none());
+    let current = &current;
     let mut file = as_file(current);
     let old = read(&file)?.1;
-    let new = BTreeMap::from_iter(new.iter().map(|(key, value)| (key.to_ascii_lowercase(), value)));
     // As in a file, it follows the name servers unless it was switched off.
     let follows =
         new.contains_key("dns.nameservers.global") && (current.override_local_dns || current.nameservers.is_empty());
@@ -75,6 +82,12 @@ fn read(file: &Map<String, Value>) -> Result<(Settings, Document), String> {
 fn not_a_setting(key: &str) -> String {
     let key = &key[..key.floor_char_boundary(100)];
     match (keys::find(key), keys::nearest(key)) {
+        (Some(keys::KnownKey::Read(it)), _) if it.scope == keys::Scope::Cluster && key.starts_with("oidc.") => {
+            format!("{key} needs an identity provider; set oidc.issuer and oidc.client_id in the same command")
+        }
+        (Some(keys::KnownKey::Read(it)), _) if it.change == keys::Change::Restart => {
+            format!("{key} can be set only in the configuration file; edit that, then run: hsraft restart")
+        }
         (Some(_), _) => {
             format!("{key} can be set only in the configuration file; edit that, then run: hsraft settings reload")
         }

@@ -117,7 +117,8 @@ impl Session {
             self.entry.note_end(at.elapsed());
         }
         drop((over, self));
-        if is_by_client && control.has_probes && control.cluster.latest().is_service_host(node) {
+        let has_probes = !control.options.borrow().router_probes.interval.is_zero();
+        if is_by_client && has_probes && control.cluster.latest().is_service_host(node) {
             control.drain.run_until_cancelled(Box::pin(host_loss::report_unless_back(&control, node, id))).await;
         }
     }

@@ -37,8 +37,10 @@ use state_machine::{
 use subtle::ConstantTimeEq;
 
 use super::{
+    current_provider::CurrentProvider,
     pages::{self, Language},
-    provider::{AuthRequest, Provider, ProviderError},
+    provider::{AuthRequest, Provider, ProviderError, callback_url},
+    test_sign_in,
 };
 use crate::{
     control::{
@@ -79,14 +81,18 @@ impl Key {
 /// Where people sign in at this member.
 pub struct SignInHandler {
     control: Arc<Control>,
-    pub provider: Option<Arc<Provider>>,
+    provider: CurrentProvider,
     key: Key,
 }
 
 impl SignInHandler {
     /// Without a provider people are told what to run on a server.
-    pub fn new(control: Arc<Control>, provider: Option<Arc<Provider>>, key: Key) -> SignInHandler {
+    pub fn new(control: Arc<Control>, provider: CurrentProvider, key: Key) -> SignInHandler {
         SignInHandler { control, provider, key }
+    }
+
+    fn provider(&self) -> Option<Arc<Provider>> {
+        self.provider.borrow().clone()
     }
 
     fn now(&self) -> Timestamp {
@@ -233,7 +239,7 @@ async fn to_register(
     Path(id): Path<String>,
     request: Request,
 ) -> Response {
-    if handler.provider.is_none() || !is_id(&id) {
+    if handler.provider().is_none() || !is_id(&id) {
         return register(Shared(handler), Path(id), request).await;
     }
     let url = format!("{}/register/{id}", handler.control.cluster.latest().settings().server_url);
@@ -253,7 +259,7 @@ async fn register(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<St
             let heading = language.choose("This login was rejected", "此登录已被拒绝");
             pages::page(StatusCode::OK, language, heading, "")
         }
-        found => match &handler.provider {
+        found => match &handler.provider() {
             Some(provider) if found.is_some() => {
                 begin(&handler, provider, SignInSubject::Login(login), from, language).await
             }
@@ -273,7 +279,7 @@ async fn check(Shared(handler): Shared<Arc<SignInHandler>>, Path(id): Path<Strin
     match state.ssh_check(&id).map(|check| &check.result) {
         Some(SshCheckResult::Approved { .. }) => done(language.choose("The connection was approved", "连接已获批准")),
         Some(SshCheckResult::Rejected { .. }) => done(language.choose("The connection was denied", "连接已被拒绝")),
-        found => match &handler.provider {
+        found => match &handler.provider() {
             Some(provider) if found.is_some() => {
                 begin(&handler, provider, SignInSubject::SshCheck(id), from, language).await
             }
@@ -347,7 +353,7 @@ impl<'a> SignInSecrets<'a> {
             nonce: handler.key.derive("nonce", state),
             verifier: handler.key.derive("proof key", state),
             browser: handler.key.derive("browser", state),
-            redirect: format!("{}/oidc/callback", server.trim_end_matches('/')),
+            redirect: callback_url(&server),
             secure: server.starts_with("https://"),
             state,
         }
@@ -377,14 +383,17 @@ async fn callback(Shared(handler): Shared<Arc<SignInHandler>>, request: Request)
     let language = Language::of(request.headers());
     let message =
         |code: &'static ErrorCode, status: StatusCode, detail: &str| pages::error_page(status, language, code, detail);
-    let Some(provider) = &handler.provider else {
+    let query = request.uri().query().unwrap_or_default();
+    if param(query, "state").is_some_and(|state| state.starts_with(test_sign_in::STATE_PREFIX)) {
+        return Redirect::to(&format!("/console/#/test-sign-in?{query}")).into_response();
+    }
+    let Some(provider) = &handler.provider() else {
         return message(
             &codes::SIGN_IN_SETUP,
             StatusCode::NOT_FOUND,
             "this member has no identity provider configured",
         );
     };
-    let query = request.uri().query().unwrap_or_default();
     let (headers, from) = (request.headers(), address(&request));
     let Some(state_text) = param(query, "state").filter(|text| is_text(text) || console::end_of(text).is_some()) else {
         return message(
@@ -587,17 +596,18 @@ fn success_page(language: Language) -> Response {
 fn manual_approval_page(language: Language, id: &str) -> Response {
     let heading = language.choose("A device is requesting access", "有一台设备请求加入");
     let inner = format!(
-        "<p>{}</p><h2>{}</h2><p><a class=\"yes\" href=\"/console/#/login/{}\">{}</a></p><p>{}</p>{}",
+        "<p>{}</p><p><a class=\"yes\" href=\"/console/#/login/{}\">{}</a></p><h2>{}</h2><p>{}</p>{}",
         language.choose(
-            "Send the address of this page to your administrator. The device connects as soon as it is approved.",
-            "请把本页的地址发给管理员。批准后设备会自动连接。"
+            "If you have accepted an invitation in this browser, you can add the device yourself. Otherwise, send the address \
+             of this page to your administrator. The device connects as soon as it is approved.",
+            "如果您已在此浏览器中接受邀请，可以自行添加这台设备；否则请把本页的地址发给管理员。批准后设备会自动连接。"
         ),
-        language.choose("For administrators", "管理员操作"),
         pages::escaped(id),
         language.choose("Review in the console", "在控制台中审核"),
+        language.choose("For administrators", "管理员操作"),
         language.choose(
-            "Or run this command on a member, replacing USERNAME with the device's owner:",
-            "或在服务器上运行以下命令，并填写所属用户名："
+            "You can also run this command on a member, replacing USERNAME with the device's owner:",
+            "也可以在服务器上运行以下命令，并填写所属用户名："
         ),
         pages::command(&format!("hsraft nodes register --key {id} --user USERNAME"))
     );

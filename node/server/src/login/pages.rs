@@ -60,10 +60,12 @@ pub fn page(status: StatusCode, language: Language, heading: &str, inner: &str) 
 
 /// Why it did not work, what to do next, and the code somebody can look up.
 pub fn error_page(status: StatusCode, language: Language, code: &ErrorCode, detail: &str) -> Response {
+    let code = super::translations::code(language, code);
     let heading = capital(code.what);
     let mut inner = String::new();
     if !detail.is_empty() {
-        inner += &format!("<p class=\"why\">{}</p>", escaped(&capital(detail)));
+        let detail = super::translations::detail(language, detail);
+        inner += &format!("<p class=\"why\">{}</p>", escaped(&capital(&detail)));
     }
     inner += &format!(
         "<p>{}</p><h2>{}</h2><p>{}</p><p class=\"code\">{code}</p>",

@@ -135,6 +135,8 @@ pub struct Provider {
     has_groups_in_user_info: AtomicBool,
     /// Where failures are reported; the provider may be asked before there is a cluster.
     cluster: OnceLock<Cluster>,
+    /// In place of the cluster's, for a test sign-in.
+    tried_rules: Option<SignInRules>,
 }
 
 /// The values of one authorization request, to be matched with the response.
@@ -159,6 +161,30 @@ impl Provider {
             uses_other_auth_method: AtomicBool::new(false),
             has_groups_in_user_info: AtomicBool::new(false),
             cluster: OnceLock::new(),
+            tried_rules: None,
+        }
+    }
+
+    pub fn with_rules(self, rules: SignInRules) -> Provider {
+        Provider { tried_rules: Some(rules), ..self }
+    }
+
+    /// Presents a code that cannot be valid: a provider checks the client before the code.
+    pub async fn check_client(&self, server_url: &str) -> Result<(), String> {
+        let (redirect, verifier) = (callback_url(server_url), "0".repeat(43));
+        let question = AuthRequest { redirect: &redirect, state: "", nonce: "", verifier: &verifier };
+        let metadata = self.metadata().await.map_err(|error| error.to_string())?;
+        match self.tokens(&metadata, Grant::Code(&question, "hsraft-checks-its-settings")).await {
+            Err(failure @ TokenFailure::Client(_)) => Err(failure.to_string()),
+            _ => Ok(()),
+        }
+    }
+
+    /// For a provider that is replaced.
+    pub fn withdraw_findings(&self) {
+        use findings::{identity_provider_failing, sign_in_disabled, sign_in_failing};
+        for source in [identity_provider_failing::CODE, sign_in_disabled::CODE, sign_in_failing::CODE] {
+            self.report(source, None);
         }
     }
 
@@ -209,7 +235,7 @@ impl Provider {
     /// The cluster's rules, or this member's until the cluster has some.
     fn rules(&self) -> SignInRules {
         let shared = self.cluster.get().and_then(|cluster| cluster.latest().settings().oidc.clone());
-        shared.unwrap_or_else(|| crate::config::replicated::of_file(&self.options))
+        shared.or_else(|| self.tried_rules.clone()).unwrap_or_else(|| crate::config::replicated::of_file(&self.options))
     }
 
     /// Why nobody signs in at this member, if so.
@@ -497,6 +523,11 @@ impl Provider {
                 DateTime::from_timestamp_millis(now).unwrap_or(DateTime::<chrono::Utc>::MAX_UTC)
             })
     }
+}
+
+/// Where the provider sends browsers back.
+pub fn callback_url(server_url: &str) -> String {
+    format!("{}/oidc/callback", server_url.trim_end_matches('/'))
 }
 
 /// Whether `signed`, from which `token` was read, has the signature of a published key: never none, never one with the

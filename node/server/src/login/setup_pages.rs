@@ -1,9 +1,9 @@
-//! `/windows` and `/apple`: how to connect a device. Open to everybody: they show nothing but the server's URL.
+//! How to install a client and connect it. Open to everybody: the pages show nothing but the server's URL and the mirror.
 
 use axum::{
     Router,
     extract::{Path, State as Shared},
-    response::{IntoResponse, Response},
+    response::{IntoResponse, Redirect, Response},
     routing::get,
 };
 use http::{HeaderMap, StatusCode, header};
@@ -21,7 +21,69 @@ pub fn router(cluster: Cluster) -> Router {
         .route("/windows", get(windows))
         .route("/apple", get(apple))
         .route("/apple/{app}", get(profile))
+        .route("/android", get(android))
+        .route("/linux", get(linux))
+        .route("/install.sh", get(install_script))
+        .route("/download/{system}", get(to_download))
         .with_state(cluster)
+}
+
+/// Each system as Tailscale's download site names it, and its file on a mirror. Apple's phones have only the App Store.
+const DOWNLOADS: [(&str, Option<&str>); 5] = [
+    ("windows", Some("tailscale-setup-latest.exe")),
+    ("mac", Some("Tailscale-latest-macos.pkg")),
+    ("android", Some("tailscale-android.apk")),
+    ("linux", Some("tailscale_latest_amd64.tgz")),
+    ("ios", None),
+];
+
+async fn to_download(Shared(cluster): Shared<Cluster>, Path(system): Path<String>) -> Response {
+    let Some((system, file)) = DOWNLOADS.into_iter().find(|(name, _)| *name == system) else {
+        let names = DOWNLOADS.map(|(name, _)| name).join(", ");
+        let text =
+            format!("no such system; the path after /download/ must be one of: {names} [{}]\n", codes::NOT_FOUND);
+        return (StatusCode::NOT_FOUND, text).into_response();
+    };
+    let mirror = cluster.latest().settings().download_url.clone();
+    let url = match file.filter(|_| !mirror.is_empty()) {
+        Some(file) => format!("{mirror}/{file}"),
+        None => format!("https://tailscale.com/download/{system}"),
+    };
+    Redirect::temporary(&url).into_response()
+}
+
+async fn install_script(Shared(cluster): Shared<Cluster>) -> Response {
+    let settings = cluster.latest().settings().clone();
+    let [server, mirror] = [&settings.server_url, &settings.download_url].map(|url| state_machine::shell_word(url));
+    let script =
+        include_str!("install.sh").replacen("server='' mirror=''", &format!("server={server} mirror={mirror}"), 1);
+    ([(header::CONTENT_TYPE, "text/plain; charset=utf-8"), (header::CACHE_CONTROL, "no-cache")], script).into_response()
+}
+
+async fn linux(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Response {
+    let (language, url) = (Language::of(&headers), server_url(&cluster));
+    let line = format!("curl -fsSL {} | sudo sh", state_machine::shell_word(&format!("{url}/install.sh")));
+    let run =
+        language.choose("This installs Tailscale if necessary, and logs in:", "以下命令会按需安装 Tailscale 并登录：");
+    let inner = steps(&[run.to_owned() + &pages::command(&line), follow_link(language)])
+        + &format!(
+            "<h2>{}</h2><p>{}</p>{}",
+            language.choose("Servers", "服务器"),
+            language.choose("With a pre-auth key, you do not need a browser:", "使用预认证密钥时无需浏览器："),
+            pages::command(&format!("{line} -s -- --auth-key=KEY")),
+        );
+    pages::page(StatusCode::OK, language, language.choose("Connect a Linux computer", "连接 Linux 电脑"), &inner)
+}
+
+async fn android(Shared(cluster): Shared<Cluster>, headers: HeaderMap) -> Response {
+    let language = Language::of(&headers);
+    let choose_server = language.choose(
+        "In the app, open the settings and then <b>Accounts</b>, tap ⋮, choose <b>Use an alternate server</b> and enter:",
+        "在应用中打开设置，进入 <b>Accounts</b>，点按 ⋮，选择 <b>Use an alternate server</b>，然后输入：",
+    );
+    let choose_server = choose_server.to_owned() + &pages::command(&server_url(&cluster));
+    let inner = steps(&[download(language, "android"), choose_server, follow_link(language)]);
+    pages::page(StatusCode::OK, language, language.choose("Connect an Android device", "连接 Android 设备"), &inner)
 }
 
 /// From the settings, not from the request: its `Host` may be one member's, or anything.
@@ -125,7 +187,7 @@ fn steps(steps: &[String]) -> String {
 
 fn download(language: Language, system: &str) -> String {
     let text = language.choose("Install Tailscale", "安装 Tailscale");
-    format!("<a href=\"https://tailscale.com/download/{}\">{text}</a>{}", escaped(system), language.choose(".", "。"))
+    format!("<a href=\"/download/{}\">{text}</a>{}", escaped(system), language.choose(".", "。"))
 }
 
 fn login_command(url: &str) -> String {

@@ -27,12 +27,15 @@ use crate::{
     options::{Options, authorities},
     relay,
     server::tasks,
+    stored_options::{StoredOptions, restart_on_change},
     webhooks::{self, sender},
 };
 
 /// What every part of a member is made from.
 pub(super) struct ServerParts {
+    /// Those of the file.
     pub options: Options,
+    pub stored: Arc<StoredOptions>,
     pub world: World,
     pub cluster: Cluster,
     pub metrics: Metrics,
@@ -44,7 +47,7 @@ pub(super) struct ServerParts {
 
 impl ServerParts {
     /// A task that ends when the last connections are cut. If it panics, the member ends.
-    fn run(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+    pub(super) fn run(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let (cut, task) = (self.closing.cut.clone(), self.cluster.vital(what, task));
         self.tasks.spawn(async move {
             cut.run_until_cancelled(task).await;
@@ -72,8 +75,8 @@ impl ServerParts {
     }
 
     pub(super) fn start_tasks(&self) {
-        let ServerParts { cluster, world, options, metrics, tasks, closing, .. } = self;
-        tasks::start(cluster, world, options, metrics, tasks, &closing.cut);
+        let ServerParts { cluster, world, stored, metrics, tasks, closing, .. } = self;
+        tasks::start(cluster, world, stored.watch(), metrics, tasks, &closing.cut);
     }
 
     /// The control protocol, and what it needs: maps, presence, reports.
@@ -89,7 +92,6 @@ impl ServerParts {
         self.run("presence", propose);
         let (reports, batch) = Reports::start(cluster.clone(), name.clone(), metrics.clone());
         self.run("reports", batch);
-        let has_probes = !self.options.router_probes.interval.is_zero();
         let control = Arc::new(Control::new(ControlDependencies {
             cluster: cluster.clone(),
             atlas,
@@ -101,7 +103,7 @@ impl ServerParts {
             entropy: world.entropy.clone(),
             limits: self.options.limits,
             metrics: metrics.clone(),
-            has_probes,
+            options: self.stored.watch(),
             is_self_signed: self.options.self_signed,
             urls: self.options.urls(),
             net: world.net.clone(),
@@ -143,20 +145,38 @@ impl ServerParts {
         crate::control::live_questions::serve(&control);
         self.run("map delivery", crate::control::delivery::run(cluster.clone(), control.rounds.clone(), streams()));
         self.run("login URLs", crate::control::login_url::report_unserved(cluster.clone(), self.options.urls()));
-        if has_probes {
-            self.run("router probes", router_probes::run(control.clone(), self.options.router_probes));
-        }
+        let probing = control.clone();
+        let probe = move |options: Arc<Options>| {
+            let (control, probes) = (probing.clone(), options.router_probes);
+            async move {
+                if !probes.interval.is_zero() {
+                    router_probes::run(control, probes).await;
+                }
+            }
+        };
+        self.run("router probes", restart_on_change(self.stored.watch(), |it| it.router_probes, probe));
         control
     }
 
     pub(super) fn start_placement(&self, control: &Arc<Control>, relay: Option<derp::Relay>) {
-        if self.options.rebalance_clients {
-            let Control { cluster, streams, first_maps, limits, metrics, .. } = &**control;
-            self.run(
-                "rebalancing",
-                placement::run(cluster.clone(), streams.clone(), first_maps.clone(), *limits, metrics.clone(), relay),
+        let control = control.clone();
+        let rebalance = move |options: Arc<Options>| {
+            let Control { cluster, streams, first_maps, limits, metrics, .. } = &*control;
+            let task = placement::run(
+                cluster.clone(),
+                streams.clone(),
+                first_maps.clone(),
+                *limits,
+                metrics.clone(),
+                relay.clone(),
             );
-        }
+            async move {
+                if options.rebalance_clients {
+                    task.await;
+                }
+            }
+        };
+        self.run("rebalancing", restart_on_change(self.stored.watch(), |it| it.rebalance_clients, rebalance));
     }
 
     pub(super) fn start_relay(
@@ -201,23 +221,11 @@ impl ServerParts {
         provider: Option<Arc<Provider>>,
         key: login::flow::Key,
     ) -> axum::Router {
-        let handler = login::flow::SignInHandler::new(control.clone(), provider.clone(), key);
-        if let Some(provider) = provider {
-            provider.report_to(self.cluster.clone());
-            let checks = login::offboarding::run(
-                control.cluster.clone(),
-                self.world.clone(),
-                control.name.clone(),
-                provider.clone(),
-                self.closing.stop.clone(),
-            );
-            // A rehearsal would use up production's refresh tokens.
-            if !self.cluster.is_rehearsal() {
-                // A drain waits for these tasks.
-                self.run("offboarding", control.tasks.track_future(checks));
-            }
-            self.run("sign-in", provider.discover_for_ever());
-        }
+        let (cluster, world, stop) = (self.cluster.clone(), self.world.clone(), self.closing.stop.clone());
+        let (provider, follow) = login::current_provider::follow(cluster, world, self.stored.watch(), provider, stop);
+        // A drain waits for the checks of users that have begun.
+        self.run("sign-in", control.tasks.track_future(follow));
+        let handler = login::flow::SignInHandler::new(control.clone(), provider, key);
         login::flow::router(Arc::new(handler)).merge(login::setup_pages::router(self.cluster.clone()))
     }
 
@@ -385,9 +393,7 @@ impl ServerParts {
             policy_file: options.policy.is_some(),
             config_files: self.settings.clone(),
             console: options.console.clone(),
-            console_provider: options.oidc.as_ref().map(|oidc| !oidc.console.is_empty()),
-            drills_freeze: options.drills_freeze.clone(),
-            allowed_origins: options.allowed_origins.clone(),
+            member_options: self.stored.clone(),
         };
         requests::with_metrics(admin::router(control.cluster.clone(), router), &control.metrics)
     }

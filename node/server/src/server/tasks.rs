@@ -21,6 +21,7 @@ use crate::{
     process::task::restart_on_panic,
     relay::{address, derp_map, member_probes, probes},
     server::restart,
+    stored_options::{CurrentOptions, restart_on_change},
     webhooks::{self, sender},
 };
 
@@ -40,16 +41,17 @@ type StartTask = fn(Context) -> BoxFuture<'static, ()>;
 pub fn start(
     cluster: &Cluster,
     world: &World,
-    options: &Options,
+    current: CurrentOptions,
     metrics: &Metrics,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
+    let options = current.borrow().clone();
     let context = Context {
         cluster: cluster.clone(),
         world: world.clone(),
         name: options.name.clone(),
-        options: Arc::new(without_secrets(options)),
+        options: options.clone(),
         metrics: metrics.clone(),
     };
     let has_urls = !options.derp.urls.is_empty();
@@ -94,8 +96,12 @@ pub fn start(
         ("derp map", has_urls, |it| derp_map::run(it.cluster, it.options.derp.clone(), it.world, it.name).boxed()),
     ];
     for (what, _, run) in all.into_iter().filter(|(_, is_wanted, _)| *is_wanted) {
-        let context = context.clone();
-        let task = restart_on_panic(what, metrics.task_panics.clone(), Box::new(move || run(context.clone())));
+        let (context, panics) = (context.clone(), metrics.task_panics.clone());
+        let begin = move |options| {
+            let context = Context { options, ..context.clone() };
+            restart_on_panic(what, panics.clone(), Box::new(move || run(context.clone())))
+        };
+        let task = restart_on_change(current.clone(), move |options| stored_part(what, options), begin);
         let stop = stop.clone();
         tasks.spawn(async move {
             stop.run_until_cancelled(task).await;
@@ -103,7 +109,18 @@ pub fn start(
     }
 }
 
+/// What a task uses of the options that the cluster can store.
+fn stored_part(task: &str, options: &Options) -> impl PartialEq + Send + use<> {
+    let Options { cert_dns, client_acme, acme_dns, derp, .. } = options;
+    (
+        (task == "text records").then(|| cert_dns.update.clone()),
+        (task == "orders").then(|| (client_acme.clone(), acme_dns.clone())),
+        (task == "relay probes").then_some(derp.probe_interval),
+        (task == "derp map").then_some(derp.every),
+    )
+}
+
 /// Options without what was for the start alone: tasks that live on keep no secrets.
-fn without_secrets(options: &Options) -> Options {
+pub fn without_secrets(options: &Options) -> Options {
     Options { noise_private: None, start: MemberStart::Continue, ..options.clone() }
 }

@@ -4,12 +4,14 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use state_machine::{Timestamp, mutants};
-use tokio::time::{Instant, sleep};
-use world::ObjectStorage;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 use super::exchange::exchange;
 use crate::{
-    backup::{BackupError, BackupRepository, Lineage},
+    backup::{BackupError, BackupRepository, CurrentStorage, Lineage},
     transport::{connect::DialStep, hello::forked},
 };
 
@@ -20,7 +22,7 @@ const OFFERED_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
 const NOTES_RENEWED_EVERY: Duration = Duration::from_secs(3600);
 
 /// Runs as long as the member does. `place`: where its backups are.
-pub async fn watch_for_successor(lineage: Arc<Lineage>, place: Option<Arc<dyn ObjectStorage>>) {
+pub async fn watch_for_successor(lineage: Arc<Lineage>, place: watch::Receiver<CurrentStorage>) {
     let mut successor = lineage.successor.subscribe();
     let found = async { successor.wait_for(Option::is_some).await.ok().and_then(|note| note.clone()) };
     let Some(note) = (tokio::select! { biased;
@@ -68,12 +70,19 @@ async fn watch_peers(lineage: &Lineage) -> std::convert::Infallible {
     }
 }
 
-async fn watch_backups(lineage: &Lineage, place: Option<Arc<dyn ObjectStorage>>) -> std::convert::Infallible {
-    let Some(place) = place.filter(|_| !lineage.is_rehearsal()) else { return std::future::pending().await };
-    let repository_of =
-        |cluster_id: &str| BackupRepository::new(place.clone(), cluster_id, lineage.replica.world.disk.clone());
-    let (own, mut renew_at) = (repository_of(&lineage.replica.cluster_id), Instant::now());
+async fn watch_backups(lineage: &Lineage, place: watch::Receiver<CurrentStorage>) -> std::convert::Infallible {
+    let (mut storage, mut renew_at) = (place, Instant::now());
     loop {
+        let place = storage.borrow_and_update().clone().filter(|_| !lineage.is_rehearsal());
+        let Some(place) = place else {
+            if storage.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+            continue;
+        };
+        let repository_of =
+            |cluster_id: &str| BackupRepository::new(place.clone(), cluster_id, lineage.replica.world.disk.clone());
+        let own = repository_of(&lineage.replica.cluster_id);
         // The backup agent reports a location that fails.
         if let Err(error) = look_at(lineage, &own).await {
             tracing::debug!(%error, "cannot look for a successor in the backups");

@@ -58,7 +58,12 @@ impl Tailnet {
         let commands = match self.roll(8) {
             0 => vec![
                 Command::BeginLogin { client, id: login.clone() },
-                Command::FinishLogin { id: login, user, method: RegisterMethod::Cli, expiry: None, seed: fresh },
+                match fresh % 2 {
+                    0 => Command::FinishOwnLogin { id: login, user, seed: fresh },
+                    _ => {
+                        Command::FinishLogin { id: login, user, method: RegisterMethod::Cli, expiry: None, seed: fresh }
+                    }
+                },
             ],
             1 => {
                 let (id, confirm_sha256) = (format!("{fresh:064x}"), bytes(fresh));

@@ -24,6 +24,7 @@ use crate::{
         pages::{self, Language},
         provider::{Claims, Provider},
         rules::{self, Decision},
+        translations,
     },
     process::keys,
 };
@@ -37,8 +38,8 @@ const SESSIONS_MAX: usize = 16;
 pub(super) async fn begin(Shared(handler): Shared<Arc<SignInHandler>>, headers: HeaderMap) -> Response {
     let language = Language::of(&headers);
     let state = handler.control.cluster.latest();
-    let is_offered = |provider: &&Arc<Provider>| session::has_people(&state, !provider.options.console.is_empty());
-    let Some(provider) = handler.provider.as_ref().filter(is_offered) else {
+    let is_offered = |provider: &Arc<Provider>| session::has_people(&state, !provider.options.console.is_empty());
+    let Some(provider) = handler.provider().filter(is_offered) else {
         let detail = "no console roles are configured in oidc.console on this member";
         return failure_page(&SignInFailure::new(&codes::SIGN_IN_SETUP, StatusCode::NOT_FOUND, detail), language);
     };
@@ -157,10 +158,13 @@ fn spent_keys(state: &State, new: &ApiKey) -> Vec<String> {
 
 /// Not the page of the code: its next step is meant for a machine's login.
 fn failure_page(failure: &SignInFailure, language: Language) -> Response {
-    let why = if failure.detail.is_empty() { failure.code.what } else { failure.detail.as_str() };
+    let why = match failure.detail.as_str() {
+        "" => translations::code(language, failure.code).what.into(),
+        detail => translations::detail(language, detail),
+    };
     let inner = format!(
         "<p class=\"why\">{}</p><p><a href=\"/console/\">{}</a></p><p class=\"code\">{}</p>",
-        pages::escaped(&pages::capital(why)),
+        pages::escaped(&pages::capital(&why)),
         language.choose("Try again, or use an API key", "重试，或使用 API 密钥"),
         failure.code,
     );
