@@ -6,7 +6,7 @@
   import PartMissing from './parts/PartMissing.svelte';
   import Shortcuts from './parts/Shortcuts.svelte';
   import SignIn from './parts/SignIn.svelte';
-  import { keepEverything, loadSection } from './sections';
+  import { keepEverything, loadSection, standalone } from './sections';
   import { cluster } from './state/cluster.svelte';
   import { router } from './state/router.svelte';
   import { session } from './state/session.svelte';
@@ -15,7 +15,8 @@
   const KEEP_AFTER = 300;
   const t = $derived(lang.t);
   const page = $derived(router.route.section === 'machines' && router.route.id ? 'machine' : router.route.section);
-  const isOpen = $derived(session.may.open(page));
+  const isOpen = $derived(page !== '' && session.may.open(page));
+  const alone = $derived(Object.hasOwn(standalone, page) ? standalone[page] : undefined);
   const hasStream = $derived(session.may.read('cluster'));
   let shown = $state.raw<{ key: string; View: Component } | null>(null);
   let isMissing = $state(false);
@@ -34,9 +35,9 @@
 
   $effect(() => {
     void router.route.id;
-    if (session.phase !== 'in') return;
+    if (session.phase !== 'in' || alone) return;
     if (isOpen) void show(page);
-    else location.replace('#/machines');
+    else location.replace(`#/${page ? 'machines' : session.may.home}`);
   });
 
   $effect(() => {
@@ -68,11 +69,16 @@
   onMount(() => {
     void session.start();
     // While the session is asked for; `show` tells if it fails.
-    loadSection(page).catch(() => undefined);
+    loadSection(page || 'overview').catch(() => undefined);
   });
 </script>
 
-{#if session.phase === 'in'}
+{#if alone}
+  <!-- Signing in must not overtake the request for an earlier session. -->
+  {#if session.phase !== 'starting'}
+    {#await alone() then { default: View }}<View />{:catch}<PartMissing again={() => location.reload()} />{/await}
+  {/if}
+{:else if session.phase === 'in'}
   <div class="frame">
     <a
       class="skip"
@@ -105,6 +111,12 @@
     height: 100dvh;
     display: flex;
     flex-direction: column;
+  }
+
+  @media (min-width: 1400px) {
+    .frame {
+      margin-inline-start: 13rem;
+    }
   }
 
   main {

@@ -7,6 +7,9 @@ type Load = () => Promise<{ default: Component }>;
 /** The console's pages. The first comes with the frame, the others when they are needed. */
 export const sections = {
   machines: () => Promise.resolve({ default: Machines }),
+  overview: () => import('./views/Overview.svelte'),
+  mine: () => import('./views/Mine.svelte'),
+  groups: () => import('./views/Groups.svelte'),
   users: () => import('./views/Users.svelte'),
   keys: () => import('./views/Keys.svelte'),
   routes: () => import('./views/Routes.svelte'),
@@ -26,6 +29,12 @@ const others: Record<string, Load> = {
   diagnose: () => import('./views/Diagnose.svelte'),
   login: () => import('./views/Login.svelte'),
   add: () => import('./views/Add.svelte'),
+};
+
+/** Pages that need no session, and have no frame. */
+export const standalone: Partial<Record<string, Load>> = {
+  invite: () => import('./views/Invite.svelte'),
+  'test-sign-in': () => import('./views/TestSignIn.svelte'),
 };
 
 export function loadSection(name: string): Promise<{ default: Component }> {

@@ -2,7 +2,7 @@
   import type { Snippet } from 'svelte';
   import type { NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
-  import type { Action } from '../parts/ActionMenu.svelte';
+  import type { Action } from '../parts/action';
   import Deed from '../parts/Deed.svelte';
   import { changeNodes } from '../state/nodes';
   import { session } from '../state/session.svelte';

@@ -1,7 +1,8 @@
 <script lang="ts">
   import type { NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
-  import ActionMenu, { type Action } from '../parts/ActionMenu.svelte';
+  import type { Action } from '../parts/action';
+  import ActionMenu from '../parts/ActionMenu.svelte';
   import { changes } from '../state/changes.svelte';
   import { copyText } from '../state/clipboard';
   import { session } from '../state/session.svelte';

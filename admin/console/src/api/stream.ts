@@ -12,6 +12,8 @@ const SILENCE = 2_300;
 /** A member has so long to begin; longer where no other one is faster. */
 const BEGIN = 1_500;
 const BEGIN_SLOW = 8_000;
+/** With one name for all members, the browser needs time to give up on a silent address and to try the next. */
+const BEGIN_ALONE = 60_000;
 /** A stream that ends earlier counts as none, so that nobody is asked in a tight loop. */
 const LASTED = 1_000;
 const PAUSES = [50, 250, 500, 1_000, 2_000];
@@ -86,7 +88,10 @@ export class EventStream {
     const attempt = new AbortController();
     const cancel = () => attempt.abort();
     stop.addEventListener('abort', cancel);
-    let watch = setTimeout(cancel, isFirstRound && this.client.endpoints.length > 1 ? BEGIN : BEGIN_SLOW);
+    let watch = setTimeout(
+      cancel,
+      this.client.endpoints.length === 1 ? BEGIN_ALONE : isFirstRound ? BEGIN : BEGIN_SLOW,
+    );
     const begun = Date.now();
     let isOpen = false;
     try {

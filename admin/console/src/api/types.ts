@@ -789,6 +789,34 @@ export interface Delivery {
 }
 
 /**
+ * A node or a service.
+ */
+export interface Destination {
+  access: Access[];
+  /**
+   * Empty for a service.
+   */
+  address: string;
+  name: string;
+  /**
+   * Null for a service.
+   */
+  online: boolean | null;
+}
+
+/**
+ * What a node can connect to, for its own user: only peers and services that its map has anyway, and nothing of the
+ * policy but ports and logins.
+ */
+export interface Destinations {
+  destinations: Destination[];
+  /**
+   * The number of further destinations that are not listed.
+   */
+  omitted: number;
+}
+
+/**
  * The complete DNS configuration.
  */
 export interface DnsConfiguration {
@@ -935,6 +963,10 @@ export interface Facets {
   systems: Count[];
   tags: Count[];
   users: UserCount[];
+  /**
+   * Client versions, by their first two numbers.
+   */
+  versions: Count[];
 }
 
 /**
@@ -1097,6 +1129,39 @@ export type HostStatus =
   | 'expired'
   | 'excluded'
   | 'locked_out';
+
+/**
+ * A link that signs one user in to the console, once, with the role `member`.
+ */
+export interface Invitation {
+  createdAt: string | null;
+  /**
+   * When the link ends or, once it is accepted, the session.
+   */
+  expiration: string | null;
+  id: string;
+  state: InvitationState;
+  /**
+   * Returned only when the invitation is created.
+   */
+  url?: string | null;
+  /**
+   * The name of the user.
+   */
+  user: string;
+}
+
+/**
+ * What has become of an invitation.
+ */
+export type InvitationState = 'open' | 'accepted' | 'ended';
+
+/**
+ * A list of invitations.
+ */
+export interface Invitations {
+  invitations: Invitation[];
+}
 
 /**
  * An IPv4 or IPv6 prefix, such as 10.0.0.0/24.
@@ -1556,6 +1621,10 @@ export interface NewWebhook {
 export interface Node {
   approvedRoutes: string[];
   availableRoutes: string[];
+  /**
+   * Not in Headscale: the version that the client reports.
+   */
+  clientVersion?: string;
   createdAt: string | null;
   discoKey: string;
   expiry: string | null;
@@ -1576,6 +1645,10 @@ export interface Node {
    */
   note: string;
   online: boolean;
+  /**
+   * Not in Headscale: the operating system that the client reports.
+   */
+  os?: string;
   preAuthKey: PreAuthKey | null;
   registerMethod: RegisterMethod;
   subnetRoutes: string[];
@@ -1943,6 +2016,45 @@ export interface OneUserWithWarnings {
 }
 
 /**
+ * The number of online nodes during one period.
+ */
+export interface OnlinePeriod {
+  began: string;
+  /**
+   * The number at its end, which holds until the next listed period.
+   */
+  last: number;
+  least: number;
+  most: number;
+}
+
+/**
+ * The progress of the set-up, and the nodes that were online.
+ */
+export interface Overview {
+  /**
+   * API keys and OAuth clients that expire within 14 days, without sessions and invitations.
+   */
+  expiringKeys: number;
+  /**
+   * Whether an invitation is open, or was accepted in the last week.
+   */
+  hasInvitations: boolean;
+  hasPolicy: boolean;
+  /**
+   * Whether the member that answers has an identity provider.
+   */
+  hasProvider: boolean;
+  hasRecoveryKey: boolean;
+  isRecoveryKeyConfirmed: boolean;
+  /**
+   * The periods of the last seven days in which the number of online nodes has changed. Null below feature level 9.
+   */
+  online: OnlinePeriod[] | null;
+  periodSecs: number;
+}
+
+/**
  * A set of addresses on a node or behind it.
  */
 export interface Place {
@@ -2220,6 +2332,13 @@ export interface ProviderCheck {
    */
   detail: string;
   state: CheckState;
+}
+
+/**
+ * A recovery key.
+ */
+export interface RecoveryKeyBody {
+  key: string;
 }
 
 /**
@@ -2526,6 +2645,85 @@ export interface SessionRights {
 }
 
 /**
+ * The change of a setting, or of one name in it, as in `dns.extra_records[wiki]`.
+ */
+export interface SettingChange {
+  after: unknown;
+  before: unknown;
+  key: string;
+}
+
+/**
+ * The settings in effect.
+ */
+export interface SettingList {
+  settings: SettingValue[];
+  version: number;
+}
+
+/**
+ * A setting and its origin.
+ */
+export interface SettingValue {
+  changedAt: string | null;
+  /**
+   * Whether the files of the member that answers have another value.
+   */
+  fileDiffers: boolean;
+  key: string;
+  /**
+   * Who last changed it. Without a recorded change: `default`, `initial`, or `file` for a value that each member takes
+   * from its own file.
+   */
+  origin: string;
+  value: unknown;
+}
+
+/**
+ * What a change of the settings did, or would do.
+ */
+export interface SettingsReport {
+  changes: SettingChange[];
+  /**
+   * The number of nodes that lose some of their access. Only a dry run computes it for a policy.
+   */
+  cutOffNodes: number | null;
+  needsRestart: string[];
+  /**
+   * The edits that are not in effect, each with its reason.
+   */
+  notApplied: string[];
+  /**
+   * The member's own settings that a reload has applied.
+   */
+  reloaded: string[];
+  /**
+   * The number of nodes whose DNS name changes or stops resolving.
+   */
+  renamedNodes: number;
+  /**
+   * What the members have tried with the new values.
+   */
+  trials?: SettingsTrial[];
+  warnings: string[];
+}
+
+/**
+ * What one member has tried with settings that are not stored yet.
+ */
+export interface SettingsTrial {
+  /**
+   * Why it failed. Empty if it succeeded.
+   */
+  error: string;
+  member: string;
+  /**
+   * `backup` for a test write, or `oidc` for the provider's metadata and the client's credentials.
+   */
+  subject: string;
+}
+
+/**
  * How serious a finding is. `info` is an event and no fault. With `warning`, nothing has failed yet. With `outage`,
  * some clients lose traffic or logins, although the members work. `degraded` is a fault of a member or of all members.
  * With `critical`, writes are refused.
@@ -2744,6 +2942,31 @@ export interface TailscaleKey {
  */
 export interface TailscaleKeys {
   keys: TailscaleKey[];
+}
+
+/**
+ * A test sign-in. It stores nothing, and signs nobody in.
+ */
+export interface TestSignIn {
+  email: string;
+  groups: string[];
+  name: string;
+  /**
+   * If the person would be an admin or owner: lets the caller store these values from a session of the provider.
+   */
+  proof: string;
+  /**
+   * Why the rules refuse this person. Empty if they do not.
+   */
+  refusal: string;
+  /**
+   * The person's role in the console. Null if there is none.
+   */
+  role: Role | null;
+  /**
+   * At the beginning: where to send the browser.
+   */
+  url: string;
 }
 
 /**

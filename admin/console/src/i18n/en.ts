@@ -36,7 +36,7 @@ export const en = {
   },
 
   problem: {
-    unreachable: 'No cluster member is responding',
+    unreachable: 'This page cannot reach the cluster',
     unreachableNext: 'Your input has been kept. You can safely try again: the change is not applied twice.',
     unavailable: 'The cluster cannot process this request right now',
     part: 'This part of the console could not be loaded',
@@ -52,6 +52,7 @@ export const en = {
     againText: 'Sign in again. The page below is kept, and any pending change is submitted after you sign in.',
     key: 'API key',
     keyHint: 'Create one on any member:',
+    employee: 'To connect a device, open the invitation link from your administrator.',
     submit: 'Sign in',
     provider: 'Sign in with your organization',
     refused: 'This key was not accepted. It may be mistyped, expired or deleted.',
@@ -59,6 +60,10 @@ export const en = {
   },
 
   frame: {
+    overview: 'Overview',
+    mine: 'My network',
+    groups: 'Groups',
+    parts: { network: 'Network', people: 'People and access', operations: 'Operations' },
     sections: 'Sections',
     machines: 'Machines',
     users: 'Users',
@@ -98,7 +103,9 @@ export const en = {
     noSpare: 'Available, but cannot tolerate another failure',
     degraded: (count: number) => `Degraded, can tolerate ${s(count, 'more failure')}`,
     noQuorum: 'No quorum: changes are not possible',
-    unreachable: 'No member is responding',
+    unreachable: 'This page cannot reach any member',
+    silent: (member: string) => `${member} is not responding to this page`,
+    tryingAddress: 'The other members may be working. This page reconnects when the browser finds one of them.',
     age: (span: string) => `This data is ${span} old.`,
     lastSeenBy: (span: string) => `The members last reached each other ${span} ago.`,
     startMissing: (names: string) =>
@@ -118,6 +125,9 @@ export const en = {
     filterUser: 'Owner',
     filterTag: 'Tag',
     filterSystem: 'System',
+    filterVersion: 'Version',
+    filterOffline: 'Offline for',
+    atLeastDays: (days: number) => `${s(days, 'day')} or more`,
     any: 'any',
     clear: 'Clear filters',
     all: 'All',
@@ -891,8 +901,9 @@ export const en = {
     hint: 'Names that machines resolve through MagicDNS, besides their own.',
     add: 'New record',
     none: 'No extra records',
+    otherKind: 'To turn an address into an alias or back, delete the record and create a new one.',
     editTitle: (name: string) => `Edit ${name}`,
-    valueHint: 'An IPv4 address creates an A record, and an IPv6 address creates an AAAA record.',
+    valueHint: 'An IPv4 address creates an A record, an IPv6 address an AAAA record, and a name an alias.',
     saved: (name: string, address: string) => `${name} points to ${address}`,
   },
 
@@ -1060,7 +1071,7 @@ export const en = {
     one: 'With one member, any failure is an outage. Add two more members so that the cluster can tolerate one failure.',
     backups: 'Backups',
     backupNone: 'There are no backups: if all members are lost, all data is lost.',
-    backupNext: 'If you installed the package, follow these steps as root on each member:',
+    backupNext: 'To back up to a directory, follow these steps as root on each member that runs the package:',
     backupAge: 'Up to date as of',
     backupFull: 'Last full backup',
     backupTried: 'Last test restore',
@@ -1103,7 +1114,7 @@ export const en = {
       '2. In /etc/hsraft/config.yaml, add this below the line “cluster:”. Add that line only if the file has none.',
     backupRestart: '3. Restart the members one at a time',
     backupKey: '4. On any one member, create the recovery key, which decrypts backups',
-    backupOthers: 'For S3, other directories and containers, see docs/cluster/backups.md.',
+    backupOthers: 'For other directories and containers, see docs/cluster/backups.md.',
   },
 
   drill: {
@@ -1304,7 +1315,7 @@ export const en = {
   },
 };
 
-type Widen<T> = T extends string
+export type Widen<T> = T extends string
   ? string
   : T extends (...given: infer Given) => string
     ? (...given: Given) => string

@@ -36,7 +36,7 @@ export const zh: Messages = {
   },
 
   problem: {
-    unreachable: '集群中没有成员响应',
+    unreachable: '此页面无法连接集群',
     unreachableNext: '您填写的内容仍在此处。再次提交不会重复执行。',
     unavailable: '集群暂时无法执行此操作',
     part: '控制台的这一部分加载失败',
@@ -85,6 +85,7 @@ export const zh: Messages = {
     again: '登录已过期',
     againText: '请重新登录。下方页面保持不变，未完成的提交将在登录后自动继续。',
     key: 'API 密钥',
+    employee: '如需接入设备，请打开管理员发给您的邀请链接。',
     keyHint: '可在任一成员上创建：',
     submit: '登录',
     provider: '使用单位账号登录',
@@ -93,6 +94,10 @@ export const zh: Messages = {
   },
 
   frame: {
+    overview: '概览',
+    mine: '我的网络',
+    groups: '用户组',
+    parts: { network: '网络', people: '用户与权限', operations: '运维' },
     sections: '导航',
     machines: '设备',
     users: '用户',
@@ -131,7 +136,9 @@ export const zh: Messages = {
     noSpare: '仍可使用，但不能再有成员故障',
     degraded: (count) => `仍可使用，还可容忍 ${n(count)} 个成员故障`,
     noQuorum: '已失去多数派，暂时无法更改',
-    unreachable: '没有成员响应',
+    unreachable: '此页面无法连接任何成员',
+    silent: (member) => `${member} 没有响应此页面`,
+    tryingAddress: '其他成员可能仍在正常工作。浏览器连上其中之一后，页面会自动恢复。',
     age: (span) => `当前显示的是 ${span}前的数据。`,
     lastSeenBy: (span) => `成员之间最后一次通信在 ${span}前。`,
     startMissing: (names) => `请检查以下成员及其网络，并启动已停止的成员：${names}。已连接的设备不受影响。`,
@@ -149,6 +156,9 @@ export const zh: Messages = {
     searchHint: '名称、地址、用户、标签…',
     filterUser: '归属',
     filterTag: '标签',
+    filterVersion: '版本',
+    filterOffline: '离线时长',
+    atLeastDays: (days) => `至少 ${days} 天`,
     filterSystem: '系统',
     any: '不限',
     clear: '清除筛选',
@@ -899,12 +909,13 @@ export const zh: Messages = {
   },
 
   records: {
+    otherKind: '如需在地址和别名之间转换，请删除此记录后重新创建。',
     title: '其他 DNS 记录',
     hint: '除设备名称外，可通过 MagicDNS 解析的名称。',
     add: '新建记录',
     none: '没有其他记录',
     editTitle: (name) => `编辑 ${name}`,
-    valueHint: 'IPv4 地址生成 A 记录，IPv6 地址生成 AAAA 记录。',
+    valueHint: 'IPv4 地址生成 A 记录，IPv6 地址生成 AAAA 记录，域名生成别名。',
     saved: (name, address) => `${name} 已指向 ${address}`,
   },
 
@@ -1066,7 +1077,7 @@ export const zh: Messages = {
     one: '只有一个成员时，它一旦故障服务就会中断。再添加两个成员，即可容忍任意一个故障。',
     backups: '备份',
     backupNone: '没有成员保存备份：如果所有成员同时损坏，数据将无法恢复。',
-    backupNext: '使用安装包的服务时，在每个成员上以 root 身份操作：',
+    backupNext: '如需备份到目录，请在每个使用安装包的成员上以 root 身份操作：',
     backupAge: '已备份到',
     backupFull: '最近全量备份',
     backupTried: '最近恢复验证',
@@ -1106,7 +1117,7 @@ export const zh: Messages = {
     backupLine: '2. 在 /etc/hsraft/config.yaml 中，添加到“cluster:”一行之下（仅当文件中没有这一行时才补上它）',
     backupRestart: '3. 逐个重启成员',
     backupKey: '4. 在任一成员上执行一次：生成用于解密备份的恢复密钥',
-    backupOthers: '使用 S3、其他目录或容器时，请参阅 docs/zh-CN/cluster/backups.md。',
+    backupOthers: '使用其他目录或容器时，请参阅 docs/zh-CN/cluster/backups.md。',
   },
 
   drill: {

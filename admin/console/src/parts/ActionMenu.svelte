@@ -1,16 +1,7 @@
-<script lang="ts" module>
-  export interface Action {
-    label: string;
-    run: () => unknown;
-    kind?: 'main' | 'danger';
-    /** It changes nothing, so it also works without a quorum. */
-    isReadOnly?: boolean;
-  }
-</script>
-
 <script lang="ts">
   import { onMount } from 'svelte';
   import { changes } from '../state/changes.svelte';
+  import type { Action } from './action';
 
   /** A menu at its button, with the keys of the ARIA menu pattern. It opens when it is mounted. */
   interface Props {

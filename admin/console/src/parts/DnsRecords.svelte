@@ -10,7 +10,7 @@
   import Field from './Field.svelte';
   import FormDialog from './FormDialog.svelte';
   import Loading from './Loading.svelte';
-  import Paged from './Paged.svelte';
+  import Table from './Table.svelte';
 
   const RECORDS = '/api/v1/cluster/dns/records';
   const t = $derived(lang.t);
@@ -28,19 +28,43 @@
     replaced = record ? [record] : [];
   }
 
+  const kindOf = ({ value }: ExtraRecord) => (value.includes(':') ? 'AAAA' : /^[\d.]+$/.test(value) ? 'A' : 'CNAME');
+  const isAlias = (record: ExtraRecord) => kindOf(record) === 'CNAME';
+  const all = ({ records, aliases = {} }: ExtraRecords): ExtraRecord[] => [
+    ...records,
+    ...Object.entries(aliases).map(([name, value]) => ({ name, value })),
+  ];
+
+  /** One request changes either address records or aliases. */
+  function body(remove: ExtraRecord[], add: ExtraRecord[]): object {
+    if (![...remove, ...add].some(isAlias)) return { remove, add };
+    const aliases = [...remove.map(({ name }) => [name, null]), ...add.map(({ name, value }) => [name, value])];
+    return { aliases: Object.fromEntries(aliases) as object };
+  }
   const send = (remove: ExtraRecord[], add: ExtraRecord[]) =>
-    changes.send<ExtraRecords>({ path: RECORDS, method: 'PATCH', json: { remove, add } });
+    changes.send<ExtraRecords>({ path: RECORDS, method: 'PATCH', json: body(remove, add) });
   const line = (remove: ExtraRecord[], add: ExtraRecord[]) =>
-    curl('PATCH', session.serverUrl + RECORDS, { remove, add });
+    curl('PATCH', session.serverUrl + RECORDS, body(remove, add));
 
   async function change(remove: ExtraRecord[], add: ExtraRecord[], text: string) {
-    const before = found.value?.records ?? [];
-    const { records } = await send(remove, add);
+    const before = found.value ? all(found.value) : [];
+    const after = all(await send(remove, add));
     // Undo must not remove a record that was there already.
     const isSame = (one: ExtraRecord, other: ExtraRecord) => one.name === other.name && one.value === other.value;
-    const hasNew = records.some((record) => !before.some((old) => isSame(old, record)));
-    changes.tell({ text, command: line(remove, add), undo: () => send(hasNew ? add : [], remove) });
+    const hasNew = after.some((record) => !before.some((old) => isSame(old, record)));
+    // A new alias replaces one of the same name.
+    const lost = before.filter((old) => isAlias(old) && add.some(({ name }) => name === old.name));
+    changes.tell({ text, command: line(remove, add), undo: () => send(hasNew ? add : [], [...remove, ...lost]) });
   }
+
+  const actions = (record: ExtraRecord) => [
+    mayChange && { label: t.common.edit, run: () => begin(record) },
+    mayChange && {
+      label: t.actions.deleteSubmit,
+      kind: 'danger' as const,
+      run: () => change([record], [], t.actions.deleted(record.name)),
+    },
+  ];
 </script>
 
 <section class="card">
@@ -52,47 +76,24 @@
     {#if mayChange}<Deed onclick={() => begin()}>{t.records.add}</Deed>{/if}
   </header>
   <Loading of={found}>
-    {#snippet children({ records: addresses, aliases = {} })}
-      {@const records = [...addresses, ...Object.entries(aliases).map(([name, value]) => ({ name, value }))]}
+    {#snippet children(stored)}
+      {@const records = all(stored)}
       {#if records.length === 0}
         <Empty title={t.records.none} />
       {:else}
-        <Paged rows={records}>
-          {#snippet children(rows)}
-            <table class="list">
-              <thead>
-                <tr>
-                  <th>{t.common.name}</th><th>{t.keys.kind}</th><th>{t.machines.address}</th>
-                  <th><span class="hidden">{t.common.actions}</span></th>
-                </tr>
-              </thead>
-              <tbody>
-                {#each rows as record, index (index)}
-                  {@const isAlias = index >= addresses.length}
-                  <tr>
-                    <td class="mono"><bdi>{record.name}</bdi></td>
-                    <td data-label={t.keys.kind}>{isAlias ? 'CNAME' : record.value.includes(':') ? 'AAAA' : 'A'}</td>
-                    <td data-label={t.machines.address}><span class="mono">{record.value}</span></td>
-                    <td class="does">
-                      {#if isAlias}<span class="soft mono">dns.extra_records</span>{:else if mayChange}
-                        <Deed isSmall label="{t.common.edit} {record.name}" onclick={() => begin(record)}>
-                          {t.common.edit}
-                        </Deed>
-                        <Deed
-                          isSmall
-                          label="{t.actions.deleteSubmit} {record.name}"
-                          onclick={() => change([record], [], t.actions.deleted(record.name))}
-                        >
-                          {t.actions.deleteSubmit}
-                        </Deed>
-                      {/if}
-                    </td>
-                  </tr>
-                {/each}
-              </tbody>
-            </table>
+        <Table
+          rows={records}
+          columns={[t.common.name, t.keys.kind, t.machines.address]}
+          key={({ name, value }) => `${name} ${value}`}
+          name={({ name }) => name}
+          {actions}
+        >
+          {#snippet cells(record)}
+            <td class="mono"><bdi>{record.name}</bdi></td>
+            <td data-label={t.keys.kind}>{kindOf(record)}</td>
+            <td data-label={t.machines.address}><span class="mono">{record.value}</span></td>
           {/snippet}
-        </Paged>
+        </Table>
       {/if}
     {/snippet}
   </Loading>
@@ -100,10 +101,11 @@
 
 {#if replaced}
   {@const old = replaced}
+  {@const isOtherKind = wanted.value !== '' && old.some((record) => isAlias(record) !== isAlias(wanted))}
   <FormDialog
     title={old[0] ? t.records.editTitle(old[0].name) : t.records.add}
     submit={t.common.save}
-    isReady={wanted.name !== '' && wanted.value !== ''}
+    isReady={wanted.name !== '' && wanted.value !== '' && !isOtherKind}
     action={() => change(old, [wanted], t.records.saved(wanted.name, wanted.value))}
     onclose={() => (replaced = null)}
     command={line(old, [wanted])}
@@ -114,5 +116,6 @@
     <Field label={t.machines.address} hint={t.records.valueHint}>
       <input bind:value placeholder="100.64.0.7" autocapitalize="off" spellcheck="false" />
     </Field>
+    {#if isOtherKind}<p class="warn" role="alert">{t.records.otherKind}</p>{/if}
   </FormDialog>
 {/if}

@@ -1,19 +1,19 @@
 <script lang="ts">
   import { lang } from '../i18n/index.svelte';
-  import { sections, type Section } from '../sections';
   import { clock } from '../state/clock.svelte';
   import { cluster } from '../state/cluster.svelte';
-  import { router } from '../state/router.svelte';
-  import { session } from '../state/session.svelte';
+  import { client, session } from '../state/session.svelte';
   import { span } from '../text/format';
   import { headline } from '../text/verdict';
   import Menu from './Menu.svelte';
   import Health from './Health.svelte';
+  import Navigation from './Navigation.svelte';
   import State from './State.svelte';
 
   const t = $derived(lang.t);
   const status = $derived(cluster.status);
-  const names = $derived((Object.keys(sections) as Section[]).filter((name) => session.may.open(name)));
+  /** Then the browser chooses the member, and this page cannot ask the others. */
+  const hasOneAddress = () => client.endpoints.length === 1 && (status?.members.length ?? 0) > 1;
 
   const tone = $derived.by(() => {
     if (cluster.isUnreachable || cluster.hasNoQuorum) return 'bad';
@@ -22,7 +22,7 @@
     return 'warn';
   });
   const sentence = $derived.by(() => {
-    if (cluster.isUnreachable) return t.verdict.unreachable;
+    if (cluster.isUnreachable) return status && hasOneAddress() ? t.verdict.silent(status.me) : t.verdict.unreachable;
     if (!status) return t.verdict.starting;
     // A new leader is chosen within a second; that is no news.
     if (status.verdict === 'no_quorum' && !cluster.hasNoQuorum) return t.verdict.starting;
@@ -32,21 +32,11 @@
     if (cluster.isLive) return t.frame.live;
     return cluster.isUnreachable ? t.frame.notLive(span(t, clock.now - cluster.notLiveSince)) : t.frame.connecting;
   });
-
-  let nav = $state<HTMLElement>();
-  $effect(() => {
-    void router.route;
-    nav?.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' });
-  });
 </script>
 
 <header class:trouble={tone === 'bad'}>
-  <a class="mark" href="#/machines">hsraft</a>
-  <nav aria-label={t.frame.sections} bind:this={nav}>
-    {#each names as name (name)}
-      <a href="#/{name}" aria-current={router.route.section === name ? 'page' : undefined}>{t.frame[name]}</a>
-    {/each}
-  </nav>
+  <a class="mark" href="#/">hsraft</a>
+  <Navigation />
   <span class="tag role" title={t.roles.texts[session.may.role]}>{t.roles.names[session.may.role]}</span>
   <Menu />
   {#if session.may.read('cluster')}
@@ -71,7 +61,9 @@
         span(t, clock.now - cluster.currentAt),
       )}{:else if status}{t.verdict.lastSeenBy(span(t, status.summary.seenMsAgo))}{/if}
     {cluster.isUnreachable
-      ? t.verdict.tryingMembers
+      ? hasOneAddress()
+        ? t.verdict.tryingAddress
+        : t.verdict.tryingMembers
       : t.verdict.startMissing(
           (status?.members ?? [])
             .filter((member) => !member.me && member.state !== 'follower' && member.state !== 'leader')
@@ -84,11 +76,11 @@
 <style>
   header {
     display: grid;
-    grid-template-columns: auto minmax(0, auto) minmax(0, 1fr) auto auto;
-    grid-template-areas: 'mark nav status role menu';
+    grid-template-columns: auto minmax(0, 1fr) auto auto;
+    grid-template-areas: 'mark status role menu' 'nav nav nav nav';
     align-items: center;
     gap: 0 1rem;
-    padding: 0 0.5rem 0 1.25rem;
+    padding: 0.25rem 0.5rem 0 1.25rem;
     border-bottom: 1px solid var(--line);
     background: var(--sheet);
   }
@@ -98,35 +90,6 @@
     color: var(--ink);
     font-weight: 700;
     letter-spacing: 0.01em;
-  }
-
-  nav {
-    grid-area: nav;
-    display: flex;
-    overflow-x: auto;
-    scrollbar-width: none;
-  }
-
-  nav a {
-    padding: 0.72rem 0.38rem;
-    border-bottom: 2px solid transparent;
-    color: var(--soft);
-    white-space: nowrap;
-  }
-
-  nav a:hover {
-    color: var(--ink);
-    text-decoration: none;
-  }
-
-  nav a:focus-visible {
-    outline-offset: -2px;
-  }
-
-  nav a[aria-current] {
-    border-bottom-color: var(--deed);
-    color: var(--ink);
-    font-weight: 600;
   }
 
   .status {
@@ -165,26 +128,9 @@
     border-bottom: 1px solid var(--line);
   }
 
-  @media (max-width: 1270px) {
+  @media (min-width: 1400px) {
     header {
-      grid-template-columns: auto minmax(0, 1fr) auto auto;
-      grid-template-areas: 'mark nav role menu' 'status status status status';
-      gap: 0 0.75rem;
-    }
-
-    .status {
-      justify-content: flex-start;
-      flex-wrap: wrap;
-      min-height: 30px;
-      margin-inline: -1.25rem -0.5rem;
-      padding: 0 1.25rem;
-      border-top: 1px solid var(--line);
-      background: var(--raised);
-    }
-
-    /* The button is at the left edge now. */
-    .status :global(.health > .sheet) {
-      inset-inline: 0 auto;
+      padding-bottom: 0.25rem;
     }
   }
 
@@ -200,26 +146,20 @@
       display: none;
     }
 
-    nav {
-      margin-inline: -0.75rem -0.5rem;
-      padding-inline: 0.25rem;
-    }
-
-    nav a {
-      padding-block: 0.5rem;
-    }
-
     .status {
+      justify-content: flex-start;
+      flex-wrap: wrap;
       gap: 0 0.6rem;
-      margin: 0;
-      padding: 0.25rem 0 0;
-      border: 0;
-      background: none;
       font-size: 0.93rem;
     }
 
     .status > :global(.health) {
       flex-basis: 100%;
+    }
+
+    /* The button is at the left edge now. */
+    .status :global(.health > .sheet) {
+      inset-inline: 0 auto;
     }
 
     .live,

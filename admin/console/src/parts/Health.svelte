@@ -23,7 +23,7 @@
         ▲ {t.verdict.outages(outages.length)}
       </span>{/if}{/snippet}
   <div class="sheet">
-    {#if cluster.isUnreachable}<p>{t.verdict.tryingMembers}</p>{/if}
+    {#if cluster.isUnreachable && client.endpoints.length > 1}<p>{t.verdict.tryingMembers}</p>{/if}
     {#if urgent.length > 0}
       <h2>{t.verdict.reasons}</h2>
       <Findings findings={urgent} />

@@ -13,8 +13,8 @@
   import Empty from './Empty.svelte';
   import FormDialog from './FormDialog.svelte';
   import Loading from './Loading.svelte';
-  import Paged from './Paged.svelte';
   import State from './State.svelte';
+  import Table from './Table.svelte';
 
   /** The OAuth clients, or the federated identities. */
   let { showsOld, isFederated = false }: { showsOld: boolean; isFederated?: boolean } = $props();
@@ -68,54 +68,37 @@
       {#if keys.length === 0}
         <Empty title={isFederated ? t.federation.none : t.oauth.none} />
       {:else}
-        <Paged rows={keys}>
-          {#snippet children(rows)}
-            <table class="list">
-              <thead>
-                <tr>
-                  <th>{t.common.name}</th><th>{t.oauth.scopes}</th><th>{t.add.ownerTags}</th><th>{t.keys.creator}</th>
-                  <th><span class="hidden">{t.common.actions}</span></th>
-                </tr>
-              </thead>
-              <tbody>
-                {#each rows as key (key.id)}
-                  <tr>
-                    <td>
-                      <span class="mono">{key.id}</span>
-                      {#if key.invalid}<State kind="off" text={t.keys.ended} />{/if}
-                      {#if key.description}<div class="soft"><bdi>{key.description}</bdi></div>{/if}
-                      {#if isFederated}
-                        {@const rules = { iss: key.issuer, sub: key.subject, aud: key.audience }}
-                        {#each [rules, key.customClaimRules ?? {}].flatMap(claimLines) as rule, index (index)}
-                          <div class="soft mono"><bdi>{rule}</bdi></div>
-                        {/each}
-                      {/if}
-                    </td>
-                    <td data-label={t.oauth.scopes}>
-                      {#each key.scopes ?? [] as scope (scope)}<span class="tag">{scope}</span>{' '}{/each}
-                    </td>
-                    <td data-label={key.tags ? t.add.ownerTags : undefined}>
-                      {#each key.tags ?? [] as tag (tag)}<bdi class="tag short">{tag}</bdi>{' '}{/each}
-                    </td>
-                    <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
-                    <td class="does">
-                      {#if mayChange(key)}
-                        {#if !key.invalid}
-                          <Deed isSmall label="{t.common.edit} {name(key)}" onclick={() => (form = { edited: key })}>
-                            {t.common.edit}
-                          </Deed>
-                        {/if}
-                        <Deed isSmall label="{t.common.delete} {name(key)}" onclick={() => (deleting = key)}>
-                          {t.common.delete}
-                        </Deed>
-                      {/if}
-                    </td>
-                  </tr>
+        <Table
+          rows={keys}
+          columns={[t.common.name, t.oauth.scopes, t.add.ownerTags, t.keys.creator]}
+          key={({ id }) => id}
+          {name}
+          actions={(key) => [
+            mayChange(key) && !key.invalid && { label: t.common.edit, run: () => (form = { edited: key }) },
+            mayChange(key) && { label: t.common.delete, kind: 'danger', run: () => (deleting = key) },
+          ]}
+        >
+          {#snippet cells(key)}
+            <td>
+              <span class="mono">{key.id}</span>
+              {#if key.invalid}<State kind="off" text={t.keys.ended} />{/if}
+              {#if key.description}<div class="soft"><bdi>{key.description}</bdi></div>{/if}
+              {#if isFederated}
+                {@const rules = { iss: key.issuer, sub: key.subject, aud: key.audience }}
+                {#each [rules, key.customClaimRules ?? {}].flatMap(claimLines) as rule, index (index)}
+                  <div class="soft mono"><bdi>{rule}</bdi></div>
                 {/each}
-              </tbody>
-            </table>
+              {/if}
+            </td>
+            <td data-label={t.oauth.scopes}>
+              {#each key.scopes ?? [] as scope (scope)}<span class="tag">{scope}</span>{' '}{/each}
+            </td>
+            <td data-label={key.tags ? t.add.ownerTags : undefined}>
+              {#each key.tags ?? [] as tag (tag)}<bdi class="tag short">{tag}</bdi>{' '}{/each}
+            </td>
+            <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
           {/snippet}
-        </Paged>
+        </Table>
       {/if}
     {/snippet}
   </Loading>

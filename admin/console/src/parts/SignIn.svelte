@@ -4,6 +4,7 @@
   import { session } from '../state/session.svelte';
   import Command from './Command.svelte';
   import Field from './Field.svelte';
+  import Languages from './Languages.svelte';
   import ProblemText from './ProblemText.svelte';
 
   /** Over the page when a session ends while somebody works: what lies below stays. */
@@ -70,19 +71,8 @@
       {isBusy ? t.common.sending : t.signIn.submit}
     </button>
     <Command text="hsraft apikeys create" title={t.signIn.keyHint} />
-    <div class="row languages">
-      {#each lang.choices as { code, name } (code)}
-        <button
-          type="button"
-          class="quiet small"
-          lang={code}
-          aria-pressed={lang.code === code}
-          onclick={() => lang.choose(code)}
-        >
-          {name}
-        </button>
-      {/each}
-    </div>
+    {#if !hasProvider && !isAgain}<p class="soft">{t.signIn.employee}</p>{/if}
+    <Languages />
   </form>
 {/snippet}
 
@@ -130,15 +120,6 @@
 
   .mark {
     color: var(--soft);
-    font-weight: 600;
-  }
-
-  .languages {
-    justify-content: center;
-  }
-
-  .languages [aria-pressed='true'] {
-    color: var(--ink);
     font-weight: 600;
   }
 

@@ -13,6 +13,7 @@
   import Empty from './Empty.svelte';
   import FormDialog from './FormDialog.svelte';
   import Loading from './Loading.svelte';
+  import Table from './Table.svelte';
 
   const t = $derived(lang.t);
   const found = resource(async () => (await client.get<WebhookList>(WEBHOOKS)).webhooks, ['webhook']);
@@ -53,44 +54,37 @@
       {#if webhooks.length === 0}
         <Empty title={t.webhooks.none} />
       {:else}
-        <table class="list">
-          <thead>
-            <tr>
-              <th>{t.webhooks.receiver}</th><th>{t.webhooks.format}</th><th>{t.webhooks.events}</th>
-              <th><span class="hidden">{t.common.actions}</span></th>
-            </tr>
-          </thead>
-          <tbody>
-            {#each webhooks as webhook (webhook.id)}
-              {@const host = hostOf(webhook.url)}
-              <tr>
-                <td class="receiver">
-                  <!-- The rest of the URL is often the receiver's secret. -->
-                  <details>
-                    <summary><bdi>{host}</bdi> <span class="mono soft">{webhook.id}</span></summary>
-                    <bdi class="mono">{webhook.url}</bdi>
-                  </details>
-                </td>
-                <td data-label={t.webhooks.format} class="format">{t.webhooks.formats[webhook.format ?? 'json']}</td>
-                <td data-label={t.webhooks.events}>
-                  {eventsText(t, webhook.events)}
-                  {#if webhook.tags?.length}<div class="soft">
-                      <bdi>{t.webhooks.only(webhook.tags.join(', '))}</bdi>
-                    </div>{/if}
-                  {#if webhook.minOfflineSecs}<div class="soft">
-                      {t.webhooks.offlineFor(span(t, webhook.minOfflineSecs * 1000))}
-                    </div>{/if}
-                </td>
-                <td class="does">
-                  <Deed isSmall label="{t.webhooks.test} {host}" onclick={() => test(webhook)}>{t.webhooks.test}</Deed>
-                  <Deed isSmall label="{t.common.delete} {host}" onclick={() => (deleting = webhook)}>
-                    {t.common.delete}
-                  </Deed>
-                </td>
-              </tr>
-            {/each}
-          </tbody>
-        </table>
+        <Table
+          rows={webhooks}
+          columns={[t.webhooks.receiver, t.webhooks.format, t.webhooks.events]}
+          key={({ id }) => id}
+          name={({ url }) => hostOf(url)}
+          actions={(webhook) => [
+            { label: t.webhooks.test, run: () => test(webhook) },
+            { label: t.common.delete, kind: 'danger', run: () => (deleting = webhook) },
+          ]}
+        >
+          {#snippet cells(webhook)}
+            {@const host = hostOf(webhook.url)}
+            <td class="receiver">
+              <!-- The rest of the URL is often the receiver's secret. -->
+              <details>
+                <summary><bdi>{host}</bdi> <span class="mono soft">{webhook.id}</span></summary>
+                <bdi class="mono">{webhook.url}</bdi>
+              </details>
+            </td>
+            <td data-label={t.webhooks.format} class="format">{t.webhooks.formats[webhook.format ?? 'json']}</td>
+            <td data-label={t.webhooks.events}>
+              {eventsText(t, webhook.events)}
+              {#if webhook.tags?.length}<div class="soft">
+                  <bdi>{t.webhooks.only(webhook.tags.join(', '))}</bdi>
+                </div>{/if}
+              {#if webhook.minOfflineSecs}<div class="soft">
+                  {t.webhooks.offlineFor(span(t, webhook.minOfflineSecs * 1000))}
+                </div>{/if}
+            </td>
+          {/snippet}
+        </Table>
       {/if}
     {/snippet}
   </Loading>

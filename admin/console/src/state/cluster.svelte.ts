@@ -24,6 +24,8 @@ export interface News {
 
 /** Without a majority for so long it is worth a banner; a new leader takes less than a second. */
 const GRACE = 3_000;
+/** With one address there is no other member to wait for. */
+const GRACE_ALONE = 1_500;
 /** Hidden tabs close their stream: browsers keep only six connections to a host. */
 const HIDDEN = 20_000;
 const ASK_HIDDEN = 60_000;
@@ -182,11 +184,12 @@ class ClusterState {
   /** A stream that does not stand is no news while members answer other questions. */
   #expectLife(): void {
     clearTimeout(this.#liveTimer);
+    const grace = client.endpoints.length > 1 ? GRACE : GRACE_ALONE;
     this.#liveTimer = setTimeout(() => {
       if (this.isLive || !this.#stream.isRunning) return;
-      this.isUnreachable = Date.now() - client.answeredAt > GRACE;
+      this.isUnreachable = Date.now() - client.answeredAt > grace;
       this.#expectLife();
-    }, GRACE);
+    }, grace);
   }
 
   #showOrHide(): void {

@@ -17,7 +17,7 @@ export function parseHash(hash: string): Route {
       return part;
     }
   });
-  return { section: section || 'machines', id, query: new URLSearchParams(query) };
+  return { section, id, query: new URLSearchParams(query) };
 }
 
 export function hashOf(section: string, id = '', query: Record<string, string> = {}): string {

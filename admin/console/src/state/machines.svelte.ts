@@ -6,7 +6,7 @@ import { router } from './router.svelte';
 import { WindowedRows } from './rows.svelte';
 import { client } from './session.svelte';
 
-const FILTERS = ['search', 'state', 'user', 'tag', 'os', 'sort', 'order'] as const;
+const FILTERS = ['search', 'state', 'user', 'tag', 'os', 'version', 'offlineFor', 'sort', 'order'] as const;
 export type Filter = (typeof FILTERS)[number];
 
 const GATHER = 150;

@@ -45,6 +45,8 @@ export const ROLE_OF_KEY: Partial<Record<string, Role>> = {
 
 /** What a page needs to read; the others are open to all, for their own objects. */
 const PAGES: Partial<Record<string, Scope>> = {
+  overview: 'cluster',
+  groups: 'policy_file',
   routes: 'devices:routes',
   services: 'services',
   policy: 'policy_file',
@@ -93,12 +95,19 @@ export class Rights {
   }
 
   open(page: string): boolean {
+    if (page === 'mine') return this.own !== undefined;
     if (page === 'users') return this.seeOthers;
     // It also lists what waits for approval.
     if (page === 'add') return this.addMachines || this.read('devices:core');
     if (page === 'diagnose') return this.write('devices:core') || this.manages !== null;
     const scope = PAGES[page];
     return !scope || this.read(scope);
+  }
+
+  /** The page that the console opens with. */
+  get home(): string {
+    if (this.open('overview')) return 'overview';
+    return this.open('mine') && !this.seeOthers ? 'mine' : 'machines';
   }
 
   get seeOthers(): boolean {

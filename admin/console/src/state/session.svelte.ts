@@ -65,6 +65,11 @@ class SessionState {
     this.#take(data);
   }
 
+  async acceptInvitation(token: string, nonce: string): Promise<void> {
+    const request = { method: 'POST', json: { token, nonce }, anonymous: true } as const;
+    this.#take(await this.client.get<Session>(`${PATH}/invitation`, request));
+  }
+
   /** A session that acts for a user follows the role of that user. */
   async rereadRights(): Promise<void> {
     if (!this.info?.user || this.isOver) return;

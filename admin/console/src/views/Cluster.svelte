@@ -20,6 +20,7 @@
   import Moment from '../parts/Moment.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
   import RelayHosts from '../parts/RelayHosts.svelte';
+  import RowMenu from '../parts/RowMenu.svelte';
   import State from '../parts/State.svelte';
   import UnappliedEdits from '../parts/UnappliedEdits.svelte';
   import { changes } from '../state/changes.svelte';
@@ -214,26 +215,26 @@
                 {member.certificateEnds === null ? '' : t.cluster.days(days(member.certificateEnds))}
               </td>
               <td class="does">
-                {#if isAdmin}
-                  {#if member.role === 'voter' && member.state === 'follower' && !member.draining}<Deed
-                      isSmall
-                      onclick={() => (open = { what: 'lead', member })}
-                    >
-                      {t.cluster.lead}
-                    </Deed>{/if}
-                  {#if member.draining}<Deed isSmall kind="main" onclick={() => drain(member, false)}>
-                      {t.cluster.undrain}
-                    </Deed>
-                  {:else if isUp && status.members.length > 1}<Deed
-                      isSmall
-                      onclick={() => (open = { what: 'drain', member })}
-                    >
-                      {t.cluster.drain}
-                    </Deed>{/if}
-                  {#if status.members.length > 1}<Deed isSmall onclick={() => (open = { what: 'remove', member })}>
-                      {t.cluster.remove}
-                    </Deed>{/if}
-                {/if}
+                {#if isAdmin}<RowMenu
+                    name={member.name}
+                    actions={[
+                      member.role === 'voter' &&
+                        member.state === 'follower' &&
+                        !member.draining && { label: t.cluster.lead, run: () => (open = { what: 'lead', member }) },
+                      member.draining
+                        ? { label: t.cluster.undrain, run: () => drain(member, false) }
+                        : isUp &&
+                          status.members.length > 1 && {
+                            label: t.cluster.drain,
+                            run: () => (open = { what: 'drain', member }),
+                          },
+                      status.members.length > 1 && {
+                        label: t.cluster.remove,
+                        kind: 'danger',
+                        run: () => (open = { what: 'remove', member }),
+                      },
+                    ]}
+                  />{/if}
               </td>
             </tr>
           {/each}

@@ -1,6 +1,7 @@
 <script lang="ts">
   import type { WaitingLogin } from '../api/types';
   import ApproveLogin from '../actions/ApproveLogin.svelte';
+  import ClaimLogin from '../actions/ClaimLogin.svelte';
   import { lang } from '../i18n/index.svelte';
   import Deed from '../parts/Deed.svelte';
   import Empty from '../parts/Empty.svelte';
@@ -11,7 +12,7 @@
   import { router } from '../state/router.svelte';
   import { session } from '../state/session.svelte';
 
-  /** Where the link that `tailscale up` prints leads an administrator. Opening it changes nothing. */
+  /** Where the link that `tailscale up` prints leads. Opening it changes nothing. */
   const { id } = router.route;
   const t = $derived(lang.t);
   const mayDecide = $derived(session.may.write('devices:core'));
@@ -25,7 +26,9 @@
 <div class="page">
   <header><h1>{t.login.title}</h1></header>
   <section class="card">
-    {#if !mayDecide}
+    {#if !mayDecide && session.may.own !== undefined}
+      <ClaimLogin {id} />
+    {:else if !mayDecide}
       <Empty title={t.login.notAllowed} text={t.login.notAllowedNext} />
     {:else}
       <Loading of={found}>

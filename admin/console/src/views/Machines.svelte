@@ -24,6 +24,20 @@
     ['node', 'user'],
   );
 
+  // eslint-disable-next-line @typescript-eslint/no-useless-default-assignment -- older members omit it
+  function filters({ users, tags, systems, versions = [] }: NonNullable<NodePage['facets']>) {
+    const counted = (all: { id?: string; name: string; count: number }[]) =>
+      all.filter(({ name }) => name).map(({ id, name, count }) => ({ value: id ?? name, text: `${name} (${count})` }));
+    const spans = [1, 7, 30, 90].map((days) => ({ value: String(days * 86_400), text: t.machines.atLeastDays(days) }));
+    return [
+      { name: 'user', label: t.machines.filterUser, options: counted(users) },
+      { name: 'tag', label: t.machines.filterTag, options: counted(tags) },
+      { name: 'os', label: t.machines.filterSystem, options: counted(systems) },
+      { name: 'version', label: t.machines.filterVersion, options: counted(versions) },
+      { name: 'offlineFor', label: t.machines.filterOffline, options: spans },
+    ] as const;
+  }
+
   const narrow = window.matchMedia('(max-width: 700px)');
   let isNarrow = $state(narrow.matches);
   const rowHeight = $derived(isNarrow ? 62 : 36);
@@ -220,35 +234,16 @@
       }}
     />
     {#if facets.value && may.seeOthers}
-      {@const { users, tags, systems } = facets.value}
-      <select
-        aria-label={t.machines.filterUser}
-        value={filter.user}
-        onchange={(event) => list.refine({ user: event.currentTarget.value })}
-      >
-        <option value="">{t.machines.filterUser}: {t.machines.any}</option>
-        {#each users as user (user.id)}<option value={user.id}>{user.name} ({user.count})</option>{/each}
-      </select>
-      {#if tags.length > 0 || filter.tag}
+      {#each filters(facets.value).filter(({ name, options }) => options.length > 0 || filter[name]) as { name, label, options } (name)}
         <select
-          aria-label={t.machines.filterTag}
-          value={filter.tag}
-          onchange={(event) => list.refine({ tag: event.currentTarget.value })}
+          aria-label={label}
+          value={filter[name]}
+          onchange={(event) => list.refine({ [name]: event.currentTarget.value })}
         >
-          <option value="">{t.machines.filterTag}: {t.machines.any}</option>
-          {#each tags as tag (tag.name)}<option value={tag.name}>{tag.name} ({tag.count})</option>{/each}
+          <option value="">{label}: {t.machines.any}</option>
+          {#each options as { value, text } (value)}<option {value}>{text}</option>{/each}
         </select>
-      {/if}
-      <select
-        aria-label={t.machines.filterSystem}
-        value={filter.os}
-        onchange={(event) => list.refine({ os: event.currentTarget.value })}
-      >
-        <option value="">{t.machines.filterSystem}: {t.machines.any}</option>
-        {#each systems.filter(({ name }) => name) as system (system.name)}<option value={system.name}>
-            {system.name} ({system.count})
-          </option>{/each}
-      </select>
+      {/each}
     {/if}
     <button type="button" class="export" onclick={() => save().catch((error) => changes.fail(error))}>
       {t.machines.export}
@@ -290,7 +285,7 @@
         <button
           type="button"
           class="quiet small"
-          onclick={() => list.refine({ search: '', state: '', user: '', tag: '', os: '' })}
+          onclick={() => list.refine({ search: '', state: '', user: '', tag: '', os: '', version: '', offlineFor: '' })}
         >
           {t.machines.clear}
         </button>

@@ -7,6 +7,7 @@
   import Field from '../parts/Field.svelte';
   import Loading from '../parts/Loading.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
+  import AllSettings from '../parts/setup/AllSettings.svelte';
   import TailnetLock from '../parts/TailnetLock.svelte';
   import UnappliedEdits from '../parts/UnappliedEdits.svelte';
   import Webhooks from '../parts/Webhooks.svelte';
@@ -253,6 +254,7 @@
   <AddressRanges />
   {#if session.may.read('devices:core')}<TailnetLock />{/if}
   {#if session.may.write('cluster')}<Webhooks />{/if}
+  {#if session.may.read('cluster')}<AllSettings />{/if}
 
   {#if origins.length > 0}
     <section class="card">

@@ -1,17 +1,20 @@
 <script lang="ts">
   import type { EmptyWithWarnings, NodePage, OneUserWithWarnings, User } from '../api/types';
+  import InviteUser from '../actions/InviteUser.svelte';
   import SuspendUser from '../actions/SuspendUser.svelte';
   import UserRole from '../actions/UserRole.svelte';
+  import { guide } from '../i18n/guide';
   import { lang } from '../i18n/index.svelte';
   import Deed from '../parts/Deed.svelte';
   import Empty from '../parts/Empty.svelte';
   import Field from '../parts/Field.svelte';
   import FormDialog from '../parts/FormDialog.svelte';
+  import Invitations from '../parts/Invitations.svelte';
   import Loading from '../parts/Loading.svelte';
   import Moment from '../parts/Moment.svelte';
-  import Paged from '../parts/Paged.svelte';
   import ProviderCheck from '../parts/ProviderCheck.svelte';
   import State from '../parts/State.svelte';
+  import Table from '../parts/Table.svelte';
   import { changes } from '../state/changes.svelte';
   import { allUsers, NODES } from '../state/nodes';
   import { policyOverview } from '../state/policy';
@@ -21,6 +24,7 @@
   import { command } from '../text/commands';
 
   const t = $derived(lang.t);
+  const g = $derived(guide(lang.code));
   const may = $derived(session.may);
   // Older members send no role.
   const roleName = (user: User) => t.roles.names[user.role ?? 'member'];
@@ -60,7 +64,7 @@
         ].join(', ')
       : '';
 
-  type Form = 'add' | 'rename' | 'delete' | 'role' | 'suspend' | 'restore';
+  type Form = 'add' | 'invite' | 'rename' | 'delete' | 'role' | 'suspend' | 'restore';
   let open = $state.raw<{ what: Form; user?: User } | null>(null);
   let name = $state('');
   let displayName = $state('');
@@ -70,6 +74,20 @@
     [name, displayName, email] = [user?.name ?? '', '', ''];
     open = user ? { what, user } : { what };
   }
+
+  const mayInvite = $derived(may.write('users') && may.write('api_access_tokens'));
+  const actions = (user: User) => {
+    const form = (label: string, what: Form) => ({ label, run: () => begin(what, user) });
+    return [
+      mayInvite && !user.suspended && user.role === 'member' && form(g.invite.create, 'invite'),
+      may.rolesFor(user).length > 0 && form(t.users.role, 'role'),
+      may.renameUser(user) && form(t.common.rename, 'rename'),
+      user.suspended
+        ? may.restore(user) && form(t.users.restore, 'restore')
+        : may.suspend(user) && form(t.users.suspend, 'suspend'),
+      may.renameUser(user) && { ...form(t.common.delete, 'delete'), kind: 'danger' as const },
+    ];
+  };
 
   const createLine = $derived(
     command(
@@ -126,7 +144,7 @@
       aria-label={t.users.search}
       oninput={(event) => router.refine({ search: event.currentTarget.value })}
     />
-    {#if may.write('policy_file')}<a class="button" href="#/policy?forms=yes">{t.forms.groups}</a>{/if}
+    {#if mayInvite}<Deed onclick={() => begin('invite')}>{g.invite.create}</Deed>{/if}
     {#if may.write('users')}<Deed kind="main" onclick={() => begin('add')}>{t.users.add}</Deed>{/if}
   </header>
   <section class="card">
@@ -136,94 +154,58 @@
         {#if found.length === 0}
           <Empty title={all.length ? t.users.nothing : t.users.empty} text={all.length ? '' : t.users.emptyNext} />
         {:else}
-          <Paged rows={found}>
-            {#snippet children(rows)}
-              <table class="list">
-                <thead>
-                  <tr>
-                    <th>{t.common.name}</th>{#if may.hasRoles}<th>{t.keys.role}</th>{/if}<th>{t.users.email}</th><th>
-                      {t.users.provider}
-                    </th><th>
-                      {t.users.machines}
-                    </th><th>{t.common.created}</th>
-                    <th><span class="hidden">{t.common.actions}</span></th>
-                  </tr>
-                </thead>
-                <tbody>
-                  {#each rows as user (user.id)}
-                    {@const count = counts.value?.get(user.id) ?? 0}
-                    <tr>
-                      <td>
-                        <strong><bdi>{user.name}</bdi></strong>{#if user.displayName}{' '}<span class="soft">
-                            <bdi>{user.displayName}</bdi>
-                          </span>{/if}
-                        <div>
-                          {#each groupsOf(user) as of (of)}<a class="tag short" href={hashOf('access', '', { of })}>
-                              <bdi>{of}</bdi>
-                            </a>{' '}{/each}
-                        </div>
-                        {#if user.suspended}<div class="bad"><State kind="bad" text={t.users.suspended} /></div>{/if}
-                      </td>
-                      {#if may.hasRoles}
-                        <td data-label={t.keys.role}>
-                          <span class="short">{roleName(user)}</span>
-                          {#if user.manages}<div class="soft"><bdi>{managed(user)}</bdi></div>{/if}
-                          {#if user.roleFromProvider}<div class="soft">{t.users.fromProvider}</div>{/if}
-                        </td>{/if}
-                      <td data-label={user.email ? t.users.email : undefined}><bdi>{user.email}</bdi></td>
-                      <td data-label={t.users.provider}>
-                        {#if user.providerCheck}<ProviderCheck check={user.providerCheck} />{:else}<span
-                            class="soft short"
-                          >
-                            {user.provider || t.users.byHand}
-                          </span>{/if}
-                      </td>
-                      <td data-label={t.users.machines}>
-                        <a class="number" href={hashOf('machines', '', { user: user.id })}>
-                          {count.toLocaleString(t.code)}
-                        </a>
-                      </td>
-                      <td data-label={t.common.created} class="soft"><Moment at={user.createdAt} /></td>
-                      <td class="does">
-                        {#if may.rolesFor(user).length > 0}<Deed
-                            isSmall
-                            onclick={() => begin('role', user)}
-                            label={t.users.roleTitle(user.name)}
-                          >
-                            {t.users.role}
-                          </Deed>{/if}
-                        {#if !user.suspended && may.suspend(user)}<Deed
-                            isSmall
-                            onclick={() => begin('suspend', user)}
-                            label={t.users.suspendTitle(user.name)}
-                          >
-                            {t.users.suspend}
-                          </Deed>
-                        {:else if user.suspended && may.restore(user)}<Deed
-                            isSmall
-                            onclick={() => begin('restore', user)}
-                            label={t.users.restoreTitle(user.name)}
-                          >
-                            {t.users.restore}
-                          </Deed>{/if}
-                        {#if may.renameUser(user)}
-                          <Deed isSmall onclick={() => begin('rename', user)} label={t.users.renameTitle(user.name)}>
-                            {t.common.rename}
-                          </Deed>
-                          <Deed isSmall onclick={() => begin('delete', user)} label={t.users.deleteTitle(user.name)}>
-                            {t.common.delete}
-                          </Deed>{/if}
-                      </td>
-                    </tr>
-                  {/each}
-                </tbody>
-              </table>
+          <Table
+            rows={found}
+            columns={[
+              t.common.name,
+              ...(may.hasRoles ? [t.keys.role] : []),
+              t.users.email,
+              t.users.provider,
+              t.users.machines,
+              t.common.created,
+            ]}
+            key={({ id }) => id}
+            name={({ name }) => name}
+            {actions}
+          >
+            {#snippet cells(user)}
+              {@const count = counts.value?.get(user.id) ?? 0}
+              <td>
+                <strong><bdi>{user.name}</bdi></strong>{#if user.displayName}{' '}<span class="soft">
+                    <bdi>{user.displayName}</bdi>
+                  </span>{/if}
+                <div>
+                  {#each groupsOf(user) as of (of)}<a class="tag short" href={hashOf('access', '', { of })}>
+                      <bdi>{of}</bdi>
+                    </a>{' '}{/each}
+                </div>
+                {#if user.suspended}<div class="bad"><State kind="bad" text={t.users.suspended} /></div>{/if}
+              </td>
+              {#if may.hasRoles}
+                <td data-label={t.keys.role}>
+                  <span class="short">{roleName(user)}</span>
+                  {#if user.manages}<div class="soft"><bdi>{managed(user)}</bdi></div>{/if}
+                  {#if user.roleFromProvider}<div class="soft">{t.users.fromProvider}</div>{/if}
+                </td>{/if}
+              <td data-label={user.email ? t.users.email : undefined}><bdi>{user.email}</bdi></td>
+              <td data-label={t.users.provider}>
+                {#if user.providerCheck}<ProviderCheck check={user.providerCheck} />{:else}<span class="soft short">
+                    {user.provider || t.users.byHand}
+                  </span>{/if}
+              </td>
+              <td data-label={t.users.machines}>
+                <a class="number" href={hashOf('machines', '', { user: user.id })}>
+                  {count.toLocaleString(t.code)}
+                </a>
+              </td>
+              <td data-label={t.common.created} class="soft"><Moment at={user.createdAt} /></td>
             {/snippet}
-          </Paged>
+          </Table>
         {/if}
       {/snippet}
     </Loading>
   </section>
+  {#if may.read('api_access_tokens')}<Invitations />{/if}
 </div>
 
 {#if open?.what === 'add'}
@@ -242,6 +224,8 @@
     <Field label={t.users.displayName}><input bind:value={displayName} autocomplete="off" /></Field>
     <Field label={t.users.email}><input type="email" bind:value={email} autocomplete="off" /></Field>
   </FormDialog>
+{:else if open?.what === 'invite'}
+  <InviteUser user={open.user} all={users.value ?? []} onclose={() => (open = null)} />
 {:else if open?.what === 'rename' && open.user}
   {@const user = open.user}
   <FormDialog
@@ -298,11 +282,5 @@
 <style>
   .short {
     white-space: nowrap;
-  }
-
-  @media (max-width: 1000px) {
-    table.list td.does {
-      white-space: normal;
-    }
   }
 </style>

@@ -1,24 +1,11 @@
-/** Tailnet lock, which only a real client can enable. TAILSCALE and TAILSCALED name its programs. */
-import { execFile, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
+/** Tailnet lock, which only a real client can enable. */
+import { expect, test } from 'vitest';
 import { eventually } from '../walk/cluster';
 import { DIALOG, inspectAll, lab, machines, press, see, visit } from '../walk/steps';
+import { startClient } from './client';
 
 async function signingNode() {
-  const folder = mkdtempSync(join(tmpdir(), 'ts-'));
-  const socket = `--socket=${folder}/socket`;
-  const flags = [socket, `--statedir=${folder}`, '--tun=userspace-networking', '--no-logs-no-support'];
-  const daemon = spawn(process.env['TAILSCALED']!, flags, { stdio: 'ignore', env: { TS_LOGS_DIR: folder } });
-  onTestFinished(() => {
-    daemon.kill('SIGKILL');
-    rmSync(folder, { recursive: true, maxRetries: 5 });
-  });
-  const run = async (...words: string[]) =>
-    (await promisify(execFile)(process.env['TAILSCALE']!, [socket, ...words])).stdout;
+  const run = startClient();
   await lab.shell('hsraft users create ann; hsraft users set-role ann admin');
   const key = (await lab.shell('hsraft preauthkeys create --user ann')).trim();
   await eventually(() => run('up', `--login-server=${lab.url()}`, `--auth-key=${key}`, '--hostname=signer'));

@@ -50,7 +50,7 @@ beforeAll(async () => {
   await Promise.all(Array.from({ length: 64 }, add));
   browser = await launch();
   page = await newTab(browser);
-  await page.goto(`${lab.url()}/console/`);
+  await page.goto(`${lab.url()}/console/#/machines`);
   await signIn(page, lab.key);
   await page.locator('#machine-0').waitFor();
   print(`${MACHINES} machines, ${lab.names.length} members at ${lab.url()}`);
@@ -69,7 +69,7 @@ test('speed', async () => {
     // Opening a window of the browser is not the console's time.
     await tab.goto(`${lab.url()}/version`);
     await sleep(2_500);
-    await tab.goto(`${lab.url()}/console/`, { waitUntil: 'commit' });
+    await tab.goto(`${lab.url()}/console/#/machines`, { waitUntil: 'commit' });
     const took = (await shownAt(tab, '#machine-0', 'a-first')) - (await tab.evaluate(() => performance.timeOrigin));
     const sizes = await tab.evaluate(
       (until) =>
@@ -86,6 +86,15 @@ test('speed', async () => {
     return took;
   });
   print(`transferred until then: at most ${Math.round(bytes / 1000)} KB`);
+  await rounds('overview, empty cache', async () => {
+    const tab = await newTab(browser, { storageState });
+    await tab.goto(`${lab.url()}/version`);
+    await sleep(2_500);
+    await tab.goto(`${lab.url()}/console/`, { waitUntil: 'commit' });
+    const took = (await shownAt(tab, '.online header a', ' of ')) - (await tab.evaluate(() => performance.timeOrigin));
+    await tab.context().close();
+    return took;
+  });
   await rounds('search', async (round) => {
     const name = nameOf(MACHINES - 1 - round);
     const shown = shownAt(page, '#machine-0', name);

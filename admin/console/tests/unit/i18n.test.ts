@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { en } from '../../src/i18n/en';
 import { FINDINGS } from '../../src/i18n/findings';
+import * as guide from '../../src/i18n/guide';
 import { isolate, isolating } from '../../src/i18n/isolate';
 import { zh } from '../../src/i18n/zh';
 
@@ -35,6 +36,7 @@ function sources(folder: string): string {
 
 test('both languages have every message, with the same gaps', () => {
   expect([...shape(zh)].sort()).toEqual([...shape(en)].sort());
+  expect([...shape(guide.zh)].sort()).toEqual([...shape(guide.en)].sort());
 });
 
 test('no message is empty or left in English', () => {
@@ -52,9 +54,11 @@ test('every message is used', () => {
   const text = sources('src').replace(/\s+\./g, '.');
   // Read by the editor, or by names of the server.
   const computed =
-    /^(code|codes|editor\.|log\.(verbs|kinds|fields)|oauth\.scopeNames|webhooks\.(formats|eventNames)|services\.(approvals|statuses)|settings\.fields|cluster\.sources|relayHosts\.states|update\.states|lock\.problems|frame\.(machines|users|keys|routes|policy|settings|cluster|log)$|machines\.(all|online|offline|expired|expiring|unapproved|routes|warnings)$|drill\.|diagnosis\.(checks|statuses)|roles\.|users\.(keyKinds|checks)|machine\.by)/;
+    /^(code|codes|editor\.|log\.(verbs|kinds|fields)|oauth\.scopeNames|webhooks\.(formats|eventNames)|services\.(approvals|statuses)|settings\.fields|cluster\.sources|relayHosts\.states|update\.states|lock\.problems|frame\.(machines|users|keys|routes|policy|settings|cluster|log|parts\.\w+)$|machines\.(all|online|offline|expired|expiring|unapproved|routes|warnings)$|drill\.|diagnosis\.(checks|statuses)|roles\.|users\.(keyKinds|checks)|machine\.by)/;
   const unused = [...shape(en).keys()].filter((key) => !computed.test(key) && !text.includes(`t.${key}`));
   expect(unused).toEqual([]);
+  const ofGuide = [...shape(guide.en).keys()].filter((key) => !key.startsWith('invite.states.'));
+  expect(ofGuide.filter((key) => !text.includes(`g.${key}`))).toEqual([]);
 });
 
 test('names of users do not turn sentences around', () => {

@@ -110,6 +110,6 @@ test('addresses are read as they are written', () => {
   expect(hash).toBe('#/machines/a%2Fb%3F?search=ann+%26+bob');
   const { section, id, query } = parseHash(hash);
   expect([section, id, query.get('search')]).toEqual(['machines', 'a/b?', 'ann & bob']);
-  expect(parseHash('').section).toBe('machines');
+  expect(parseHash('').section, 'the role decides on the first page').toBe('');
   expect(parseHash('#/%E0%A4%A/x').section).toBe('%E0%A4%A');
 });

@@ -18,6 +18,7 @@ import { zh } from '../../src/i18n/zh';
 import { go, signIn } from './browser';
 import { eventually } from './cluster';
 import {
+  choose,
   DIALOG,
   inspect,
   inspectAll,
@@ -154,12 +155,12 @@ test('DNS records are added, edited and deleted, with undo', async () => {
     await page.fill(`${DIALOG} input >> nth=0`, name);
     await page.fill(`${DIALOG} input >> nth=1`, value);
   };
-  await add({ ...wiki, value: 'laptop' });
+  await add({ ...wiki, value: '100.64.0' });
   await page.click(SUBMIT);
   await see(page, `${DIALOG} [role=alert]`, /not an IP address.*HSR-1003/s);
   await page.fill(`${DIALOG} input >> nth=1`, wiki.value);
   await submit(page);
-  await press(page, `Edit… ${wiki.name}`);
+  await choose(page, wiki.name, 'Edit…');
   await page.fill(`${DIALOG} input >> nth=1`, 'fd7a::7');
   await submitAndUndo(page, 'points to fd7a::7');
   expect(await records()).toEqual([wiki]);
@@ -173,8 +174,14 @@ test('DNS records are added, edited and deleted, with undo', async () => {
   await lab.shell(await page.innerText(`${DIALOG} pre`));
   await page.keyboard.press('Escape');
   await see(page, 'tr', /git\.example\.com.*AAAA/s);
-  await press(page, `Delete ${wiki.name}`);
+  await choose(page, wiki.name, 'Delete');
   await eventually(async () => expect(await records()).toMatchObject([{ name: 'git.example.com' }]));
+
+  await add({ name: 'docs.example.com', value: 'git.example.com' });
+  await submit(page);
+  await see(page, 'tr', /docs\.example\.com.*CNAME/s);
+  await choose(page, 'docs.example.com', 'Delete');
+  await page.locator('tr', { hasText: 'CNAME' }).waitFor({ state: 'detached' });
 });
 
 test('a relay host is created with its command, and deleted', async () => {
@@ -209,7 +216,7 @@ test('webhooks deliver in their format, and the secret that is shown signs them'
   await page.getByRole('combobox', { name: 'Events' }).selectOption('all');
   await submit(page);
   const secret = await page.innerText('.prominent pre');
-  await press(page, `Send test ${host}`);
+  await choose(page, host, 'Send test');
   await see(page, '.notice', 'accepted the test event');
   const [, time, signature] = /t=(\d+),v1=(\w+)/.exec(received[0]!.signature)!;
   expect(signature).toBe(createHmac('sha256', secret).update(`${time}.${received[0]!.body}`).digest('hex'));
@@ -218,7 +225,7 @@ test('webhooks deliver in their format, and the secret that is shown signs them'
     Object.keys(en.webhooks.eventNames).sort(),
   );
   await inspectAll(page, 'settings-webhook', 2400);
-  await press(page, `Delete… ${host}`);
+  await choose(page, host, 'Delete…');
   await submit(page);
 
   await press(page, 'New webhook');
@@ -238,7 +245,7 @@ test('webhooks deliver in their format, and the secret that is shown signs them'
   await lab.api('/api/v1/user', { name: 'announced' });
   await eventually(() => expect(received.at(-1)!.body).toMatch(/announced/));
   expect(received.at(-1)!.url).toMatch(/^\/robot\?.*sign=/);
-  await press(page, `Delete… ${host}`);
+  await choose(page, host, 'Delete…');
   await submit(page);
   expect(await webhooks()).toEqual([]);
 });
@@ -265,12 +272,12 @@ test('an OAuth client is created, gets a token, is changed with undo, and delete
   await see(page, 'tr', /terraform.*auth_keys.*tag:ci/s);
   await inspectAll(page, 'keys-oauth', 2000);
 
-  await press(page, 'Edit… terraform');
+  await choose(page, 'terraform', 'Edit…');
   await page.selectOption('select[name=dns]', 'read');
   await submitAndUndo(page, 'terraform changed');
   const wanted = { description: 'terraform', scopes: ['auth_keys'], tags: ['tag:ci'] };
   expect(await clients()).toMatchObject([wanted]);
-  await press(page, 'Delete… terraform');
+  await choose(page, 'terraform', 'Delete…');
   await submit(page);
   expect(await token()).toBe(401);
   await lab.shell(line);

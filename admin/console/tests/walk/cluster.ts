@@ -108,8 +108,8 @@ export class Lab {
     });
   }
 
-  /** Restarts the members with a login provider at which these people sign in, one after the other. */
-  async addProvider(people: object[], roles: object): Promise<void> {
+  /** Starts a login provider at which these people sign in, one after the other; its issuer. */
+  async startProvider(people: object[]): Promise<string> {
     const port = this.#port + 9;
     const env = {
       MOCKOIDC_ADDR: '127.0.0.1',
@@ -121,6 +121,12 @@ export class Lab {
     this.#provider = spawn(PROGRAM, ['mockoidc'], { env, stdio: 'ignore' });
     const issuer = `http://127.0.0.1:${port}/oidc`;
     await eventually(() => fetch(issuer));
+    return issuer;
+  }
+
+  /** Restarts the members with such a provider in their files. */
+  async addProvider(people: object[], roles: object): Promise<void> {
+    const issuer = await this.startProvider(people);
     const oidc = JSON.stringify({
       issuer,
       client_id: 'hsraft',

@@ -4,6 +4,7 @@ import { beforeAll, expect, test } from 'vitest';
 import type { NodePosture, ServiceOverviewWithWarnings, TailscaleKeys } from '../../src/api/types';
 import { eventually } from './cluster';
 import {
+  choose,
   DIALOG,
   inspectAll,
   lab,
@@ -166,13 +167,13 @@ test('a federated identity is created, changed and deleted', async () => {
   await see(page, 'pre', created!.audience);
   await inspectAll(page, 'federation', 2000);
 
-  await press(page, 'Edit… deploy');
+  await choose(page, 'deploy', 'Edit…');
   await page.fill(`${DIALOG} [name=subject]`, 'repo:example/other:*');
   await submit(page);
   await eventually(async () =>
     expect(await identities()).toMatchObject([{ subject: 'repo:example/other:*', audience: created!.audience }]),
   );
-  await press(page, 'Delete… deploy');
+  await choose(page, 'deploy', 'Delete…');
   await submit(page);
   await see(page, '.card', 'No federated identities');
 });

@@ -4,6 +4,8 @@ import { createRequire } from 'node:module';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import type { ApiKeys, NodePage, OneApiKey, Policy } from '../../src/api/types';
+import { en } from '../../src/i18n/en';
+import { zh } from '../../src/i18n/zh';
 import { launch, LIVE, newTab, signIn } from './browser';
 import { Lab } from './cluster';
 
@@ -57,6 +59,24 @@ export const see = (page: Page, selector: string, hasText: string | RegExp = '')
   page.locator(selector, { hasText }).first().waitFor();
 export const press = (page: Page, name: string | RegExp) =>
   page.getByRole('button', { name, exact: true }).first().click();
+
+/** The button of the menu of a row, in either language. */
+const menuOf = (page: Page, name: string, within = 'main') =>
+  page.locator([en, zh].map((t) => `${within} button[aria-label="${t.machines.menu(name)}"]`).join()).first();
+
+export async function choose(page: Page, row: string, action: string, within?: string): Promise<void> {
+  await menuOf(page, row, within).click();
+  await page.getByRole('menuitem', { name: action, exact: true }).click();
+}
+
+export async function offers(page: Page, row: string, action: string): Promise<boolean> {
+  if ((await menuOf(page, row).count()) === 0) return false;
+  await menuOf(page, row).click();
+  await see(page, '[role=menuitem]');
+  const found = await page.getByRole('menuitem', { name: action, exact: true }).count();
+  await page.keyboard.press('Escape');
+  return found > 0;
+}
 
 export async function open(section: string, options: BrowserContextOptions = {}): Promise<Page> {
   const page = await newTab(browser, options);

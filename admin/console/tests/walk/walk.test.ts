@@ -12,6 +12,7 @@ import { go, LIVE, signIn } from './browser';
 import { eventually } from './cluster';
 import {
   apiKeys,
+  choose,
   DIALOG,
   EDITOR,
   EXHAUSTIVE,
@@ -21,6 +22,7 @@ import {
   machines,
   newKey,
   ODD,
+  offers,
   open,
   paste,
   policy,
@@ -73,6 +75,8 @@ test.each(VIEWS.slice(0, EXHAUSTIVE ? undefined : 1))(
     expect(await page.getAttribute('html', 'lang')).toBe(locale === 'zh-CN' ? 'zh-CN' : 'en');
     const screens = [
       ['machines', '#machine-3'],
+      ['overview', '.online svg'],
+      ['groups', '.empty, td'],
       ['add?show=waiting', 'td strong:has-text("onerror")'],
       ['users', 'td:has-text("ann")'],
       ['keys', 'td:has-text("hskey-api")'],
@@ -135,7 +139,7 @@ describe('sessions', () => {
     await signIn(owner, await newKey({ role: 'user', user: 'w'.repeat(63) }));
     await see(owner, '#machine-0', 'www');
     expect(await owner.locator('[id^=machine-]').count()).toBe(1);
-    expect(await owner.locator('header nav a').allTextContents()).toEqual(['Machines', 'Keys']);
+    expect(await owner.locator('header nav a').allTextContents()).toEqual(['My network', 'Machines', 'Keys']);
   });
 });
 
@@ -149,7 +153,7 @@ describe('daily work', () => {
     await page.fill(`${DIALOG} input >> nth=0`, 'carol');
     expect(await page.textContent(`${DIALOG} pre`)).toBe('hsraft users create carol');
     await submit(page);
-    await press(page, /Rename .?carol/);
+    await choose(page, 'carol', 'Rename…');
     await page.fill(`${DIALOG} input`, 'dora');
     await submitAndUndo(page, 'dora');
     const { users } = await lab.api<Users>('/api/v1/user?consistency=linearizable');
@@ -295,9 +299,10 @@ describe('daily work', () => {
   test('a member is drained, a join line and a backup are made, and a drill leaves a record', async () => {
     const page = await visit('cluster');
     await see(page, 'td[data-label=Relay]', '901');
-    await page.locator('tr', { hasText: 'hs3' }).getByRole('button', { name: 'Drain' }).click();
+    await choose(page, 'hs3', en.cluster.drain);
     await submit(page);
-    await press(page, 'Undrain');
+    await see(page, 'tr', en.cluster.draining);
+    await choose(page, 'hs3', 'Undrain');
     await press(page, 'Add a member…');
     await page.click(SUBMIT);
     await see(page, `${DIALOG} pre`, /^hsraft join 127\S+ --token \S+$/);
@@ -455,7 +460,7 @@ describe('roles', () => {
         await page.keyboard.press('Escape');
       }
       await see(page, 'header .role', t.roles.names[role]);
-      expect(await page.locator('header nav a').count()).toBe(readsAll ? 10 : role === 'member' ? 2 : 3);
+      expect(await page.locator('header nav a').count()).toBe(readsAll ? 12 : role === 'member' ? 3 : 4);
 
       const machine = role === 'member' ? role : 'staging';
       await show(`machines/${ids[machine]}`, 'article h1', machine);
@@ -482,7 +487,11 @@ describe('roles', () => {
           ].sort(),
         );
 
-        await show(`login/${ids['stranger']}`, 'main', among('it-admin') ? 'stranger' : t.login.notAllowed);
+        await show(
+          `login/${ids['stranger']}`,
+          'main',
+          among('it-admin', 'member', 'delegated-admin') ? 'stranger' : t.login.notAllowed,
+        );
 
         await show('keys', readsAll ? 'td:has-text("hskey-api")' : '.empty');
         expect(await has(t.keys.newApi)).toBe(among('network-admin', 'it-admin'));
@@ -496,10 +505,10 @@ describe('roles', () => {
       if (role === 'member') continue;
 
       await show('users', 'td strong', 'staging');
-      expect(await has(t.users.roleTitle('staging'))).toBe(among('it-admin'));
-      expect(await has(t.users.suspendTitle('staging'))).toBe(manages);
-      expect(await has(t.users.suspendTitle('admin'))).toBe(among());
-      expect(await has(t.users.suspendTitle('owner'))).toBe(role === 'owner');
+      expect(await offers(page, 'staging', t.users.role)).toBe(among('it-admin'));
+      expect(await offers(page, 'staging', t.users.suspend)).toBe(manages);
+      expect(await offers(page, 'admin', t.users.suspend)).toBe(among());
+      expect(await offers(page, 'owner', t.users.suspend)).toBe(role === 'owner');
       if (!readsAll || t === zh) continue;
 
       await show('routes', 'h2', '10.9.0.0/24');
@@ -541,9 +550,9 @@ describe('roles', () => {
     await page.fill(`${DIALOG} input`, 'tag:web');
     await submitAndUndo(page, 'Tags changed');
     await go(page, 'users');
-    await press(page, en.users.suspendTitle('staging'));
+    await choose(page, 'staging', en.users.suspend);
     await submit(page);
-    await press(page, en.users.restoreTitle('staging'));
+    await choose(page, 'staging', en.users.restore);
     await submit(page);
   });
 
@@ -553,7 +562,7 @@ describe('roles', () => {
     await lab.addMachine(name, name);
     const own = await visitAs(await newKey({ role: 'personal', user: name }), 'keys', locale);
     const page = await visitAs(lab.key, 'users', locale);
-    await press(page, t.users.roleTitle(name));
+    await choose(page, name, t.users.role);
     await page.check('input[value=delegated-admin]');
     await page.getByRole('combobox', { name: t.users.managedUsers }).fill('staging');
     await page.getByRole('combobox', { name: t.users.managedTags }).fill('tag:web');
@@ -563,7 +572,7 @@ describe('roles', () => {
     await submit(page);
     await row(page, name).getByText('staging, tag:web').waitFor();
     await eventually(() => lab.shell(line));
-    await press(page, t.users.roleTitle(name));
+    await choose(page, name, t.users.role);
     await page.check('input[value=it-admin]');
     await submit(page);
 
@@ -578,7 +587,7 @@ describe('roles', () => {
     await lab.api(`/api/v1/cluster/users/${name}/role`, { role: 'auditor' });
     await see(own, 'header .role', t.roles.names.auditor);
 
-    await press(page, t.users.suspendTitle(name));
+    await choose(page, name, t.users.suspend);
     await page.click(SUBMIT);
     await see(page, `${DIALOG} tr`, new RegExp(`nightly backup.*${t.users.stillValid}`, 's'));
     await inspect(page, `suspended-${locale}`);
@@ -589,7 +598,7 @@ describe('roles', () => {
     await go(page, `machines?search=${name}`);
     await see(page, '#machine-0', t.machines.suspended);
     await go(page, 'users');
-    await press(page, t.users.restoreTitle(name));
+    await choose(page, name, t.users.restore);
     await submit(page);
     await go(page, 'log');
     for (const verb of ['restore user', 'suspend user', 'set user role']) await see(page, 'summary', t.log.verbs[verb]);
@@ -689,7 +698,7 @@ describe('login provider', () => {
     await see(page, 'h1', 'The device was added');
     await page.goto(lab.url());
     await page.click(PROVIDER);
-    await see(page, '#machine-0', 'umas');
-    expect(await page.locator('[id^=machine-]').count()).toBe(1);
+    await see(page, '.devices td', 'umas');
+    expect(await page.locator('.devices tbody tr').count()).toBe(1);
   });
 });

@@ -1,1 +1,0 @@
-import{M as e,j as t}from"./index-DSGoH31v.js";var n=`policy`,r=(e,n)=>t.get(`/api/v1/cluster/policy/${e}`,{method:`POST`,json:n,slowAfter:15e3,patience:6e4}),i=async()=>e.may.read(`policy_file`)?t.get(`/api/v1/cluster/policy/overview`):null;export{r as n,i as r,n as t};

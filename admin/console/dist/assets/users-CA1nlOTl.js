@@ -1,0 +1,1 @@
+function e(e,t){if(t===``)return[];let n=n=>e.filter(({name:e,email:r})=>n(e)===n(t)||n(r)===n(t)),r=n(e=>e);return r.length>0?r:n(e=>e.toLowerCase())}export{e as t};
