@@ -8,6 +8,7 @@
   import SignIn from './parts/SignIn.svelte';
   import { keepEverything, loadSection, standalone } from './sections';
   import { cluster } from './state/cluster.svelte';
+  import { parseHash } from './state/hash';
   import { router } from './state/router.svelte';
   import { session } from './state/session.svelte';
   import './state/theme.svelte';
@@ -37,7 +38,8 @@
     void router.route.id;
     if (session.phase !== 'in' || alone) return;
     if (isOpen) void show(page);
-    else location.replace(`#/${page ? 'machines' : session.may.home}`);
+    // The address may have moved on already, as after a sign-in at the provider.
+    else if (parseHash(location.hash).section === page) location.replace(`#/${page ? 'machines' : session.may.home}`);
   });
 
   $effect(() => {

@@ -872,7 +872,7 @@ export const en = {
     originStart: (when: string) => `configuration file when the cluster was created, ${when}`,
     originPerson: (who: string, when: string) => `set by ${who}, ${when}`,
     reloadWarning:
-      'A value set here is kept until the same setting is edited in a configuration file and that member reloads it (SIGHUP).',
+      'A value set here stays in effect. A later edit of the same setting in a configuration file is listed as not applied.',
     conflict:
       'Someone else changed these settings while you were typing. You can load their changes or overwrite them with yours.',
     loadTheirs: 'Load theirs',

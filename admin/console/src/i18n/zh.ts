@@ -885,7 +885,7 @@ export const zh: Messages = {
     originFile: (member, when) => `来自 ${member} 的配置文件，${when}`,
     originStart: (when) => `集群创建时的配置文件，${when}`,
     originPerson: (who, when) => `由 ${who} 设置，${when}`,
-    reloadWarning: '此处的设置会一直保留，除非有人在某个成员的配置文件中修改了同一项并重新加载（SIGHUP）。',
+    reloadWarning: '此处的设置会一直生效。之后在配置文件中对同一项的修改会被列为未生效。',
     conflict: '您填写期间，设置已被他人修改。您的内容仍在此处，可以载入对方的设置，或用您的设置覆盖。',
     loadTheirs: '载入对方的设置',
     saveMine: '保存我的设置',

@@ -296,7 +296,7 @@
           {#if problem}<ProblemText {problem} />{/if}
           {#if changes.barred}<p class="warn">{changes.barred}</p>{/if}
           <div>
-            <button class="main" disabled={isBusy || changes.barred !== ''}>
+            <button class="main" disabled={isBusy || changes.barred !== '' || !(users.value ?? users.problem)}>
               {isBusy ? t.common.sending : made ? t.add.makeAgain : t.add.make}
             </button>
           </div>

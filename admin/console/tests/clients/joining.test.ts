@@ -1,7 +1,7 @@
 /** A person joins the tailnet alone, from an invitation. */
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
-import type { Invitation, Invitations } from '../../src/api/types';
+import type { Invitation, Invitations, Session } from '../../src/api/types';
 import { en, zh } from '../../src/i18n/guide';
 import { go } from '../walk/browser';
 import { eventually } from '../walk/cluster';
@@ -73,9 +73,11 @@ test.each([
   await see(page, '.devices td', `${name}-laptop`);
   await see(page, '.reach tr', new RegExp(`wiki-${name}.*443`, 's'));
   expect(await page.innerText('main')).not.toContain('payroll');
+  const { token } = await page.evaluate(async () => (await (await fetch('/api/v1/cluster/session')).json()) as Session);
+  const headers = { Authorization: `Bearer ${token}` };
   for (const other of ['payroll', `wiki-${name}`]) {
-    const answer = await page.request.get(`${lab.url()}/api/v1/cluster/policy/destinations?node=${other}`);
-    expect(answer.status(), `the destinations of ${other}`).toBe(404);
+    const answer = await fetch(`${lab.url()}/api/v1/cluster/policy/destinations?node=${other}`, { headers });
+    expect(answer.status, `the destinations of ${other}`).toBe(404);
   }
   await inspect(page, `mine-${locale}`);
 

@@ -181,7 +181,7 @@ test('DNS records are added, edited and deleted, with undo', async () => {
   await submit(page);
   await see(page, 'tr', /docs\.example\.com.*CNAME/s);
   await choose(page, 'docs.example.com', 'Delete');
-  await page.locator('tr', { hasText: 'CNAME' }).waitFor({ state: 'detached' });
+  await page.locator('td:text-is("CNAME")').waitFor({ state: 'detached' });
 });
 
 test('a relay host is created with its command, and deleted', async () => {

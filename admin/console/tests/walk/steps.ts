@@ -32,6 +32,8 @@ afterEach(async ({ task }) => {
   for (const context of browser.contexts()) {
     const path = `${SCREENS}/failed-${task.name.replace(/\W+/g, '-').slice(0, 40)}.png`;
     if (task.result?.state === 'fail') await context.pages()[0]?.screenshot({ path });
+    // A request that a test intercepts may still be on its way.
+    for (const page of context.pages()) await page.unrouteAll({ behavior: 'ignoreErrors' });
     await context.close();
   }
   const found = complaints;

@@ -174,7 +174,7 @@ describe('daily work', () => {
     await Promise.all([page.keyboard.down('g'), page.keyboard.down('c')]);
     await see(page, 'h1', 'Cluster');
     await go(page, 'machines');
-    await page.fill('[data-search]', ODD);
+    await page.fill('[data-search]', `${ODD} absent`);
     await see(page, 'main', 'No machine matches');
     expect(page.url()).toContain('search=%3Cimg');
     expect(await page.locator('img').count()).toBe(0);
@@ -460,7 +460,10 @@ describe('roles', () => {
         await page.keyboard.press('Escape');
       }
       await see(page, 'header .role', t.roles.names[role]);
-      expect(await page.locator('header nav a').count()).toBe(readsAll ? 12 : role === 'member' ? 3 : 4);
+      const ofOwnDevices = role === 'auditor' ? 0 : 1;
+      expect(await page.locator('header nav a').count()).toBe(
+        (readsAll ? 12 : role === 'member' ? 2 : 3) + ofOwnDevices,
+      );
 
       const machine = role === 'member' ? role : 'staging';
       await show(`machines/${ids[machine]}`, 'article h1', machine);
