@@ -119,7 +119,7 @@ def containers(context: Context) -> None:
 
 
 def extra_records(context: Context) -> None:
-    """systemd-resolved asks the client only for routed domains. Clients before 1.106 add no routes for extra records."""
+    """systemd-resolved asks the client only for routed domains. Clients before 1.106 do not route extra records."""
     tailnet = Tailnet(context, VARIANTS["70ms-leader"])
     laptop = context.lab.machines(4)[3]
     version = laptop.run("dpkg-query --show --showformat='${Version}' systemd")

@@ -127,6 +127,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[expect(clippy::disallowed_methods, reason = "the check runs outside a member, on real sockets")]
     async fn a_relay_without_a_name_is_dialled_at_its_address() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let relay =

@@ -12,7 +12,8 @@ export function onlineSteps(periods: OnlinePeriod[], periodMs: number, from: num
     const at = Date.parse(began);
     return [
       { at, count: least },
-      { at: at + periodMs, count: last },
+      // In the period that is running, the current number needs room too.
+      { at: at + periodMs > to ? (at + to) / 2 : at + periodMs, count: last },
     ];
   });
   return steps

@@ -7,6 +7,7 @@ import { toCsv } from '../../src/text/csv';
 import { bytes, relative, span } from '../../src/text/format';
 import { namesIn, placeOf } from '../../src/text/policy';
 import { isTag } from '../../src/text/tags';
+import { onlineSteps } from '../../src/text/timeline';
 import { isNetwork, upLine } from '../../src/text/up';
 import { commandOf, findingsOf, textOf } from '../../src/text/findings';
 import { headline } from '../../src/text/verdict';
@@ -176,4 +177,20 @@ describe('the verdict', () => {
       ['warning', 'a note'],
     ]);
   });
+});
+
+test('the chart shows the lowest number of a period, and begins with the number before its range', () => {
+  const period = (at: number, least: number, last: number) => ({
+    began: new Date(at).toISOString(),
+    least,
+    most: 9,
+    last,
+  });
+  const steps = onlineSteps([period(0, 0, 5), period(50, 1, 6), period(60, 2, 7)], 10, 30, 66);
+  expect(steps.map(({ at, count }) => [at, count])).toEqual([
+    [30, 5],
+    [50, 1],
+    [60, 2],
+    [63, 7],
+  ]);
 });

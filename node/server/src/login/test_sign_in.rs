@@ -62,7 +62,7 @@ pub async fn run(
     Ok(TestSignIn {
         refusal: decision.denied.map(|denied| denied.text().to_owned()).unwrap_or_default(),
         role: manual.or(decision.console_role).filter(|_| decision.denied.is_none()),
-        groups: claims.groups.names().into_iter().take(GROUPS_SHOWN).map(|name| name.to_string()).collect(),
+        groups: claims.groups.names().iter().take(GROUPS_SHOWN).map(|name| name.to_string()).collect(),
         name: claims.username,
         email: claims.email,
         ..TestSignIn::default()

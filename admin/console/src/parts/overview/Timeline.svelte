@@ -3,7 +3,6 @@
   import { guide } from '../../i18n/guide';
   import { lang } from '../../i18n/index.svelte';
   import { clock } from '../../state/clock.svelte';
-  import { cluster } from '../../state/cluster.svelte';
   import { resource } from '../../state/resource.svelte';
   import { client } from '../../state/session.svelte';
   import { textOf } from '../../text/findings';
@@ -20,9 +19,9 @@
     const since = new Date(clock.read() - WEEK).toISOString();
     return client.get<History>(`/api/v1/cluster/history?since=${since}&severity=warning&limit=200`);
   }, []);
-  const verdict = $derived(cluster.status?.verdict);
+  // The overview is read again whenever the cluster has stored something.
   $effect(() => {
-    void verdict;
+    void overview;
     history.readSoon();
   });
 
