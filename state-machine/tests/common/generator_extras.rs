@@ -100,7 +100,22 @@ impl Generator {
         NodeReport { node, node_key, hostinfo: Some(hostinfo), services: Some(offered), ..NodeReport::default() }
     }
 
+    fn invitation_command(&mut self, state: &State) -> Command {
+        let (prefix, secret_sha256) = (format!("api{}", self.rng.below(5)), [7; 32]);
+        if state.api_key_by_prefix(&prefix).is_some() {
+            return Command::AcceptInvitation { prefix, secret_sha256, session_sha256: [self.rng.below(2) as u8; 32] };
+        }
+        let (role, user) = (ApiKeyRole::User, Some(self.user(state)));
+        let (invitation, expiration) = (Some(Invitation::Open), Some(Timestamp(self.now + 3_600_000)));
+        Command::CreateApiKey {
+            key: ApiKey { prefix, secret_sha256, role, user, invitation, expiration, ..ApiKey::default() },
+        }
+    }
+
     pub(super) fn rare_command(&mut self, state: &State) -> Command {
+        if state.has(Feature::Invitations) && self.rng.often(15) {
+            return self.invitation_command(state);
+        }
         let (prefix, check) = (format!("client{}", self.rng.below(2)), format!("check{}", self.rng.below(2)));
         let federation = self.rng.often(60).then(|| Federation {
             issuer: "https://ci.example".into(),
