@@ -22,8 +22,8 @@ export interface StreamListener {
   event(event: ServerEvent): void;
   /** The stream stands, at this member. */
   opened(endpoint: MemberUrl): void;
-  /** It broke; another one is being opened. */
-  closed(): void;
+  /** It broke, or the member has fallen silent; another one is being opened. */
+  closed(isSilent: boolean): void;
   /** This session is not told what others do. */
   refused(): void;
 }
@@ -122,8 +122,9 @@ export class EventStream {
     } finally {
       clearTimeout(watch);
       stop.removeEventListener('abort', cancel);
+      const isSilent = attempt.signal.aborted && !stop.aborted;
       attempt.abort();
-      if (isOpen) this.listener.closed();
+      if (isOpen) this.listener.closed(isSilent);
     }
     return isOpen && Date.now() - begun > LASTED ? 'broke' : 'unreachable';
   }

@@ -18,12 +18,14 @@
   const tone = $derived.by(() => {
     if (cluster.isUnreachable || cluster.hasNoQuorum) return 'bad';
     if (!status) return 'off';
+    if (cluster.silent) return 'warn';
     if (status.verdict === 'healthy' && (status.summary.canLose ?? 0) > 0) return 'good';
     return 'warn';
   });
   const sentence = $derived.by(() => {
     if (cluster.isUnreachable) return status && hasOneAddress() ? t.verdict.silent(status.me) : t.verdict.unreachable;
     if (!status) return t.verdict.starting;
+    if (cluster.silent && status.verdict === 'healthy') return t.verdict.silent(cluster.silent);
     // A new leader is chosen within a second; that is no news.
     if (status.verdict === 'no_quorum' && !cluster.hasNoQuorum) return t.verdict.starting;
     return headline(t, status);

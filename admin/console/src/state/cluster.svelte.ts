@@ -26,6 +26,8 @@ export interface News {
 const GRACE = 3_000;
 /** With one address there is no other member to wait for. */
 const GRACE_ALONE = 1_500;
+/** By then the other members have noticed it too, if it is not just the way from this browser. */
+const SILENT_SHOWN = 5_000;
 /** Hidden tabs close their stream: browsers keep only six connections to a host. */
 const HIDDEN = 20_000;
 const ASK_HIDDEN = 60_000;
@@ -46,6 +48,8 @@ class ClusterState {
   isUnreachable = $state(false);
   /** Another member took over; said once. */
   switchedTo = $state('');
+  /** The member that has just stopped answering this page. */
+  silent = $state('');
 
   #listeners = new Set<Listener>();
   #stream: EventStream;
@@ -59,7 +63,7 @@ class ClusterState {
     this.#stream = new EventStream(client, {
       event: (event) => this.#hear(event),
       opened: (endpoint) => this.#opened(endpoint),
-      closed: () => this.#closed(),
+      closed: (isSilent) => this.#closed(isSilent),
       refused: () => this.#pollEvery(ASK_OWN),
     });
   }
@@ -162,6 +166,7 @@ class ClusterState {
     this.status = status;
     if (this.#lastMember && this.#lastMember !== status.me) this.switchedTo = status.me;
     this.#lastMember = status.me;
+    if (this.silent === status.me) this.silent = '';
     const members = status.members.map(({ name, clientUrl }) => ({ name, url: clientUrl }));
     client.learn(members, location.origin);
     this.#tell({ topic: 'status' });
@@ -175,7 +180,11 @@ class ClusterState {
     this.#tellAll();
   }
 
-  #closed(): void {
+  #closed(isSilent: boolean): void {
+    if (isSilent) {
+      this.silent = this.#lastMember;
+      setTimeout(() => (this.silent = ''), SILENT_SHOWN);
+    }
     this.isLive = false;
     this.notLiveSince = clock.read();
     this.#expectLife();

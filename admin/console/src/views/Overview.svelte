@@ -54,7 +54,9 @@
   <header>
     <div>
       <h1>{t.frame.overview}</h1>
-      {#if status && cluster.isLive}<p class="soft"><a href="#/cluster">{headline(t, status)}</a></p>{/if}
+      {#if status && cluster.isLive && !cluster.silent}<p class="soft">
+          <a href="#/cluster">{headline(t, status)}</a>
+        </p>{/if}
     </div>
   </header>
   <Loading of={found}>

@@ -392,7 +392,10 @@ describe('failures', () => {
     const own = await ownMember(page);
     lab.signal(own, 'SIGSTOP');
     try {
-      await submit(page);
+      await Promise.all([
+        see(page, '.status', new RegExp(`${en.verdict.silent(own)}|${en.verdict.noSpare}`)),
+        submit(page),
+      ]);
       await see(page, 'tr', 'patient');
       await see(page, LIVE, new RegExp(`(?!${own})hs\\d`));
     } finally {
