@@ -36,8 +36,8 @@ FUTURE = "2099-01-01T00:00:00Z"
 
 
 def call_every_operation(api: Client) -> None:
-    tailnet = (users, policy, nodes, devices, services, questions, keys, settings)
-    for part in (*tailnet, reports, webhooks, drills, cluster):
+    tailnet = (users, policy, nodes, devices, services, questions, keys, invitations, settings)
+    for part in (*tailnet, reports, webhooks, sign_in, drills, cluster):
         part(api)
 
 
@@ -154,6 +154,7 @@ def services(api: Client) -> None:
 def questions(api: Client) -> None:
     api.call("ExplainAccess", src="laptop", dst="web:443")
     api.call("NodeReach", node="web")
+    assert api.call("ListDestinations", node="laptop")["destinations"]
     api.call("ReviewAccess", body={"subject": "web"})
     api.call("ExportAccess", body={"subject": "*"})
     api.call("AccessMatrix", body={})
@@ -161,6 +162,10 @@ def questions(api: Client) -> None:
     api.call("EditPolicy", body={"edit": {"section": "groups", "action": "create", "name": "new", "add": ["ann"]}})
     api.call("DiagnoseConnection", body={"src": "laptop", "dst": "web:443"})
     api.call("PolicyImpact", body={"policy": '{"acls": []}'})
+
+
+def signed_tokens() -> Any:
+    return json.loads((Path(__file__).parents[2] / "admin/tests/rsa_id_tokens.json").read_text())
 
 
 def keys(api: Client) -> None:
@@ -173,7 +178,7 @@ def keys(api: Client) -> None:
     client = api.call("V2CreateKey", "-", body={"keyType": "client", "scopes": ["auth_keys"], "tags": ["tag:web"]})
     api.call("CreateAccessToken", body={"client_secret": client["key"]})
     api.call("CreateAccessToken", body={"grant_type": "password"}, status=400)
-    signed = json.loads((Path(__file__).parents[2] / "admin/tests/rsa_id_tokens.json").read_text())
+    signed = signed_tokens()
     rules = {"issuer": "https://issuer.example.com", "subject": "repo:acme/*", "audience": "hsraft"}
     request = {"keyType": "federated", "scopes": ["dns"], "jwks": json.dumps(signed["jwks"]), **rules}
     identity = api.call("V2CreateKey", "-", body=request)
@@ -193,6 +198,18 @@ def keys(api: Client) -> None:
     api.key = "hskey-api-invalid"
     api.call("OpenSession", status=401)
     api.key = own
+
+
+def invitations(api: Client) -> None:
+    invitation, login = api.call("CreateInvitation", body={"user": "ann"}), begin_login(api, "phone")
+    token = invitation["url"].rpartition("/")[2]
+    own, api.key = api.key, api.call("AcceptInvitation", body={"token": token, "nonce": "a" * 16})["token"]
+    api.call("AcceptInvitation", body={"token": token, "nonce": "b" * 16}, status=401)
+    api.call("GetLogin", login)
+    api.call("ClaimLogin", login)
+    api.key = own
+    api.call("ListInvitations")
+    api.call("RevokeInvitation", invitation["id"])
 
 
 def settings(api: Client) -> None:
@@ -219,6 +236,7 @@ def reports(api: Client) -> None:
         operation
     ) in "Health ClusterStatus ListMembers ListRelays ListAudit ListHistory DiscoverMembers ImportStatus".split():
         api.call(operation)
+    api.call("ShowOverview")
     api.call("Import", body=api.call("Export")["rows"])
     for after, wanted in ((0, {"change", "online", "status", "waiting"}), (2**40, {"reset"})):
         for name in api.events(after):
@@ -241,7 +259,38 @@ def webhooks(api: Client) -> None:
         api.call("ListWebhooks")
         api.call("TestWebhook", webhook["id"])
         api.call("DeleteWebhook", webhook["id"])
+        request = {"endpointUrl": f"http://127.0.0.1:{receiver.server_port}/", "subscriptions": ["nodeCreated"]}
+        endpoint = api.call("CreateWebhookEndpoint", "-", body=request)["endpointId"]
+        api.call("ListWebhookEndpoints", "-")
+        api.call("ChangeWebhookEndpoint", endpoint, body={"subscriptions": ["nodeDeleted"]})
+        for operation in "GetWebhookEndpoint RotateWebhookSecret TestWebhookEndpoint DeleteWebhookEndpoint".split():
+            api.call(operation, endpoint)
         receiver.shutdown()
+
+
+class Provider(BaseHTTPRequestHandler):
+    """Enough of an identity provider to begin a sign-in. One document is both its metadata and its keys."""
+
+    def do_GET(self) -> None:
+        issuer = f"http://{self.headers['Host']}"
+        urls = dict.fromkeys(("issuer", "authorization_endpoint", "token_endpoint", "jwks_uri"), issuer)
+        supported = {
+            "response_types_supported": ["code"],
+            "subject_types_supported": ["public"],
+            "id_token_signing_alg_values_supported": ["RS256"],
+        }
+        self.send_response_only(200)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps(urls | supported | signed_tokens()["jwks"]).encode())
+
+
+def sign_in(api: Client) -> None:
+    with HTTPServer(("127.0.0.1", 0), Provider) as provider:
+        threading.Thread(target=provider.serve_forever, daemon=True).start()
+        values = {"oidc.issuer": f"http://127.0.0.1:{provider.server_port}", "oidc.client_id": "hsraft"}
+        assert api.call("TestSignIn", body={"values": values})["url"]
+        provider.shutdown()
 
 
 def drills(api: Client) -> None:

@@ -493,11 +493,7 @@ describe('roles', () => {
           ].sort(),
         );
 
-        await show(
-          `login/${ids['stranger']}`,
-          'main',
-          among('it-admin', 'member', 'delegated-admin') ? 'stranger' : t.login.notAllowed,
-        );
+        await show(`login/${ids['stranger']}`, 'main', role === 'auditor' ? t.login.notAllowed : 'stranger');
 
         await show('keys', readsAll ? 'td:has-text("hskey-api")' : '.empty');
         expect(await has(t.keys.newApi)).toBe(among('network-admin', 'it-admin'));
