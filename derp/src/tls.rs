@@ -134,10 +134,11 @@ impl SelfSigned {
 }
 
 /// The cryptography of all ports for clients. Without X25519MLKEM768, which ring lacks, Tailscale 1.106 needs a second
-/// hello and then P-384.
+/// hello and then P-384. AWS-LC's AES-GCM also uses AVX-512.
 pub fn server_provider() -> Arc<rustls::crypto::CryptoProvider> {
     let mut provider = rustls::crypto::ring::default_provider();
     provider.kx_groups.insert(0, rustls::crypto::aws_lc_rs::kx_group::X25519MLKEM768);
+    provider.cipher_suites = rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES.to_vec();
     Arc::new(provider)
 }
 
@@ -179,7 +180,7 @@ impl Identity {
         let time = Arc::new(WorldTime(self.clock.clone()));
         let mut config = ServerConfig::builder_with_details(server_provider(), time)
             .with_safe_default_protocol_versions()
-            .expect("ring offers cipher suites for TLS 1.2 and 1.3")
+            .expect("the provider offers cipher suites for TLS 1.2 and 1.3")
             .with_no_client_auth()
             .with_cert_resolver(self.clone());
         config.alpn_protocols = vec![b"http/1.1".to_vec()];

@@ -18,7 +18,7 @@ use api::{
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cli::{
     GlobalOptions, Output,
-    backup::{KeyArgs, SnapshotCommand},
+    backup::{BackupCommand, KeyArgs},
     context::CommandContext,
     table::{Table, moment},
 };
@@ -71,15 +71,17 @@ pub async fn save(file: &str, ctx: &CommandContext, world: &World) -> Result<(),
 
 /// Everything that works on files.
 pub async fn snapshot(
-    word: SnapshotCommand,
+    word: BackupCommand,
     global: &GlobalOptions,
     output: &Output,
     world: &World,
 ) -> Result<i32, Problem> {
     let location = |named: Option<String>| Location::named_or_configured(named.as_deref(), global, world);
     match word {
-        SnapshotCommand::Save { .. } | SnapshotCommand::Agent(_) => unreachable!("they call a member"),
-        SnapshotCommand::List { target: None } => {
+        BackupCommand::Save { .. } | BackupCommand::Automatic(_) | BackupCommand::Agent(_) => {
+            unreachable!("they call a member")
+        }
+        BackupCommand::List { target: None } => {
             // A configured location is empty until the first backup; a named one is more likely misspelled.
             let location = location(None)?;
             let repositories = location.repositories(world).await?;
@@ -88,12 +90,12 @@ pub async fn snapshot(
             }
             list(&repositories, output).await?;
         }
-        SnapshotCommand::List { target } => list(&location(target)?.require_repositories(world).await?, output).await?,
-        SnapshotCommand::Inspect { file, names } => inspect(&file, names, output, world)?,
-        SnapshotCommand::Verify { target, restore_dry_run, key } => {
+        BackupCommand::List { target } => list(&location(target)?.require_repositories(world).await?, output).await?,
+        BackupCommand::Inspect { file, names } => inspect(&file, names, output, world)?,
+        BackupCommand::Verify { target, restore_dry_run, key } => {
             verify(&location(target)?, restore_dry_run, &key, output, world).await?;
         }
-        SnapshotCommand::Prune { target, keep } => {
+        BackupCommand::Prune { target, keep } => {
             let kept = RetentionPolicy { hours: keep.hours, days: keep.days, weeks: keep.weeks };
             let mut gone = 0;
             for repository in Location::named(&target, world)?.require_repositories(world).await? {
@@ -101,7 +103,7 @@ pub async fn snapshot(
             }
             output.done(&format!("{} removed", counted(gone, "file")))?;
         }
-        SnapshotCommand::Restore {
+        BackupCommand::Restore {
             target,
             at,
             data_dir,
@@ -208,9 +210,8 @@ async fn verify(
             let done = raft::backup::replay(&repository, None, ReplayStart::OLDEST).await.map_err(failed)?;
             let place = repository.name();
             if let Some(why) = done.other_history {
-                let text = format!(
-                    "{why}; a copy of the cluster has written here too; save a new backup: hsraft snapshot save"
-                );
+                let text =
+                    format!("{why}; a copy of the cluster has written here too; save a new backup: hsraft backup save");
                 return Err(Problem::of(&codes::BACKUP_DAMAGED, text));
             }
             if let Some(why) = done.stopped {

@@ -2,7 +2,10 @@
 
 use api::problem::{Problem, exit};
 use cli::{
-    Cli, CliCommand, Output, backup::SnapshotCommand, certificates::DataKeyCommand, context, context::CommandContext,
+    Cli, CliCommand, ClusterCommand, KeyCommand, MemberCommand, MigrateCommand, Output,
+    backup::{BackupCommand, RecoverCommand},
+    certificates::DataKeyCommand,
+    context::{self, CommandContext},
 };
 use raft::World;
 
@@ -26,22 +29,26 @@ async fn carry_out(cli: Cli, output: &Output, world: &World) -> Result<i32, Prob
     let global = &cli.global;
     let ctx = || CommandContext::open(global, output.clone());
     let done = match cli.word {
-        CliCommand::Snapshot(SnapshotCommand::Save { file }) => backup::save(&file, &ctx()?, world).await,
-        CliCommand::Snapshot(command) if !matches!(command, SnapshotCommand::Agent(_)) => {
+        CliCommand::Backup(BackupCommand::Save { file }) => backup::save(&file, &ctx()?, world).await,
+        CliCommand::Backup(command) if !command.is_status() => {
             return backup::snapshot(command, global, output, world).await;
         }
-        CliCommand::Data(command) => data::run(command, global, output, world),
-        CliCommand::Recover(args) if !matches!(args.word, Some(cli::backup::RecoverCommand::SkipEntry { .. })) => {
+        CliCommand::Member(MemberCommand::Data(command)) => data::run(command, global, output, world),
+        CliCommand::Cluster(ClusterCommand::Recover(args))
+            if !matches!(args.word, Some(RecoverCommand::SkipEntry { .. })) =>
+        {
             return backup::recover(args, global, output, world).await;
         }
-        CliCommand::Verify(args) if args.is_offline() => {
+        CliCommand::Cluster(ClusterCommand::Verify(args)) if args.is_offline() => {
             backup::verify_data_dir(&args.data_dir.unwrap_or_default(), output, world).await
         }
-        CliCommand::Key(DataKeyCommand::Unlock { file, to }) => sealing_key::unlock(&file, to, global, output, world),
-        CliCommand::Leave(args) => leave::leave(args, global, &ctx()?, world).await,
-        CliCommand::Restart(args) => restart::restart(args, global, &ctx()?, world).await,
-        CliCommand::Import(args) => import_export::import(args, global, output.clone()).await,
-        CliCommand::Export(args) => import_export::export(args, &ctx()?).await,
+        CliCommand::Key(KeyCommand::Data(DataKeyCommand::Unlock { file, to })) => {
+            sealing_key::unlock(&file, to, global, output, world)
+        }
+        CliCommand::Member(MemberCommand::Leave(args)) => leave::leave(args, global, &ctx()?, world).await,
+        CliCommand::Member(MemberCommand::Restart(args)) => restart::restart(args, global, &ctx()?, world).await,
+        CliCommand::Migrate(MigrateCommand::Import(args)) => import_export::import(args, global, output.clone()).await,
+        CliCommand::Migrate(MigrateCommand::Export(args)) => import_export::export(args, &ctx()?).await,
         command => return cli::run(command, global, output.clone()).await,
     };
     done.map(|()| exit::OK)

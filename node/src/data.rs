@@ -117,7 +117,7 @@ fn set_aside(folder: &Path, force: bool, output: &Output, world: &World) -> Resu
     output.done(&match aside {
         Some(aside) => format!(
             "the old data is now in {}; it contains keys, so delete it when it is no longer needed\nnext: hsraft join \
-             or hsraft snapshot restore",
+             or hsraft backup restore",
             aside.display()
         ),
         None => format!("{shown} contains no member; nothing was changed"),
@@ -146,7 +146,7 @@ pub fn resume_restore(folder: &Path, output: &Output, world: &World) -> Result<b
     let (contents, shown) = (contents()?, folder.display());
     let aside = aside.map(|aside| format!("; the old data is in {}", aside.display())).unwrap_or_default();
     if contents.has_no_member() {
-        output.notice(&format!("completed an interrupted hsraft data set-aside in {shown}{aside}"));
+        output.notice(&format!("completed an interrupted hsraft member data set-aside in {shown}{aside}"));
         return Ok(false);
     }
     output.done(&format!(

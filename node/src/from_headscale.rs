@@ -206,7 +206,7 @@ impl ServiceState {
         if !contents.has_no_member() {
             let text = format!(
                 "{DATA} already contains a member: {contents}; if it is no longer needed, run systemctl stop hsraft \
-                 and hsraft data set-aside, then run this command again"
+                 and hsraft member data set-aside, then run this command again"
             );
             return Err(Problem::of(&codes::START_FOREIGN, text));
         }
@@ -280,8 +280,8 @@ fn next_steps(plan: &MigrationPlan, migrated: &MigrationResult) -> String {
         .away_ms
         .map_or_else(String::new, |away_ms| format!("; the server was down for {:.1} s", away_ms as f64 / 1000.0));
     format!(
-        "{mended}{} and {} are served by hsraft at {}{away}\nnext:\n{copied}  hsraft recovery-key create   # creates \
-         the key that decrypts backups\n  hsraft token create          # prints the join command for the next host\n",
+        "{mended}{} and {} are served by hsraft at {}{away}\nnext:\n{copied}  hsraft key recovery create   # creates \
+         the key that decrypts backups\n  hsraft member token create          # prints the join command for the next host\n",
         counted(migrated.users, "user"),
         counted(migrated.nodes, "node"),
         migrated.server_url,

@@ -60,7 +60,7 @@ pub async fn leave(
     let Some(folder) = wiped else {
         return ctx.output.done(&format!(
             "{name} was removed and its process exits with code 14; disable its service; before the host joins again, \
-             run: hsraft data set-aside"
+             run: hsraft member data set-aside"
         ));
     };
     ctx.output.notice(&format!("{name} was removed; waiting for its process to exit"));

@@ -73,7 +73,7 @@ impl LocalMember {
         let request = json!({ "ttlSecs": ttl.as_secs(), "uses": uses });
         let reply: NewJoinToken = self.ctx.client.post("/api/v1/cluster/tokens", request).await?;
         let address = reply.addresses.first().ok_or_else(|| {
-            Problem::of(&codes::ANSWER_UNREADABLE, "the member does not report its address; see: hsraft members")
+            Problem::of(&codes::ANSWER_UNREADABLE, "the member does not report its address; see: hsraft member list")
                 .exiting(exit::FAILED)
         })?;
         Ok(join::join_command(address, &reply.token))

@@ -43,7 +43,7 @@ pub async fn join(args: RelayJoinArgs, world: &World) -> Result<(), Problem> {
     if !relay_host::first_contact(&data_dir, Duration::from_secs(30), world).await {
         return Err(failed("has not reached the cluster yet"));
     }
-    eprintln!("{name} is relaying at {address}; to list all relay hosts, run on a member: hsraft relays list");
+    eprintln!("{name} is relaying at {address}; to list all relay hosts, run on a member: hsraft cluster relays list");
     Ok(())
 }
 

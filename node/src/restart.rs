@@ -148,7 +148,7 @@ impl RollingRestart<'_> {
         let version = self.come_back().await?;
         self.give_back(restarting).await?;
         let drained = if self.by_hand {
-            format!("; it was drained before and stays drained: hsraft undrain {name}")
+            format!("; it was drained before and stays drained: hsraft member undrain {name}")
         } else {
             String::new()
         };
@@ -286,8 +286,10 @@ impl RollingRestart<'_> {
         if Instant::now() >= until {
             let name = &self.before.name;
             let text = match self.needs {
-                Needs::AllVoters => format!("{name} was not restarted: {why}; to try again, run: hsraft restart"),
-                Needs::Quorum => format!("stopping {name} now would lose the quorum: {why}; see: hsraft members"),
+                Needs::AllVoters => {
+                    format!("{name} was not restarted: {why}; to try again, run: hsraft member restart")
+                }
+                Needs::Quorum => format!("stopping {name} now would lose the quorum: {why}; see: hsraft member list"),
             };
             return Err(Problem::of(&codes::RESTART_NOT_YET, text));
         }
@@ -314,7 +316,7 @@ impl RollingRestart<'_> {
             let name = &self.before.name;
             if Instant::now() >= until {
                 let text = format!(
-                    "{name} was restarted, but {missing}; see its log (journalctl -u {SERVICE}), then run hsraft restart again"
+                    "{name} was restarted, but {missing}; see its log (journalctl -u {SERVICE}), then run hsraft member restart again"
                 );
                 return Err(Problem::of(&codes::RESTART_FAILED, text));
             }
@@ -421,7 +423,7 @@ async fn lock<'a>(folder: &Path, name: &str, within: Duration, world: &'a World)
             }
             Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < until => sleep(LOOKS).await,
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                let text = format!("another hsraft restart is running for {name}; wait until it finishes");
+                let text = format!("another hsraft member restart is running for {name}; wait until it finishes");
                 return Err(Problem::of(&codes::RESTART_NOT_YET, text));
             }
             Err(error) => return Err(unwritable(folder, &error)),
@@ -447,7 +449,7 @@ impl RestartMethod {
             Problem::of(
                 &codes::RESTART_NO_SERVICE,
                 format!(
-                    "{why}; specify the command that restarts it: hsraft restart --command 'docker restart hsraft'"
+                    "{why}; specify the command that restarts it: hsraft member restart --command 'docker restart hsraft'"
                 ),
             )
         };
@@ -467,7 +469,7 @@ impl RestartMethod {
             return Err(no_service(&format!("systemd has no active service {SERVICE} on this host")));
         }
         if !rustix::process::geteuid().is_root() {
-            let text = "only root can restart services; run: sudo hsraft restart";
+            let text = "only root can restart services; run: sudo hsraft member restart";
             return Err(Problem::of(&codes::RESTART_NO_SERVICE, text));
         }
         Ok(RestartMethod::Service)
@@ -493,8 +495,9 @@ impl RestartMethod {
             Ok(status) => status.to_string(),
             Err(error) => error.to_string(),
         };
-        let text =
-            format!("{message} failed ({why}); see the log (journalctl -u {SERVICE}), then run hsraft restart again");
+        let text = format!(
+            "{message} failed ({why}); see the log (journalctl -u {SERVICE}), then run hsraft member restart again"
+        );
         Err(Problem::of(&codes::RESTART_FAILED, text))
     }
 }
@@ -541,7 +544,7 @@ mod tests {
                 }
             }))
         };
-        assert!(one(|member| member.draining = true).unwrap().contains("hsraft undrain hs3"));
+        assert!(one(|member| member.draining = true).unwrap().contains("hsraft member undrain hs3"));
         assert_eq!(one(|member| member.state = "unreachable".into()).unwrap(), "hs3 does not reply");
         assert_eq!(one(|member| member.last_contact_ms = Some(2_001)).unwrap(), "hs3 does not reply");
         assert_eq!(one(|member| member.lag = Some(CAUGHT_UP_LAG + 1)).unwrap(), "hs3 has not caught up");

@@ -309,17 +309,17 @@ async fn first_recovery_key(cluster: raft::Cluster) {
     if !std::io::stdout().is_terminal() {
         tracing::warn!(
             "there is no recovery key yet, so backups can be decrypted only with a member's sealing.key file; create \
-             one: hsraft recovery-key create"
+             one: hsraft key recovery create"
         );
         return;
     }
     match cluster.create_recovery_key("founder").await {
         Ok(key) => println!(
             "recovery key, shown only once: {}\nStore it somewhere other than the members, then run: hsraft \
-             recovery-key confirm hsrk1-…",
+             key recovery confirm hsrk1-…",
             *key
         ),
-        Err(error) => tracing::warn!(%error, "no recovery key was created; create one: hsraft recovery-key create"),
+        Err(error) => tracing::warn!(%error, "no recovery key was created; create one: hsraft key recovery create"),
     }
 }
 

@@ -267,7 +267,7 @@ async fn replaced_member_cannot_return() {
     // What join began is not where a cluster is founded by mistake.
     let error = new.try_found().await.unwrap_err();
     assert_eq!((error.exit_code(), error.code().number), (14, 3021), "{error}");
-    let advice = format!("hsraft data set-aside --data-dir {}", new.data_dir().display());
+    let advice = format!("hsraft member data set-aside --data-dir {}", new.data_dir().display());
     assert!(error.to_string().contains("a join was started") && error.to_string().ends_with(&advice), "{error}");
     let old = three.me();
     three.shutdown().await;

@@ -73,7 +73,7 @@ pub enum Obstacle {
     NotStoring(String),
     #[error("{0} has not caught up")]
     Behind(String),
-    #[error("{0} is being restarted, or was drained manually (to undo: hsraft undrain {0})")]
+    #[error("{0} is being restarted, or was drained manually (to undo: hsraft member undrain {0})")]
     Drained(String),
     #[error("{0} and {1} cannot reach each other")]
     BrokenLink(String, String),

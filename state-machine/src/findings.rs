@@ -6,11 +6,13 @@
 //! | module | content |
 //! |---|---|
 //! | [`members`], [`operation`], [`tailnet`] | the declarations |
+//! | [`pages`] | their sections of the manual |
 //! | [`template`] | the syntax of their texts |
 //! | [`terms`] | phrases that occur as arguments |
 
 mod members;
 mod operation;
+mod pages;
 mod tailnet;
 mod template;
 mod terms;

@@ -278,15 +278,15 @@ impl fmt::Display for Refusal {
             Refusal::TooManyRecords { most } => {
                 write!(f, "the node already has {most} TXT records; the oldest expires within ten minutes")
             }
-            Refusal::TokenUnknown => f.write_str("no such join token; create one with: hsraft token create"),
+            Refusal::TokenUnknown => f.write_str("no such join token; create one with: hsraft member token create"),
             Refusal::TokenExpired => {
-                f.write_str("the join token has expired; create a new one with: hsraft token create")
+                f.write_str("the join token has expired; create a new one with: hsraft member token create")
             }
             Refusal::TokenUsed => {
-                f.write_str("the join token has already been used; create a new one with: hsraft token create")
+                f.write_str("the join token has already been used; create a new one with: hsraft member token create")
             }
             Refusal::TokenOutdated => f.write_str(
-                "the join token was created before the CA was rotated; create a new one with: hsraft token create",
+                "the join token was created before the CA was rotated; create a new one with: hsraft member token create",
             ),
             Refusal::RotationUnderWay { waiting } => write!(
                 f,
@@ -320,7 +320,7 @@ impl fmt::Display for Refusal {
             Refusal::LevelTooLow { needs, at } => write!(
                 f,
                 "this requires feature level {needs}, but the cluster is at level {at}; after upgrading all members, \
-                 run: hsraft upgrade finalize"
+                 run: hsraft cluster upgrade finalize"
             ),
             Refusal::UpgradeNotYet { why } => write!(f, "the upgrade cannot be finalized yet: {why}"),
             Refusal::ProgramTooOld { has, needs } => {

@@ -81,7 +81,7 @@ reasons! {
 
     ca_certificate_size(most) => "a CA certificate must have 1 to {most} bytes",
         released "a certificate of an authority has 1 to {most} bytes";
-    ca_rotated_concurrently() => "the CA was rotated concurrently; see hsraft cert status",
+    ca_rotated_concurrently() => "the CA was rotated concurrently; see hsraft cluster cert status",
         released "the authority was replaced meanwhile; look at hsraft cert status";
     ca_unchanged() => "the new CA must differ from the current one",
         released "an authority does not replace itself";
@@ -100,10 +100,14 @@ reasons! {
     region_id_range(id) => "id {id} is not between 1 and 65535";
     region_id_of_member(id) => "id {id} belongs to a member of the cluster";
     too_many_relays(id, most) => "region {id} has more than {most} relays";
-    relay_token_unknown() => "its token is unknown; create one with: hsraft relays create NAME";
-    relay_token_used() => "its token was used by another host; create one with: hsraft relays create NAME";
-    relay_token_expired(name) => "its token has expired; create another with: hsraft relays create {name}";
-    relay_host_joined(name) => "this host has already joined as {name}; to join again, first run: hsraft relays delete {name}";
+    relay_token_unknown() => "its token is unknown; create one with: hsraft cluster relays create NAME",
+        released "its token is unknown; create one with: hsraft relays create NAME";
+    relay_token_used() => "its token was used by another host; create one with: hsraft cluster relays create NAME",
+        released "its token was used by another host; create one with: hsraft relays create NAME";
+    relay_token_expired(name) => "its token has expired; create another with: hsraft cluster relays create {name}",
+        released "its token has expired; create another with: hsraft relays create {name}";
+    relay_host_joined(name) => "this host has already joined as {name}; to join again, first run: hsraft cluster relays delete {name}",
+        released "this host has already joined as {name}; to join again, first run: hsraft relays delete {name}";
     relay_name_missing(id) => "a relay of region {id} has no name";
 
     user_id_reserved(tagged_devices) => "{tagged_devices} is reserved for tagged nodes",
@@ -140,7 +144,7 @@ reasons! {
     too_many_networks(most) => "a token can list at most {most} networks",
         released "a token names at most {most} networks";
     token_for_other_member(expected, given) => "the token is for a member named {expected:?}, not {given:?}";
-    token_cannot_replace(replaces) => "only a token for {replaces:?}, used by a member with the same name, can replace it; create one with: hsraft token create --name {replaces}",
+    token_cannot_replace(replaces) => "only a token for {replaces:?}, used by a member with the same name, can replace it; create one with: hsraft member token create --name {replaces}",
         released "only a token for {replaces:?}, used by a member of this name, can replace it; make one with: hsraft token create --name {replaces}";
     last_voter() => "the last voter cannot be demoted",
         released "the last voter has to vote";
@@ -212,7 +216,7 @@ reasons! {
     source_of_other_user(node, user) => "it comes from {node}, which is not a node of {user}";
 
     check_id_length() => "an id has 1 to 64 characters";
-    check_over() => "it was already approved or denied, or has expired; see: hsraft ssh list",
+    check_over() => "it was already approved or denied, or has expired; see: hsraft auth ssh list",
         released "it was decided already or has expired; see: hsraft ssh list";
 
     node_certificates_off() => "certificates for nodes are not enabled (cluster.cert_dns.mode)",
@@ -227,7 +231,8 @@ reasons! {
     picture_url(url) => "the picture {url:?} is not an http or https URL";
 
     webhook_id_syntax() => "an id has 8 hexadecimal digits";
-    too_many_webhooks(most) => "there are {most} already; delete one first: hsraft webhooks delete";
+    too_many_webhooks(most) => "there are {most} already; delete one first: hsraft cluster webhooks delete",
+        released "there are {most} already; delete one first: hsraft webhooks delete";
     webhook_filter(tags, days) => "a webhook has at most {tags} tags, each beginning with tag:, and a minimum duration of at most {days} days";
     incidents_too_large() => "the findings are too many or too long";
     webhook_url() => "the URL must start with https:// or http:// and name a host";
@@ -267,15 +272,18 @@ reasons! {
     issuer_over_http() => "the issuer's keys cannot be fetched safely over http://; use https://, or give the keys with --jwks";
 
     lock_verification(why) => "{why}";
-    lock_not_allowed() => "it is not allowed in this tailnet; an owner can allow it with: hsraft lock allow";
+    lock_not_allowed() => "it is not allowed in this tailnet; an owner can allow it with: hsraft nodes lock allow",
+        released "it is not allowed in this tailnet; an owner can allow it with: hsraft lock allow";
     lock_needs_administrator() => "this requires an untagged node of a user with the role owner or admin; see: hsraft users set-role";
     lock_enabled() => "it is enabled; to disable it, run on a node: tailscale lock disable SECRET";
-    lock_not_enabled() => "it is not enabled on the server; see: hsraft lock status";
+    lock_not_enabled() => "it is not enabled on the server; see: hsraft nodes lock status",
+        released "it is not enabled on the server; see: hsraft lock status";
     lock_changed() => "it was changed at the same time from another node; run the command again";
     lock_node_inactive() => "this node has expired, is awaiting approval or belongs to a suspended user; use another one";
     not_a_signing_node() => "the server does not know this node as a signing node; if it is one, restart tailscaled";
     fork_has_lost() => "the update has too few votes to replace the stored history, so nothing was revoked; add signatures with: tailscale lock revoke-keys --cosign";
-    signed_key_unknown() => "no node has this node key; for the current keys, see: hsraft lock status";
+    signed_key_unknown() => "no node has this node key; for the current keys, see: hsraft nodes lock status",
+        released "no node has this node key; for the current keys, see: hsraft lock status";
     signature_of_other_key() => "the signature is for another node key";
     rotation_of_other_machine() => "the signature replaces a node key that does not belong to this machine";
     wrong_disablement_secret() => "the disablement secret is wrong";

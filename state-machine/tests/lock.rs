@@ -104,7 +104,7 @@ impl Tailnet {
 #[test]
 fn the_lock_needs_permission_and_an_administrators_node() {
     let mut tailnet = Tailnet::new();
-    tailnet.refuses(begin(ADMIN, 1), "hsraft lock allow");
+    tailnet.refuses(begin(ADMIN, 1), "hsraft nodes lock allow");
     tailnet.must(Command::AllowLock { allowed: true });
     tailnet.refuses(begin(NodeId(2), 1), "owner or admin");
     tailnet.must(begin(ADMIN, 1));

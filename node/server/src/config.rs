@@ -256,7 +256,7 @@ fn read_document(
             _ => 0,
         });
         if left.is_some_and(|left| left < d.errors.len()) {
-            d.errors[0].text += "; the file mixes old and new keys, so convert it first: hsraft config migrate";
+            d.errors[0].text += "; the file mixes old and new keys, so convert it first: hsraft migrate config";
         }
         return Err(ConfigError::Problems { problems: document.errors });
     }

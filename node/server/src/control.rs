@@ -16,7 +16,7 @@
 //! | [`ssh`] | `/machine/ssh/action/…`: SSH connections that wait for approval |
 //! | [`c2n`] | `/machine/c2n/…`: health reports that the server requests from nodes |
 //! | [`offered_services`] | the same for the services that a node offers |
-//! | [`live_questions`] | the same for the pings and questions of `hsraft diagnose` |
+//! | [`live_questions`] | the same for the pings and questions of `hsraft nodes diagnose` |
 //! | [`host_loss`] | notices at once that a service host was stopped |
 //! | [`proposals`] | the way into the log for what clients ask for, with its throttle |
 //! | [`client_notices`] | tells `hsraft status` who is refused, is throttled or cannot use its map |

@@ -10,7 +10,7 @@ use health::{
 };
 use limits::offload::Queue;
 use raft::Cluster;
-use state_machine::{Command, Feature, Incident, State, Timestamp, findings};
+use state_machine::{Command, Feature, Finding, Incident, Revision, State, Timestamp, findings};
 use tokio::time::{Instant, sleep};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -20,6 +20,8 @@ const SCAN_EVERY: Duration = Duration::from_secs(5);
 const SCAN_PAUSE_FACTOR: u32 = 200;
 /// Unless findings would come later than this.
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(25);
+/// With an unchanged state, only the time can begin a finding, as when a certificate nears its end.
+const UNCHANGED_SCAN_EVERY: Duration = Duration::from_secs(60);
 
 static SCANS: Queue = Queue::new();
 
@@ -31,6 +33,37 @@ async fn scan<T>(work: impl FnOnce() -> T) -> (T, Instant) {
             (result, Instant::now() + (begun.elapsed() * SCAN_PAUSE_FACTOR).clamp(SCAN_EVERY, SCAN_PAUSE_MAX))
         })
         .await
+}
+
+/// The findings about the tailnet, as of the last scans.
+struct TailnetFindings {
+    of_streams: Vec<Finding>,
+    of_state: Vec<Finding>,
+    /// When `of_state` was made.
+    scanned: Option<(Revision, Instant)>,
+    due: Instant,
+}
+
+impl TailnetFindings {
+    fn new() -> TailnetFindings {
+        TailnetFindings { of_streams: Vec::new(), of_state: Vec::new(), scanned: None, due: Instant::now() }
+    }
+
+    async fn current(&mut self, state: &State, view: &RaftView) -> Vec<Finding> {
+        if self.due <= Instant::now() {
+            let is_current =
+                |(revision, at): (_, Instant)| revision == state.revision() && at.elapsed() < UNCHANGED_SCAN_EVERY;
+            let work = || {
+                if !self.scanned.is_some_and(is_current) {
+                    self.of_state = health::tailnet::of_state(state, view.now);
+                    self.scanned = Some((state.revision(), Instant::now()));
+                }
+                health::tailnet::of_streams(state, view)
+            };
+            (self.of_streams, self.due) = scan(work).await;
+        }
+        [&self.of_streams[..], &self.of_state].concat()
+    }
 }
 
 /// Every member records its own restart; the leader records everything else.
@@ -45,7 +78,7 @@ pub async fn record_findings(cluster: Cluster, name: String) {
         ended: Some(Timestamp(cluster.now_ms())),
     });
     // Of the current term.
-    let mut leading: Option<(u64, Recorder, Vec<state_machine::Finding>, Instant)> = None;
+    let mut leading: Option<(u64, Recorder, TailnetFindings)> = None;
     loop {
         sleep(LOOK_EVERY).await;
         let state = cluster.latest();
@@ -64,12 +97,9 @@ pub async fn record_findings(cluster: Cluster, name: String) {
         }
         let view = RaftView::of(&cluster);
         leading.take_if(|(term, ..)| *term != view.term);
-        let (_, recorder, of_tailnet, due) =
-            leading.get_or_insert_with(|| (view.term, Recorder::new(&view), Vec::new(), Instant::now()));
-        if *due <= Instant::now() {
-            (*of_tailnet, *due) = scan(|| health::tailnet::all(&state, &view)).await;
-        }
-        let found = [health::cluster_findings(&state, &view), of_tailnet.clone()].concat();
+        let (_, recorder, tailnet) =
+            leading.get_or_insert_with(|| (view.term, Recorder::new(&view), TailnetFindings::new()));
+        let found = [health::cluster_findings(&state, &view), tailnet.current(&state, &view).await].concat();
         let incidents = recorder.observe(&state, &view, found);
         if !incidents.is_empty() {
             record(&cluster, &name, incidents).await;

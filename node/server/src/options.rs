@@ -16,6 +16,9 @@ use crate::process::service_manager::ServiceManager;
 
 pub use admin::ConsoleFiles;
 
+/// The options in effect, including those that the cluster stores.
+pub type CurrentOptions = tokio::sync::watch::Receiver<std::sync::Arc<Options>>;
+
 /// Everything [`Server::start`](crate::Server::start) needs beside a world.
 #[derive(Clone, Debug)]
 pub struct Options {

@@ -158,7 +158,7 @@ fn registration(folder: &Path, world: &World) -> Result<Registration, Problem> {
     let bytes = world.disk.read(&file).map_err(unusable(folder))?;
     bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()).ok_or_else(|| {
         let text = format!(
-            "{} is missing or damaged; to add this host, run on a member: hsraft relays create NAME",
+            "{} is missing or damaged; to add this host, run on a member: hsraft cluster relays create NAME",
             file.display()
         );
         Problem::of(&codes::START_NOTHING, text)

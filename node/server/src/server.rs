@@ -117,7 +117,8 @@ impl Server {
         parts.run("stored options", follow_options);
         parts.start_tasks();
         let sign_in_key = login::flow::Key::of(&noise_private);
-        let control = parts.start_control(noise_private);
+        let limiter = ConnectionLimiter::new(parts.options.limits, parts.metrics.clone());
+        let control = parts.start_control(noise_private, limiter.clone());
         let relay_addr = relay.as_ref().and_then(relay::PreparedRelay::local_addr);
         let relay = parts.start_relay(relay)?;
         parts.start_placement(&control, relay.clone());
@@ -137,7 +138,7 @@ impl Server {
             tls,
             extra_certificates,
             serves_plain_http: parts.options.serves_plain_http(parts.options.client_listen.port()),
-            limiter: ConnectionLimiter::new(parts.options.limits, parts.metrics.clone()),
+            limiter,
         };
         let addresses = parts.open_ports(&control, services, certificate.as_ref()).await?;
 

@@ -18,14 +18,11 @@ use crate::{
         keys::{KEYS, Scope},
         overlay::{Overlaid, group_of, overlay},
     },
-    options::{BackupStore, Options},
+    options::{BackupStore, CurrentOptions, Options},
     process::derived_key::Purpose,
 };
 
 const PURPOSE: Purpose = Purpose { label: "hsraft stored options 1", name: "options-key" };
-
-/// The options in effect.
-pub type CurrentOptions = watch::Receiver<Arc<Options>>;
 
 pub struct StoredOptions {
     cluster: Cluster,
@@ -134,6 +131,8 @@ impl MemberOptions for StoredOptions {
             key: key.into(),
             value: value.into(),
             origin: origin.into(),
+            secret: api::secrets::SETTINGS.contains(&key),
+            group: group_of(key).map(|group| format!("{group:?}")).unwrap_or_default(),
             ..SettingValue::default()
         };
         let of_file = |key: &str| match key {

@@ -114,7 +114,7 @@ impl<'a> Comparison<'a> {
             let (index, at) = (end.state.revision().0, end.state.now());
             let origin = match (end.state.cluster_id(), self.better_backup()) {
                 (id, _) if id != best.cluster_id => format!(" of cluster {id}, which has replaced this one"),
-                (_, Some(_)) => ". Restore the backup instead: hsraft snapshot restore".to_owned(),
+                (_, Some(_)) => ". Restore the backup instead: hsraft backup restore".to_owned(),
                 (_, None) => ", where a member wrote them that was started from an old copy".to_owned(),
             };
             return format!(
@@ -174,7 +174,7 @@ impl<'a> Comparison<'a> {
             };
             let advice = format!(
                 "{unless}restore the backup: it has acknowledged writes that {} lacks\n{}{}\n\nwrite the recovery key \
-                 to key.txt, then run:\n\n  hsraft data set-aside --data-dir {folder}\n  hsraft snapshot restore {} \
+                 to key.txt, then run:\n\n  hsraft member data set-aside --data-dir {folder}\n  hsraft backup restore {} \
                  --data-dir {folder} --name {} --recovery-key-file key.txt",
                 best.name,
                 self.risk(),
@@ -196,7 +196,7 @@ impl<'a> Comparison<'a> {
         let applied = self.originals.iter().map(|left| left.applied);
         let certain = applied.chain(self.archive.map(|archive| archive.end.state.revision().0)).max();
         let advice = format!(
-            "continue with {} ({})\n{}\ncertainly committed: up to {}\n\n  hsraft recover --force-new-cluster \
+            "continue with {} ({})\n{}\ncertainly committed: up to {}\n\n  hsraft cluster recover --force-new-cluster \
              --data-dir {folder}{flags} --expect-last-log {} --acknowledge-data-loss",
             best.name,
             best.folder.display(),
@@ -251,7 +251,7 @@ pub async fn plan(
     }
     let found: Vec<&SurvivingMember> = found.iter().collect();
     let unusable = || {
-        let text = "none of the directories can be used; restore a backup: hsraft snapshot restore";
+        let text = "none of the directories can be used; restore a backup: hsraft backup restore";
         Problem::of(&codes::RECOVER_FOLDERS, text)
     };
     let first = found.first().ok_or_else(unusable)?;

@@ -25,7 +25,7 @@ pub async fn recover(
         return plan::plan(&survivor, backup.as_deref(), before, global, output, world).await;
     }
     let (true, Some(folder)) = (args.force_new_cluster, args.data_dir) else {
-        return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, "start with: hsraft recover plan --survivor DIR"));
+        return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, "start with: hsraft cluster recover plan --survivor DIR"));
     };
     if data::resume_restore(&folder, output, world)? {
         return Ok(exit::OK);
@@ -39,7 +39,7 @@ pub async fn recover(
         .map_err(failed)?;
     if args.expect_last_log != Some(left.last.0) {
         let text = format!(
-            "the log in {} ends at {}; check hsraft recover plan, then add --expect-last-log {}",
+            "the log in {} ends at {}; check hsraft cluster recover plan, then add --expect-last-log {}",
             folder.display(),
             left.last.0,
             left.last.0
@@ -80,7 +80,7 @@ pub async fn recover(
     data::give_to_owner(&folder, world)?;
     output.done(&format!(
         "new cluster {}, member {}, {}, same Noise key; the old data is now in {}\nset \
-         aside the data of the other old members; next: {}, then hsraft token create for each new member\n{advice}, \
+         aside the data of the other old members; next: {}, then hsraft member token create for each new member\n{advice}, \
          first set cluster.peer_advertise_addr to the public address and port of this host",
         settled.cluster_id,
         settled.member,

@@ -67,7 +67,7 @@ pub async fn restore(
             state = state.with_clock_reset(now).0;
             output.notice("clients still have the wrong time; once they have reconnected, restart the member");
         } else {
-            output.notice("if this host's clock is right, start the member and run: hsraft clock reset");
+            output.notice("if this host's clock is right, start the member and run: hsraft cluster clock reset");
         }
     }
     let (state, revocations) = match latest_state(&state, &archives, location) {
@@ -104,7 +104,7 @@ pub async fn restore(
     }
     output.done(&format!(
         "restored from {source}: log index {upto}, last change {changed_at}; {}\nnew cluster {}, member {}, same Noise \
-         key; members of the old cluster cannot connect to it\nnext: {next}; then hsraft token create for each \
+         key; members of the old cluster cannot connect to it\nnext: {next}; then hsraft member token create for each \
          additional member",
         users_and_nodes(settled.users, settled.nodes),
         settled.cluster_id,
@@ -206,7 +206,7 @@ async fn read_backups(
         Some((newest, problem)) if newest > newest_read => {
             let text = format!(
                 "the newest backups cannot be restored: {problem}; to restore an older cluster, specify its directory: \
-                 hsraft snapshot restore {} …",
+                 hsraft backup restore {} …",
                 found.0[0].source
             );
             Err(Problem::of(problem.code(), text).exiting(problem.exit))
@@ -315,7 +315,7 @@ impl RestorableStates {
                 let size = if replaced.contains(source) { format!("{size}, replaced") } else { size };
                 output.notice(&match state.cluster_id() == newest.state.cluster_id() {
                     true => format!("* {at}  {source}  {size}"),
-                    false => format!("  {at}  {source}  {size}   hsraft snapshot restore {source} …"),
+                    false => format!("  {at}  {source}  {size}   hsraft backup restore {source} …"),
                 });
             }
         }
@@ -325,7 +325,7 @@ impl RestorableStates {
         let text = match self.0.iter().find(|backup| key.open(&backup.state).is_some()) {
             Some(older) => format!(
                 "the key does not decrypt the newest backup, {}, but it decrypts the older {1}; nothing was changed; \
-                 to restore that one, run: hsraft snapshot restore {1} …",
+                 to restore that one, run: hsraft backup restore {1} …",
                 newest.source, older.source
             ),
             None => key.mismatch(),
@@ -382,7 +382,7 @@ mod tests {
         assert_eq!((state.cluster_id(), source), ("new", format!("{target}/new")));
         let expected = format!(
             "backups of 2 clusters in {target}; using the newest:\n* 2027-01-15T08:00:00Z  {target}/new  0 users, 0 nodes\n  \
-             2023-11-14T22:13:20Z  {target}/old  0 users, 0 nodes   hsraft snapshot restore {target}/old …\n"
+             2023-11-14T22:13:20Z  {target}/old  0 users, 0 nodes   hsraft backup restore {target}/old …\n"
         );
         assert_eq!(*text.lock().unwrap(), expected);
 

@@ -202,8 +202,11 @@ pub fn client_port(member: &MemberInfo) -> Option<CheckResult> {
     Some(match closed.as_str() {
         "" => line("net", CheckVerdict::Ok, format!("{name} accepts clients"), why, ""),
         closed => {
-            let next =
-                if member.draining { format!("hsraft undrain {name}") } else { format!("see the log of {name}") };
+            let next = if member.draining {
+                format!("hsraft member undrain {name}")
+            } else {
+                format!("see the log of {name}")
+            };
             line("net", CheckVerdict::Warn, format!("the client port of {name} is closed: {closed}"), why, next)
         }
     })
@@ -215,7 +218,7 @@ pub fn nobody_to_measure(status: &Result<ClusterStatus, Problem>) -> CheckResult
     match status {
         Ok(_) => line("net", CheckVerdict::Ok, "there is no other member", why, ""),
         Err(problem) => {
-            let next = "specify the members: hsraft check net --members HOST:PORT,HOST:PORT";
+            let next = "specify the members: hsraft member check net --members HOST:PORT,HOST:PORT";
             line("net", CheckVerdict::Skipped, format!("the local member does not respond ({problem})"), why, next)
         }
     }
@@ -334,7 +337,7 @@ pub fn certs(
         None if has_cluster_certificate => lines.push(line(
             "certs",
             CheckVerdict::Ok,
-            "the client port serves TLS with the cluster's certificate; hsraft cert status shows it",
+            "the client port serves TLS with the cluster's certificate; hsraft cluster cert status shows it",
             why,
             "",
         )),
@@ -417,13 +420,7 @@ pub fn backup(keeps: bool, status: &Result<ClusterStatus, Problem>, now: Timesta
     let mut lines = Vec::new();
     if at.0 == 0 {
         let what = "no backup has been written since the members started";
-        return vec![line(
-            "backup",
-            CheckVerdict::Warn,
-            what,
-            why,
-            "wait a minute, then run: hsraft snapshot agent status",
-        )];
+        return vec![line("backup", CheckVerdict::Warn, what, why, "wait a minute, then run: hsraft backup status")];
     }
     let age = Duration::from_millis(now.0.saturating_sub(at.0));
     let what = format!("the backup contains everything up to {} s ago", age.as_secs());

@@ -114,7 +114,7 @@ fn judge_external(relays: &[(&RelayNode, &Vec<Answer>)]) -> Option<CheckResult> 
         true => line("relay", CheckVerdict::Ok, what, WHY, ""),
         false => {
             let next = format!(
-                "fix these relays, or remove them from derp.urls, derp.paths or hsraft relays: {}",
+                "fix these relays, or remove them from derp.urls, derp.paths or hsraft cluster relays: {}",
                 silent.join(", ")
             );
             line("relay", CheckVerdict::Warn, what, WHY, next)

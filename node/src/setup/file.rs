@@ -51,7 +51,9 @@ pub fn text(args: &InitArgs, url: &str, is_service: bool, taken: &[u16]) -> Resu
     }
     let mut cluster = Vec::new();
     if speaks_tls && args.cert.is_some() {
-        cluster.push("  # The cluster stores this certificate for all members. To replace it: hsraft cert set".into());
+        cluster.push(
+            "  # The cluster stores this certificate for all members. To replace it: hsraft cluster cert set".into(),
+        );
         cluster.push(format!("  certificate_name: {name}"));
     } else if speaks_tls {
         if !is_public(&host) {

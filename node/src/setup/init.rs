@@ -84,7 +84,7 @@ async fn warn_if_url_answers(url: &str) {
         cli::Output::default().warn(&[format!(
             "a control server already answers at {url}, and its clients cannot use the new cluster; keep this host out \
              of that name's DNS records while they need it; to add this host to that cluster instead, stop the \
-             member, run hsraft data set-aside, then hsraft join"
+             member, run hsraft member data set-aside, then hsraft join"
         )]);
     }
 }
@@ -93,7 +93,7 @@ fn print_recovery_key(key: Option<&str>) {
     let Some(key) = key else { return };
     print_notice(&format!(
         "Recovery key, shown only once: {key}\nBackups cannot be restored without it. Store it apart from the members, \
-         then run: hsraft recovery-key confirm hsrk1-…"
+         then run: hsraft key recovery confirm hsrk1-…"
     ));
 }
 
@@ -190,8 +190,8 @@ async fn restored_settings(config: &Config, world: &World) -> Result<Option<stat
 fn already(resident: &MemberDirInfo, folder: &Path, is_service: bool) -> Problem {
     let run = if is_service { "systemctl enable --now hsraft" } else { "hsraft serve" };
     let text = format!(
-        "this host already has a member: {} of cluster {}, in {}; to start it: {run}; to add other hosts: hsraft token \
-         create; to remove it: hsraft leave --wipe, or, if its cluster no longer exists: hsraft data set-aside",
+        "this host already has a member: {} of cluster {}, in {}; to start it: {run}; to add other hosts: hsraft member token \
+         create; to remove it: hsraft member leave --wipe, or, if its cluster no longer exists: hsraft member data set-aside",
         resident.name,
         resident.cluster_id,
         folder.display()
@@ -294,7 +294,7 @@ fn print_certificate_hint(config: &Config, is_given: bool) {
     match &config.options.client_acme {
         Some(acme) if acme.request.directory != MANUAL_CERTIFICATE => print_notice(&format!(
             "A certificate is being ordered for {}. It is issued once {}; see: \
-             hsraft cert status",
+             hsraft cluster cert status",
             acme.request.name,
             match acme.request.challenge {
                 state_machine::AcmeChallengeKind::Dns01 => "the CA has seen its DNS record",
@@ -302,9 +302,9 @@ fn print_certificate_hint(config: &Config, is_given: bool) {
                 _ => "that name resolves only to running members",
             }
         )),
-        Some(_) if !is_given => {
-            print_notice("Clients can connect once you upload the certificate: hsraft cert set --cert FILE --key FILE")
-        }
+        Some(_) if !is_given => print_notice(
+            "Clients can connect once you upload the certificate: hsraft cluster cert set --cert FILE --key FILE",
+        ),
         _ => {}
     }
 }
@@ -320,11 +320,15 @@ fn print_next_steps(place: &SetupTarget, config: &Config, has_certificate: bool,
     println!("hsraft serve --config {}", place.file.display());
     let socket = config.options.unix_socket.as_ref().map(|socket| socket.display().to_string()).unwrap_or_default();
     if has_certificate {
-        print_notice(&format!("then upload the certificate: hsraft cert set --cert FILE --key FILE --socket {socket}"));
+        print_notice(&format!(
+            "then upload the certificate: hsraft cluster cert set --cert FILE --key FILE --socket {socket}"
+        ));
     }
     let url = config.options.settings.server_url.trim_end_matches('/');
     print_notice(&format!(
         "then open {url}/console/; to sign in, create an API key: hsraft apikeys create --socket {socket}"
     ));
-    print_notice(&format!("and print the join command for the next host: hsraft token create --socket {socket}"));
+    print_notice(&format!(
+        "and print the join command for the next host: hsraft member token create --socket {socket}"
+    ));
 }

@@ -45,7 +45,7 @@ pub async fn join(
     world: &World,
 ) -> Result<JoinOutcome, Problem> {
     if args.token.trim().starts_with(api::secrets::RELAY_TOKEN) {
-        let text = "a relay token cannot add a member; use it with hsraft relays join, or create a join token: hsraft token create";
+        let text = "a relay token cannot add a member; use it with hsraft cluster relays join, or create a join token: hsraft member token create";
         return Err(Problem::of(&codes::START_TOKEN_MALFORMED, text));
     }
     if let Some(name) = &args.name {
@@ -136,7 +136,7 @@ fn resident(folder: &Path, token: &str, world: &World) -> Result<Option<raft::Me
     }
     let text = format!(
         "this host is {} of cluster {} ({}), but the token is for cluster {wanted}; nothing was changed; to move it, \
-         run hsraft leave --wipe (or hsraft data set-aside if its cluster no longer exists), then join again",
+         run hsraft member leave --wipe (or hsraft member data set-aside if its cluster no longer exists), then join again",
         resident.name,
         resident.cluster_id,
         folder.display()
@@ -229,7 +229,7 @@ async fn first_member_address(addresses: &[String], world: &World) -> Option<IpA
 fn taken_name(name: &str) -> Problem {
     let text = format!(
         "the cluster already has a member named {name}; the token was not used; choose another name with --name NAME, \
-         or, if that host is permanently down, run hsraft token create --name {name} on a member and join with that \
+         or, if that host is permanently down, run hsraft member token create --name {name} on a member and join with that \
          token and --replace {name}"
     );
     Problem::of(&codes::TAKEN, text).exiting(exit::USAGE)
@@ -241,7 +241,7 @@ async fn wait_for_vote(mut starting: StartingService<'_>, within: Duration) -> R
     let arrived = async |member: &LocalMember| {
         let LocalMemberStatus { name, votes, has_caught_up } = member.status().await?;
         if votes {
-            return Some(format!("{name} is a voter; to list all members, run: hsraft members"));
+            return Some(format!("{name} is a voter; to list all members, run: hsraft member list"));
         }
         if !has_caught_up {
             followed_since = None;
@@ -251,7 +251,7 @@ async fn wait_for_vote(mut starting: StartingService<'_>, within: Duration) -> R
         (since.elapsed() > VOTE_TIMEOUT).then(|| {
             format!(
                 "{name} is a learner, because another voter would make the number of voters even or the token was for \
-                 a learner; to list all members, run: hsraft members"
+                 a learner; to list all members, run: hsraft member list"
             )
         })
     };

@@ -1,4 +1,4 @@
-//! `hsraft check` on a host that has no configuration file yet.
+//! `hsraft member check` on a host that has no configuration file yet.
 
 use std::{net::TcpListener, process::Output};
 

@@ -1,4 +1,4 @@
-//! `hsraft import` with a database that has more than this version knows.
+//! `hsraft migrate import` with a database that has more than this version knows.
 
 use super::PROGRAM;
 

@@ -14,9 +14,11 @@ fn run(locale: &str, line: &str) -> (Option<i32>, String, String) {
 
 #[test]
 fn help_is_translated() {
-    for (line, expected) in
-        [("--help", "列出集群成员"), ("help nodes list", "只显示此用户的节点"), ("explain 2001", "集群失去多数派")]
-    {
+    for (line, expected) in [
+        ("member --help", "列出集群成员"),
+        ("help nodes list", "只显示此用户的节点"),
+        ("explain 2001", "集群失去多数派"),
+    ] {
         let (code, output, errors) = run("zh_CN", line);
         assert!(code == Some(0) && output.contains(expected) && errors.is_empty(), "{line}: {output}{errors}");
     }

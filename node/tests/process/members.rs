@@ -271,7 +271,7 @@ async fn another_sealing_key_is_made_where_the_old_one_lies() {
     process.wait_for_log(&["serving", "client_addr"]).await;
     let rotate = ["key", "rotate", "--sealing-key", "--force"];
     let refused = process.word(&rotate).await.unwrap_err();
-    assert!(refused.contains("HSR-2023") && refused.contains("hsraft recovery-key create"), "{refused}");
+    assert!(refused.contains("HSR-2023") && refused.contains("hsraft key recovery create"), "{refused}");
     process.word(&["recovery-key", "rotate", "--force"]).await.unwrap();
     let unasked = process.word(&rotate[..3]).await;
     assert!(!unasked.unwrap_or_default().contains("hsrk1-"), "nobody said yes");

@@ -1,4 +1,4 @@
-//! `hsraft restart` at all members in the same moment, as when a package reaches all machines at once.
+//! `hsraft member restart` at all members in the same moment, as when a package reaches all machines at once.
 
 use std::{
     collections::BTreeSet,

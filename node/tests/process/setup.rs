@@ -81,7 +81,10 @@ async fn two_machines_become_a_cluster_without_an_editor() {
     let found = ["init", "http://127.0.0.1:8080", "--name", "hs1", "--data-dir", &data_one];
     let (code, output, more) = run(one.path(), &found).await;
     assert_eq!(code, Some(0), "{more}");
-    assert!(output.starts_with("hsraft serve --config ") && more.contains("hsraft token create"), "{output}{more}");
+    assert!(
+        output.starts_with("hsraft serve --config ") && more.contains("hsraft member token create"),
+        "{output}{more}"
+    );
     let (code, output, more) = run(one.path(), &found).await;
     assert_eq!(code, Some(0), "as long as nobody has started it, it is only begun");
     assert!(!output.contains("hsrk1-"), "scripts read standard output");
@@ -94,7 +97,7 @@ async fn two_machines_become_a_cluster_without_an_editor() {
     one.word(&["snapshot", "verify", &backup, "--restore-dry-run", "--recovery-key-file", &key_file]).await.unwrap();
     let (code, _, output) = run(one.folder.path(), &found).await;
     assert!(
-        code == Some(14) && output.contains("HSR-3024") && output.contains("hsraft token create"),
+        code == Some(14) && output.contains("HSR-3024") && output.contains("hsraft member token create"),
         "{code:?} {output}"
     );
     let join_token = json(&one, &["token", "create"]).await;
@@ -104,7 +107,7 @@ async fn two_machines_become_a_cluster_without_an_editor() {
     let strange = format!("{}{}", &token[..token.len() - 4], "aaaa");
     let join = |token| ["join", address, "--token", token, "--name", "hs2", "--data-dir"];
     let (code, _, output) = run(two.path(), &[&join(&strange)[..], &[&data_two]].concat()).await;
-    assert!(code == Some(10) && output.contains("hsraft token create"), "{code:?} {output}");
+    assert!(code == Some(10) && output.contains("hsraft member token create"), "{code:?} {output}");
     assert!(fs::read_dir(two.path()).unwrap().next().is_none());
 
     // Another program answers at the advertised address. The token is still good for the next attempt.

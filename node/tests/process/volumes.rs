@@ -288,7 +288,7 @@ async fn a_newer_cluster_in_the_backup_location_is_not_restored_in_place_of_the_
     }
     let restore = "--data-dir data --name hs1 --recovery-key-file right.key";
     let (code, _, printed) = run(&format!("snapshot restore {restore}")).await;
-    let advice = format!("to restore that one, run: hsraft snapshot restore {}", path("backups/right"));
+    let advice = format!("to restore that one, run: hsraft backup restore {}", path("backups/right"));
     assert!(code == 41 && printed.contains(&advice) && !shared.path().join("data").exists(), "{code}: {printed}");
     let (code, done, printed) = run(&format!("snapshot restore backups/right {restore}")).await;
     assert!(code == 0 && done.contains("restored from"), "{done}{printed}");

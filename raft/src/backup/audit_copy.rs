@@ -1,6 +1,6 @@
 //! A copy of the whole audit log beside the backups, with the routine entries that the cluster discards early.
 //!
-//! Its files are `audit/<first>-<last>-<ms>.jsonl.zst`, with the lines of `hsraft audit export`.
+//! Its files are `audit/<first>-<last>-<ms>.jsonl.zst`, with the lines of `hsraft cluster audit export`.
 
 use std::{io, sync::Arc};
 

@@ -175,7 +175,7 @@ impl FailedEntry {
     pub fn advice(&self, members: &str) -> String {
         format!(
             "{members} ended twice while applying {self}; clients get the state before it, and changes are refused; \
-             to continue without the entry, run: hsraft recover skip-entry {}",
+             to continue without the entry, run: hsraft cluster recover skip-entry {}",
             self.index
         )
     }

@@ -19,31 +19,31 @@ fn at(path: &str, source: &io::Error) -> String {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(
-        "storage integrity: {0}; this member cannot start; keep its data for analysis with hsraft data set-aside, then \
+        "storage integrity: {0}; this member cannot start; keep its data for analysis with hsraft member data set-aside, then \
          replace the member: hsraft join --replace"
     )]
     Integrity(String),
     #[error(
         "{0}; quarantine.txt in the data directory lists the lost changes; on a member that has not stopped, run: \
-         hsraft recover plan"
+         hsraft cluster recover plan"
     )]
     Forked(String),
     #[error(
-        "{0}; quarantine.txt in the data directory lists the lost changes; run hsraft data set-aside, then join the \
+        "{0}; quarantine.txt in the data directory lists the lost changes; run hsraft member data set-aside, then join the \
          new cluster"
     )]
     Superseded(String),
     #[error(
-        "the data directory belongs to another member or cluster: {0}; use another data_dir, or first run: hsraft data \
+        "the data directory belongs to another member or cluster: {0}; use another data_dir, or first run: hsraft member data \
          set-aside"
     )]
     OtherMember(String),
-    #[error("a restore, a recovery or hsraft data set-aside was interrupted in {0}; run the same command again")]
+    #[error("a restore, a recovery or hsraft member data set-aside was interrupted in {0}; run the same command again")]
     Interrupted(String),
     #[error("join token: {why}")]
     Token { why: String, code: &'static ErrorCode },
     #[error(
-        "the server at {0} is not a member of the token's cluster, or the CA was replaced after the token was created; check the address, then create a new token: hsraft token create"
+        "the server at {0} is not a member of the token's cluster, or the CA was replaced after the token was created; check the address, then create a new token: hsraft member token create"
     )]
     WrongPin(String),
     #[error("no member could be reached: {0}; check the addresses and that a majority of members is up")]
@@ -57,14 +57,14 @@ pub enum StartError {
     Clock(i64),
     #[error("the member was admitted, but is still catching up with the log; it is safe to start it again")]
     CatchingUp,
-    #[error("this member was removed from the cluster; run hsraft data set-aside, then join with a new token")]
+    #[error("this member was removed from the cluster; run hsraft member data set-aside, then join with a new token")]
     Removed,
     /// CA generations: the other members', and the newest in this folder.
     #[error("{}", Fatal::Outdated { theirs: *.0, ours: *.1 })]
     Outdated(u64, u64),
     #[error(
         "refusing to create a cluster in this directory: {why}; run hsraft join again, with the same token or a new \
-         one; to create a new cluster here anyway, first run: hsraft data set-aside --data-dir {folder}"
+         one; to create a new cluster here anyway, first run: hsraft member data set-aside --data-dir {folder}"
     )]
     FoundingForbidden { why: &'static str, folder: String },
     #[error("the sealing key is missing: expected in {file}, but {why}")]

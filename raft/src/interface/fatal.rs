@@ -10,7 +10,7 @@ pub enum Fatal {
     /// CA generations: the other members', and the newest in this folder.
     #[error(
         "outdated CA: the other members use CA generation {theirs}, but this data directory has {ours}, so it was \
-         restored from an old copy or this member was removed; run hsraft members on another member, and replace this \
+         restored from an old copy or this member was removed; run hsraft member list on another member, and replace this \
          one: hsraft join --replace"
     )]
     Outdated { theirs: u64, ours: u64 },

@@ -119,9 +119,9 @@ impl Keys {
         match taken {
             Ok(()) => Ok(Ok(member.id)),
             Err(SuccessorRejection::Changed) => Ok(Err(SuccessorRejection::Changed)),
-            Err(SuccessorRejection::Behind) => {
-                Err(rotation_blocked(format!("{name} is lagging; wait until it has caught up: hsraft members --watch")))
-            }
+            Err(SuccessorRejection::Behind) => Err(rotation_blocked(format!(
+                "{name} is lagging; wait until it has caught up: hsraft member list --watch"
+            ))),
             Err(SuccessorRejection::Place(why)) => Err(rotation_blocked(format!(
                 "{name} cannot store the new key ({why}); make the location of its sealing key writable \
                  (cluster.sealing_key_path) for the rotation, and restart it"

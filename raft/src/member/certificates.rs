@@ -65,7 +65,7 @@ impl Cluster {
         let answer =
             transport::call(core.replica.dialer.control(member), PeerMethod::Renew, Bytes::new(), RENEW_WITHIN).await;
         let renewed: Result<RenewedCertificate, String> = answer.map_err(|status| {
-            failed(format!("no response from {name} ({}); check it with: hsraft members", status.message()))
+            failed(format!("no response from {name} ({}); check it with: hsraft member list", status.message()))
         })?;
         renewed.map_err(failed)
     }

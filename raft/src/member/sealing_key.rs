@@ -33,7 +33,7 @@ impl Cluster {
         if !state.secrets().contains_key(RECOVERY_SECRET) {
             return Err(rotation_blocked(
                 "there is no recovery key, so existing backups could no longer be decrypted; create one first: hsraft \
-                 recovery-key create",
+                 key recovery create",
             ));
         }
         let sealing = core.keys.sealing.of(&state);

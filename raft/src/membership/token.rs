@@ -44,7 +44,7 @@ impl JoinCredential {
     /// Parses a token given by a user.
     pub fn read(text: &str) -> Result<JoinCredential, StartError> {
         JoinCredential::parse(text).ok_or_else(|| StartError::Token {
-            why: "it does not have the form hsr1.…; create a token on a member: hsraft token create".into(),
+            why: "it does not have the form hsr1.…; create a token on a member: hsraft member token create".into(),
             code: &codes::START_TOKEN_MALFORMED,
         })
     }

@@ -63,7 +63,9 @@ impl Fault {
 pub enum DrillError {
     #[error("drills are disabled on this member; set cluster.drills: true in its configuration and restart it")]
     Forbidden,
-    #[error("drill {id} by {by} is running on this member; wait for it to finish, or stop it: hsraft drill stop")]
+    #[error(
+        "drill {id} by {by} is running on this member; wait for it to finish, or stop it: hsraft cluster drill stop"
+    )]
     Busy { id: String, by: String },
     #[error("drill {0} is not running on this member: it has finished, or its session timed out")]
     NoSession(String),

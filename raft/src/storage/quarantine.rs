@@ -44,8 +44,8 @@ impl QuarantineReport {
         let (name, folder) = (&self.name, self.folder.display());
         let advice = format!(
             "The cluster keeps working if a majority is healthy. To replace this member, run on a healthy \
-             member:\n\n  hsraft token create --name {name}\n\n\
-             Then run on this host:\n\n  hsraft data set-aside --data-dir {folder}\n  hsraft join HOST:PORT --token \
+             member:\n\n  hsraft member token create --name {name}\n\n\
+             Then run on this host:\n\n  hsraft member data set-aside --data-dir {folder}\n  hsraft join HOST:PORT --token \
              hsr1.… --replace {name}\n"
         );
         self.write(why, &codes::START_INTEGRITY, &advice);
@@ -57,9 +57,9 @@ impl QuarantineReport {
             Fatal::Forked(abandoned) => (
                 abandoned,
                 &codes::START_FORKED,
-                "If the other members have a quorum, replace this one: hsraft token create, and hsraft join \
+                "If the other members have a quorum, replace this one: hsraft member token create, and hsraft join \
                  --replace.\nOtherwise stop a member that is not a copy, or choose any if all are, and run there:\n\n  \
-                 hsraft recover plan --survivor DIR\n\nTo join the cluster that continues,",
+                 hsraft cluster recover plan --survivor DIR\n\nTo join the cluster that continues,",
             ),
             Fatal::Superseded(abandoned) => (abandoned, &codes::START_SUPERSEDED, "To join the new cluster,"),
             _ => return,
@@ -67,7 +67,7 @@ impl QuarantineReport {
         let lost = abandoned.lost_from.filter(|_| !mutants::is_active("lost-writes-not-listed"));
         let lost = lost.map(|index| state.audit_entries_from(index)).unwrap_or_default();
         let mut advice = format!(
-            "{first_step} create a token there, and run on this host:\n\n  hsraft data set-aside --data-dir {}\n  \
+            "{first_step} create a token there, and run on this host:\n\n  hsraft member data set-aside --data-dir {}\n  \
              hsraft join HOST:PORT --token hsr1.…\n\n\
              Lost changes: {}. Repeat those that are still needed, revocations first. The reports of other members may \
              list later ones.\n\n",

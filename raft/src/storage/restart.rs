@@ -1,4 +1,4 @@
-//! Marks a member's folder during a restart by `hsraft restart`.
+//! Marks a member's folder during a restart by `hsraft member restart`.
 //!
 //! A member is drained for a restart, and no other member restarts at the same time. The restarting process holds a
 //! lock in this folder, which the operating system releases when the process ends, however it ends. So the member can
@@ -39,8 +39,10 @@ impl<'a> RestartLock<'a> {
 
     /// To be written before the member is drained.
     pub fn note(&self) -> io::Result<()> {
-        self.disk
-            .write(&self.folder.join(NOTE), b"This member is drained because it is being restarted: hsraft restart\n")
+        self.disk.write(
+            &self.folder.join(NOTE),
+            b"This member is drained because it is being restarted: hsraft member restart\n",
+        )
     }
 
     /// To be called when the drain has ended.

@@ -196,7 +196,9 @@ async fn ca_rotation_under_load() {
     // Nobody believes the old one: a ticket that pins it opens nothing, a new one does, and so does an old folder.
     let fourth = Place::new("hs4");
     match fourth.try_join(&members[0], &outdated).await {
-        Err(error @ StartError::WrongPin(_)) => assert!(error.to_string().contains("hsraft token create"), "{error}"),
+        Err(error @ StartError::WrongPin(_)) => {
+            assert!(error.to_string().contains("hsraft member token create"), "{error}")
+        }
         other => panic!("{other:?}"),
     }
     let four = fourth.join(&members[1]).await;
@@ -268,7 +270,7 @@ async fn certificate_renewal_on_request() {
     three.shutdown().await;
     drop(three);
     let why = one.renew_certificate(gone).await.unwrap_err().to_string();
-    assert!(why.contains("hs3") && why.contains("hsraft members"), "{why}");
+    assert!(why.contains("hs3") && why.contains("hsraft member list"), "{why}");
     one.shutdown().await;
     two.shutdown().await;
 }

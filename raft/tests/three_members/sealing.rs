@@ -189,7 +189,7 @@ async fn sealing_key_rotation_fails_when_a_member_cannot_store_it() {
     let [one, two, three] = three(&places).await;
     let old = key(&places[0]);
     let why = refused(&one).await;
-    assert!(why.contains("no recovery key") && why.contains("hsraft recovery-key create"), "{why}");
+    assert!(why.contains("no recovery key") && why.contains("hsraft key recovery create"), "{why}");
     let paper = one.create_recovery_key("test").await.unwrap();
 
     // A place nothing can be put to.

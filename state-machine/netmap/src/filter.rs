@@ -10,12 +10,11 @@ use ::policy::{Capabilities, FilterRule, FilterTemplate, PolicyNode, PolicyPorts
 use tailcfg::{NetPortRange, PortRange};
 
 use crate::{
-    SharedChunk,
     atlas::Viewer,
     field_inputs::FieldInputs,
     fields::{Field, NotCompared},
     node::RenderedNode,
-    source_pieces::SourcePieces,
+    source_pieces::{SourcePiece, SourcePieces, without_common_ends},
     wire::{FrameBuilder, to_bytes},
 };
 
@@ -37,15 +36,14 @@ pub(crate) struct Filters<'a> {
 /// The filters of a viewer, as the client stores them.
 struct NamedFilters {
     base: Vec<FilterRule>,
-    /// By the number of the rule and the first source.
-    pieces: BTreeMap<(usize, Arc<str>), RulePiece>,
+    /// By the number of the rule.
+    long: BTreeMap<usize, LongRule>,
 }
 
-#[derive(PartialEq)]
-struct RulePiece {
-    sources: Arc<SharedChunk>,
-    /// The other fields of the rule.
-    targets: Arc<[u8]>,
+/// Each piece is a filter, named after the number of the rule and its first source.
+struct LongRule {
+    rule: FilterRule,
+    pieces: Arc<[SourcePiece]>,
 }
 
 impl Field for FiltersField {
@@ -75,18 +73,12 @@ impl Filters<'_> {
     }
 
     fn named(&self) -> NamedFilters {
-        let mut named = NamedFilters { base: Vec::new(), pieces: BTreeMap::new() };
+        let mut named = NamedFilters { base: Vec::new(), long: BTreeMap::new() };
         for (number, rule) in self.rules().into_iter().enumerate() {
             if sources(&rule).json().len() < SHARED_BYTES_MIN {
                 named.base.push(rule);
-                continue;
-            }
-            let targets: Arc<[u8]> = targets(&rule).into();
-            for piece in &*self.field.pieces.0.of(sources(&rule)) {
-                named.pieces.insert(
-                    (number, piece.first.clone()),
-                    RulePiece { sources: piece.json.clone(), targets: targets.clone() },
-                );
+            } else {
+                named.long.insert(number, LongRule { pieces: self.field.pieces.0.of(sources(&rule)), rule });
             }
         }
         named
@@ -104,31 +96,40 @@ impl NamedFilters {
     /// Writes the filters that differ from those that the client has.
     fn write(&self, known: Option<&NamedFilters>, frame: &mut FrameBuilder) {
         let mut is_first = true;
-        let mut begin = |frame: &mut FrameBuilder, name: &str| {
+        let mut begin = |frame: &mut FrameBuilder, name: std::fmt::Arguments| {
             match std::mem::take(&mut is_first) {
                 true => frame.page("PacketFilters", b"{\""),
                 false => frame.text(b",\""),
             }
-            frame.text(name.as_bytes());
+            frame.text(name.to_string().as_bytes());
             frame.text(b"\":");
         };
-        let name = |(number, first): &(usize, Arc<str>)| format!("{number}/{first}");
         if known.is_none_or(|known| known.base != self.base) {
-            begin(frame, "base");
+            begin(frame, format_args!("base"));
             write_rules(frame, &self.base);
         }
-        for (key, piece) in &self.pieces {
-            if known.and_then(|known| known.pieces.get(key)) != Some(piece) {
-                begin(frame, &name(key));
-                frame.text(b"[{\"SrcIPs\":");
-                frame.chunk(&piece.sources);
-                frame.text(&piece.targets);
-                frame.text(b"}]");
+        let known = known.map(|known| &known.long);
+        let dropped = known.into_iter().flat_map(BTreeMap::keys).filter(|number| !self.long.contains_key(number));
+        for number in self.long.keys().chain(dropped) {
+            let (old, new) = (known.and_then(|known| known.get(number)), self.long.get(number));
+            let has_same_targets = old.zip(new).is_some_and(|(old, new)| same_targets(&old.rule, &new.rule));
+            let pieces = [old, new].map(|rule| rule.map_or(&[][..], |rule| &rule.pieces));
+            let [before, now] = if has_same_targets { without_common_ends(pieces) } else { pieces };
+            let mut left = BTreeMap::from_iter(before.iter().map(|piece| (&piece.first, &piece.json)));
+            let targets = new.filter(|_| !now.is_empty()).map(|new| targets(&new.rule)).unwrap_or_default();
+            for piece in now {
+                if left.remove(&piece.first) != Some(&piece.json) || !has_same_targets {
+                    begin(frame, format_args!("{number}/{}", piece.first));
+                    frame.text(b"[{\"SrcIPs\":");
+                    frame.chunk(&piece.json);
+                    frame.text(&targets);
+                    frame.text(b"}]");
+                }
             }
-        }
-        for key in known.iter().flat_map(|known| known.pieces.keys()).filter(|key| !self.pieces.contains_key(key)) {
-            begin(frame, &name(key));
-            frame.text(b"null");
+            for first in left.keys() {
+                begin(frame, format_args!("{number}/{first}"));
+                frame.text(b"null");
+            }
         }
         if !is_first {
             frame.text(b"}");
@@ -159,6 +160,21 @@ fn write_rules(frame: &mut FrameBuilder, rules: &[FilterRule]) {
 fn sources(rule: &FilterRule) -> &Arc<SourceList> {
     let (FilterRule::Network { sources, .. } | FilterRule::Application { sources, .. }) = rule;
     sources
+}
+
+/// Whether [`targets`] is the same for both.
+fn same_targets(one: &FilterRule, other: &FilterRule) -> bool {
+    use FilterRule::{Application, Network};
+    match (one, other) {
+        (Network { destinations, protocol, sources: _ }, Network { destinations: to, protocol: with, .. }) => {
+            (destinations, protocol) == (to, with)
+        }
+        (
+            Application { destinations, capabilities, sources: _ },
+            Application { destinations: to, capabilities: with, .. },
+        ) => (destinations, capabilities) == (to, with),
+        _ => false,
+    }
 }
 
 /// The fields after the sources. A rule has exactly one kind: the Rust client ends its stream over a rule with both kinds

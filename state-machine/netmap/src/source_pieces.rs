@@ -54,6 +54,21 @@ impl SourcePieces {
     }
 }
 
+/// Leaves what may differ. When a node joins, that is one piece of each list.
+pub(crate) fn without_common_ends([mut old, mut new]: [&[SourcePiece]; 2]) -> [&[SourcePiece]; 2] {
+    while let ([one, others @ ..], [same, rest @ ..]) = (old, new)
+        && Arc::ptr_eq(&one.json, &same.json)
+    {
+        (old, new) = (others, rest);
+    }
+    while let ([others @ .., one], [rest @ .., same]) = (old, new)
+        && Arc::ptr_eq(&one.json, &same.json)
+    {
+        (old, new) = (others, rest);
+    }
+    [old, new]
+}
+
 fn cut(sources: &[String]) -> Vec<&[String]> {
     let (mut pieces, mut start) = (Vec::new(), 0);
     // A list may name an address twice.

@@ -78,7 +78,7 @@ const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
     (Nothing("approve hosts with autoApprovers.services or hsraft services approve"), &["service-host"]),
     (Nothing("this server cannot receive flow logs"), &["log-exit-flows"]),
     (
-        Nothing("every node has it; allow tailnet lock with hsraft lock allow"),
+        Nothing("every node has it; allow tailnet lock with hsraft nodes lock allow"),
         &["https://tailscale.com/cap/tailnet-lock"],
     ),
     (Nothing("Mullvad exit nodes exist only in Tailscale's own service"), &["mullvad"]),

@@ -92,7 +92,7 @@ impl DomainQuestion<'_> {
         let Some(client) = network.clients.get(&self.source.id.0) else { return Vec::new() };
         let nodes = || network.compiled.tailnet().nodes.values();
         let only = if !state.has(Feature::AppConnectors) {
-            "app connectors have no effect until you run hsraft upgrade finalize".to_owned()
+            "app connectors have no effect until you run hsraft cluster upgrade finalize".to_owned()
         } else if !nodes().any(|node| apps.iter().any(|app| app.has_connector(node))) {
             "the app has no connector; on a node with its tag, run: tailscale set --advertise-connector".to_owned()
         } else if network.compiled.is_connector_class(client.class) {

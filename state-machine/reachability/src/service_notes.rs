@@ -81,7 +81,7 @@ pub fn advice(service: &Service, node: &Node, host: &ServiceHost) -> String {
         HostStatus::Offline => "is offline; check tailscaled on the node".to_owned(),
         HostStatus::Unresponsive => "does not answer probes; check the node and its network".to_owned(),
         HostStatus::Expired => "has an expired key; on the node, run: tailscale up --force-reauth".to_owned(),
-        HostStatus::LockedOut => "is locked out by tailnet lock; see: hsraft lock status".to_owned(),
+        HostStatus::LockedOut => "is locked out by tailnet lock; see: hsraft nodes lock status".to_owned(),
         HostStatus::Excluded => {
             format!("is awaiting approval as a node; run: hsraft nodes approve --identifier {id}")
         }

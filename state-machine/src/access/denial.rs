@@ -71,7 +71,7 @@ pub enum Denial {
     SuspendedByAdministrator { user: String },
     #[error("only an owner can do this, or an operator on a member's host with: hsraft users set-role")]
     OwnersOnly,
-    #[error("only an owner can do this, or an operator on a member's host with: hsraft lock")]
+    #[error("only an owner can do this, or an operator on a member's host with: hsraft nodes lock")]
     LockForOwners,
     #[error("you do not have all permissions of the role {role}, so you cannot grant it")]
     UserRole { role: Role },

@@ -10,8 +10,8 @@
 //! * commands behave, and refuse, as before: they ask [`State::has`] first.
 //!
 //! A cluster is founded at the level of its founder's program. An operator raises it with
-//! [`Command::RaiseFeatureLevel`] (`hsraft upgrade finalize`): until then every member can return to the older program.
-//! A level is never lowered.
+//! [`Command::RaiseFeatureLevel`] (`hsraft cluster upgrade finalize`): until then every member can return to the
+//! older program. A level is never lowered.
 
 use crate::{
     command::{Command, NodeReport},

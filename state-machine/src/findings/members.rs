@@ -29,13 +29,13 @@ super::declare! {
             "no writes are accepted, because the disks of all members that could lead are full^; free space on one of them",
             "所有可以担任 Leader 的成员磁盘都已满，集群不接受写入^。请在其中一个成员上释放空间";
         Critical states_differ(reason) cause "halted" after 10 s error STATES_DIFFER =>
-            "no writes are accepted^: {reason}; compare the members' states with hsraft verify --cluster",
-            "各成员的状态不一致，集群不接受写入^（{reason}）。请比较各成员的状态：hsraft verify --cluster";
+            "no writes are accepted^: {reason}; compare the members' states with hsraft cluster verify",
+            "各成员的状态不一致，集群不接受写入^（{reason}）。请比较各成员的状态：hsraft cluster verify";
         Critical entry_failed[index](command, by, names) cause "halted" after 10 s error ENTRY_FAILED =>
             "{names} ended twice while applying log entry {index}^ ({command} by \"{by}\"); clients get the state before \
-             it, and changes are refused; to continue without the entry, run: hsraft recover skip-entry {index}",
+             it, and changes are refused; to continue without the entry, run: hsraft cluster recover skip-entry {index}",
             "{names} 在应用日志条目 {index} 时两次退出^（{by} 的 {command}）。客户端得到的是该条目之前的状态，变更会被拒绝。\
-             要跳过该条目，请运行：hsraft recover skip-entry {index}";
+             要跳过该条目，请运行：hsraft cluster recover skip-entry {index}";
         Degraded slow_transfer() after 60 s =>
             "writes are delayed while a large entry or a snapshot is sent over a slow link^; the transfer is making progress",
             "正在通过慢速链路传输大条目或快照，写入有延迟^。传输仍在进行";
@@ -44,10 +44,10 @@ super::declare! {
             "没有收到 {names} 的最新健康报告^。如果持续如此，请在该成员上运行 hsraft status";
         Degraded member_unreachable[member](seconds, error) cause "unreachable" =>
             "{member} has been unreachable^ {seconds?for {seconds} s}{seconds!since the current leader was elected}: start \
-             it, or check its network{error? (last error: {error})}; if the machine is permanently lost, run hsraft token \
+             it, or check its network{error? (last error: {error})}; if the machine is permanently lost, run hsraft member token \
              create --name {member}, then on the new machine: hsraft join … --replace {member}",
             "{member} 无法访问^{seconds?，已持续 {seconds} 秒}。请启动它，或检查其网络{error?（最近的错误：{error:term}）}。\
-             如果机器已永久丢失，请运行 hsraft token create --name {member}，然后在新机器上运行：hsraft join … --replace {member}";
+             如果机器已永久丢失，请运行 hsraft member token create --name {member}，然后在新机器上运行：hsraft join … --replace {member}";
         Degraded process_hangs[member](error) =>
             "{member} accepts connections, but does not respond^: its process may hang; restart it (last error: {error})",
             "{member} 接受连接，但没有响应^。其进程可能已挂起，请重启它（最近的错误：{error:term}）";
@@ -100,10 +100,10 @@ super::declare! {
             "{member} 反复崩溃^：其进程在 {minutes} 分钟内意外退出了 {crashes} 次。请在其主机上查看：journalctl -u hsraft";
         Degraded old_copy[member]() =>
             "{member} was started from an old copy of its data directory, and has stopped itself^; replace it: run hsraft \
-             token create --name {member}, then on its machine: hsraft data set-aside, hsraft join … --replace {member}; \
-             without a quorum, stop the other members and run: hsraft recover plan",
-            "{member} 从数据目录的旧副本启动，已自行停止^。请替换它：运行 hsraft token create --name {member}，然后在其机器上运行 \
-             hsraft data set-aside 和 hsraft join … --replace {member}。如果没有多数派，请停止其他成员并运行：hsraft recover plan";
+             member token create --name {member}, then on its machine: hsraft member data set-aside, hsraft join … --replace {member}; \
+             without a quorum, stop the other members and run: hsraft cluster recover plan",
+            "{member} 从数据目录的旧副本启动，已自行停止^。请替换它：运行 hsraft member token create --name {member}，然后在其机器上运行 \
+             hsraft member data set-aside 和 hsraft join … --replace {member}。如果没有多数派，请停止其他成员并运行：hsraft cluster recover plan";
         Degraded disk_failed[member](failure) cause "disk" =>
             "the disk of {member} {failure}^, so it does not count toward the quorum; check the volume of its data directory",
             "{member} 的磁盘{failure:term}^，因此不计入多数派。请检查其数据目录所在的卷";
@@ -112,14 +112,14 @@ super::declare! {
              or add space for its data directory, and it will resume automatically",
             "{member} 的磁盘快满了^（剩余 {mebibytes} MiB），它不接受写入，也不能担任 Leader。为其数据目录释放或增加空间后，它会自动恢复";
         Degraded integrity_check_failed[member](error) cause "disk" =>
-            "the integrity check of {member} failed^: {error}; see its log, then run on it: hsraft verify --deep",
-            "{member} 的完整性检查失败^：{error}。请查看其日志，然后在其上运行：hsraft verify --deep";
+            "the integrity check of {member} failed^: {error}; see its log, then run on it: hsraft cluster verify --deep",
+            "{member} 的完整性检查失败^：{error}。请查看其日志，然后在其上运行：hsraft cluster verify --deep";
         Degraded different_state[member]() =>
             "{member} has a different state than the other members^, so its memory, disk or binary is faulty; stop it and \
-             replace it: run hsraft token create --name {member}, then on its machine: hsraft data set-aside, hsraft join \
+             replace it: run hsraft member token create --name {member}, then on its machine: hsraft member data set-aside, hsraft join \
              … --replace {member}",
-            "{member} 的状态与其他成员不同^，其内存、磁盘或程序有故障。请停止并替换它：运行 hsraft token create --name {member}，\
-             然后在其机器上运行 hsraft data set-aside 和 hsraft join … --replace {member}";
+            "{member} 的状态与其他成员不同^，其内存、磁盘或程序有故障。请停止并替换它：运行 hsraft member token create --name {member}，\
+             然后在其机器上运行 hsraft member data set-aside 和 hsraft join … --replace {member}";
         Degraded member_stalled[member]() cause "stalled" =>
             "{member} responds but is not storing log entries^, so it does not count toward the quorum: check its disk and network",
             "{member} 有响应，但没有保存日志条目^，因此不计入多数派。请检查其磁盘和网络";
@@ -134,19 +134,19 @@ super::declare! {
             "{member} is still catching up^: {entries} entries left",
             "{member} 仍在追赶^，还剩 {entries} 个条目";
         Degraded member_drained[member]() cause "drained" after 120 s =>
-            "{member} is drained^; after the maintenance, run: hsraft undrain {member}",
-            "{member} 已排空^。维护结束后，请运行：hsraft undrain {member}";
+            "{member} is drained^; after the maintenance, run: hsraft member undrain {member}",
+            "{member} 已排空^。维护结束后，请运行：hsraft member undrain {member}";
         Degraded not_connected[member]() after 60 s =>
             "{member} was admitted but has not connected yet^: check its log",
             "{member} 已获准加入，但尚未连接^。请查看其日志";
         Warning frequent_elections(count, minutes) =>
             "the leader changes often^: {count#time} within {minutes#minute}; check the network between the members and \
-             their disks, and see: hsraft history",
-            "Leader 频繁更换^：{minutes} 分钟内更换了 {count} 次。请检查成员之间的网络及其磁盘，并查看：hsraft history";
+             their disks, and see: hsraft cluster history",
+            "Leader 频繁更换^：{minutes} 分钟内更换了 {count} 次。请检查成员之间的网络及其磁盘，并查看：hsraft cluster history";
         Warning member_copy_stopped[member](host) =>
             "a copy of {member} was started on {host} and has stopped itself^; the member is unaffected; on that host, run: \
-             hsraft data set-aside",
-            "{member} 的一个副本在 {host} 上启动，已自行停止^。该成员不受影响。请在那台主机上运行：hsraft data set-aside";
+             hsraft member data set-aside",
+            "{member} 的一个副本在 {host} 上启动，已自行停止^。该成员不受影响。请在那台主机上运行：hsraft member data set-aside";
         Warning member_detour[member](address, error) after 30 s =>
             "{member} is reached at {address}, because its advertised address fails^: {error}",
             "{member} 公布的地址不可用，现通过 {address} 访问^：{error:term}";
@@ -156,8 +156,8 @@ super::declare! {
             "{member} 的地址已从 {old} 变为 {new}^。请更新其 DNS 记录；如果设置了 cluster.peer_advertise_addr，也请更新";
         Warning rehearsal() =>
             "this cluster is a rehearsal^: it writes no backups, sends no webhooks and renews no certificates; to make it \
-             the tailnet's cluster, run: hsraft recover plan",
-            "本集群是恢复演练^：不写备份，不发送 Webhook，也不续期证书。要让它成为 tailnet 的正式集群，请运行：hsraft recover plan";
+             the tailnet's cluster, run: hsraft cluster recover plan",
+            "本集群是恢复演练^：不写备份，不发送 Webhook，也不续期证书。要让它成为 tailnet 的正式集群，请运行：hsraft cluster recover plan";
     }
     Clock {
         Degraded clock_wrong[member](seconds, ahead) cause "clock" =>
@@ -170,8 +170,8 @@ super::declare! {
             "{member} 的时钟与 Leader 不一致^，相差 {millis} 毫秒。请检查其时间同步（NTP）。超过 {limit} 毫秒时，成员会报告未就绪，并改用多数成员的时间";
         Degraded cluster_time_ahead(time, seconds) =>
             "cluster time is {time}, which is {seconds} s ahead of the clocks^, so keys have expired early and nothing else \
-             expires; if the clocks are right, run: hsraft clock reset",
-            "集群时间为 {time}，比时钟快 {seconds} 秒^，因此有密钥提前过期，其他内容也不再过期。如果时钟正确，请运行：hsraft clock reset";
+             expires; if the clocks are right, run: hsraft cluster clock reset",
+            "集群时间为 {time}，比时钟快 {seconds} 秒^，因此有密钥提前过期，其他内容也不再过期。如果时钟正确，请运行：hsraft cluster clock reset";
     }
     Events {
         Info leader[member]() after 0 s => "{member} is the leader", "{member} 担任 Leader";

@@ -4,23 +4,23 @@ super::declare! {
     Certificates {
         Degraded server_certificate_expired[member](time) cause "tls" =>
             "the certificate that {member} serves to clients has expired^ ({time}), so clients cannot use its relay, and \
-             browsers cannot log in; replace it, and see: hsraft cert status",
-            "{member} 提供给客户端的证书已过期^（{time}），客户端无法使用其中继，浏览器也无法登录。请更换证书，并查看：hsraft cert status";
+             browsers cannot log in; replace it, and see: hsraft cluster cert status",
+            "{member} 提供给客户端的证书已过期^（{time}），客户端无法使用其中继，浏览器也无法登录。请更换证书，并查看：hsraft cluster cert status";
         Degraded server_certificate_not_yet_valid[member](time) cause "tls" =>
             "the certificate that {member} serves to clients is not valid yet^ (from {time}), so clients cannot use its \
-             relay; check the clock of its issuer, and see: hsraft cert status",
-            "{member} 提供给客户端的证书尚未生效^（{time} 起有效），客户端无法使用其中继。请检查签发方的时钟，并查看：hsraft cert status";
+             relay; check the clock of its issuer, and see: hsraft cluster cert status",
+            "{member} 提供给客户端的证书尚未生效^（{time} 起有效），客户端无法使用其中继。请检查签发方的时钟，并查看：hsraft cluster cert status";
         Outage server_certificate_missing[member]() after 120 s =>
-            "{member} has no server certificate yet^, so clients cannot use its relay; see: hsraft cert status",
-            "{member} 还没有服务器证书^，客户端无法使用其中继。请查看：hsraft cert status";
+            "{member} has no server certificate yet^, so clients cannot use its relay; see: hsraft cluster cert status",
+            "{member} 还没有服务器证书^，客户端无法使用其中继。请查看：hsraft cluster cert status";
         Warning server_certificate_name[member](names, host) =>
             "the certificate that {member} serves to clients is not for {host}^, but for {names}, so clients that connect \
              directly reject it; replace it, unless a proxy has the right one",
             "{member} 提供给客户端的证书不适用于 {host}^，而是签发给 {names} 的，直接连接的客户端会拒绝它。除非代理上有正确的证书，否则请更换";
         Warning server_certificate_expiring[member](days) =>
             "the certificate that {member} serves to clients expires in {days#day}^ and has not been renewed; see: hsraft \
-             cert status",
-            "{member} 提供给客户端的证书将在 {days} 天后过期^，且尚未续期。请查看：hsraft cert status";
+             cluster cert status",
+            "{member} 提供给客户端的证书将在 {days} 天后过期^，且尚未续期。请查看：hsraft cluster cert status";
         Warning certificate_files_invalid[member](error) =>
             "{member} cannot load its new certificate files^ and still uses the previous ones: {error}",
             "{member} 无法加载新的证书文件^，仍在使用之前的证书：{error}";
@@ -45,8 +45,8 @@ super::declare! {
             "{members} 等待域名服务器同步 tailscale cert 的记录失败^：{error}";
         Warning member_certificate_expiring[member](days) =>
             "the member certificate of {member} expires in {days#day}^ and has not been renewed; check the member's log, \
-             then run: hsraft cert renew {member}",
-            "{member} 的成员证书将在 {days} 天后过期^，且尚未续期。请查看该成员的日志，然后运行：hsraft cert renew {member}";
+             then run: hsraft cluster cert renew {member}",
+            "{member} 的成员证书将在 {days} 天后过期^，且尚未续期。请查看该成员的日志，然后运行：hsraft cluster cert renew {member}";
         Warning ca_rotation_waiting(names) after 120 s =>
             "the CA rotation is waiting for {names}^; start the members that are down, or remove them with: hsraft member remove",
             "CA 轮换正在等待 {names}^。请启动已停机的成员，或将其移除：hsraft member remove";
@@ -63,8 +63,8 @@ super::declare! {
             "已有 {seconds} 秒没有备份^。如果所有成员丢失，此后的写入都会丢失";
         Warning backup_damaged[place](error) error BACKUP_DAMAGED =>
             "the test restore of the backup failed^: {error}; a new full backup will be written; check it with: hsraft \
-             snapshot verify {place}",
-            "备份的试恢复失败^：{error}。将重新写一份完整备份。请检查：hsraft snapshot verify {place}";
+             backup verify {place}",
+            "备份的试恢复失败^：{error}。将重新写一份完整备份。请检查：hsraft backup verify {place}";
         Warning backup_pruning_failing[place](error) =>
             "old backups cannot be deleted^, so {place} keeps growing: {error}; new backups are still being written",
             "无法删除旧备份^，{place} 会持续增长：{error}。新备份仍在写入";
@@ -73,11 +73,11 @@ super::declare! {
              displace it",
             "{place} 中有一份备份的日期是 {time}^，说明曾有时钟出错。它不算作最近的备份，之后的备份会取代它";
         Warning no_recovery_key() after 600 s =>
-            "there is no recovery key^, so only a member's sealing.key file can decrypt a backup; run: hsraft recovery-key create",
-            "没有恢复密钥^，只有成员的 sealing.key 文件能解密备份。请运行：hsraft recovery-key create";
+            "there is no recovery key^, so only a member's sealing.key file can decrypt a backup; run: hsraft key recovery create",
+            "没有恢复密钥^，只有成员的 sealing.key 文件能解密备份。请运行：hsraft key recovery create";
         Warning recovery_key_unconfirmed() after 600 s =>
-            "the recovery key has not been confirmed^; store it in a safe place, then run: hsraft recovery-key confirm",
-            "恢复密钥尚未确认^。请将其保存到安全的地方，然后运行：hsraft recovery-key confirm";
+            "the recovery key has not been confirmed^; store it in a safe place, then run: hsraft key recovery confirm",
+            "恢复密钥尚未确认^。请将其保存到安全的地方，然后运行：hsraft key recovery confirm";
         Warning restored_with_old_keys(time) =>
             "the cluster was restored at {time} with its earlier sealing, recovery and token keys^, which former members have \
              too; repeat any revocations that the restore undid, then run: hsraft key rotate --sealing-key",
@@ -152,8 +152,8 @@ super::declare! {
              启用 derp.server，并放行 443 端口；参见 docs/get-started/without-a-domain.md";
         Outage login_url_not_served[url](nodes) =>
             "an earlier server URL is failing on {members}^: {url} is the login server of {nodes#node}; add it to \
-             cluster.extra_urls, or see: hsraft urls",
-            "{members} 不再提供以前的服务器 URL^：{url} 仍是 {nodes} 个节点的登录服务器。请将其加入 cluster.extra_urls，或查看：hsraft urls";
+             cluster.extra_urls, or see: hsraft cluster urls",
+            "{members} 不再提供以前的服务器 URL^：{url} 仍是 {nodes} 个节点的登录服务器。请将其加入 cluster.extra_urls，或查看：hsraft cluster urls";
         Warning server_url_is_address[host](dial_plan, renews) =>
             "server_url is one address^: while {host} is down, no node can log in, {renews?the certificate is not renewed, \
              }and nodes cannot reconnect{dial_plan? after tailscaled restarts}; use a domain, or an address that can move (see \
@@ -162,8 +162,8 @@ super::declare! {
              请使用域名或可漂移的地址（参见 docs/get-started/without-a-domain.md）";
         Warning old_url_is_address[host](nodes, dial_plan) =>
             "while {host} is down, {nodes#node} with the old URL cannot reconnect^{dial_plan? after tailscaled restarts}; see: \
-             hsraft urls",
-            "{host} 停机期间，仍使用旧 URL 的 {nodes} 个节点{dial_plan?在 tailscaled 重启后}无法重连^。请查看：hsraft urls";
+             hsraft cluster urls",
+            "{host} 停机期间，仍使用旧 URL 的 {nodes} 个节点{dial_plan?在 tailscaled 重启后}无法重连^。请查看：hsraft cluster urls";
         Warning member_address_unknown[member]() after 60 s =>
             "clients do not know the address of {member}^; set its cluster.client_addresses",
             "客户端不知道 {member} 的地址^。请设置它的 cluster.client_addresses";

@@ -36,12 +36,12 @@ super::declare! {
             "应用 {app} 的域名 {domain} 包含服务器的域名 {host}^，连接器停机期间，其客户端将无法解析该域名。\
              请设置 dns.nameservers.global 或 cluster.dial_plan，或改用范围更小的域名";
         Warning upgrade_removes_access(losses) =>
-            "until you run hsraft upgrade finalize, the policy grants more access than it specifies^. After that, {losses}; \
-             see: hsraft upgrade status",
-            "在运行 hsraft upgrade finalize 之前，策略实际授予的访问多于其声明^。之后将收回：{losses}。请查看：hsraft upgrade status";
+            "until you run hsraft cluster upgrade finalize, the policy grants more access than it specifies^. After that, {losses}; \
+             see: hsraft cluster upgrade status",
+            "在运行 hsraft cluster upgrade finalize 之前，策略实际授予的访问多于其声明^。之后将收回：{losses}。请查看：hsraft cluster upgrade status";
         Outage connectors_need_upgrade() =>
-            "the policy's app connectors have no effect until you run hsraft upgrade finalize",
-            "在运行 hsraft upgrade finalize 之前，策略中的应用连接器不起作用";
+            "the policy's app connectors have no effect until you run hsraft cluster upgrade finalize",
+            "在运行 hsraft cluster upgrade finalize 之前，策略中的应用连接器不起作用";
     }
     Users {
         Outage identity_provider_failing(error) after 30 s =>
@@ -58,8 +58,8 @@ super::declare! {
             "the issuer of a federated identity is failing on {members}^: {error}",
             "{members} 无法访问联合身份的签发方^：{error}";
         Warning federated_identity_too_wide[id](advice) =>
-            "strangers can use the federated identity {id}^: {advice}; see: hsraft federated-identities update --help",
-            "外人也能使用联合身份 {id}^，因为其模式也匹配其他所有者的令牌（{advice}）。请查看：hsraft federated-identities update --help";
+            "strangers can use the federated identity {id}^: {advice}; see: hsraft oauth-clients federated update --help",
+            "外人也能使用联合身份 {id}^，因为其模式也匹配其他所有者的令牌（{advice}）。请查看：hsraft oauth-clients federated update --help";
         Warning offboarding_held(users, names, detail) =>
             "automatic offboarding: {users#user} ({names}) would lose access^, which is held because the cause may be \
              the identity provider itself{detail?: {detail}}; repair it or ask them to sign in, or if they have left, run: hsraft users offboard --held",

@@ -47,7 +47,7 @@ const ORDER_AGE_MAX: Duration = Duration::from_secs(6 * 3600);
 /// The types of errors that come from asking a member for the response to a challenge (RFC 8555, 6.7).
 const VALIDATION_ERRORS: [&str; 5] = [":connection", ":dns", ":incorrectResponse", ":tls", ":unauthorized"];
 
-/// Takes the place of the directory URL when certificates are set by an operator: `hsraft cert set`.
+/// Takes the place of the directory URL when certificates are set by an operator: `hsraft cluster cert set`.
 pub use api::certificates::MANUAL_CERTIFICATE;
 
 /// Why no certificate was issued.

@@ -14,7 +14,7 @@ use crate::{
         tls::{self, CertificateChain, CertificateSource, ServedCertificate},
     },
     observe::Metrics,
-    options::{Options, TlsFiles},
+    options::{CurrentOptions, Options, TlsFiles},
     process::task::now,
 };
 
@@ -45,7 +45,7 @@ pub struct CertificateFollower {
     pub certificate: Option<Arc<ServedCertificate>>,
     /// SIGHUP may name others.
     pub files: watch::Receiver<CertificateFiles>,
-    pub request: Option<CertificateRequest>,
+    pub options: CurrentOptions,
     pub extra: Arc<super::extra::ExtraCertificates>,
     pub relay: Option<derp::Relay>,
     pub metrics: Metrics,
@@ -54,7 +54,7 @@ pub struct CertificateFollower {
 
 impl CertificateFollower {
     /// Until the member ends.
-    pub async fn run(self) {
+    pub async fn run(mut self) {
         let mut states = self.cluster.watch();
         let mut logged = LoggedProblems::default();
         loop {
@@ -73,10 +73,15 @@ impl CertificateFollower {
                             break;
                         }
                     }
+                    Ok(()) = self.options.changed() => break,
                     () = tokio::time::sleep_until(due) => break,
                 }
             }
         }
+    }
+
+    fn request(&self) -> Option<CertificateRequest> {
+        self.options.borrow().client_acme.as_ref().map(|acme| acme.request.clone())
     }
 
     /// Shows what there is now; for the start, before the port opens.
@@ -90,9 +95,9 @@ impl CertificateFollower {
             self.metrics.client_certificate_left.set(-1);
             return;
         };
-        self.extra.update(self.request.as_ref(), |name| self.kept(state, name)?.ok());
+        self.extra.update(self.request().as_ref(), |name| self.kept(state, name)?.ok());
         let files = self.files.borrow().clone();
-        let taken = match (&files.client, &self.request) {
+        let taken = match (&files.client, &self.request()) {
             (Some(files), _) => certificate.reload(files, &*self.world.disk).map_err(|error| error.to_string()),
             (None, Some(request)) => self.take_kept(state, request, certificate),
             (None, None) => Ok(false),
@@ -157,7 +162,7 @@ impl CertificateFollower {
     /// The relay shows its own files, or what the cluster fetched.
     fn show_at_relay(&self, state: &State) -> Result<(), String> {
         let Some(relay) = &self.relay else { return Ok(()) };
-        let (chain, key) = match (&self.files.borrow().relay, &self.request) {
+        let (chain, key) = match (&self.files.borrow().relay, &self.request()) {
             (Some(files), _) => tls::files(files, &*self.world.disk).map_err(|error| error.to_string())?,
             (None, Some(request)) => {
                 let row = state.certificates().get(&request.name).filter(|row| !row.chain.is_empty());
@@ -180,13 +185,14 @@ impl CertificateFollower {
         let me = self.cluster.me();
         let wanted: Vec<&CertificateRequest> =
             state.certificates().values().filter(|row| row.wanted_by.contains(&me)).map(|row| &row.request).collect();
-        let extra = self.extra.requests(self.request.as_ref(), state);
-        let all = || self.request.iter().chain(&extra);
+        let request = self.request();
+        let extra = self.extra.requests(request.as_ref(), state);
+        let all = || request.iter().chain(&extra);
         let known = wanted.len() == all().count() && all().all(|request| wanted.contains(&request));
         if known || state.member(me).is_none() {
             return true;
         }
-        let command = Command::WantCertificate { member: me, request: self.request.clone(), extra };
+        let command = Command::WantCertificate { member: me, request, extra };
         match self.cluster.propose(&self.name, command).await {
             Ok(applied) => {
                 let refused = applied.answer.as_ref().err().map(ToString::to_string);

@@ -81,7 +81,7 @@ pub fn read(
 }
 
 /// As the zone above names them; without a word the host clients are told to log in at.
-fn name_servers(d: &mut Document, settings: &Settings) -> Vec<String> {
+pub fn name_servers(d: &mut Document, settings: &Settings) -> Vec<String> {
     let named: Vec<String> = d.list(SERVERS).iter().map(|name| undotted(name)).collect();
     for name in named.iter().filter(|name| !is_name(name)) {
         d.wrong(SERVERS, &format!("{name:?} is not a valid DNS name, such as hs1.example.com"));

@@ -47,13 +47,7 @@ pub fn acme(
     let has_plain = d.text(PLAIN).is_some_and(|text| !text.eq_ignore_ascii_case("none"));
     let written = d.text(host)?;
     let name = names::host(&written).unwrap_or_default();
-    if names::web_url(&directory).is_none() {
-        let shown = names::shown_url(&directory);
-        d.wrong(
-            "acme_url",
-            &format!("{shown} is not the URL of an ACME directory; omit this key to use Let's Encrypt"),
-        );
-    }
+    check_directory(d, &directory);
     if has_files {
         d.wrong(host, "conflicts with tls_cert_path and tls_key_path; keep one of them");
     }
@@ -89,6 +83,16 @@ pub fn acme(
     let request = CertificateRequest { name, directory, email, challenge };
     let authorities = env.get("SSL_CERT_FILE").map(PathBuf::from);
     Some(AcmeOptions { request, plain_listen, authorities, external_account: external_account(d) })
+}
+
+pub fn check_directory(d: &mut Document, directory: &str) {
+    if names::web_url(directory).is_none() {
+        let shown = names::shown_url(directory);
+        d.wrong(
+            "acme_url",
+            &format!("{shown} is not the URL of an ACME directory; omit this key to use Let's Encrypt"),
+        );
+    }
 }
 
 /// `acme_eab_…`, as ZeroSSL and Google give them out.

@@ -425,7 +425,7 @@ mod tests {
         assert!(warnings[1].starts_with("c.yaml:4: database has no effect in hsraft: "), "{}", warnings[1]);
         assert_eq!(
             warnings[2],
-            "c.yaml:6: acl_policy_path is deprecated, but still honored: use policy.path (hsraft config migrate \
+            "c.yaml:6: acl_policy_path is deprecated, but still honored: use policy.path (hsraft migrate config \
              rewrites the file)"
         );
     }

@@ -295,7 +295,7 @@ fn inline_files(config: &mut Value, read: Read<'_>, plan: &mut MigrationPlan) ->
         let name = url.and_then(|url| url.host_str().map(str::to_owned)).ok_or("server_url does not include a host")?;
         put(config, "cluster.certificate_name", name.into());
         plan.changes.push(format!(
-            "all members serve the certificate from {path}; after each renewal, run: hsraft cert set --cert FILE --key \
+            "all members serve the certificate from {path}; after each renewal, run: hsraft cluster cert set --cert FILE --key \
              FILE"
         ));
         plan.certificate = Some((chain, key));

@@ -1,4 +1,4 @@
-//! `hsraft config migrate`: a file of Headscale 0.22 to 0.28 in today's keys. Lines that need no change stay as they are,
+//! `hsraft migrate config`: a file of Headscale 0.22 to 0.28 in today's keys. Lines that need no change stay as they are,
 //! with their comments; what was moved, taken out or could not be kept is listed.
 
 use std::ops::Range;

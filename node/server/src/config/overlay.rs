@@ -10,7 +10,10 @@ use super::{
     keys::{Group, KEYS, Scope},
     oidc, probes, relay,
 };
-use crate::options::{OidcOptions, Options};
+use crate::{
+    certificates::acme::MANUAL_CERTIFICATE,
+    options::{AcmeOptions, OidcOptions, Options},
+};
 
 /// The options in effect at one member.
 pub struct Overlaid {
@@ -42,11 +45,21 @@ pub fn overlay(file: &Options, settings: &Settings, values: &BTreeMap<String, St
         match group {
             Group::Provider => options.oidc = provider(d, file),
             Group::Bucket => bucket = stored_bucket(d, file),
-            Group::AcmeAccount => match (certificate::external_account(d), &mut options.client_acme) {
-                (account, Some(acme)) => acme.external_account = account,
-                (_, None) => d.odd("acme_eab_key_id", "has no effect without tls_letsencrypt_hostname"),
-            },
+            Group::AcmeServer => {
+                let directory = d.text("acme_url").unwrap_or_default();
+                certificate::check_directory(d, &directory);
+                change_acme(d, "acme_url", &mut options, |acme| acme.request.directory = directory);
+            }
+            Group::AcmeContact => {
+                let email = d.text("acme_email").unwrap_or_default();
+                change_acme(d, "acme_email", &mut options, |acme| acme.request.email = email);
+            }
+            Group::AcmeAccount => {
+                let account = certificate::external_account(d);
+                change_acme(d, "acme_eab_key_id", &mut options, |acme| acme.external_account = account);
+            }
             Group::AcmeDns => options.acme_dns = acme_dns::read(d, file.client_acme.as_ref(), &env, open),
+            Group::NameServers => options.cert_dns.name_servers = cert_dns::name_servers(d, settings),
             Group::DnsUpdate => options.cert_dns.update = cert_dns::update(d, settings, &env, open),
             Group::DerpUpdates => options.derp.every = relay::update_interval(d, true),
             Group::RelayProbes => options.derp.probe_interval = probes::interval(d, "derp.probe_interval"),
@@ -59,6 +72,13 @@ pub fn overlay(file: &Options, settings: &Settings, values: &BTreeMap<String, St
     }
     let texts = |problems: Vec<ConfigProblem>| problems.into_iter().map(|problem| problem.text).collect();
     Overlaid { options, bucket, errors: texts(document.errors), warnings: texts(document.warnings) }
+}
+
+fn change_acme(d: &mut Document, key: &'static str, options: &mut Options, change: impl FnOnce(&mut AcmeOptions)) {
+    match options.client_acme.as_mut().filter(|acme| acme.request.directory != MANUAL_CERTIFICATE) {
+        Some(acme) => change(acme),
+        None => d.odd(key, "has no effect without tls_letsencrypt_hostname"),
+    }
 }
 
 fn provider(d: &mut Document, file: &Options) -> Option<OidcOptions> {
@@ -134,7 +154,7 @@ cluster: {backup_s3: {endpoint: 'https://internal.example.com', instance_role: a
             let value = match (key.path, key.kind) {
                 ("cluster.drills_freeze", _) => "2026-12-20T00:00:00Z/2027-01-04T00:00:00Z",
                 ("cluster.cert_dns.update_zone", _) => "example.net",
-                ("acme_dns.zone", _) => "example.com",
+                ("acme_dns.zone" | "cluster.cert_dns.name_servers", _) => "example.com",
                 (path, _) if api::secrets::SETTINGS.contains(&path) => "YWJjZGVmZ2hpamtsbW5vcA==",
                 (_, Kind::Flag) => ["true", "false"][usize::from(key.default == "true")],
                 (_, Kind::Choice(names)) => names[names.len() - 1],

@@ -70,7 +70,7 @@ This page lists every configuration key and environment variable. To change a se
 A member reads `/etc/hsraft/config.yaml`, or the file passed with `--config`. `hsraft init` writes this file, and
 `hsraft join` copies it from the cluster. The keys are the same as Headscale's, except for the `cluster` section, which
 is specific to hsraft. The [sample configuration](../../deploy/config/config.yaml) has values that you can copy. To
-convert a file written for Headscale 0.22 to 0.28, run `hsraft config migrate FILE`.
+convert a file written for Headscale 0.22 to 0.28, run `hsraft migrate config FILE`.
 
 ## Validation
 
@@ -136,7 +136,8 @@ The Scope column shows where a value is kept:
 
 * **cluster**: The value is stored in the cluster. It is taken from the file when the cluster is created, and after an edit.
 * **cluster or member**: If `hsraft settings set` or the console has stored a value, all members use it at once. Otherwise, as for **member**.
-* **member**: Each member reads the value from its own file.
+* **all members**: Each member reads the value from its own file, and you must [keep it the same](#keys-to-keep-the-same).
+* **member**: Each member reads the value from its own file. The values may differ.
 * **host**: The value differs between hosts, and `hsraft join` does not copy it.
 
 The Applied on column shows when a changed value takes effect:
@@ -162,6 +163,7 @@ pub fn page() -> String {
         );
         KEYS.iter().filter(|key| section(key) == name).for_each(|key| page += &row(key));
     }
+    page += &equal_keys();
     page += "\n## Deprecated and ignored keys\n\nEach of these keys, except those of Headscale 0.30 that are used, causes a warning.\nA current key takes precedence over \
              the key that it replaced, and\n`dns_config` is ignored if `dns.base_domain` or `dns.magic_dns` is set.\n\n\
              | Key | Value is | Advice |\n|---|---|---|\n";
@@ -170,6 +172,22 @@ pub fn page() -> String {
         writeln!(page, "| `{key}` | {start} | {} |", retired.advice()).expect("a string grows");
     }
     page
+}
+
+fn equal_keys() -> String {
+    let mut by_reason: Vec<(&str, Vec<String>)> = Vec::new();
+    for key in KEYS {
+        let (Scope::Equal(why), name) = (key.scope, format!("`{}`", key.path)) else { continue };
+        match by_reason.iter_mut().find(|(known, _)| *known == why) {
+            Some((_, names)) => names.push(name),
+            None => by_reason.push((why, vec![name])),
+        }
+    }
+    let head = "\n## Keys to keep the same\n\n`hsraft join` copies these keys. To change one, edit the file of every member.\n\n\
+                | Keys | Why the cluster does not store them |\n|---|---|\n";
+    by_reason
+        .iter()
+        .fold(head.to_owned(), |text, (why, names)| text + &format!("| {} | {} |\n", names.join(", "), described(why)))
 }
 
 fn row(key: &Key) -> String {
@@ -195,6 +213,7 @@ fn row(key: &Key) -> String {
     let scope = match key.scope {
         Scope::Cluster => "cluster",
         Scope::Stored(_) => "cluster or member",
+        Scope::Equal(_) => "all members",
         Scope::Member => "member",
         Scope::Machine => "host",
     };

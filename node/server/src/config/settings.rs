@@ -340,8 +340,10 @@ fn audit_rows(document: &mut Document) -> u64 {
     const KEY: &str = "cluster.audit_rows";
     let rows = document.parsed(KEY).unwrap_or(state_machine::AUDIT_ROWS_DEFAULT);
     if !(100..=1_000_000).contains(&rows) {
-        document
-            .wrong(KEY, "must be between 100 and 1000000; to keep older entries, export them with hsraft audit export");
+        document.wrong(
+            KEY,
+            "must be between 100 and 1000000; to keep older entries, export them with hsraft cluster audit export",
+        );
     }
     rows
 }

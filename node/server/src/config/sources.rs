@@ -31,7 +31,7 @@ pub struct Sources {
     pub warnings: Vec<ConfigProblem>,
     /// The warnings about unknown keys and variables that may be meant to restrict sign-in, each with its name.
     pub misspelled: Vec<(String, ConfigProblem)>,
-    /// Whether the file has keys that `hsraft config migrate` rewrites.
+    /// Whether the file has keys that `hsraft migrate config` rewrites.
     pub has_old_keys: bool,
     /// Whether Headscale's database is configured: the file was written for Headscale.
     pub names_database: bool,
@@ -188,7 +188,7 @@ impl Sources {
 
     fn with_hint(&self, advice: String, place: &str, is_migrated: bool) -> String {
         match is_migrated && place == self.file {
-            true => format!("{advice} (hsraft config migrate rewrites the file)"),
+            true => format!("{advice} (hsraft migrate config rewrites the file)"),
             false => advice,
         }
     }

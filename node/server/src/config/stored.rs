@@ -86,7 +86,7 @@ fn not_a_setting(key: &str) -> String {
             format!("{key} needs an identity provider; set oidc.issuer and oidc.client_id in the same command")
         }
         (Some(keys::KnownKey::Read(it)), _) if it.change == keys::Change::Restart => {
-            format!("{key} can be set only in the configuration file; edit that, then run: hsraft restart")
+            format!("{key} can be set only in the configuration file; edit that, then run: hsraft member restart")
         }
         (Some(_), _) => {
             format!("{key} can be set only in the configuration file; edit that, then run: hsraft settings reload")

@@ -57,7 +57,7 @@ fn draw_guarded(metrics: &Metrics, state: &Arc<State>, ways: &[DrawFn]) -> Optio
         tracing::error!(
             revision = state.revision().0,
             "cannot compute network maps from this state, which is a bug; clients keep their current maps; find the \
-             last change with hsraft audit tail and revert it (for a policy, run hsraft policy rollback), and please \
+             last change with hsraft cluster audit tail and revert it (for a policy, run hsraft policy rollback), and please \
              report the preceding log lines"
         );
     }

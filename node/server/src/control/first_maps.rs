@@ -6,6 +6,8 @@
 //!
 //! While clients wait, deltas are paced, and no map begins during a round that revokes access.
 //!
+//! Handshakes go first: a client gives one up after ten seconds, but waits for its map for minutes.
+//!
 //! `window.rs` decides how many maps are under way, from the delay that `queue_delay.rs` measures.
 
 mod queue_delay;
@@ -26,7 +28,7 @@ use tokio::{
 use window::{ADJUST_EVERY, MAP_WEIGHT_MAX, Window};
 use world::Entropy;
 
-use crate::{control::streams::OpenStreams, observe::metrics::Metrics};
+use crate::{control::streams::OpenStreams, net::ConnectionLimiter, observe::metrics::Metrics};
 
 /// A window that was not needed for so long says nothing about the next burst.
 const WINDOW_KEPT: Duration = Duration::from_secs(5);
@@ -76,6 +78,9 @@ struct Queue {
     deltas_sent_at: Instant,
     /// The beginning and the end of the last one.
     pause: Option<(Instant, Instant)>,
+    /// While handshakes queue up: how many maps may begin before the next adjustment. Not none, or a flood of connections
+    /// would keep all clients from their maps.
+    allowance: Option<usize>,
     is_waited_for: watch::Sender<bool>,
 }
 
@@ -114,6 +119,7 @@ impl FirstMaps {
             window,
             deltas_sent_at,
             pause: None,
+            allowance: None,
             is_waited_for,
         };
         FirstMaps(Arc::new(Mutex::new(queue)))
@@ -186,6 +192,10 @@ impl FirstMaps {
         self.queue().under_way.values().any(|transfer| transfer.node == node)
     }
 
+    fn yield_to_handshakes(&self, have_backlog: bool) {
+        self.queue().allowance = have_backlog.then_some(1);
+    }
+
     fn adjust(&self, uplink: UplinkState) {
         let mut queue = self.queue();
         queue.window.adjust(uplink);
@@ -218,13 +228,14 @@ impl Queue {
         let weights = self.under_way.values().filter(counts).map(|transfer| window::weight(transfer.bytes));
         let mut weight: usize = weights.sum();
         let is_free = self.deltas_sent_at <= now + ADJUST_EVERY && self.pause.is_none_or(|(_, until)| until <= now);
-        while ((is_free && weight < self.window.size()) || self.has_room_for_urgent_map())
+        while ((is_free && weight < self.window.size() && self.allowance != Some(0)) || self.has_room_for_urgent_map())
             && self.under_way.len() < self.under_way_max
             && let Some((_, id)) = self.order.pop_first()
             && let Some(Waiter { node, admit, .. }) = self.waiting.remove(&id)
         {
             self.under_way.insert(id, Transfer { node, bytes: None, begun_at: now });
             weight += MAP_WEIGHT_MAX;
+            self.allowance = self.allowance.map(|left| left.saturating_sub(1));
             // The ticket is being dropped otherwise, which removes the transfer.
             let _ = admit.send(());
         }
@@ -266,7 +277,13 @@ impl Drop for Ticket {
 }
 
 /// Adjusts the window while clients wait. At other times nothing is measured, and no client is woken.
-pub async fn follow_uplink(maps: FirstMaps, streams: Arc<OpenStreams>, entropy: Entropy, metrics: Metrics) {
+pub async fn follow_uplink(
+    maps: FirstMaps,
+    streams: Arc<OpenStreams>,
+    connections: Arc<ConnectionLimiter>,
+    entropy: Entropy,
+    metrics: Metrics,
+) {
     let (mut is_waited_for, mut probes) = (maps.is_waited_for(), DelayProbes::default());
     loop {
         if tokio::time::timeout(WINDOW_KEPT, async { drop(is_waited_for.wait_for(|is| *is).await) }).await.is_err() {
@@ -275,7 +292,9 @@ pub async fn follow_uplink(maps: FirstMaps, streams: Arc<OpenStreams>, entropy: 
             drop(is_waited_for.wait_for(|is| *is).await);
         }
         sleep(ADJUST_EVERY).await;
-        if *is_waited_for.borrow() {
+        let is_needed = *is_waited_for.borrow();
+        maps.yield_to_handshakes(is_needed && connections.has_backlog());
+        if is_needed {
             let uplink = probes.measure(&streams, &entropy, |node| maps.is_under_way(node));
             metrics.uplink_delay_seconds.set(uplink.delay.as_secs_f64());
             maps.adjust(uplink);
@@ -367,6 +386,22 @@ mod tests {
         };
         assert!(admitted_after(0..1700).is_empty());
         assert_eq!(admitted_after(1000..1017), [1000, 1001, 1002, 1003, 1004]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn while_handshakes_queue_up_one_map_begins_in_each_interval() {
+        let maps = FirstMaps::new(1024);
+        maps.yield_to_handshakes(true);
+        let mut waiting = enter(&maps, 100, Priority::Ordinary);
+        for _ in 0..10 {
+            assert_eq!(admitted(&mut waiting).len(), 1);
+            assert_eq!(admitted(&mut waiting).len(), 0, "although the window is empty");
+            maps.yield_to_handshakes(true);
+            maps.adjust(UplinkState::default());
+        }
+        maps.yield_to_handshakes(false);
+        maps.adjust(UplinkState::default());
+        assert!(admitted(&mut waiting).len() >= 3);
     }
 
     #[tokio::test(start_paused = true)]

@@ -188,5 +188,5 @@ impl Handler<'_> {
 }
 
 fn unknown_lock() -> Failure {
-    refused("the server does not know the lock that this node enforces; see: hsraft lock status")
+    refused("the server does not know the lock that this node enforces; see: hsraft nodes lock status")
 }

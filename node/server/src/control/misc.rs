@@ -36,7 +36,7 @@ const UNSUPPORTED: [(&str, &str); 5] = [
     ),
     (
         "/machine/audit-log",
-        "this server does not store client audit logs; `hsraft audit` shows changes made on the server",
+        "this server does not store client audit logs; `hsraft cluster audit` shows changes made on the server",
     ),
     ("/machine/c2n", "responses must be sent to the address that the request came from"),
 ];

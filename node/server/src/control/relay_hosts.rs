@@ -63,7 +63,7 @@ async fn follow(control: &Arc<Control>, peer: NoisePeer, state: &State, report: 
     let key = peer.machine_key;
     let host = state.relay_host_by_key(&key).ok_or_else(|| {
         let text =
-            "the cluster does not have this relay host; to add it again, run on a member: hsraft relays create NAME";
+            "the cluster does not have this relay host; to add it again, run on a member: hsraft cluster relays create NAME";
         error_response(StatusCode::GONE, &codes::START_REMOVED, text)
     })?;
     if host.joined.as_ref().is_some_and(|known| known.report != report) {

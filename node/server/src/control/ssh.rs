@@ -176,7 +176,7 @@ async fn begin(control: &Arc<Control>, state: &State, asked: &SshCheckRequest) -
     };
     let url = format!("{}/auth/{id}", state.settings().server_url);
     let message = format!(
-        "# This connection needs to be approved.\r\n# Open {url}\r\n# or run on a member: hsraft ssh approve {id}\r\n"
+        "# This connection needs to be approved.\r\n# Open {url}\r\n# or run on a member: hsraft auth ssh approve {id}\r\n"
     );
     json(&delegate(asked, &id, message))
 }

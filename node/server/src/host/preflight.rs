@@ -39,7 +39,7 @@ fn judge_disk(sync: Option<Duration>, options: &Options) -> Result<(), StartErro
     let Some(sync) = sync.filter(|sync| *sync > SYNC_MAX) else { return Ok(()) };
     let why = format!(
         "the disk is too slow: the p99 sync latency is {} ms, and the limit is {} ms; use a faster disk, or set \
-         cluster.timing_check: warn; measure again with: hsraft check perf",
+         cluster.timing_check: warn; measure again with: hsraft member check perf",
         sync.as_millis(),
         SYNC_MAX.as_millis()
     );
@@ -138,7 +138,7 @@ mod tests {
         let refused = judge_disk(Some(SYNC_MAX * 2), &options).unwrap_err();
         assert_eq!((refused.exit_code(), refused.code().number), (16, 3116));
         let message = refused.to_string();
-        assert!(message.contains("2000 ms") && message.contains("hsraft check perf"), "{message}");
+        assert!(message.contains("2000 ms") && message.contains("hsraft member check perf"), "{message}");
         options.timing_must_hold = false;
         judge_disk(Some(SYNC_MAX * 2), &options).unwrap();
     }

@@ -45,6 +45,9 @@ async fn serve(
     let stream: BoxStream = match services.tls.as_ref().filter(|_| is_tls) {
         None => stream,
         Some(config) => {
+            let Some(stream) = http_version::unless_closed(stream) else {
+                return tracing::trace!(%from, "the client left before its TLS handshake");
+            };
             let shaken = challenge::accept_tls(config.clone(), &services, stream);
             match tokio::time::timeout(limits.handshake, shaken).await {
                 Ok(Ok(Some(stream))) => Box::new(stream),

@@ -195,7 +195,7 @@ impl MonitoringService {
                 Err("this member is shutting down; clients are moved to others".to_owned())
             }
             Some(member) if member.draining => {
-                Err(format!("drained by an operator; to undo this, run: hsraft undrain {}", member.name))
+                Err(format!("drained by an operator; to undo this, run: hsraft member undrain {}", member.name))
             }
             _ => Ok("not draining".to_owned()),
         }
@@ -281,7 +281,7 @@ impl MonitoringService {
         match (scrubbing.error, self.cluster.scrubbed_ms()) {
             (Some(error), _) => Err(format!("the integrity check failed: {error}; see the log")),
             (None, 0) => {
-                Ok("checked at startup; no full integrity check yet (it runs weekly, or with hsraft verify --deep)"
+                Ok("checked at startup; no full integrity check yet (it runs weekly, or with hsraft cluster verify --deep)"
                     .to_owned())
             }
             (None, at) => Ok(format!("integrity check passed at {}", Timestamp(at))),
@@ -296,7 +296,7 @@ impl MonitoringService {
             raft::StateAgreement::Same => Ok("same state as the other members".to_owned()),
             raft::StateAgreement::Unknown => Ok("not compared yet".to_owned()),
             raft::StateAgreement::Differs | raft::StateAgreement::NoMajority => {
-                Err("the state of this member differs from the others; run hsraft verify --cluster".to_owned())
+                Err("the state of this member differs from the others; run hsraft cluster verify".to_owned())
             }
         }
     }
@@ -332,10 +332,10 @@ impl MonitoringService {
                 let row = facts.names.first().and_then(|name| row.certificates().get(name).cloned());
                 let why = row.map(|row| row.error.clone()).filter(|error| !error.is_empty());
                 let why = why.unwrap_or_else(|| "it is being ordered".to_owned());
-                Err(format!("no server certificate yet: {why}; see: hsraft cert status"))
+                Err(format!("no server certificate yet: {why}; see: hsraft cluster cert status"))
             }
             _ if facts.not_after <= now => {
-                Err(format!("expired at {}; renew the files, or see: hsraft cert status", facts.not_after))
+                Err(format!("expired at {}; renew the files, or see: hsraft cluster cert status", facts.not_after))
             }
             _ if facts.is_late(now) => Ok(format!("ALARM: server certificate valid for only {days}; {members}")),
             _ => Ok(format!("server certificate valid for {days}; {members}")),

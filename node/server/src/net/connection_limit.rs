@@ -3,7 +3,10 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     net::IpAddr,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 use tailcfg::MachineKey;
@@ -18,9 +21,12 @@ use crate::{observe::Metrics, options::ServerLimits};
 /// Connections that wait for a slot of their address, in total. They hold a socket and nothing else.
 const WAITING_MAX: usize = 16_384;
 /// Tailscale abandons a handshake after 10 seconds. An overloaded member that began later ones would finish none in time.
-const WAIT_MAX: Duration = Duration::from_secs(7);
+/// The rest is for the round trips, and for the second that a repeated SYN has taken.
+const WAIT_MAX: Duration = Duration::from_millis(8500);
 /// So many handshakes begin before all other ready tasks have run again, among them the handshakes that are half done.
 const HANDSHAKES_PER_PASS: usize = 16;
+/// So many waiting handshakes take a core for a tenth of a second or more.
+const HANDSHAKE_BACKLOG: usize = 256;
 /// Further connections of a node count for their address, like those of strangers.
 const CONNECTIONS_PER_MACHINE_MAX: usize = 64;
 const WARN_EVERY: Duration = Duration::from_secs(60);
@@ -31,6 +37,8 @@ pub struct ConnectionLimiter {
     metrics: Metrics,
     counts: Mutex<ConnectionCounts>,
     beginning: Semaphore,
+    /// Connections that have a slot, and wait for `beginning`.
+    backlog: AtomicUsize,
     pacer: Mutex<HandshakePacer>,
 }
 
@@ -55,6 +63,7 @@ impl ConnectionLimiter {
             metrics,
             counts: Mutex::default(),
             beginning: Semaphore::new(HANDSHAKES_PER_PASS),
+            backlog: 0.into(),
             pacer: Mutex::default(),
         })
     }
@@ -78,7 +87,10 @@ impl ConnectionLimiter {
         limiter.pacer.lock().expect("no panic while locked").count_arrival(Instant::now());
         Some(async move {
             let slot = turn.await?;
+            // Only a member that is ending drops this future, so the count needs no guard.
+            limiter.backlog.fetch_add(1, Ordering::Relaxed);
             let permit = timeout_at(deadline, limiter.beginning.acquire()).await;
+            limiter.backlog.fetch_sub(1, Ordering::Relaxed);
             let _permit = permit.inspect_err(|_| limiter.count_refusal("busy")).ok()?;
             let wait = limiter.pacer.lock().expect("no panic while locked").reserve(Instant::now());
             match has_tls && !wait.is_zero() {
@@ -87,6 +99,11 @@ impl ConnectionLimiter {
             }
             Some(slot)
         })
+    }
+
+    /// Whether clients connect faster than their handshakes begin.
+    pub fn has_backlog(&self) -> bool {
+        self.backlog.load(Ordering::Relaxed) >= HANDSHAKE_BACKLOG
     }
 
     fn turn(self: &Arc<Self>, from: IpAddr) -> Option<impl Future<Output = Option<ConnectionSlot>> + use<>> {

@@ -6,11 +6,14 @@
 use std::{io, time::Duration};
 
 use derp::http::RewindStream;
+use futures::FutureExt;
 use tokio::io::AsyncReadExt;
 use world::BoxStream;
 
 /// How every HTTP/2 connection begins, and no request of HTTP/1.1.
 const PREFACE: &[u8; 3] = b"PRI";
+/// More than a ClientHello with a post-quantum key share.
+const HELLO_BYTES: usize = 4096;
 
 /// What a caller speaks.
 pub enum HttpStream {
@@ -22,6 +25,17 @@ pub enum HttpStream {
 pub async fn detect_tls(mut stream: BoxStream, time_limit: Duration) -> io::Result<(BoxStream, bool)> {
     let first = tokio::time::timeout(time_limit, stream.read_u8()).await??;
     Ok((Box::new(RewindStream::new(vec![first], stream)), first == 22))
+}
+
+/// None if the caller has closed the connection already. A TLS handshake with it would only cost CPU time.
+pub fn unless_closed(mut stream: BoxStream) -> Option<BoxStream> {
+    let mut early = Vec::with_capacity(HELLO_BYTES);
+    while early.len() < HELLO_BYTES
+        && let Some(read) = stream.read_buf(&mut early).now_or_never()
+    {
+        read.ok().filter(|count| *count > 0)?;
+    }
+    Some(Box::new(RewindStream::new(early, stream)))
 }
 
 /// Reads the first bytes, within this time.
@@ -79,6 +93,21 @@ mod tests {
         assert_eq!(detected(&[b"P", b"R", b"I * HTTP"]).await, (true, b"PRI * HTTP".to_vec()));
         for text in ["GET / HTTP/1.1", "POST /ts2021", "PROPFIND /", "PR", ""] {
             assert_eq!(detected(&[text.as_bytes()]).await, (false, text.as_bytes().to_vec()), "{text}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_caller_that_has_left_is_noticed_and_others_lose_no_byte() {
+        for (sent, has_left) in [(0, false), (1500, false), (3 * HELLO_BYTES, false), (0, true), (1500, true)] {
+            let (mut ours, theirs) = tokio::io::duplex(1 << 16);
+            ours.write_all(&vec![7; sent]).await.unwrap();
+            let ours = (!has_left).then_some(ours);
+            let stream = unless_closed(Box::new(theirs));
+            assert_eq!(stream.is_none(), has_left, "after {sent} bytes");
+            drop(ours);
+            if let Some(mut stream) = stream {
+                assert_eq!(stream.read_to_end(&mut Vec::new()).await.unwrap(), sent);
+            }
         }
     }
 

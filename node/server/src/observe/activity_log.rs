@@ -2,7 +2,7 @@
 //! member became a voter.
 //!
 //! The source is the audit log, the same at every member and without secrets. Only the leader logs, so that three
-//! journals do not repeat each other; a line may be missing when a leader crashed in that moment, and `hsraft audit
+//! journals do not repeat each other; a line may be missing when a leader crashed in that moment, and `hsraft cluster audit
 //! tail` has them all.
 
 use std::{collections::BTreeSet, time::Duration};
@@ -66,7 +66,7 @@ impl RateLimitedLog {
             return;
         }
         if self.suppressed > 0 {
-            tracing::info!("{}; list all of them: hsraft audit tail", counted(self.suppressed, "more change"));
+            tracing::info!("{}; list all of them: hsraft cluster audit tail", counted(self.suppressed, "more change"));
         }
         *self = RateLimitedLog { since: now, logged: 0, suppressed: 0 };
     }

@@ -19,7 +19,7 @@ pub async fn run(cluster: Cluster, relay: derp::Relay, mut store: SelfSignedStor
         let result = match published {
             Some(it) => store.renew(it.own_host(), it.pin, &world).map(drop).and(store.served(it.pin).serve_at(&relay)),
             None if state.has(Feature::DomainlessServers) => Ok(()),
-            None => Err(io::Error::other("it requires feature level 8; run: hsraft upgrade finalize")),
+            None => Err(io::Error::other("it requires feature level 8; run: hsraft cluster upgrade finalize")),
         };
         cluster.set_relay_pin(store.served(None).pin);
         cluster.report_findings(

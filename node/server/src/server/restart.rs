@@ -1,4 +1,4 @@
-//! A member that stays drained because `hsraft restart` was killed undrains itself: other members wait for it before
+//! A member that stays drained because `hsraft member restart` was killed undrains itself: other members wait for it before
 //! they restart.
 
 use std::{path::PathBuf, time::Duration};
@@ -29,7 +29,7 @@ pub async fn run(cluster: Cluster, world: World, data_dir: PathBuf, by: String) 
     }
 }
 
-/// The lock is held for a moment only: another `hsraft restart` shall find it free.
+/// The lock is held for a moment only: another `hsraft member restart` shall find it free.
 fn is_abandoned(world: &World, data_dir: &std::path::Path) -> std::io::Result<bool> {
     restart::abandoned(&*world.disk, data_dir).map(|left| left.is_some())
 }
@@ -40,7 +40,7 @@ async fn go_back_to_work(cluster: &Cluster, world: &World, data_dir: &std::path:
         return;
     }
     match cluster.propose(by, Command::SetMemberDraining { id: cluster.me(), draining: false }).await {
-        Ok(_) => tracing::warn!("hsraft restart was interrupted; this member is undrained"),
+        Ok(_) => tracing::warn!("hsraft member restart was interrupted; this member is undrained"),
         Err(error) => return tracing::debug!(%error, "cannot undrain this member yet"),
     }
     let forgotten =

@@ -80,7 +80,11 @@ impl ServerParts {
     }
 
     /// The control protocol, and what it needs: maps, presence, reports.
-    pub(super) fn start_control(&self, noise_private: Zeroizing<[u8; 32]>) -> Arc<Control> {
+    pub(super) fn start_control(
+        &self,
+        noise_private: Zeroizing<[u8; 32]>,
+        limiter: Arc<crate::net::ConnectionLimiter>,
+    ) -> Arc<Control> {
         let ServerParts { cluster, world, metrics, .. } = self;
         let name = &self.options.name;
         let (atlas, redraw) = atlas::start(cluster.clone(), metrics.clone());
@@ -119,6 +123,7 @@ impl ServerParts {
             crate::control::first_maps::follow_uplink(
                 control.first_maps.clone(),
                 streams(),
+                limiter,
                 control.entropy.clone(),
                 metrics(),
             ),
@@ -204,7 +209,7 @@ impl ServerParts {
             certificate,
             files,
             extra,
-            request: self.options.client_acme.as_ref().map(|acme| acme.request.clone()),
+            options: self.stored.watch(),
             relay,
             metrics: self.metrics.clone(),
             name: self.options.name.clone(),
@@ -302,7 +307,7 @@ impl ServerParts {
         let bound = listener.local_addr().map_err(listen_error("DNS", addr))?;
         let responder = Arc::new(cert_dns::serve::DnsResponder {
             cluster: self.cluster.clone(),
-            name_servers: self.options.cert_dns.name_servers.clone(),
+            options: self.stored.watch(),
             port: client_port.clone(),
             metrics: self.metrics.clone(),
         });

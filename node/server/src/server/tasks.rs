@@ -17,11 +17,11 @@ use crate::{
     host::addresses,
     monitor,
     observe::{Metrics, activity_log},
-    options::{MemberStart, Options, authorities},
+    options::{CurrentOptions, MemberStart, Options, authorities},
     process::task::restart_on_panic,
     relay::{address, derp_map, member_probes, probes},
     server::restart,
-    stored_options::{CurrentOptions, restart_on_change},
+    stored_options::restart_on_change,
     webhooks::{self, sender},
 };
 

@@ -144,7 +144,7 @@ impl Edits {
             let follows_file = is_sign_in_rule(&name) || name == DERP_OVERRIDES;
             let needs_cluster = name == "oidc.offboarding.enabled" && file.oidc.iter().any(|rules| rules.offboarding);
             if !follows_file || needs_cluster {
-                listed.insert(name, "it needs a higher feature level; run: hsraft upgrade finalize".into());
+                listed.insert(name, "it needs a higher feature level; run: hsraft cluster upgrade finalize".into());
             }
         }
         let unmet = lost(&names, &merged(&names));

@@ -23,7 +23,7 @@ pub struct WebhookEvent {
 }
 
 impl WebhookEvent {
-    /// The event of `hsraft webhooks test`.
+    /// The event of `hsraft cluster webhooks test`.
     pub fn test(at: Timestamp, by: &str, language: MessageLanguage) -> WebhookEvent {
         let (message, data) =
             (language.pick("This is a test event", "这是一条测试事件").to_owned(), json!({ "actor": by }));

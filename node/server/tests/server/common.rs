@@ -81,6 +81,13 @@ impl Member {
     }
 
     /// A user and a reusable key of theirs, as a client would be given it.
+    /// Stores an option that is no secret, as `settings set` does after its checks.
+    pub async fn store_option(&self, key: &str, value: &str) {
+        let mut settings = (**self.server.cluster().latest().settings()).clone();
+        settings.options.insert(key.to_owned(), state_machine::StoredOption::Text(value.to_owned()));
+        self.done(Command::ApplySettings { settings }).await;
+    }
+
     pub async fn auth_key(&self) -> String {
         let user = self
             .done(Command::CreateUser {

@@ -2,6 +2,7 @@
 //! step meets another one.
 
 mod offboarding;
+mod stored_provider;
 
 use std::{sync::Arc, time::Duration};
 
@@ -63,7 +64,11 @@ fn oidc(mock: &MockProvider) -> OidcOptions {
 }
 
 async fn three(oidc: &OidcOptions) -> Vec<Member> {
-    let first = Member::start_with(|options| options.oidc = Some(oidc.clone())).await;
+    three_with(Some(oidc)).await
+}
+
+async fn three_with(oidc: Option<&OidcOptions>) -> Vec<Member> {
+    let first = Member::start_with(|options| options.oidc = oidc.cloned()).await;
     let mut members = vec![first];
     for name in ["hs2", "hs3"] {
         let cluster = members[0].server.cluster();
@@ -71,7 +76,7 @@ async fn three(oidc: &OidcOptions) -> Vec<Member> {
         let address = cluster.latest().member(cluster.me()).unwrap().peer_address.clone();
         let member = Member::start_with(|options| {
             options.name = name.to_owned();
-            options.oidc = Some(oidc.clone());
+            options.oidc = oidc.cloned();
             options.start =
                 MemberStart::Join { addresses: vec![address], token: JoinTokenSecret(token), replaces: String::new() };
         })

@@ -60,8 +60,8 @@ async fn a_person_answers_at_another_member() {
 
     let held = ask(&mut at_first, question).await;
     let (path, id) = delegated(&held);
-    assert!(held["message"].as_str().unwrap().contains(&format!("hsraft ssh approve {id}")), "{held}");
-    assert!(first.get(&format!("/auth/{id}")).await.contains(&format!("hsraft ssh approve {id}")));
+    assert!(held["message"].as_str().unwrap().contains(&format!("hsraft auth ssh approve {id}")), "{held}");
+    assert!(first.get(&format!("/auth/{id}")).await.contains(&format!("hsraft auth ssh approve {id}")));
     // Asked again at another member: the same question, and the same way to ask it.
     let mut at_second = server.dial(&second).await;
     assert_eq!(delegated(&ask(&mut at_second, question).await).1, id);

@@ -161,7 +161,7 @@ fn read_only(path: &Path, is_service: bool) -> String {
         let missing = missing.display();
         return format!(
             "{missing} does not exist on this host; create or mount it as on the other members, then run: hsraft \
-             restart"
+             member restart"
         );
     }
     format!(

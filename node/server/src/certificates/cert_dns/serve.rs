@@ -18,6 +18,7 @@ use super::{
 use crate::{
     net::{PortState, ShutdownSignals, accept},
     observe::Metrics,
+    options::CurrentOptions,
 };
 
 /// Resolvers come over TCP one by one.
@@ -32,7 +33,7 @@ const AGAIN: Duration = Duration::from_millis(10);
 /// What responses are made from.
 pub struct DnsResponder {
     pub cluster: Cluster,
-    pub name_servers: Vec<String>,
+    pub options: CurrentOptions,
     /// Closed while this member cannot serve.
     pub port: watch::Receiver<PortState>,
     pub metrics: Metrics,
@@ -42,7 +43,8 @@ impl DnsResponder {
     fn answer(&self, asked: &[u8], over: DnsTransport) -> Option<Vec<u8>> {
         let state = self.cluster.latest();
         let well = matches!(*self.port.borrow(), PortState::Open(_));
-        let zone = Zone { state: &state, name_servers: &self.name_servers, well };
+        let options = self.options.borrow().clone();
+        let zone = Zone { state: &state, name_servers: &options.cert_dns.name_servers, well };
         let response = catch_panic(|| zone.answer(asked, over))??;
         self.metrics.cert_dns_answers.with_label_values(&[response.what]).inc();
         Some(response.bytes)

@@ -88,7 +88,7 @@ fn a_new_key_wins_over_an_old_one_wherever_each_is_set() {
         assert!(warnings(&config).contains(line), "{}", warnings(&config));
     }
     let refused = problems(&format!("{BASE}dns: {{magic_dns: true}}\ndns_config: {{base_domain: a.example}}\n"));
-    assert!(refused.lines().next().unwrap().contains("hsraft config migrate"), "{refused}");
+    assert!(refused.lines().next().unwrap().contains("hsraft migrate config"), "{refused}");
     let refused = problems(&format!("{BASE}dns_config: {{magic_dns: true}}\n"));
     assert!(!refused.contains("migrate"), "it would not help: {refused}");
 }

@@ -494,6 +494,27 @@ async fn a_follower_answers_over_tls_and_the_relay_shows_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stored_directory_is_used_without_a_restart_and_the_old_certificate_serves_until_then() {
+    let (old, new) =
+        tokio::join!(Authority::start(Duration::from_secs(86_400)), Authority::start(Duration::from_secs(86_400)));
+    let acme = old.acme(AcmeChallengeKind::TlsAlpn01);
+    let (one, two) = two_with(|options| options.client_acme = Some(acme.clone())).await;
+    old.ask.send_replace(Some(Ask::Tls(one.server.client_addr())));
+    let first = issued(&old, &one, "").await;
+
+    one.store_option("acme_url", &format!("{}/dir", new.base)).await;
+    let mut states = one.server.cluster().watch();
+    within(states.wait_for(|state| state.certificates()[NAME].order.is_some())).await.unwrap();
+    issued(&old, &two, "").await;
+    new.ask.send_replace(Some(Ask::Tls(one.server.client_addr())));
+    for member in [&one, &two] {
+        issued(&new, member, &first.chain).await;
+    }
+    one.server.drain().await;
+    two.server.drain().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failure_is_told_and_not_repeated_at_once() {
     let authority = Authority::start(Duration::from_secs(86_400)).await;
     // The authority can ask over TLS only.

@@ -54,8 +54,12 @@ fn texts(answer: &[u8]) -> Vec<String> {
 }
 
 async fn over_udp(world: &World, to: SocketAddr, name: &str) -> Vec<String> {
+    records(world, to, name, RecordType::TXT).await
+}
+
+async fn records(world: &World, to: SocketAddr, name: &str, kind: RecordType) -> Vec<String> {
     let socket = world.net.udp("127.0.0.1:0".parse().unwrap()).await.unwrap();
-    socket.send_to(&question(name, RecordType::TXT), to).await.unwrap();
+    socket.send_to(&question(name, kind), to).await.unwrap();
     let mut buffer = [0; 1500];
     let (length, _) = within(socket.recv_from(&mut buffer)).await.unwrap();
     texts(&buffer[..length])
@@ -120,6 +124,14 @@ async fn set_at_one_member_answered_by_the_other() {
     }
     let state = second.server.cluster().confirm().await.unwrap();
     assert!(before.len() == 2 && before.ptr_eq(state.text_records()), "what is refused changes nothing");
+
+    first.store_option("cluster.cert_dns.name_servers", "ns1.example.com").await;
+    within(async {
+        while records(&second.world, port, "example.ts.net", RecordType::NS).await != ["ns1.example.com."] {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
 
     // Off again, as every cluster is at first.
     let off = Settings { node_certificates: NodeCertificateMode::Off, ..(**state.settings()).clone() };
